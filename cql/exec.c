@@ -54,13 +54,17 @@ int cql_prepare(struct base_arena *arena, const struct cql_statement *statement,
     p.binds = base_arena_zalloc(arena, (p.bind_count + 1) * sizeof *p.binds);
     if (!out || !p.binds)
         return cqli_prepare_no_memory(&p);
+
     out->kind = statement->kind;
     out->statement = statement;
     out->schema = context->schema;
     out->system = context->system;
     BASE_TRY(prepare_by_kind(&p, out));
+
     out->binds = p.binds;
     out->bind_count = p.bind_count;
+
+    /* A bind marker that has no type by now stands where the statement takes no value. */
     for (size_t i = 0; i < p.bind_count; i++) {
         if (!p.binds[i].type)
             return base_err_set(err, BASE_E_INVALID, "Bind variables are not allowed %s",
@@ -68,6 +72,7 @@ int cql_prepare(struct base_arena *arena, const struct cql_statement *statement,
                                     ? "in CREATE MATERIALIZED VIEW statements"
                                     : "here");
     }
+
     *out_io = out;
     return BASE_OK;
 }
@@ -168,9 +173,11 @@ static enum cql_progress dispatch(struct cql_exec *exec, const struct batch *bat
 {
     if (!exec->prepared)
         return cqli_batch_start(exec, batch->kind, batch->items, batch->count);
+
     exec->rc = check_value_count(exec);
     if (exec->rc != BASE_OK)
         return CQL_DONE;
+
     switch (exec->prepared->kind) {
     case CQL_SELECT:
         return cqli_select_start(exec);

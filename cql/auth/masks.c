@@ -105,6 +105,7 @@ struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *p,
     const struct cql_statement *s = p->statement;
     const struct cql_modify *m = &s->modify;
     struct cqli_mask_uses uses = {0};
+
     if (p->kind == CQL_SELECT) {
         note_select(&uses, owner, s);
         note_row_choice(&uses.tested, owner, p);
@@ -117,6 +118,8 @@ struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *p,
     } else {
         const bool tests_key =
             m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row;
+
+        /* A conditional write reveals whether a row with the given key exists. */
         for (size_t i = 0; tests_key && i < owner->partition_key_count + owner->clustering_count;
              i++)
             note(&uses.tested, &owner->columns[i]);

@@ -128,16 +128,19 @@ bool cql_resource_identify(struct cql_resource *resource, const struct model_sch
 {
     if (resource->kind == CQL_RESOURCE_ALL_KEYSPACES || resource->kind >= CQL_RESOURCE_ALL_ROLES)
         return true;
+
     if (system && model_schema_keyspace(system, resource->keyspace))
         schema = system;
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, resource->keyspace);
     resource->id = resource->keyspace_id = (struct base_uuid){{0}};
     if (!keyspace)
         return false;
+
     if (resource->kind != CQL_RESOURCE_TABLE) {
         resource->id = keyspace->id;
         return true;
     }
+
     const struct model_table *table = model_schema_table(schema, keyspace->name, resource->name);
     resource->keyspace_id = keyspace->id;
     if (table)
@@ -213,11 +216,14 @@ bool cql_resource_decode(struct base_slice text, struct cql_resource *out)
                                      .name = text};
         return !text.data || text.len;
     }
+
+    /* A data resource is "data", optionally followed by a keyspace, and then by a table or "*". */
     *out = (struct cql_resource){.kind = CQL_RESOURCE_ALL_KEYSPACES};
     if (!base_slice_equal(root, LIT("data")))
         return false;
     if (!text.data)
         return true;
+
     out->keyspace = take_component(&text);
     out->kind = !text.data                         ? CQL_RESOURCE_KEYSPACE
                 : base_slice_equal(text, LIT("*")) ? CQL_RESOURCE_ALL_TABLES
@@ -260,6 +266,7 @@ bool cql_resource_is_public(const struct cql_resource *resource)
         {"system_schema", NULL},
         {"system_virtual_schema", NULL},
     };
+
     for (size_t i = 0; resource->kind == CQL_RESOURCE_TABLE && i < BASE_COUNT(tables); i++)
         if (base_slice_equal(resource->keyspace, base_slice_str(tables[i].keyspace)) &&
             (!tables[i].table || base_slice_equal(resource->name, base_slice_str(tables[i].table))))

@@ -79,12 +79,17 @@ bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *sess
     if (p->kind != CQL_SELECT ||
         !base_slice_equal(p->table->keyspace, BASE_SLICE_LIT("system_traces")))
         return false;
+
+    /* The only restriction must be session_id = value, where the value is a literal or a bind
+     * marker. */
     const struct cql_relation *only = p->statement->where;
     if (!only || only->next || only->left != CQL_LEFT_COLUMN || only->op != CQL_OP_EQ ||
         !base_slice_equal(only->columns->name, BASE_SLICE_LIT("session_id")))
         return false;
+
     if (only->value->kind == CQL_TERM_UUID)
         return base_uuid_parse(only->value->text, session_id);
+
     if (only->value->kind != CQL_TERM_BIND || only->value->number >= exec->value_count)
         return false;
     const struct cql_value *value = &exec->values[only->value->number];
@@ -177,6 +182,7 @@ int cqli_check_system_schema(const struct cql_statement *s, struct base_slice ke
         s->kind == CQL_COMMENT || s->kind == CQL_SECURITY_LABEL)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
                             BASE_SLICE_ARG(keyspace));
+
     switch (s->kind) {
     case CQL_ALTER_KEYSPACE:
     case CQL_TRUNCATE:

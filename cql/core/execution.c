@@ -94,12 +94,14 @@ int cql_timestamp_check(const struct cql_limits *limits, const struct model_tabl
         {limits->ts_ahead_warn_us, limits->ts_ahead_fail_us, 1, "maximum", "after"},
         {limits->ts_behind_warn_us, limits->ts_behind_fail_us, -1, "minimum", "before"},
     };
+
     BASE_TRY(cqli_check_auth_timestamp(table, ts_us, now_us, err));
     for (size_t i = 0; i < BASE_COUNT(guardrails); i++) {
         bool fails = exceeds_clock_limit(ts_us, now_us, guardrails[i].fail_us, guardrails[i].sign);
         if (!fails &&
             !exceeds_clock_limit(ts_us, now_us, guardrails[i].warn_us, guardrails[i].sign))
             continue;
+
         int64_t threshold_us = fails ? guardrails[i].fail_us : guardrails[i].warn_us;
         base_err_set(err, BASE_E_INVALID,
                      "Guardrail %s_timestamp violated: The modification to table %.*s has a "

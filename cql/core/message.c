@@ -53,6 +53,7 @@ const char *cqli_statement_name(enum cql_statement_kind kind)
         [CQL_DESCRIBE] = "DESCRIBE",
         [CQL_UNSUPPORTED] = "this statement",
     };
+
     BASE_ASSERT((size_t)kind < BASE_COUNT(names) && names[kind]);
     return names[kind];
 }

@@ -32,6 +32,7 @@ static void put_parameters(struct base_buf *buf, const struct model_type *type, 
         base_buf_add_str(buf, ",");
         base_buf_record(buf, base_hex_put(buf, "", type->name));
     }
+
     /* Nested user types can expand exponentially, so the loop stops at the limit. */
     for (uint32_t i = 0; i < type->param_count && !buf->failure; i++) {
         if (i > 0 || is_udt)
@@ -42,6 +43,7 @@ static void put_parameters(struct base_buf *buf, const struct model_type *type, 
         }
         base_buf_record(buf, put_class(buf, type->params[i], depth + 1));
     }
+
     if (type->kind == MODEL_TYPE_VECTOR)
         base_buf_addf(buf, " , %u", type->dimension);
     base_buf_add_str(buf, ")");
@@ -149,6 +151,7 @@ static int parse_parameters(struct parser *p, struct model_type *type, unsigned 
     struct base_slice *names = NULL;
     size_t param_cap = 0, name_cap = 0;
     bool is_udt = type->kind == MODEL_TYPE_UDT, more = !is_udt || accept_char(p, ',');
+
     for (;;) {
         uint32_t n = type->param_count;
         if (base_arena_array_reserve(p->arena, (void **)&params, &param_cap, n + 1,
@@ -158,6 +161,7 @@ static int parse_parameters(struct parser *p, struct model_type *type, unsigned 
             return base_err_no_memory(p->err, "types");
         if (!more) /* tested after reserving, so that an empty list has arrays too */
             break;
+
         if (n == FIELDS_MAX)
             return malformed_error(p);
         if (is_udt)
@@ -168,6 +172,7 @@ static int parse_parameters(struct parser *p, struct model_type *type, unsigned 
         type->param_count++;
         more = type->kind != MODEL_TYPE_VECTOR && accept_char(p, ',');
     }
+
     type->params = params;
     type->field_names = is_udt ? names : NULL;
     return BASE_OK;
@@ -182,15 +187,18 @@ static int parse_compound(struct parser *p, enum model_type_kind kind, unsigned 
         return base_err_no_memory(p->err, "types");
     type->kind = kind;
     type->frozen = frozen || depth > 0 || kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_VECTOR;
+
     if (!accept_char(p, '('))
         return malformed_error(p);
     if (kind == MODEL_TYPE_UDT) {
         type->keyspace = read_word(p);
         BASE_TRY(accept_char(p, ',') ? read_hex(p, &type->name) : malformed_error(p));
     }
+
     BASE_TRY(parse_parameters(p, type, depth));
     if (kind == MODEL_TYPE_VECTOR)
         BASE_TRY(parse_dimension(p, type));
+
     uint32_t expected_count = kind == MODEL_TYPE_MAP ? 2 : 1;
     if (!accept_char(p, ')') ||
         (kind != MODEL_TYPE_UDT && kind != MODEL_TYPE_TUPLE && type->param_count != expected_count))
@@ -206,6 +214,8 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct mod
     unsigned paren_depth = 0;
     if (!type)
         return base_err_no_memory(p->err, "types");
+
+    /* The class ends at the first comma or closing parenthesis outside its own parentheses. */
     for (; p->in.p < p->in.end; p->in.p++) {
         if (*p->in.p == '(')
             paren_depth++;
@@ -214,6 +224,7 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct mod
         else if (*p->in.p == ')')
             paren_depth--;
     }
+
     type->kind = MODEL_TYPE_CUSTOM;
     type->frozen = true;
     type->name = base_slice(start, (size_t)(p->in.p - start));
@@ -245,6 +256,9 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
         return base_err_set(p->err, BASE_E_INVALID,
                             "Types cannot be nested more than %d levels deep",
                             MODEL_TYPE_DEPTH_MAX);
+
+    /* FrozenType and ReversedType only wrap another type, so a loop strips them without
+     * recursion. */
     for (;; wrappers++) {
         skip_blanks(p);
         const uint8_t *start = p->in.p;
@@ -260,6 +274,7 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
         if (!accept_char(p, '('))
             return malformed_error(p);
     }
+
     for (; wrappers; wrappers--)
         if (!accept_char(p, ')'))
             return malformed_error(p);

@@ -49,6 +49,7 @@ int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct model_key
                     a->statement->kind == CQL_DROP_TYPE
                 ? "typename"
                 : "tablename");
+
     BASE_TRY(check_not_system(a, name));
     *out = model_schema_keyspace(a->context->schema, name);
     a->out->change.keyspace = name;
@@ -245,6 +246,7 @@ static int create_keyspace(struct cqli_analysis *a)
     struct base_slice name = a->statement->target.name;
     struct model_change *change = &a->out->change;
     BASE_TRY(cqli_check_target_name(a, "Keyspace"));
+
     struct model_keyspace *keyspace = base_arena_zalloc(a->arena, sizeof *keyspace);
     if (!keyspace)
         return cqli_no_memory(a);
@@ -252,6 +254,7 @@ static int create_keyspace(struct cqli_analysis *a)
     keyspace->durable_writes = true;
     if (a->context->gives_keyspace_id)
         keyspace->id = a->context->new_id;
+
     /* Invalid options are an error even if the keyspace already exists. */
     BASE_TRY(cqli_apply_keyspace_options(a, keyspace, true));
     if (model_schema_keyspace(a->context->schema, name)) {
@@ -261,6 +264,7 @@ static int create_keyspace(struct cqli_analysis *a)
                    : base_err_set(a->err, BASE_E_EXISTS, "Cannot add existing keyspace \"%.*s\"",
                                   BASE_SLICE_ARG(name));
     }
+
     change->kind = MODEL_CHANGE_KEYSPACE_CREATE;
     change->keyspace_new = keyspace;
     return BASE_OK;
@@ -292,6 +296,7 @@ static int analyze_keyspace(struct cqli_analysis *a)
     a->out->change.keyspace = name;
     if (a->statement->kind == CQL_CREATE_KEYSPACE)
         return create_keyspace(a);
+
     const struct model_keyspace *old = model_schema_keyspace(a->context->schema, name);
     if (!old) {
         a->out->nothing = a->statement->conditional;
@@ -300,6 +305,7 @@ static int analyze_keyspace(struct cqli_analysis *a)
                    : base_err_set(a->err, BASE_E_NOTFOUND, "Keyspace '%.*s' doesn't exist",
                                   BASE_SLICE_ARG(name));
     }
+
     if (a->statement->kind == CQL_ALTER_KEYSPACE)
         return alter_keyspace(a, old);
     a->out->change.kind = MODEL_CHANGE_KEYSPACE_DROP;

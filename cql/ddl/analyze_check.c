@@ -14,12 +14,14 @@ static int resolve_subject(struct cqli_analysis *a, const struct model_column *c
         return base_err_set(a->err, BASE_E_SYNTAX,
                             "A function in CHECK has no arguments or keyspace: write %.*s()",
                             BASE_SLICE_ARG(name));
+
     *out = MODEL_CHECK_VALUE;
     if (!is_call && constraint->value && base_slice_equal(name, column->name))
         return BASE_OK;
     while ((is_call || !constraint->value) && ++*out < MODEL_CHECK_SUBJECT_COUNT)
         if (base_slice_equal_nocase(name, base_slice_str(model_check_subject_names[*out])))
             return BASE_OK;
+
     return base_err_set(a->err, BASE_E_INVALID,
                         "A constraint of column '%.*s' cannot use %.*s: compare the column itself, "
                         "or use LENGTH(), OCTET_LENGTH(), REGEXP(), JSON or NOT NULL",
@@ -33,6 +35,7 @@ static int resolve_term(struct cqli_analysis *a, const struct model_column *colu
         [CQL_OP_EQ] = MODEL_CHECK_EQ, [CQL_OP_NE] = MODEL_CHECK_NE, [CQL_OP_LT] = MODEL_CHECK_LT,
         [CQL_OP_LE] = MODEL_CHECK_LE, [CQL_OP_GT] = MODEL_CHECK_GT, [CQL_OP_GE] = MODEL_CHECK_GE};
     const struct cql_term *value = constraint->value;
+
     *out = (struct model_check_term){.subject = MODEL_CHECK_NOT_NULL};
     if (constraint->subject)
         BASE_TRY(resolve_subject(a, column, constraint, &out->subject));
@@ -41,11 +44,13 @@ static int resolve_term(struct cqli_analysis *a, const struct model_column *colu
                             model_check_subject_names[out->subject], value ? "cannot" : "must");
     if (!value)
         return BASE_OK;
+
     if (value->kind != CQL_TERM_STRING && value->kind != CQL_TERM_INTEGER &&
         value->kind != CQL_TERM_FLOAT)
         return base_err_set(a->err, BASE_E_INVALID,
                             "A constraint of column '%.*s' needs a literal number or string",
                             BASE_SLICE_ARG(column->name));
+
     out->op = ops[constraint->op];
     out->literal = value->text;
     return BASE_OK;

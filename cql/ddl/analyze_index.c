@@ -58,6 +58,7 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
     struct base_slice name = column->name;
     bool collection = model_type_is_collection(type),
          map = type->kind == MODEL_TYPE_MAP && !type->frozen;
+
     if (model_table_has_counters(table))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on counter tables aren't supported");
@@ -66,6 +67,8 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create secondary index on the only partition key column %.*s",
                             BASE_SLICE_ARG(name));
+
+    /* The kind of index must suit the column's type. */
     if (collection && type->frozen && target != MODEL_INDEX_FULL)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create %s() index on frozen column %.*s. Frozen collections "
@@ -84,10 +87,12 @@ static int check_target(struct cqli_analysis *a, const struct model_table *table
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on %s of column %.*s with non-map type",
                             target_names[target], BASE_SLICE_ARG(name));
+
     if (model_type_is_multicell(type) && !collection)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on non-frozen UDT column %.*s",
                             BASE_SLICE_ARG(name));
+
     BASE_ASSERT(model_index_is_valid_target(table, column, target));
     return BASE_OK;
 }
@@ -139,6 +144,9 @@ static int parse_sasi_options(struct cqli_analysis *a, struct cqli_map *map,
     BASE_TRY(cqli_map_to_options(a, map, &index->sasi_options));
     const struct model_sasi sasi = model_sasi_get(index);
     index->analysis = sasi.analysis;
+
+    /* The options that take effect are removed from the map, so that only the others cause a
+     * warning. */
     (void)cqli_map_take(map, "mode");
     (void)cqli_map_take(map, "analyzed");
     (void)cqli_map_take(map, "analyzer_class");
@@ -149,6 +157,7 @@ static int parse_sasi_options(struct cqli_analysis *a, struct cqli_map *map,
         (void)cqli_map_take(map, "normalize_lowercase");
         (void)cqli_map_take(map, "normalize_uppercase");
     }
+
     for (size_t i = 0; i < map->count; i++)
         cqli_ddl_warn(a, "The option %.*s has no effect on this index",
                       BASE_SLICE_ARG(map->items[i].key));
@@ -196,12 +205,14 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
     BASE_TRY(cqli_map_from_term(a, "options", value, &map));
     if (map.count == 0)
         return BASE_OK;
+
     if (!index->index_class.len)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot specify options for a non-CUSTOM index; add USING 'sai'");
     BASE_TRY(reject_reserved_options(a, &map));
     if (model_index_is_sasi(index))
         return parse_sasi_options(a, &map, index);
+
     for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
         const struct model_index_option *option = &model_index_options[i];
         const struct base_slice given = cqli_map_take(&map, option->name);
@@ -216,6 +227,7 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
         if (is_true != option->default_value)
             index->analysis |= option->step;
     }
+
     BASE_TRY(parse_vector_options(a, &map, index));
     return reject_other_options(a, &map);
 }
@@ -256,6 +268,7 @@ static int check_storage_attached(struct cqli_analysis *a, const struct model_co
                             "CQL type %s cannot be analyzed: options apply only to text and ascii "
                             "values, elements and keys; create the index on %.*s without options",
                             model_type_traits[type->kind]->name, BASE_SLICE_ARG(column->name));
+
     if (type->kind == MODEL_TYPE_BLOB ||
         (index->target == MODEL_INDEX_ENTRIES &&
          (type->params[0]->kind == MODEL_TYPE_BLOB || type->params[1]->kind == MODEL_TYPE_BLOB)))
@@ -411,9 +424,11 @@ static int add_index(struct cqli_analysis *a, const struct model_table *old,
                                   "Index %.*s is a duplicate of existing index %.*s",
                                   BASE_SLICE_ARG(index.name), BASE_SLICE_ARG(duplicate->name));
     }
+
     if (old->next_index_id == UINT32_MAX || old->index_count >= MODEL_COLUMNS_MAX)
         return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d indexes",
                             MODEL_COLUMNS_MAX);
+
     struct model_index *indexes;
     struct model_table *table = copy_table(a, old, &indexes);
     if (!table)
@@ -430,6 +445,7 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     struct model_index index = {.name = def->name};
     BASE_TRY(check_class(a, &index.index_class));
     BASE_TRY(parse_properties(a, &index));
+
     const struct model_table *table =
         model_schema_table(a->context->schema, keyspace->name, s->target.name);
     if (!table)
@@ -438,6 +454,7 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     if (table->view)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on materialized views aren't supported");
+
     if (def->name.len && !model_name_valid(def->name))
         return base_err_set(a->err, BASE_E_CONFIG, "Illegal index name %.*s",
                             BASE_SLICE_ARG(def->name));
@@ -447,6 +464,7 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
                                : base_err_set(a->err, BASE_E_INVALID, "Index '%.*s' already exists",
                                               BASE_SLICE_ARG(def->name));
     }
+
     const struct model_column *column = model_table_column(table, def->column);
     if (!column)
         return base_err_set(a->err, BASE_E_INVALID, "Column '%.*s' doesn't exist",
@@ -454,6 +472,8 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     index.column = column->id;
     index.target = convert_target(def->target, column->type);
     BASE_TRY(check_target(a, table, column, index.target));
+
+    /* SASI and storage-attached indexes have rules of their own. */
     const bool is_sai = is_storage_attached(index.index_class),
                is_vector = column->type->kind == MODEL_TYPE_VECTOR;
     if (model_index_is_sasi(&index))
@@ -465,6 +485,7 @@ static int create_index(struct cqli_analysis *a, const struct model_keyspace *ke
     /* Older releases created such indexes, and IF NOT EXISTS must still accept them. */
     if (is_sai && !find_duplicate(table, &index))
         BASE_TRY(check_storage_attached(a, column, &index));
+
     if (!def->name.len)
         BASE_TRY(generate_index_name(a, keyspace, table, column, &index.name));
     return add_index(a, table, index);
@@ -484,10 +505,12 @@ static int drop_index(struct cqli_analysis *a, const struct model_keyspace *keys
                    : base_err_set(a->err, BASE_E_INVALID, "Index '%.*s.%.*s' doesn't exist",
                                   BASE_SLICE_ARG(a->out->change.keyspace), BASE_SLICE_ARG(name));
     }
+
     struct model_index *indexes;
     struct model_table *table = copy_table(a, old, &indexes);
     if (!table)
         return cqli_no_memory(a);
+
     size_t at = (size_t)(index - old->indexes);
     memmove(indexes + at, indexes + at + 1, (table->index_count - at - 1) * sizeof *indexes);
     table->index_count--;

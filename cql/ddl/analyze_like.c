@@ -12,6 +12,7 @@ static int find_source(struct cqli_analysis *a, const struct model_table **out)
     const struct cql_name *from = &a->statement->from;
     const struct base_slice keyspace = from->keyspace.data ? from->keyspace : a->context->keyspace;
     *out = model_schema_table(a->context->schema, keyspace, from->name);
+
     if (!keyspace.len)
         return base_err_set(a->err, BASE_E_INVALID,
                             "No keyspace has been specified for the source table. USE a keyspace, "
@@ -67,6 +68,7 @@ static int copy_columns(struct cqli_analysis *a, const struct model_keyspace *ke
         base_arena_alloc(a->arena, source->column_count * sizeof *columns);
     if (!columns)
         return cqli_no_memory(a);
+
     for (size_t i = 0; i < source->column_count; i++) {
         const size_t at = source->columns_by_id[i];
         columns[at] = source->columns[at];
@@ -78,6 +80,7 @@ static int copy_columns(struct cqli_analysis *a, const struct model_keyspace *ke
         if (!base_slice_equal(source->keyspace, keyspace->name))
             BASE_TRY(move_column_type(a, keyspace, &columns[at]));
     }
+
     table->columns = columns;
     table->column_count = source->column_count;
     table->partition_key_count = source->partition_key_count;

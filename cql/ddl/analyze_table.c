@@ -86,9 +86,11 @@ static int make_draft(struct cqli_analysis *a, const struct model_table *old, st
     struct draft *draft = base_arena_zalloc(a->arena, sizeof *draft);
     if (!draft)
         return cqli_no_memory(a);
+
     size_t added = count_columns(a->statement->columns), dropped = count_names(a->statement->names);
     if (added > MODEL_COLUMNS_MAX || dropped > MODEL_COLUMNS_MAX)
         return too_many_columns_error(a);
+
     if (old)
         draft->table = *old;
     draft->column_capacity = draft->table.column_count + added;
@@ -99,6 +101,7 @@ static int make_draft(struct cqli_analysis *a, const struct model_table *old, st
         base_arena_zalloc(a->arena, (draft->dropped_capacity + 1) * sizeof *draft->dropped);
     if (!draft->columns || !draft->dropped)
         return cqli_no_memory(a);
+
     for (size_t i = 0; i < draft->table.column_count; i++)
         draft->columns[i] = old->columns[i];
     for (size_t i = 0; i < draft->table.dropped_count; i++)
@@ -176,6 +179,7 @@ static int set_key_column(struct cqli_analysis *a, struct draft *draft, struct b
         return base_err_set(a->err, BASE_E_INVALID,
                             "Duplicate column '%.*s' in PRIMARY KEY clause for table '%.*s'",
                             BASE_SLICE_ARG(name), BASE_SLICE_ARG(table));
+
     if (column->kind == MODEL_COLUMN_STATIC)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Static column '%.*s' cannot be part of the PRIMARY KEY",
@@ -184,9 +188,11 @@ static int set_key_column(struct cqli_analysis *a, struct draft *draft, struct b
         return base_err_set(a->err, BASE_E_INVALID,
                             "counter type is not supported for PRIMARY KEY column '%.*s'",
                             BASE_SLICE_ARG(name));
+
     int rc = model_type_check_key(column->type, a->err);
     if (rc != BASE_OK)
         return base_err_wrap(a->err, rc, "PRIMARY KEY column '%.*s'", BASE_SLICE_ARG(name));
+
     column->kind = kind;
     column->position = position;
     return BASE_OK;
@@ -238,6 +244,7 @@ static int clustering_order_error(struct cqli_analysis *a, const struct draft *d
 {
     const struct cql_statement *s = a->statement;
     struct base_slice name = item->name;
+
     if (!has_name(s->clustering, name))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Only clustering key columns can be defined in CLUSTERING ORDER "
@@ -287,6 +294,7 @@ static int check_compact(struct cqli_analysis *a, const struct model_table *tabl
 {
     size_t keys = table->partition_key_count + table->clustering_count,
            values = table->column_count - keys;
+
     if (table->static_count)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Static columns are not supported in COMPACT STORAGE tables");
@@ -295,6 +303,7 @@ static int check_compact(struct cqli_analysis *a, const struct model_table *tabl
             return base_err_set(
                 a->err, BASE_E_INVALID,
                 "Non-frozen collections and UDTs are not supported with COMPACT STORAGE");
+
     if (table->clustering_count == 0 && values == 0)
         return base_err_set(a->err, BASE_E_INVALID,
                             "No definition found that is not part of the PRIMARY KEY");
@@ -355,26 +364,32 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
     struct draft *draft;
     BASE_TRY(cqli_check_target_name(a, "Table"));
     BASE_TRY(make_draft(a, NULL, &draft));
+
     draft->table.id = a->context->new_id;
     draft->table.keyspace = keyspace->name;
     draft->table.name = name;
     draft->table.next_column_id = draft->table.next_index_id = 1;
     draft->table.truncated_us = INT64_MIN;
+
+    /* CREATE TABLE LIKE copies its columns from the source table. */
     if (a->statement->from.name.data) {
         BASE_TRY(cqli_copy_definition(a, keyspace, &draft->table));
         cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
         return check_counters(a, &draft->table);
     }
+
     if (compared)
         draft->table.options = compared->options;
     else
         model_table_options_default(&draft->table.options);
     draft->table.options.compact = a->statement->compact_storage;
+
     BASE_TRY(create_columns(a, keyspace, draft));
     if (a->statement->compact_storage)
         BASE_TRY(check_compact(a, &draft->table));
     BASE_TRY(cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
                                       &draft->table.id));
+
     cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
     /* The comparison reports a misplaced counter. */
     return compared ? BASE_OK : check_counters(a, &draft->table);
@@ -412,6 +427,7 @@ static int check_readded_column(struct cqli_analysis *a, const struct draft *dra
             last = &draft->dropped[i];
     if (!last)
         return BASE_OK;
+
     if (type->kind == MODEL_TYPE_COUNTER && last->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot re-add previously dropped counter column %.*s",
@@ -425,6 +441,8 @@ static int check_readded_column(struct cqli_analysis *a, const struct draft *dra
             *id = last->id;
         return BASE_OK;
     }
+
+    /* The column is incompatible with the dropped one, in its type or in being static. */
     char is[CQLI_TYPE_TEXT_SIZE], was[CQLI_TYPE_TEXT_SIZE];
     if (!same)
         return base_err_set(a->err, BASE_E_INVALID,
@@ -465,9 +483,11 @@ static int alter_add_columns(struct cqli_analysis *a, const struct model_keyspac
             return base_err_set(a->err, BASE_E_INVALID, "Column with name '%.*s' already exists",
                                 BASE_SLICE_ARG(def->name));
         }
+
         BASE_TRY(resolve_column(a, keyspace, def, &type));
         BASE_TRY(check_readded_column(a, draft, def, type, &id));
         BASE_TRY(check_counter_matches_table(a, old, def, type));
+
         if (draft->table.next_column_id == UINT32_MAX ||
             draft->table.column_count >= MODEL_COLUMNS_MAX)
             return too_many_columns_error(a);
@@ -558,6 +578,7 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
     if (a->statement->timestamp.len && !cqli_slice_to_i64(a->statement->timestamp, &time_us))
         return base_err_set(a->err, BASE_E_INVALID, "TIMESTAMP %.*s is out of range",
                             BASE_SLICE_ARG(a->statement->timestamp));
+
     for (const struct cql_name_item *item = a->statement->names; item; item = item->next) {
         struct model_column *column = find_column(draft, item->name);
         if (!column) {
@@ -565,6 +586,7 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
                 continue;
             return column_not_found_error(a, draft, item->name);
         }
+
         if (model_column_is_key(column))
             return base_err_set(a->err, BASE_E_INVALID, "Cannot drop PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
@@ -579,6 +601,7 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
                 a->err, BASE_E_INVALID,
                 "Cannot drop column %.*s on base table %.*s with materialized views",
                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(draft->table.name));
+
         BASE_TRY(record_dropped_name(a, &draft->table, column->name));
         record_dropped_column(draft, column, time_us);
         *column = draft->columns[--draft->table.column_count];
@@ -595,6 +618,7 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
                 continue;
             return cqli_undefined_column_error(a->err, &draft->table, item->name);
         }
+
         if (!model_column_is_key(column))
             return base_err_set(a->err, BASE_E_INVALID, "Cannot rename non PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
@@ -605,6 +629,7 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
                                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(item->other),
                                 BASE_SLICE_ARG(draft->table.keyspace),
                                 BASE_SLICE_ARG(draft->table.name));
+
         BASE_TRY(check_not_indexed(a, draft, column, "rename"));
         BASE_TRY(check_not_computed(a, draft, column));
         column->name = item->other;
@@ -646,12 +671,14 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
 {
     struct draft *draft;
     BASE_TRY(make_draft(a, old, &draft));
+
     if (old->options.compact && a->statement->alter == CQL_ALTER_ADD)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot add new column to a COMPACT STORAGE table");
     if (old->options.compact && old->clustering_count && a->statement->alter == CQL_ALTER_DROP)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot drop the value column of a COMPACT STORAGE table");
+
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
         BASE_TRY(alter_add_columns(a, keyspace, old, draft));
@@ -662,6 +689,7 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
     case CQL_ALTER_RENAME:
         BASE_TRY(alter_rename_columns(a, draft));
         break;
+
     case CQL_ALTER_WITH:
         BASE_TRY(
             cqli_apply_table_options(a, a->statement->properties, &draft->table.options, NULL));
@@ -672,17 +700,22 @@ static int alter_table(struct cqli_analysis *a, const struct model_keyspace *key
                 "since this value is used to TTL undelivered updates. Setting gc_grace_seconds too "
                 "low might cause undelivered updates to expire before being replayed.");
         break;
+
     case CQL_ALTER_CHECK:
     case CQL_ALTER_MASK:
         BASE_TRY(alter_column_attribute(a, draft));
         break;
+
     case CQL_ALTER_COLUMN_TYPE:
         return base_err_set(a->err, BASE_E_INVALID, "Altering column types is no longer supported");
     case CQL_ALTER_NONE:
         return base_err_set(a->err, BASE_E_SYNTAX, "ALTER TABLE takes ADD, DROP, RENAME and WITH");
     }
+
     finish_columns(draft);
     cqli_set_table_change(a, MODEL_CHANGE_TABLE_ALTER, &draft->table);
+
+    /* The rules for a whole table must still hold after the change. */
     BASE_TRY(check_static(a, &draft->table));
     BASE_TRY(check_counters(a, &draft->table));
     return detect_unchanged(a, old, &a->out->nothing);

@@ -45,6 +45,7 @@ static int add_field(struct cqli_analysis *a, const struct model_keyspace *keysp
     if (draft->type.param_count == FIELDS_MAX)
         return base_err_set(a->err, BASE_E_LIMIT, "a user type can have at most %d fields",
                             FIELDS_MAX);
+
     int rc = cqli_resolve_type(a, keyspace, def->type, &type);
     if (rc == BASE_OK && type->kind == MODEL_TYPE_COUNTER)
         rc = base_err_set(a->err, BASE_E_INVALID, "A user type cannot contain counters");
@@ -56,6 +57,7 @@ static int add_field(struct cqli_analysis *a, const struct model_keyspace *keysp
         rc = base_err_set(a->err, BASE_E_INVALID, "a field cannot be static");
     if (rc != BASE_OK)
         return base_err_wrap(a->err, rc, "field %.*s", BASE_SLICE_ARG(def->name));
+
     draft->names[draft->type.param_count] = def->name;
     draft->params[draft->type.param_count++] = type;
     return BASE_OK;
@@ -67,9 +69,11 @@ static int create_type(struct cqli_analysis *a, const struct model_keyspace *key
     if (cqli_type_name_is_builtin(a->out->change.name))
         return base_err_set(a->err, BASE_E_INVALID, "Invalid (reserved) user type name %.*s",
                             BASE_SLICE_ARG(a->out->change.name));
+
     struct draft *draft = new_draft(a);
     if (!draft)
         return cqli_no_memory(a);
+
     for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
         if (find_field(draft, def->name, &at))
             return base_err_set(a->err, BASE_E_INVALID,
@@ -77,6 +81,7 @@ static int create_type(struct cqli_analysis *a, const struct model_keyspace *key
                                 BASE_SLICE_ARG(def->name), BASE_SLICE_ARG(a->out->change.name));
         BASE_TRY(add_field(a, keyspace, draft, def));
     }
+
     a->out->change.kind = MODEL_CHANGE_TYPE_CREATE;
     a->out->change.type_new = &draft->type;
     return BASE_OK;
@@ -158,6 +163,8 @@ static int alter_type(struct cqli_analysis *a, const struct model_keyspace *keys
     if (old->type->param_count > FIELDS_MAX)
         return base_err_set(a->err, BASE_E_LIMIT, "a user type can have at most %d fields",
                             FIELDS_MAX);
+
+    /* The draft starts as a copy of the existing type. */
     for (uint32_t i = 0; i < old->type->param_count; i++) {
         draft->names[i] = old->type->field_names[i];
         draft->params[i] = old->type->params[i];
@@ -167,6 +174,7 @@ static int alter_type(struct cqli_analysis *a, const struct model_keyspace *keys
     draft->type.param_count = old->type->param_count;
     a->out->change.kind = MODEL_CHANGE_TYPE_ALTER;
     a->out->change.type_new = &draft->type;
+
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
         return alter_add_fields(a, keyspace, draft);
@@ -196,12 +204,14 @@ int cqli_analyze_type(struct cqli_analysis *a)
     }
     if (rc != BASE_OK)
         return rc;
+
     a->out->change.name = a->statement->target.name;
     const struct model_user_type *old =
         model_schema_type(a->context->schema, keyspace->name, a->out->change.name);
     a->out->nothing = a->statement->conditional && create == !!old;
     if (a->out->nothing)
         return BASE_OK;
+
     if (create && old)
         return base_err_set(a->err, BASE_E_INVALID, "A user type with name '%.*s' already exists",
                             BASE_SLICE_ARG(old->name));
@@ -210,6 +220,7 @@ int cqli_analyze_type(struct cqli_analysis *a)
                             a->statement->kind == CQL_ALTER_TYPE ? "Type %.*s.%.*s doesn't exist"
                                                                  : "Type '%.*s.%.*s' doesn't exist",
                             TYPE_ARG(a));
+
     if (create)
         return create_type(a, keyspace);
     if (a->statement->kind == CQL_ALTER_TYPE)

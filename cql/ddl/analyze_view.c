@@ -30,6 +30,7 @@ static int check_selector(struct cqli_analysis *a, const struct draft *draft,
                           const struct cql_selector *selector)
 {
     struct base_slice source = selector->term->source;
+
     if (selector->alias.len)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot use aliases when defining a materialized view (got %.*s AS "
@@ -111,6 +112,7 @@ static int add_key_columns(struct cqli_analysis *a, struct draft *draft,
                 "Duplicate column '%.*s' in PRIMARY KEY clause for materialized view '%.*s'",
                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(draft->table.name));
         BASE_TRY(check_key_type(a, column));
+
         struct model_column *to = &draft->columns[draft->table.column_count++];
         *to = *column;
         to->kind = kind;
@@ -146,6 +148,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
 {
     char missing[512] = "", others[512] = "";
     size_t count = 0;
+
     for (size_t i = 0; i < draft->from->column_count; i++)
         if (model_column_is_key(&draft->from->columns[i]) &&
             !find_column(draft, draft->from->columns[i].name))
@@ -156,6 +159,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
             "Cannot create materialized view '%.*s' without primary key columns %s from base table "
             "'%.*s'",
             BASE_SLICE_ARG(draft->table.name), missing, BASE_SLICE_ARG(draft->from->name));
+
     for (size_t i = 0; i < draft->table.column_count; i++)
         if (!model_column_is_key(model_table_column(draft->from, draft->columns[i].name))) {
             cqli_append_name(others, sizeof others, draft->columns[i].name);
@@ -242,6 +246,7 @@ static int build_view(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_statement *s = a->statement;
     struct model_table *table = &draft->table;
+
     BASE_TRY(check_select(a, draft));
     BASE_TRY(add_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY,
                              &table->partition_key_count));
@@ -251,6 +256,7 @@ static int build_view(struct cqli_analysis *a, struct draft *draft)
     BASE_TRY(check_keys(a, draft));
     BASE_TRY(set_conditions(a, draft));
     BASE_TRY(set_options(a, draft));
+
     /* The other columns keep the base table's order, which is by name. */
     for (size_t i = 0; i < draft->from->column_count; i++)
         if (is_selected(s, draft->from->columns[i].name) &&
@@ -270,6 +276,7 @@ static int make_view_change(struct cqli_analysis *a, const struct model_keyspace
     draft->columns = base_arena_zalloc(a->arena, (from->column_count + 1) * sizeof *draft->columns);
     if (!draft->columns)
         return cqli_no_memory(a);
+
     draft->view = (struct model_view){.table_id = from->id, .all_columns = s->select.star};
     draft->table = (struct model_table){.id = a->context->new_id,
                                         .keyspace = keyspace->name,
@@ -279,6 +286,7 @@ static int make_view_change(struct cqli_analysis *a, const struct model_keyspace
                                         .next_column_id = from->next_column_id,
                                         .next_index_id = 1,
                                         .truncated_us = INT64_MIN};
+
     BASE_TRY(build_view(a, draft));
     cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
     return BASE_OK;
@@ -311,11 +319,13 @@ static int create_view(struct cqli_analysis *a, const struct model_keyspace *key
     if (!base_slice_equal(base_keyspace_name, keyspace->name))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create a materialized view on a table in a different keyspace");
+
     const struct model_table *from =
         model_schema_table(a->context->schema, keyspace->name, s->from.name);
     if (!from || from->view)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Base table '%.*s' doesn't exist",
                             BASE_SLICE_ARG(s->from.name));
+
     BASE_TRY(cqli_check_target_name(a, "Table"));
     if (old && !old->view)
         return base_err_set(a->err, BASE_E_INVALID,
@@ -330,6 +340,7 @@ static int create_view(struct cqli_analysis *a, const struct model_keyspace *key
                                   "Cannot add already existing table \"%.*s\" to "
                                   "keyspace \"%.*s\"",
                                   BASE_SLICE_ARG(old->name), BASE_SLICE_ARG(old->keyspace));
+
     BASE_TRY(check_base_supports_views(a, from));
     return make_view_change(a, keyspace, from);
 }
@@ -358,14 +369,17 @@ int cqli_analyze_view(struct cqli_analysis *a)
     const struct model_keyspace *keyspace;
     const struct cql_statement *s = a->statement;
     struct model_change *change = &a->out->change;
+
     int rc = cqli_resolve_target_keyspace(a, &keyspace);
     change->name = s->target.name;
     if (rc != BASE_OK && (rc != BASE_E_NOTFOUND || s->kind == CQL_CREATE_VIEW))
         return rc;
+
     const struct model_table *old =
         keyspace ? model_schema_table(a->context->schema, keyspace->name, change->name) : NULL;
     if (s->kind == CQL_CREATE_VIEW)
         return create_view(a, keyspace, old);
+
     if (!old || !old->view) {
         a->out->nothing = s->conditional;
         return s->conditional
@@ -374,6 +388,7 @@ int cqli_analyze_view(struct cqli_analysis *a)
                                   "Materialized view '%.*s.%.*s' doesn't exist",
                                   BASE_SLICE_ARG(change->keyspace), BASE_SLICE_ARG(change->name));
     }
+
     if (s->kind == CQL_ALTER_VIEW)
         return alter_view(a, old);
     change->kind = MODEL_CHANGE_TABLE_DROP;

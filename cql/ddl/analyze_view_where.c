@@ -42,6 +42,7 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
     if (relation->left == CQL_LEFT_TOKEN)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use token relation when defining a materialized view");
+
     struct base_slice name = relation->columns->name;
     const struct model_column *column;
     BASE_TRY(cqli_column_find(p, name, &column));
@@ -51,6 +52,7 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
                             "Non-primary key columns can only be restricted with 'IS NOT NULL' "
                             "(got: %.*s restricted illegally)",
                             BASE_SLICE_ARG(name));
+
     if (!has_explicit_operands(relation))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operand %.*s in a materialized view's WHERE clause: write "
@@ -201,6 +203,7 @@ static int add_relation(struct where *w, const struct cql_relation *relation)
         condition->extra_column_count = width - 1;
         return evaluate_operands(&w->prepare, relation, &condition->value);
     }
+
     /* The equality (c, d) = (1, 2) is stored as c = 1 AND d = 2. */
     const struct cql_term *term =
         relation->left == CQL_LEFT_TUPLE ? relation->value->items : relation->value;
@@ -222,17 +225,21 @@ int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *t
                                   .table = table,
                                   .calls = &cqli_native_calls,
                                   .err = a->err}};
+
     if (a->statement->bind_count)
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Bind variables are not allowed in CREATE MATERIALIZED VIEW statements");
     BASE_TRY(check_relations(&w.prepare, relations));
+
+    /* A relation yields at most one condition for each of its columns. */
     size_t capacity = 1;
     for (const struct cql_relation *relation = relations; relation; relation = relation->next)
         capacity += count_columns(relation);
     w.conditions = base_arena_alloc(a->arena, capacity * sizeof *w.conditions);
     if (!w.conditions)
         return cqli_no_memory(a);
+
     for (const struct cql_relation *i = relations; i; i = i->next)
         BASE_TRY(add_relation(&w, i));
     view->conditions = w.conditions;

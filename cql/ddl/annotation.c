@@ -32,12 +32,14 @@ static const struct base_slice *find_text(const struct cql_statement *s,
     const struct model_table *table = c->table_new;
     const struct model_type *type = c->type_new;
     const enum cql_object_kind object = s->annotation.object;
+
     if (object == CQL_OBJECT_KEYSPACE && c->keyspace_new)
         return select_text(s, &c->keyspace_new->annotation);
     if (object == CQL_OBJECT_TABLE && table)
         return s->kind == CQL_COMMENT ? &table->options.comment : &table->label;
     if (object == CQL_OBJECT_TYPE && type)
         return select_text(s, &type->annotations[0]);
+
     if (object == CQL_OBJECT_COLUMN && table) {
         const struct model_column *column = model_table_column(table, s->annotation.member);
         return column ? select_text(s, &column->annotation) : NULL;
@@ -118,6 +120,7 @@ static int copy_table(struct cqli_analysis *a)
 {
     const struct model_keyspace *keyspace;
     BASE_TRY(cqli_resolve_target_keyspace(a, &keyspace));
+
     const struct model_table *old =
         model_schema_table(a->context->schema, keyspace->name, a->statement->target.name);
     if (!old)
@@ -128,6 +131,7 @@ static int copy_table(struct cqli_analysis *a)
             a->err, BASE_E_INVALID,
             "Cannot set %s on non-regular table '%.*s.%.*s'; set it on the view's base table",
             get_noun(a->statement), TARGET_ARG(a));
+
     struct model_table *table = base_arena_alloc(a->arena, sizeof *table);
     struct model_column *columns = base_arena_alloc(a->arena, old->column_count * sizeof *columns);
     if (!table || !columns)
@@ -142,11 +146,13 @@ static int copy_type(struct cqli_analysis *a)
 {
     const struct model_keyspace *keyspace;
     BASE_TRY(cqli_resolve_target_keyspace(a, &keyspace));
+
     const struct model_user_type *old =
         model_schema_type(a->context->schema, keyspace->name, a->statement->target.name);
     if (!old)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Type '%.*s.%.*s' doesn't exist",
                             TARGET_ARG(a));
+
     const size_t size = ((size_t)old->type->param_count + 1) * sizeof(struct model_annotation);
     struct model_type *type = base_arena_alloc(a->arena, sizeof *type);
     struct model_annotation *annotations = base_arena_zalloc(a->arena, size);
@@ -156,6 +162,7 @@ static int copy_type(struct cqli_analysis *a)
     if (type->annotations)
         memcpy(annotations, type->annotations, size);
     type->annotations = annotations;
+
     a->out->change.kind = MODEL_CHANGE_TYPE_ALTER;
     a->out->change.name = a->statement->target.name;
     a->out->change.type_new = type;
@@ -182,16 +189,21 @@ int cqli_analyze_annotation(struct cqli_analysis *a)
     const struct cql_statement *s = a->statement;
     const struct cql_annotation_def *def = &s->annotation;
     const bool is_in_type = def->object == CQL_OBJECT_TYPE || def->object == CQL_OBJECT_FIELD;
+
     BASE_TRY(check_length(a));
+
+    /* The text is replaced within a copy of the object's definition. */
     if (def->object == CQL_OBJECT_KEYSPACE)
         BASE_TRY(copy_keyspace(a));
     else
         BASE_TRY(is_in_type ? copy_type(a) : copy_table(a));
+
     const struct base_slice *text = find_text(s, &a->out->change);
     if (!text)
         return base_err_set(a->err, BASE_E_INVALID, "%s '%.*s' doesn't exist in %s '%.*s.%.*s'",
                             is_in_type ? "Field" : "Column", BASE_SLICE_ARG(def->member),
                             is_in_type ? "type" : "table", TARGET_ARG(a));
+
     if (def->provider.len)
         cqli_ddl_warn(a, "The label is stored, but its provider has no effect; omit FOR");
     a->out->nothing = !replace_text(s, &a->out->change, text);

@@ -249,6 +249,8 @@ static void put_columns(struct base_buf *out, const struct model_table *t, bool 
 {
     bool has_single_key = t->partition_key_count == 1 && t->clustering_count == 0;
     const char *separator = "\n    ";
+
+    /* Each kind of column gets two passes: one for single-cell columns and one for the others. */
     for (int pass = 0; pass < 2 * (MODEL_COLUMN_REGULAR + 1); pass++)
         for (size_t i = 0; i < t->column_count; i++) {
             const struct model_column *column = &t->columns[i];
@@ -261,6 +263,7 @@ static void put_columns(struct base_buf *out, const struct model_table *t, bool 
             base_buf_add_str(out, has_single_key && i == 0 ? " PRIMARY KEY" : "");
             separator = ",\n    ";
         }
+
     for (size_t i = 0; internals && i < t->dropped_count; i++) {
         const struct model_dropped_column *drop = &t->dropped[i];
         if (find_next_drop(t, drop->name, 0) != drop)
@@ -268,6 +271,7 @@ static void put_columns(struct base_buf *out, const struct model_table *t, bool 
         base_buf_add_str(out, separator);
         put_column(out, drop->name, drop->type, drop->is_static);
     }
+
     if (has_single_key)
         return;
     base_buf_add_str(out, ",\n    ");
@@ -333,6 +337,7 @@ static void put_drops(struct base_buf *out, const struct model_table *t)
         const struct model_column *current = model_table_column(t, name);
         if (drop != &t->dropped[i])
             continue;
+
         for (; drop; drop = next) {
             put_alter(out, t, "DROP");
             put_name(out, name);
@@ -344,6 +349,7 @@ static void put_drops(struct base_buf *out, const struct model_table *t)
                 base_buf_add_str(out, ";");
             }
         }
+
         if (current) {
             put_alter(out, t, "ADD");
             put_live_column(out, current);
@@ -384,6 +390,7 @@ static void put_table_options(struct base_buf *out, bool *has_option,
         union model_table_option_ref at = model_table_option_get_ref(o, row);
         if (row->on && !*at.flag) /* Cassandra 5 lacks this option, so it is omitted when off. */
             continue;
+
         put_option(out, has_option, row->name);
         switch (row->kind) {
         case MODEL_OPTION_I32:
@@ -426,6 +433,7 @@ int cqli_describe_table(const struct model_table *table, bool is_virtual, bool i
                         bool as_declared, struct base_buf *out)
 {
     size_t start = out->len;
+
     if (is_virtual) {
         base_buf_add_str(out, "/*\nWarning: Table ");
         put_qualified(out, table->keyspace, table->name);
@@ -433,6 +441,7 @@ int cqli_describe_table(const struct model_table *table, bool is_virtual, bool i
             out,
             " is a virtual table and cannot be recreated with CQL.\nStructure, for reference:\n");
     }
+
     base_buf_add_str(out, is_virtual ? "VIRTUAL TABLE " : "CREATE TABLE ");
     put_qualified(out, table->keyspace, table->name);
     base_buf_add_str(out, " (");
@@ -442,6 +451,7 @@ int cqli_describe_table(const struct model_table *table, bool is_virtual, bool i
     else
         put_columns(out, table, internals);
     base_buf_add_str(out, "\n)");
+
     bool has_option = false;
     if (internals && !(as_declared && model_table_has_counters(table)))
         put_id(out, &has_option, table); /* see cql_describe_table_script() */
@@ -457,6 +467,7 @@ int cqli_describe_table(const struct model_table *table, bool is_virtual, bool i
     } else {
         put_table_options(out, &has_option, &table->options, false);
     }
+
     base_buf_add_str(out, is_virtual ? ";\n*/" : ";");
     if (internals)
         put_drops(out, table);
@@ -544,13 +555,16 @@ static void put_condition(struct base_buf *out, const struct model_table *table,
     BASE_ASSERT(column); /* guaranteed by schema validation */
     const struct model_type *type = column->type;
     size_t width = 1 + (size_t)c->extra_column_count;
+
     base_buf_add_str(out, width > 1 ? "(" : "");
     put_names(out, column, width);
     base_buf_add_str(out, width > 1 ? ")" : "");
+
     if (c->is_negated && c->test == MODEL_VIEW_EQ)
         base_buf_add_str(out, " != ");
     else
         base_buf_addf(out, "%s%s", c->is_negated ? " NOT" : "", tests[c->test]);
+
     if (c->test == MODEL_VIEW_IN || width > 1)
         put_operands(out, column, width, c->value);
     else if (c->test == MODEL_VIEW_CONTAINS)
@@ -583,6 +597,7 @@ int cqli_describe_view(const struct model_table *view, const struct model_table 
                        bool internals, struct base_buf *out)
 {
     size_t start = out->len;
+
     base_buf_add_str(out, "CREATE MATERIALIZED VIEW ");
     put_qualified(out, view->keyspace, view->name);
     base_buf_add_str(out, " AS\n    SELECT ");
@@ -590,6 +605,7 @@ int cqli_describe_view(const struct model_table *view, const struct model_table 
         base_buf_add_str(out, "*");
     else
         put_names(out, view->columns, view->column_count);
+
     base_buf_add_str(out, "\n    FROM ");
     put_qualified(out, table->keyspace, table->name);
     base_buf_add_str(out, "\n    WHERE ");
@@ -597,6 +613,7 @@ int cqli_describe_view(const struct model_table *view, const struct model_table 
     base_buf_add_str(out, "\n    ");
     put_primary_key(out, view);
     base_buf_add_str(out, "\n");
+
     bool has_option = false;
     if (internals)
         put_id(out, &has_option, view);
@@ -631,6 +648,7 @@ static void put_index_options(struct base_buf *out, const struct model_index *in
     struct model_option items[MODEL_INDEX_OPTION_COUNT + 1];
     char metric[MODEL_METRIC_NAME_LEN_MAX];
     struct model_options options = {items, 0};
+
     for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
         const char *value = model_index_get_option(index, &model_index_options[i]);
         if (value)
@@ -642,6 +660,7 @@ static void put_index_options(struct base_buf *out, const struct model_index *in
                                                        model_index_spell_metric(index, metric)};
     if (index->sasi_options.count)
         options = index->sasi_options;
+
     if (options.count) {
         base_buf_add_str(out, " WITH OPTIONS = ");
         put_map(out, &options, NULL);
@@ -658,6 +677,7 @@ int cql_describe_index(const struct model_table *table, const struct model_index
     size_t start = out->len;
     const struct model_column *column = model_table_column_by_id(table, index->column);
     BASE_ASSERT(column);
+
     base_buf_add_str(out, index->index_class.len ? "CREATE CUSTOM INDEX " : "CREATE INDEX ");
     put_name(out, index->name);
     base_buf_add_str(out, " ON ");
@@ -667,6 +687,7 @@ int cql_describe_index(const struct model_table *table, const struct model_index
         base_buf_add_str(out, targets[index->target]);
     put_name(out, column->name);
     base_buf_add_str(out, index->target != MODEL_INDEX_VALUE ? "))" : ")");
+
     if (index->index_class.len) {
         base_buf_add_str(out, " USING ");
         put_string(out, index->index_class);
@@ -723,12 +744,14 @@ int cql_describe_table_script(const struct model_schema *schema, const struct mo
 {
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, table->keyspace);
     const size_t script_start = out->len;
+
     bool *is_written = calloc(keyspace->type_count + 1, sizeof *is_written);
     if (!is_written)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < table->column_count; i++)
         put_used_types(out, keyspace, table->columns[i].type, is_written);
     free(is_written);
+
     size_t start = out->len;
     if (table->view)
         finish_create(out, start, "VIEW",
@@ -737,6 +760,7 @@ int cql_describe_table_script(const struct model_schema *schema, const struct mo
                                          true, out));
     else
         finish_create(out, start, "TABLE", cqli_describe_table(table, false, true, true, out));
+
     for (size_t i = 0; i < table->index_count; i++) {
         start = out->len;
         finish_create(out, start, "INDEX", cql_describe_index(table, &table->indexes[i], out));

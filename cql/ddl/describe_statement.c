@@ -165,9 +165,12 @@ static int put_table(struct describe *d, const struct model_table *table)
     BASE_TRY(begin_row(d, table->keyspace, "table", table->name));
     if (!d->has_create_statement)
         return BASE_OK;
+
     BASE_TRY(
         put_cell(d, cqli_describe_table(table, cql_keyspace_is_virtual(table->keyspace),
                                         d->statement->describe.with_internals, false, &d->text)));
+
+    /* The indexes are listed in the order of their names. */
     struct named *list = new_list(d, table->index_count);
     if (!list)
         return base_err_no_memory(d->err, NULL);
@@ -176,6 +179,7 @@ static int put_table(struct describe *d, const struct model_table *table)
     qsort(list, table->index_count, sizeof *list, compare_named);
     for (size_t i = 0; i < table->index_count; i++)
         BASE_TRY(put_index(d, table, list[i].object));
+
     for (size_t i = 0; i < table->view_count; i++)
         BASE_TRY(put_view(d, table->views[i]));
     return BASE_OK;
@@ -333,6 +337,7 @@ static int describe_named_object(struct describe *d)
     const struct model_table *table;
     const struct model_index *index;
     BASE_TRY(resolve_keyspace(d, target->keyspace, &keyspace));
+
     switch (d->statement->describe.what) {
     case CQL_DESCRIBE_TABLE:
         table = find_table(keyspace, name);
@@ -430,12 +435,14 @@ static int make_columns(struct describe *d)
 {
     static const char *const element[] = {"keyspace_name", "type", "name", "create_statement"};
     static const char *const cluster[] = {"cluster", "partitioner", "snitch"};
+
     enum cql_describe_target what = d->statement->describe.what;
     const char *const *names = what == CQL_DESCRIBE_CLUSTER ? cluster : element;
     d->has_create_statement = what != CQL_DESCRIBE_CLUSTER && what != CQL_DESCRIBE_KEYSPACES &&
                               what != CQL_DESCRIBE_TABLES && what != CQL_DESCRIBE_TYPES &&
                               what != CQL_DESCRIBE_FUNCTIONS && what != CQL_DESCRIBE_AGGREGATES;
     size_t count = d->has_create_statement ? 4 : 3;
+
     struct cql_column_spec *specs = base_arena_zalloc(d->arena, count * sizeof *specs);
     if (!specs)
         return base_err_no_memory(d->err, NULL);
@@ -443,6 +450,7 @@ static int make_columns(struct describe *d)
         specs[i] =
             (struct cql_column_spec){BASE_SLICE_LIT("system"), BASE_SLICE_LIT("describe"),
                                      base_slice_str(names[i]), model_type_scalar(MODEL_TYPE_TEXT)};
+
     d->out->kind = CQL_RESULT_ROWS;
     d->out->columns = specs;
     d->out->column_count = count;

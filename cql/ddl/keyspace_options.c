@@ -20,9 +20,11 @@ static int check_factor(struct cqli_analysis *a, struct base_slice value)
         return base_err_set(a->err, BASE_E_CONFIG,
                             "Transient replication ('%.*s') is not supported",
                             BASE_SLICE_ARG(value));
+
     if (!cqli_slice_to_i64(value, &factor))
         return base_err_set(a->err, BASE_E_CONFIG, "Replication factor must be numeric; found %.*s",
                             BASE_SLICE_ARG(value));
+
     if (factor < 0)
         return base_err_set(a->err, BASE_E_CONFIG,
                             "Replication factor must be non-negative, found %.*s",
@@ -122,6 +124,8 @@ static int check_topology_strategy(struct cqli_analysis *a, const struct model_o
         BASE_TRY(check_factor(a, map->items[i].value));
     if (a->context->centre_count == 0)
         return map->count ? BASE_OK : cqli_map_put(a, map, "replication_factor", default_factor);
+
+    /* The option replication_factor is shorthand for a factor in each datacenter. */
     struct base_slice factor = cqli_map_take(map, "replication_factor");
     if (!factor.data && map->count == 0) {
         factor = model_options_get(old, "replication_factor");
@@ -190,11 +194,13 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
     struct base_slice class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
     if (!class.data)
         return base_err_set(a->err, BASE_E_CONFIG, "Missing mandatory replication strategy class");
+
     for (size_t i = 0; i < map.count; i++) {
         struct base_slice *factor = &map.items[i].value;
         if (factor->len > 2 && memcmp(factor->data + factor->len - 2, "/0", 2) == 0)
             factor->len -= 2; /* none of the replicas is transient */
     }
+
     if (base_slice_equal(name, BASE_SLICE_LIT("SimpleStrategy")))
         BASE_TRY(check_simple_strategy(a, &map));
     else if (base_slice_equal(name, BASE_SLICE_LIT("NetworkTopologyStrategy")))
@@ -209,6 +215,7 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
             "Unable to find replication strategy class '%.*s': the supported classes "
             "are SimpleStrategy and NetworkTopologyStrategy",
             BASE_SLICE_ARG(class));
+
     BASE_TRY(cqli_map_put(a, &map, "class", name));
     return cqli_map_to_options(a, &map, out);
 }
@@ -239,6 +246,7 @@ int cqli_apply_keyspace_options(struct cqli_analysis *a, struct model_keyspace *
                                 BASE_SLICE_ARG(p->name));
         }
     }
+
     if (!has_replication)
         return base_err_set(a->err, BASE_E_INVALID, "Missing mandatory option 'replication'");
     warn_of_high_factors(a, &keyspace->replication);

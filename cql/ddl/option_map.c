@@ -34,6 +34,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
     size_t i = text.len && (text.data[0] == '-' || text.data[0] == '+'), digits = 0;
     double mantissa = 0, scale = 1;
     int64_t exponent = 0, fraction_digits = 0;
+
     for (bool point = false; i < text.len && (text.data[i] | 0x20) != 'e'; i++) {
         unsigned digit = text.data[i] - (unsigned)'0';
         if (text.data[i] == '.' && !point) {
@@ -47,6 +48,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
     }
     if (digits == 0)
         return false;
+
     if (i < text.len) {
         struct base_slice rest = base_slice(text.data + i + 1, text.len - i - 1);
         if (rest.len > 1 && rest.data[0] == '+' && rest.data[1] != '-')
@@ -54,6 +56,7 @@ bool cqli_slice_to_double(struct base_slice text, double *out)
         if (!cqli_slice_to_i64(rest, &exponent) || exponent < -300 || exponent > 300)
             return false;
     }
+
     exponent -= fraction_digits;
     for (int64_t k = exponent < 0 ? -exponent : exponent; k > 0; k--)
         scale *= 10;
@@ -88,6 +91,7 @@ int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct c
     if (term->kind != CQL_TERM_MAP)
         return base_err_set(a->err, BASE_E_SYNTAX,
                             "Invalid value for property '%s'. It should be a map.", what);
+
     for (const struct cql_term *key = term->items; key; key = key->next->next) {
         const struct cql_term *value = key->next;
         BASE_ASSERT(value);
@@ -101,6 +105,7 @@ int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct c
         if (cqli_map_find(map, key->text) < map->count)
             return base_err_set(a->err, BASE_E_SYNTAX, "property %s: duplicate option '%.*s'", what,
                                 BASE_SLICE_ARG(key->text));
+
         map->items[map->count++] = (struct model_option){key->text, value->text};
     }
     return BASE_OK;

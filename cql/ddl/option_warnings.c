@@ -48,6 +48,7 @@ void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_prop
     size_t known_extensions = model_options_get(extensions, MODEL_TOMBSTONE_GC_KEY).data ? 1 : 0;
     for (size_t i = 0; i < extensions->count; i++)
         known_extensions += model_is_sql_extension(extensions->items[i].key);
+
     char names[NAMES_SIZE] = "";
     for (const struct cql_property *p = properties; p; p = p->next) {
         for (size_t i = 0; i < BASE_COUNT(ignored_options); i++)
@@ -60,6 +61,7 @@ void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_prop
             extensions->count > known_extensions)
             cqli_append_name(names, sizeof names, p->name);
     }
+
     if (names[0])
         cqli_ddl_warn(a,
                       !strchr(names, ',') ? "The table option %s is stored but has no effect"

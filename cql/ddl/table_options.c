@@ -148,12 +148,14 @@ static int put_policy(struct base_slice s, struct base_buf *out)
         return base_buf_put_slice(out, LIT("ALWAYS"));
     if (base_slice_equal_nocase(s, LIT("NEVER")) || base_slice_equal_nocase(s, LIT("NONE")))
         return base_buf_put_slice(out, LIT("NEVER"));
+
     bool min = s.len > 5 && base_slice_equal_nocase(base_slice(s.data, 4), LIT("MIN("));
     if (!min && !(s.len > 5 && base_slice_equal_nocase(base_slice(s.data, 4), LIT("MAX("))))
         return put_threshold(s, out);
     const uint8_t *comma = memchr(s.data, ',', s.len);
     if (!comma || s.data[s.len - 1] != ')')
         return BASE_E_INVALID;
+
     struct base_slice y = base_slice(comma + 1, (size_t)(s.data + s.len - 1 - (comma + 1)));
     while (y.len && y.data[0] == ' ')
         y = base_slice(y.data + 1, y.len - 1);
@@ -164,6 +166,7 @@ static int put_policy(struct base_slice s, struct base_buf *out)
         x = y;
         y = other;
     }
+
     base_buf_add_str(out, min ? "MIN(" : "MAX(");
     base_buf_record(out, put_threshold(x, out));
     base_buf_add_str(out, ",");
@@ -249,6 +252,7 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
     BASE_TRY(cqli_map_from_term(o->a, "caching", o->value, &map));
     struct base_slice keys = cqli_map_take(&map, "keys"),
                       rows_text = cqli_map_take(&map, "rows_per_partition");
+
     const bool caches_keys = keys.data && base_slice_equal_nocase(keys, LIT("ALL"));
     const int32_t rows = parse_cached_rows(rows_text);
     if (keys.data && !caches_keys && !base_slice_equal_nocase(keys, LIT("NONE")))
@@ -261,6 +265,7 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
                             "Invalid value '%.*s' for caching sub-option 'rows_per_partition': "
                             "only 'ALL', 'NONE', and integer values are allowed",
                             BASE_SLICE_ARG(rows_text));
+
     snprintf(digits, sizeof digits, "%d", (int)rows);
     const char *normal = rows == 0 ? "NONE" : rows == INT32_MAX ? "ALL" : digits;
     if (base_arena_copy(o->a->arena, base_slice_str(normal), &rows_text) != BASE_OK)
@@ -269,6 +274,7 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
         return base_err_set(o->a->err, BASE_E_CONFIG,
                             "Properties specified [%.*s] are not understood by caching",
                             BASE_SLICE_ARG(map.items[0].key));
+
     BASE_TRY(cqli_map_put(o->a, &map, "keys", caches_keys ? LIT("ALL") : LIT("NONE")));
     BASE_TRY(cqli_map_put(o->a, &map, "rows_per_partition", rows_text));
     return cqli_map_to_options(o->a, &map, at.map);
@@ -371,6 +377,7 @@ static int compression(const struct option *o, union model_table_option_ref at)
     BASE_TRY(cqli_map_from_term(o->a, "compression", o->value, &map));
     struct base_slice enabled = cqli_map_take(&map, "enabled"),
                       class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
+
     if (o->value->item_count == 0 ||
         (enabled.data && !base_slice_equal_nocase(enabled, LIT("true")))) {
         if (map.count || class.data)
@@ -380,6 +387,7 @@ static int compression(const struct option *o, union model_table_option_ref at)
         BASE_TRY(cqli_map_put(o->a, &map, "enabled", LIT("false")));
         return cqli_map_to_options(o->a, &map, at.map);
     }
+
     if (!class.data)
         return base_err_set(o->a->err, BASE_E_CONFIG,
                             "Missing sub-option 'class' for the 'compression' option.");
@@ -394,6 +402,7 @@ static int compression(const struct option *o, union model_table_option_ref at)
             "Could not create Compression for type %.*s: the supported classes are LZ4Compressor, "
             "ZstdCompressor, SnappyCompressor, DeflateCompressor and NoopCompressor",
             BASE_SLICE_ARG(class));
+
     stored = map;
     BASE_TRY(check_compression(o->a, name, &map, &stored));
     BASE_TRY(cqli_map_put(o->a, &stored, "class", name));
@@ -554,18 +563,21 @@ int cqli_apply_table_options(struct cqli_analysis *a, const struct cql_property 
         struct option o = {a, p->name, p->value};
         BASE_TRY(set_property(&o, options, id));
     }
+
     /* A new table (`id` is set) with leveled compaction has a different Bloom filter default. */
     if (id && !a->context->compares_only &&
         !has_property(properties, LIT("bloom_filter_fp_chance")) &&
         base_slice_equal(model_options_get(&options->compaction, "class"),
                          LIT("LeveledCompactionStrategy")))
         options->bloom_filter_fp_chance = 0.1;
+
     if (options->max_index_interval < options->min_index_interval)
         return base_err_set(
             a->err, BASE_E_CONFIG,
             "max_index_interval must be greater than or equal to min_index_interval "
             "(%d) (got %d)",
             (int)options->min_index_interval, (int)options->max_index_interval);
+
     cqli_warn_of_ignored_options(a, properties, options);
     return BASE_OK;
 }

@@ -33,6 +33,8 @@ static int explain_invalid_value(const struct model_type *type, struct base_slic
     const bool fields = model_type_has_fields(type);
     if (type->kind < MODEL_TYPE_LIST)
         return model_scalar_report_invalid(type, bytes, err);
+
+    /* The error of a composite value is that of its first invalid element. */
     if (!model_elements_begin(&it, type, bytes))
         return base_err_set(err, BASE_E_INVALID, "Not enough bytes to read a %s",
                             type_noun(type, text));
@@ -50,6 +52,7 @@ static int explain_invalid_value(const struct model_type *type, struct base_slic
         if (!is_null && model_value_validate(inner, element, NULL) != BASE_OK)
             return explain_invalid_value(inner, element, err);
     }
+
     if (base_reader_left(&it.reader))
         return fields
                    ? base_err_set(err, BASE_E_INVALID,
@@ -70,10 +73,12 @@ int cqli_value_check_and_normalize(struct base_arena *arena, const struct model_
         int rc = explain_invalid_value(type, bytes, err);
         return rc == BASE_OK ? base_err_set(err, BASE_E_INVALID, "Invalid value") : rc;
     }
+
     if (!needs_normalization(type)) {
         *out = bytes;
         return BASE_OK;
     }
+
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = model_value_normalize(type, bytes, &buf, err);

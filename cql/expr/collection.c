@@ -142,12 +142,15 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
                                                                                : CQLI_MATCH_WEAK;
         return BASE_OK;
     }
+
+    /* Parentheses around a single term only group it, unless a tuple is expected. */
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 && type->kind != MODEL_TYPE_TUPLE)
         return cqli_term_match(scope, term->items, type, out);
     if (is_map_of_columns(scope, term, type))
         BASE_TRY(rewrite_as_map_of_columns(scope, term, &term));
     if (!cqli_term_has_intrinsic_type(term))
         return match_items(scope, term, type, out);
+
     if (term->kind == CQL_TERM_CALL && scope->p->calls->takes_receiver(term)) {
         *out = CQLI_MATCH_WEAK;
         return BASE_OK;
@@ -158,6 +161,7 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
                    : CQLI_MATCH_NONE;
         return BASE_OK;
     }
+
     const struct cqli_expr *prepared;
     BASE_TRY(cqli_term_prepare_typed(scope, term, &prepared));
     *out = cqli_type_match(type, prepared->type);
@@ -228,9 +232,11 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
     const struct cqli_expr *prepared;
     const bool map = term->kind == CQL_TERM_MAP;
     *out = NULL;
+
     if (term->kind == CQL_TERM_TUPLE)
         return term->item_count == 1 ? cqli_term_type(scope, term->items, out)
                                      : infer_tuple_type(scope, term, out);
+
     if (cqli_term_has_intrinsic_type(term)) {
         if ((term->kind == CQL_TERM_CALL && scope->p->calls->takes_receiver(term)) ||
             cqli_term_is_temporal(term))
@@ -239,6 +245,7 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
         *out = rc == BASE_OK ? prepared->type : NULL;
         return rc;
     }
+
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) ||
         term->depth > MODEL_TYPE_DEPTH_MAX)
         return BASE_OK; /* not a collection, or nested too deeply for any type */
@@ -347,6 +354,7 @@ static int invalid_literal_error(struct cqli_scope *scope, const struct cql_term
     char type[CQLI_TYPE_TEXT_SIZE];
     struct base_err *err = scope->p->err;
     cqli_format_type(to->type, type);
+
     if (term->kind == CQL_TERM_TUPLE && to->type->kind == MODEL_TYPE_TUPLE)
         return base_err_set(
             err, BASE_E_INVALID,
@@ -372,6 +380,7 @@ static int invalid_item_error(struct cqli_scope *scope, const struct cql_term *i
     char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     struct base_err *err = scope->p->err;
     cqli_format_type(wanted, type);
+
     switch (to->type->kind) {
     case MODEL_TYPE_TUPLE:
         return base_err_set(err, BASE_E_INVALID,
@@ -415,11 +424,13 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
     char text[CQLI_TYPE_TEXT_SIZE];
     if (!is_literal_shape_valid(term, type))
         return invalid_literal_error(scope, term, to);
+
     struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_COLLECTION, type,
                                            udt ? type->param_count : term->item_count);
     struct cqli_receiver inner[2] = {{{0}, NULL}, {{0}, NULL}};
     if (!expr)
         return cqli_prepare_no_memory(scope->p);
+
     uint32_t i = 0;
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
         const uint32_t at = item_index(type, item, i);
@@ -427,6 +438,7 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Unknown field '%.*s' in value of user defined type %s",
                                 BASE_SLICE_ARG(item->field), cqli_format_type(type, text));
+
         struct cqli_receiver *receiver = &inner[type->kind == MODEL_TYPE_MAP ? at : 0];
         enum cqli_match match = CQLI_MATCH_WEAK;
         if (!receiver->type || model_type_has_fields(type))
@@ -436,6 +448,7 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
             BASE_TRY(cqli_term_match(scope, item, receiver->type, &match));
         if (match == CQLI_MATCH_NONE)
             return invalid_item_error(scope, item, i, to, receiver->type);
+
         BASE_TRY(cqli_term_prepare(scope, item, receiver, &expr->items[udt ? at : i]));
     }
     return cqli_expr_finish(scope->p, expr, out);
@@ -452,6 +465,7 @@ static int prepare_bind(struct cqli_scope *scope, const struct cql_term *term,
     if (!expr)
         return cqli_prepare_no_memory(p);
     expr->number = term->number;
+
     struct cql_column_spec *spec = &p->binds[term->number];
     if (!spec->type)
         *spec = (struct cql_column_spec){
@@ -520,6 +534,8 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 &&
         (!to || to->type->kind != MODEL_TYPE_TUPLE))
         return cqli_term_prepare(scope, term->items, to, out);
+
+    /* Without a receiver, the term itself must reveal its type. */
     struct cqli_receiver inferred = {BASE_SLICE_LIT("[selection]"), NULL};
     if (!to) {
         BASE_TRY(cqli_term_type(scope, term, &inferred.type));
@@ -527,6 +543,7 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
             return untyped_term_error(scope, term);
         to = &inferred;
     }
+
     if (is_map_of_columns(scope, term, to->type))
         BASE_TRY(rewrite_as_map_of_columns(scope, term, &term));
     switch (term->kind) {

@@ -71,12 +71,14 @@ static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *
                             fields ? "Invalid unset value for tuple field number %u"
                                    : "unset value is not supported inside collections (element %u)",
                             i);
+
     /* In SELECT [a, b], column a may be null. Such a list is only returned, never stored. */
     if (value.state == CQL_VALUE_NULL && eval->row && expr->type->kind == MODEL_TYPE_LIST)
         return base_buf_put(out, "\xff\xff\xff\xff", 4);
     if (value.state == CQL_VALUE_NULL && !fields)
         return base_err_set(eval->err, BASE_E_INVALID, "null is not supported inside %s",
                             expr->type->kind == MODEL_TYPE_VECTOR ? "vectors" : "collections");
+
     int rc = model_element_put(expr->type, model_type_element(expr->type, i), value.bytes,
                                value.state == CQL_VALUE_NULL, out);
     if (rc == BASE_E_INVALID)
@@ -91,6 +93,7 @@ static int eval_collection(const struct cqli_expr *expr, struct cqli_eval *eval,
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = BASE_OK;
+
     if (model_type_is_collection(expr->type)) {
         uint8_t count[4];
         base_put_be32(count, kind == MODEL_TYPE_MAP ? expr->item_count / 2 : expr->item_count);
@@ -98,6 +101,8 @@ static int eval_collection(const struct cqli_expr *expr, struct cqli_eval *eval,
     }
     for (uint32_t i = 0; rc == BASE_OK && i < expr->item_count; i++)
         rc = put_item(expr, i, eval, &buf);
+
+    /* The serialized form of a set or map is sorted and has no duplicates. */
     if (rc == BASE_OK && (kind == MODEL_TYPE_SET || kind == MODEL_TYPE_MAP)) {
         struct base_buf sorted;
         base_buf_init(&sorted, CQLI_VALUE_LEN_MAX);
@@ -162,6 +167,7 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
     set_null(&range->found);
     if (!model_elements_begin(&it, range->type, container))
         return cqli_eval_corrupt(eval, range->type);
+
     while (it.left) {
         struct base_slice key, value;
         bool is_null;
@@ -172,6 +178,7 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
         if (range->type->kind == MODEL_TYPE_MAP &&
             (!model_elements_next(&it, &value, &is_null) || is_null))
             return cqli_eval_corrupt(eval, range->type);
+
         if (!is_in_range(range, key))
             continue;
         range->found = (struct cql_value){.bytes = value};
@@ -189,6 +196,7 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
     struct range range = {
         .type = expr->items[0]->type, .from.state = CQL_VALUE_NULL, .upto.state = CQL_VALUE_NULL};
     const bool slice = expr->kind == CQLI_EXPR_SLICE;
+
     if (expr->items[1])
         BASE_TRY(cqli_expr_eval(expr->items[1], eval, &range.from));
     if (slice && expr->items[2])
@@ -197,6 +205,8 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
         (slice && expr->items[2] && range.upto.state == CQL_VALUE_NULL))
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for %s selection",
                             slice ? "slice" : "element");
+
+    /* An element is the range that begins and ends at its key. */
     if (!slice) {
         if (range.from.state == CQL_VALUE_UNSET)
             return base_err_set(eval->err, BASE_E_INVALID,
@@ -206,12 +216,15 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
         *out = range.found;
         return BASE_OK;
     }
+
+    /* A slice starts with its number of entries, which is filled in after the scan. */
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     range.out = &buf;
     int rc = base_buf_put(&buf, "\0\0\0\0", 4);
     if (rc == BASE_OK)
         rc = scan_range(&range, eval, container);
+
     /* null, like a column with no elements */
     if (rc == BASE_OK && !range.count && !range.type->frozen) {
         base_buf_fini(&buf);
@@ -258,6 +271,7 @@ static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struc
     if (expr->item_count > BASE_COUNT(inline_args) &&
         !(args = base_arena_alloc(eval->arena, expr->item_count * sizeof *args)))
         return cqli_eval_no_memory(eval);
+
     for (uint32_t i = 0; i < expr->item_count; i++) {
         BASE_TRY(cqli_expr_eval(expr->items[i], eval, &args[i]));
         if (args[i].state == CQL_VALUE_UNSET)
@@ -265,10 +279,12 @@ static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struc
                                 "Invalid unset value for argument in call to function %s",
                                 expr->function->name);
     }
+
     if (!(expr->function->flags & CQLI_FN_ACCEPTS_NULLS))
         for (uint32_t i = 0; i < expr->item_count; i++)
             if (cqli_value_is_missing(expr->items[i]->type, &args[i]))
                 return BASE_OK;
+
     const int rc = expr->function->run(expr, args, eval, out);
     if (rc != BASE_OK)
         set_null(out);
@@ -278,12 +294,15 @@ static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struc
 int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
 {
     set_null(out);
+
+    /* Within a group, aggregates and columns take their values from the group. */
     if (eval->group && !expr->is_constant) {
         bool found;
         BASE_TRY(eval->group->value_of(eval->group, expr, eval, &found, out));
         if (found)
             return BASE_OK;
     }
+
     switch (expr->kind) {
     case CQLI_EXPR_CONSTANT:
         *out = expr->value;

@@ -46,6 +46,7 @@ int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *name,
         return base_err_set(p->err, BASE_E_INVALID,
                             "No keyspace has been specified. USE a keyspace, or explicitly specify "
                             "keyspace.tablename");
+
     const struct model_schema *const schemas[] = {p->context->schema, p->context->system};
     bool has_keyspace = false;
     for (size_t i = 0; i < BASE_COUNT(schemas); i++) {
@@ -56,6 +57,7 @@ int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *name,
         if (*out)
             return BASE_OK;
     }
+
     if (!has_keyspace)
         return base_err_set(p->err, BASE_E_INVALID, "keyspace %.*s does not exist",
                             BASE_SLICE_ARG(keyspace));

@@ -42,6 +42,7 @@ void cqli_fetch_finish(struct cqli_fetch *fetch)
         const struct model_column *column = &table->columns[i];
         if (!fetch->wanted[i])
             continue;
+
         switch (column->kind) {
         case MODEL_COLUMN_PARTITION_KEY:
             fetch->partition_key = true;
@@ -57,6 +58,7 @@ void cqli_fetch_finish(struct cqli_fetch *fetch)
             fetch->regulars[fetch->regular_count++] = i;
             break;
         }
+
         if (!model_column_is_key(column))
             fetch->ids[fetch->id_count++] = column->id;
     }
@@ -142,6 +144,7 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
             set_slot_null(slot);
             continue;
         }
+
         BASE_TRY(model_ckey_get(column->type, column->descending, &in, &row->scratch, &empty,
                                 &position, err));
         if (position)
@@ -202,6 +205,7 @@ static int load_columns(struct cqli_row *row, struct model_cells it, const uint3
     const struct model_table *table = row->fetch->table;
     struct model_cell cell;
     int rc = BASE_OK, more = model_cells_next(&it, &cell);
+
     for (size_t i = 0; rc == BASE_OK && more > 0 && i < count;) {
         const struct model_column *column = &table->columns[columns[i]];
         if (cell.column < column->id) {
@@ -416,8 +420,10 @@ static int get_max_writetime(struct cqli_row *row, const struct model_column *co
     bool any = false;
     int more = 0;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
+
     if (!row)
         return BASE_OK;
+
     BASE_TRY(cell_iterator_begin(row, column, &iter, err));
     for (; (more = cell_iterator_next(&iter, &cell)) > 0; any = true)
         greatest = cell.ts > greatest ? cell.ts : greatest;
@@ -427,6 +433,7 @@ static int get_max_writetime(struct cqli_row *row, const struct model_column *co
                             BASE_SLICE_ARG(column->name));
     if (!any)
         return BASE_OK;
+
     uint8_t *bytes = base_arena_alloc(row->arena, 8);
     if (!bytes)
         return base_err_no_memory(err, NULL);

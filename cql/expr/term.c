@@ -75,16 +75,19 @@ static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
     char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     if (p->names && term->items->kind == CQL_TERM_COLUMN)
         return prepare_let_reference(scope, term, out);
+
     BASE_TRY(cqli_term_prepare(scope, term->items, NULL, &container));
     if (container->type->kind != MODEL_TYPE_UDT)
         return base_err_set(
             p->err, BASE_E_INVALID, "Invalid field selection: %s of type %s is not a user type",
             cqli_format_term(term->items, text), cqli_format_type(container->type, type));
+
     const uint32_t i = cqli_find_field(container->type, term->text);
     if (i == container->type->param_count)
         return base_err_set(p->err, BASE_E_INVALID, "%s of type %s has no field %.*s",
                             cqli_format_term(term->items, text),
                             cqli_format_type(container->type, type), BASE_SLICE_ARG(term->text));
+
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_FIELD, container->type->params[i], 1);
     if (!expr)
         return cqli_prepare_no_memory(p);
@@ -107,6 +110,7 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
     const struct cql_term *from = term->items->next, *upto = slice && from ? from->next : NULL;
     const struct cqli_expr *container;
     char type_text[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
+
     BASE_TRY(cqli_term_prepare(scope, term->items, NULL, &container));
     const struct model_type *type = container->type;
     if (!model_type_is_collection(type))
@@ -114,11 +118,13 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
                             "Invalid %s selection: %s is of type %s is not a collection",
                             slice ? "slice" : "element", cqli_format_term(term->items, text),
                             cqli_format_type(type, type_text));
+
     const bool list = type->kind == MODEL_TYPE_LIST;
     if (list && (slice || !p->names)) /* a[0] is allowed on a row read by a transaction */
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s selection is only allowed on sets and maps, but %s is a list",
                             slice ? "Slice" : "Element", cqli_format_term(term->items, text));
+
     const struct model_type *result =
         slice ? model_type_freeze(p->arena, type) : type->params[type->kind == MODEL_TYPE_MAP];
     struct cqli_expr *expr = result ? cqli_expr_new(p, slice ? CQLI_EXPR_SLICE : CQLI_EXPR_ELEMENT,
@@ -127,6 +133,7 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
     if (!expr)
         return cqli_prepare_no_memory(p);
     expr->items[0] = container;
+
     struct cqli_receiver key = {.type = list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0]};
     BASE_TRY(cqli_format_name(p, &key.name, type->kind == MODEL_TYPE_MAP ? "key(%s)" : "value(%s)",
                               cqli_format_term(term->items, text)));
@@ -171,16 +178,21 @@ static int prepare_type_hint(struct cqli_scope *scope, const struct cql_term *te
     struct cqli_receiver to = {.name = BASE_SLICE_LIT("[selection]")};
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     enum cqli_match match;
+
     BASE_TRY(cqli_parse_type_name(scope, term->text, &to.type));
     BASE_TRY(cqli_term_match(scope, term->items, to.type, &match));
     if (match == CQLI_MATCH_NONE)
         return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot cast value %s to type %s",
                             cqli_format_term(term->items, text), cqli_format_type(to.type, type));
+
     if (!scope->selection)
         BASE_TRY(cqli_term_name(scope->p, term, false, &to.name));
     BASE_TRY(cqli_term_prepare(scope, term->items, &to, out));
+
+    /* If the operand has another compatible type, its bytes are reinterpreted. */
     if (cqli_type_same((*out)->type, to.type))
         return BASE_OK;
+
     struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_REINTERPRET, to.type, 1);
     if (!expr)
         return cqli_prepare_no_memory(scope->p);

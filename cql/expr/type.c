@@ -29,10 +29,12 @@ enum cqli_match cqli_type_match(const struct model_type *to, const struct model_
         return CQLI_MATCH_EXACT;
     if (to->kind < MODEL_TYPE_LIST)
         return model_scalar_is_assignable(to, from) ? CQLI_MATCH_WEAK : CQLI_MATCH_NONE;
+
     const bool fields = to->kind == MODEL_TYPE_TUPLE;
     if (to->kind != from->kind || to->kind == MODEL_TYPE_UDT || to->dimension != from->dimension ||
         to->param_count < from->param_count || (!fields && to->param_count != from->param_count))
         return CQLI_MATCH_NONE;
+
     for (uint32_t i = 0; i < from->param_count; i++) {
         /* Set elements and map keys must sort identically. For example, a set<blob> does not accept
          * elements that were sorted as int. */
@@ -90,6 +92,7 @@ static bool extract_digits(struct base_slice text, struct digits *out)
     size_t i = text.len && text.data[0] == '-';
     bool fraction = false;
     *out = (struct digits){.count = 0};
+
     for (; i < text.len && (text.data[i] | 0x20) != 'e'; i++) {
         const uint8_t c = text.data[i];
         if (c == '.') {
@@ -106,10 +109,12 @@ static bool extract_digits(struct base_slice text, struct digits *out)
         else if (c != '0')
             return false;
     }
+
     bool negative = ++i < text.len && text.data[i] == '-';
     for (; i < text.len && exponent < 100000; i++)
         if (text.data[i] >= '0' && text.data[i] <= '9')
             exponent = exponent * 10 + (text.data[i] - '0');
+
     while (out->count && out->text[out->count - 1] == '0')
         out->count--;
     out->exponent = out->count ? integer_digits + (negative ? -exponent : exponent) : 0;
@@ -224,6 +229,7 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
     const enum model_type_kind kind = receiver->type->kind;
     char type[CQLI_TYPE_TEXT_SIZE];
     *out = (struct cql_value){0};
+
     if (term->kind == CQL_TERM_FLOAT && kind != MODEL_TYPE_DECIMAL && is_beyond_double(term->text))
         /* as in Cassandra, which also rejects it for decimals */
         return base_err_set(p->err, BASE_E_SYNTAX, "the number %.*s is too large",
@@ -235,12 +241,14 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
                             kind_name(term->kind), term->text.len > 200 ? 200 : (int)term->text.len,
                             (const char *)term->text.data, BASE_SLICE_ARG(receiver->name),
                             cqli_format_type(receiver->type, type));
+
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = model_scalar_from_text(receiver->type, term->text, &buf);
     if (rc == BASE_OK)
         rc = base_arena_copy(p->arena, base_buf_view(&buf), &out->bytes);
     base_buf_fini(&buf);
+
     if (rc == BASE_E_INVALID)
         return invalid_literal_error(p, kind, term->text);
     if (rc == BASE_E_LIMIT)

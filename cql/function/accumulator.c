@@ -55,10 +55,12 @@ static int add_arbitrary_precision(struct cqli_accumulator *a, struct base_slice
         return retain_value(a, value, err);
     if (!a->has_value) /* start from 0 so the exponent is never positive: 1E+3 becomes 1000 */
         BASE_TRY(retain_value(a, base_slice(zero, sizeof zero), err));
+
     base_buf_init(&sum, CQLI_VALUE_LEN_MAX);
     int rc = a->type->kind == MODEL_TYPE_VARINT
                  ? model_varint_arith(MODEL_ADD, base_buf_view(&a->value), value, &sum)
                  : model_decimal_arith(MODEL_ADD, base_buf_view(&a->value), value, &sum);
+
     if (rc == BASE_OK)
         rc = retain_value(a, base_buf_view(&sum), err);
     else if (rc == BASE_E_LIMIT)
@@ -92,6 +94,7 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
     const struct cql_value given = {.bytes = value};
     if (a->op >= CQLI_SUM && cqli_value_is_missing(a->type, &given))
         return BASE_OK; /* an empty number counts as null */
+
     a->count++;
     switch (a->op) {
     case CQLI_COUNT:
@@ -108,6 +111,7 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
     case CQLI_AVG:
         break;
     }
+
     if (is_arbitrary_precision(a->type))
         return add_arbitrary_precision(a, value, err);
     if (is_float(a->type))
@@ -157,6 +161,7 @@ int cqli_accumulator_result(const struct cqli_accumulator *a, struct cqli_eval *
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
     if (a->op == CQLI_MIN || a->op == CQLI_MAX)
         return a->has_value ? cqli_eval_copy(eval, a->value.data, a->value.len, out) : BASE_OK;
+
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc;
     if (a->op == CQLI_COUNT)

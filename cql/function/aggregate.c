@@ -38,11 +38,13 @@ static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *exp
 {
     if (!expr || expr->is_constant)
         return BASE_OK;
+
     if (expr->has_aggregate && expr->kind != CQLI_EXPR_AGGREGATE) {
         for (uint32_t i = 0; i < expr->item_count; i++)
             BASE_TRY(collect_nodes(a, expr->items[i]));
         return BASE_OK;
     }
+
     _Static_assert(_Alignof(struct node) <= 16, "the array must be aligned for the 128-bit sums");
     BASE_TRY(base_arena_array_reserve(a->arena, (void **)&a->nodes, &a->node_capacity,
                                       a->node_count + 1, sizeof *a->nodes));
@@ -226,6 +228,7 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
     const struct cql_term *arg = call->items;
     char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
     const struct model_type *type;
+
     if (!scope->selection)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Aggregation function are not supported in the where clause");
@@ -234,10 +237,12 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
             p->err, BASE_E_INVALID,
             "Invalid number of arguments in call to function system.%s: 1 required but %u provided",
             function->name, call->item_count);
+
     if (function->op == CQLI_COUNT &&
         (arg->kind == CQL_TERM_STAR || cqli_term_is_literal(arg))) /* count(1) also counts rows */
         return cqli_call_make(scope, function, model_type_scalar(MODEL_TYPE_BIGINT), NULL, NULL, 0,
                               out);
+
     BASE_TRY(cqli_term_infer_type(scope, arg, &type));
     if (!type)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -249,6 +254,7 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
                             "Invalid call to function %s, none of its type signatures match "
                             "(expected a numeric type, got %s)",
                             function->name, cqli_format_type(type, name));
+
     return cqli_call_make(scope, function,
                           function->op == CQLI_COUNT ? model_type_scalar(MODEL_TYPE_BIGINT) : type,
                           &type, arg, 1, out);

@@ -18,11 +18,14 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
     char type[CQLI_TYPE_TEXT_SIZE];
     if (args[0].state != CQL_VALUE_SET)
         return BASE_OK;
+
     if (model_value_validate(call->type, args[0].bytes, NULL) == BASE_OK) {
         out->state = CQL_VALUE_SET;
         return cqli_value_check_and_normalize(eval->arena, call->type, args[0].bytes, &out->bytes,
                                               eval->err);
     }
+
+    /* The error message shows at most the first 64 bytes. */
     struct base_buf hex;
     base_buf_init_in_arena(&hex, eval->arena, 1 << 20);
     struct base_slice shown =

@@ -59,6 +59,7 @@ static int cast_to_number(const struct model_type *from, enum model_type_kind to
 {
     const bool floating = from->kind == MODEL_TYPE_DOUBLE || from->kind == MODEL_TYPE_FLOAT;
     const bool exact = from->kind == MODEL_TYPE_VARINT || from->kind == MODEL_TYPE_DECIMAL;
+
     switch (to) {
     case MODEL_TYPE_VARINT:
         return cqli_number_to_varint(from, value, out);
@@ -73,6 +74,7 @@ static int cast_to_number(const struct model_type *from, enum model_type_kind to
     default:
         break;
     }
+
     if (from->kind == MODEL_TYPE_DECIMAL)
         return put_decimal_bits(value, to, out);
     int64_t v = cqli_number_to_i64(from, value);
@@ -90,9 +92,11 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
     struct base_buf buf;
     if (is_timestamp_or_date(to))
         return cqli_time_convert(call, args, eval, out);
+
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = model_type_is_textual(call->type) ? cast_to_text(from, args[0].bytes, eval, &buf)
                                                : cast_to_number(from, to, args[0].bytes, &buf);
+
     if (rc == BASE_E_INVALID && model_type_is_number(from))
         rc = cqli_function_failed(eval->err,
                                   (const char *const[]){"cast", cqli_format_type(from, a),
@@ -111,6 +115,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
 {
     const struct model_type *to, *from = cqli_literal_preferred_type(term->items);
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
+
     int rc = cqli_parse_type_name(scope, term->text, &to);
     if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= MODEL_TYPE_LIST))
         /* Cassandra's grammar allows only native types */
@@ -118,6 +123,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
                             "CAST requires a native target type, got %.*s",
                             BASE_SLICE_ARG(term->text));
     BASE_TRY(rc);
+
     if (!from)
         BASE_TRY(cqli_term_type(scope, term->items, &from));
     if (!from)
@@ -125,6 +131,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
                             "Ambiguous call to function system.cast_as_%s: use type hint to "
                             "disambiguate, example '(int) ?'",
                             cqli_format_type(to, type));
+
     if (cqli_type_same(from, to)) {
         const struct cqli_receiver same = {BASE_SLICE_LIT("[selection]"), to};
         return cqli_term_prepare(scope, term->items, &same, out);

@@ -17,6 +17,7 @@ static int run_keys_or_values(const struct cqli_expr *call, const struct cql_val
     struct base_buf buf;
     if (!model_elements_begin(&it, type, args[0].bytes))
         return cqli_eval_corrupt(eval, type);
+
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = base_buf_put(&buf, args[0].bytes.data, 4);
     while (rc == BASE_OK && it.left) {
@@ -27,6 +28,7 @@ static int run_keys_or_values(const struct cqli_expr *call, const struct cql_val
             rc = cqli_eval_corrupt(eval, type);
             break;
         }
+
         rc = model_element_put(call->type, call->type->params[0],
                                entry[call->function->op == VALUES], false, &buf);
     }
@@ -50,9 +52,11 @@ static int run_aggregate(const struct cqli_expr *call, const struct cql_value *a
     const struct model_type *type = call->items[0]->type;
     struct cqli_accumulator a;
     struct model_elements it;
+
     cqli_accumulator_init(&a, eval->arena, ops[call->function->op], type->params[0]);
     if (!model_elements_begin(&it, type, args[0].bytes))
         return cqli_eval_corrupt(eval, type);
+
     while (it.left) {
         struct base_slice element;
         bool is_null;
@@ -95,6 +99,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     const int op = factory->function.op;
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     (void)to;
+
     if (!types[0])
         return cqli_factory_untyped_error(scope, factory, call, 0);
     if (!accepts_type(op, types[0]))
@@ -103,6 +108,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
             "Function system.%s requires a %s argument, but found argument %s of type %s",
             factory->function.name, expected_type_name(op), cqli_format_term(call->items, text),
             cqli_format_type(types[0], type));
+
     if (op == COUNT)
         *result = model_type_scalar(MODEL_TYPE_INT);
     else if (op <= VALUES)

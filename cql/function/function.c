@@ -85,6 +85,7 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
     if (!expr)
         return cqli_prepare_no_memory(p);
     expr->function = function;
+
     for (uint32_t i = 0; i < arg_count; i++, arg = arg->next) {
         struct cqli_receiver to = {.type = arg_types[i]};
         BASE_ASSERT(arg);
@@ -143,6 +144,7 @@ int cqli_check_arguments(struct cqli_scope *scope, const char *name, const struc
                             "Invalid number of arguments in call to function system.%s: %zu "
                             "required but %u provided",
                             name, count, call->item_count);
+
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
         BASE_TRY(cqli_term_match(scope, arg, types[i], &match));
@@ -162,6 +164,7 @@ static int report_overload_error(struct cqli_scope *scope, const struct cql_term
     struct base_buf known;
     size_t table = 0, at = 0;
     base_buf_init(&known, 1 << 20);
+
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
         enum cqli_match match = CQLI_MATCH_WEAK;
         int rc = ambiguous ? match_signature(scope, f, call, to, &match) : BASE_OK;
@@ -170,6 +173,7 @@ static int report_overload_error(struct cqli_scope *scope, const struct cql_term
         if (rc != BASE_OK)
             break; /* report a truncated list */
     }
+
     base_err_set(scope->p->err, BASE_E_INVALID,
                  ambiguous ? "Ambiguous call to function %.*s (can be matched by following "
                              "signatures: %.*s): use type hint to disambiguate, example '(int) ?'"
@@ -188,8 +192,10 @@ static int resolve_overload(struct cqli_scope *scope, const struct cql_term *cal
     size_t table = 0, at = 0, count = 0;
     bool several = false;
     *out = NULL;
+
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at)); count++)
         only = f;
+
     if (count <= 1) {
         /* With a single signature, the error can name the bad argument. */
         const struct model_type *types[CQLI_FUNCTION_ARGS_MAX] = {0};
@@ -199,6 +205,8 @@ static int resolve_overload(struct cqli_scope *scope, const struct cql_term *cal
         return only ? cqli_check_arguments(scope, only->name, call, types, only->arg_count)
                     : BASE_OK;
     }
+
+    /* An exact match wins at once. Otherwise exactly one overload must match weakly. */
     table = at = 0;
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
         enum cqli_match match;
@@ -211,6 +219,7 @@ static int resolve_overload(struct cqli_scope *scope, const struct cql_term *cal
         if (match == CQLI_MATCH_WEAK && !weak)
             weak = f;
     }
+
     if (!weak || several)
         return report_overload_error(scope, call, to, several);
     *out = weak;
@@ -265,6 +274,7 @@ static int prepare_function_call(struct cqli_scope *scope, const struct cql_term
     const struct cqli_function *function = NULL;
     const bool native =
         !call->name.keyspace.len || base_slice_equal(call->name.keyspace, BASE_SLICE_LIT("system"));
+
     if (native && cqli_find_row_function(call))
         return cqli_row_function_prepare(scope, call, out);
     if (native && cqli_find_aggregate(call))
@@ -272,6 +282,7 @@ static int prepare_function_call(struct cqli_scope *scope, const struct cql_term
     const struct cqli_factory *factory = native ? find_factory(call->name.name) : NULL;
     if (factory)
         return prepare_factory(scope, factory, call, to, out);
+
     if (native)
         BASE_TRY(resolve_overload(scope, call, to, &function));
     if (!function) {
@@ -282,6 +293,7 @@ static int prepare_function_call(struct cqli_scope *scope, const struct cql_term
                             BASE_SLICE_ARG(call->name.keyspace), dot,
                             BASE_SLICE_ARG(call->name.name));
     }
+
     const struct model_type *types[CQLI_FUNCTION_ARGS_MAX];
     for (uint32_t i = 0; i < function->arg_count; i++)
         types[i] = model_type_scalar(function->args[i]);

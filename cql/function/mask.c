@@ -38,6 +38,7 @@ static int put_default(const struct model_type *type, struct base_buf *out)
         return base_buf_put(out, zeros, traits->size);
     if (model_type_is_collection(type))
         return base_buf_put(out, zeros, 4); /* an element count of zero */
+
     const bool vector = type->kind == MODEL_TYPE_VECTOR;
     const uint32_t count = vector ? type->dimension : type->param_count;
     int rc = BASE_OK;
@@ -97,6 +98,7 @@ static int run_partial(const struct cqli_expr *call, const struct cql_value *arg
     struct base_buf buf;
     if (args[0].state != CQL_VALUE_SET)
         return BASE_OK;
+
     if (call->item_count > 3 && args[3].state == CQL_VALUE_SET)
         padding = args[3].bytes;
     if (utf8_char_count(padding) != 1)
@@ -105,6 +107,7 @@ static int run_partial(const struct cqli_expr *call, const struct cql_value *arg
                             "single-character, but '%.*s' has %lld characters.",
                             call->function->name, padding.len > 100 ? 100 : (int)padding.len,
                             (const char *)padding.data, (long long)utf8_char_count(padding));
+
     const int64_t begin = int_or_zero(&args[1]),
                   end = utf8_char_count(text) - 1 - int_or_zero(&args[2]);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
@@ -143,12 +146,14 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
 {
     cqli_function_run_fn *const run = factory->function.run;
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
+
     if (!types[0] && run == run_partial)
         types[0] = model_type_scalar(MODEL_TYPE_TEXT);
     if (!types[0] && to && run == run_replace)
         types[0] = to->type;
     if (!types[0])
         return cqli_factory_untyped_error(scope, factory, call, 0);
+
     *result = run == run_hash ? model_type_scalar(MODEL_TYPE_BLOB) : types[0];
     if (run == run_replace)
         types[1] = types[0];
@@ -238,6 +243,7 @@ int cqli_mask_prepare(const struct cqli_prepare *p, struct base_slice keyspace,
     struct model_mask mask = {.function = call->name.name, .count = call->item_count};
     const struct cqli_expr *expr = NULL;
     bool is_valid = find_function(mask.function) && !p->statement->bind_count;
+
     if (is_valid)
         BASE_TRY(prepare_call(*p, keyspace, *call, column, &expr));
     for (size_t i = 0; is_valid && i < mask.count; i++) {
@@ -246,15 +252,18 @@ int cqli_mask_prepare(const struct cqli_prepare *p, struct base_slice keyspace,
         mask.arguments[i].value = argument->value.bytes;
         mask.arguments[i].is_null = argument->value.state != CQL_VALUE_SET;
     }
+
     if (!is_valid)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid mask for column %.*s: call mask_default, mask_null, "
                             "mask_replace, mask_inner, mask_outer or mask_hash with constants",
                             BASE_SLICE_ARG(column->name));
+
     struct base_buf encoded;
     base_buf_init_in_arena(&encoded, p->arena, SIZE_MAX / 4);
     BASE_TRY(base_err_explain(p->err, model_mask_encode(&mask, &encoded), "encode the mask"));
     column->mask = base_buf_view(&encoded);
+
     /* A trial finds a bad padding or algorithm, which would otherwise make every read fail. */
     struct cqli_eval eval = {.arena = p->arena, .err = p->err};
     return cqli_mask_apply(column, &eval, &(struct cql_value){CQL_VALUE_SET, BASE_SLICE_LIT("")});

@@ -92,6 +92,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     struct base_slice value = args[0].bytes;
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+
     int rc;
     switch (type->kind) {
     case MODEL_TYPE_DECIMAL:
@@ -116,6 +117,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         rc = put_integer(call, cqli_number_to_i64(type, value), &buf);
         break;
     }
+
     if (rc == BASE_E_INVALID)
         rc = cqli_function_failed(
             eval->err,

@@ -115,6 +115,7 @@ static int print_amount(uint64_t amount, const struct unit *from, const struct u
 {
     uint64_t whole, hundredths = 0;
     char text[48];
+
     if (from->size < to->size) {
         const uint64_t ratio = to->size / from->size;
         hundredths = (amount % ratio * 100 + ratio / 2) / ratio;
@@ -124,6 +125,7 @@ static int print_amount(uint64_t amount, const struct unit *from, const struct u
                             "The value is too large to be printed in %s: use a larger unit",
                             to->name);
     }
+
     size_t len = (size_t)snprintf(text, sizeof text, "%llu.%02u", (unsigned long long)whole,
                                   (unsigned)(hundredths % 100));
     while (text[len - 1] == '0')
@@ -164,8 +166,10 @@ static int infer_format(struct cqli_scope *scope, const struct cqli_factory *fac
     *result = model_type_scalar(MODEL_TYPE_TEXT);
     for (uint32_t i = 1; i < call->item_count; i++)
         types[i] = *result;
+
     if (!types[0])
         types[0] = model_type_scalar(MODEL_TYPE_BIGINT);
+
     switch (types[0]->kind) {
     case MODEL_TYPE_TINYINT:
     case MODEL_TYPE_SMALLINT:

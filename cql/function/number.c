@@ -112,6 +112,7 @@ int cqli_number_to_decimal(const struct model_type *type, struct base_slice valu
         return base_buf_put_slice(out, value);
     case MODEL_TYPE_VARINT:
         return model_decimal_from_varint(value, out);
+
     case MODEL_TYPE_DOUBLE:
     case MODEL_TYPE_FLOAT: /* use the shortest text, so that 5.2f becomes 5.2 */
         base_buf_init(&text, 64);
@@ -123,6 +124,7 @@ int cqli_number_to_decimal(const struct model_type *type, struct base_slice valu
                                         out);
         base_buf_fini(&text);
         return rc;
+
     default:
         base_buf_init(&text, 16);
         rc = model_varint_from_i64(model_varint_to_i64(value), &text);

@@ -143,6 +143,8 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
     const bool decimal = call->type->kind == MODEL_TYPE_DECIMAL;
     struct base_buf operands[2];
     int rc = BASE_OK;
+
+    /* Both operands are converted to the type of the result. */
     for (int i = 0; i < 2; i++)
         base_buf_init(&operands[i], CQLI_VALUE_LEN_MAX);
     for (int i = 0; i < 2 && rc == BASE_OK; i++) {
@@ -155,6 +157,7 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
                                      ? "A NaN cannot be converted into a decimal"
                                      : "An infinite number cannot be converted into a decimal");
     }
+
     if (rc == BASE_OK) {
         const enum model_arith_op op = to_arith_op((char)call->function->op);
         const struct base_slice a = base_buf_view(&operands[0]), b = base_buf_view(&operands[1]);
@@ -167,6 +170,7 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
         else if (rc == BASE_E_LIMIT)
             rc = operation_error(call, eval, "the result has too many digits");
     }
+
     base_buf_fini(&operands[0]);
     base_buf_fini(&operands[1]);
     return rc;
@@ -179,6 +183,7 @@ static int run_number(const struct cqli_expr *call, const struct cql_value *args
     const char op = (char)call->function->op;
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+
     int rc;
     switch (call->type->kind) {
     case MODEL_TYPE_VARINT:
@@ -216,6 +221,7 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
     int64_t ms;
     if (!model_duration_decode(args[1].bytes, &duration))
         return operation_error(call, eval, "malformed duration");
+
     const bool date = type->kind == MODEL_TYPE_DATE;
     if (date ? duration.ns != 0 : duration.ns % 1000000 != 0) {
         struct base_buf text;
@@ -226,9 +232,11 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
                  date ? "day" : "millisecond", (int)text.len, (const char *)text.data);
         return operation_error(call, eval, why);
     }
+
     if (!model_timestamp_add(cqli_time_to_ms(type, args[0].bytes), &duration,
                              call->function->op == '-' ? -1 : 1, &ms))
         return operation_error(call, eval, "the result is out of range");
+
     if (type->kind == MODEL_TYPE_TIMESTAMP) {
         base_put_be64(bytes, (uint64_t)ms);
         return cqli_eval_copy(eval, bytes, 8, out);
@@ -255,6 +263,7 @@ static int run_negate(const struct cqli_expr *call, const struct cql_value *args
     struct base_buf buf;
     struct base_slice value = args[0].bytes;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+
     int rc;
     switch (call->type->kind) {
     case MODEL_TYPE_VARINT:
@@ -379,6 +388,8 @@ static int infer_operand_types(struct cqli_scope *scope, const struct cql_term *
     const bool binary = term->kind == CQL_TERM_BINARY;
     size_t count = 0;
     bool fit;
+
+    /* Try every combination of scalar types, and count those that fit. */
     for (enum model_type_kind a = 0; a < MODEL_TYPE_LIST; a++)
         for (enum model_type_kind b = 0; b < (binary ? MODEL_TYPE_LIST : 1); b++) {
             struct operation o = {.types = {model_type_scalar(a), model_type_scalar(b)}};
@@ -390,6 +401,7 @@ static int infer_operand_types(struct cqli_scope *scope, const struct cql_term *
         }
     if (count == 1)
         return BASE_OK;
+
     const bool is_bind_marker =
         term->items->kind == CQL_TERM_BIND || (binary && term->items->next->kind == CQL_TERM_BIND);
     if (count && to && !is_bind_marker) { /* a null operand: try the receiver's type for all */

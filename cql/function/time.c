@@ -133,6 +133,7 @@ static bool floor_by(int64_t ms, const struct model_duration *duration, int64_t 
         *out = step == 0 ? ms : (int64_t)((__int128)ms - ((__int128)ms - start) % step);
         return true;
     }
+
     /* Months vary in length. Estimate n with the longest possible step, which never overshoots, and
      * advance from there. */
     __int128 longest = (__int128)duration->months * 31 * DAY_MS +
@@ -140,6 +141,7 @@ static bool floor_by(int64_t ms, const struct model_duration *duration, int64_t 
     int64_t n = (int64_t)(((__int128)ms - start) / longest);
     if (!model_timestamp_add(start, duration, n, out) || *out > ms)
         return false;
+
     for (;;) {
         /* Skip as many longest steps as fit in the remainder, but at least one. */
         int64_t more = (int64_t)(((__int128)ms - *out) / longest);
@@ -157,11 +159,13 @@ static int decode_floor_step(const struct model_type *type, struct model_duratio
 {
     struct base_buf text;
     const bool date = type->kind == MODEL_TYPE_DATE;
+
     if (!model_duration_decode(arg->bytes, duration))
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     if (duration->months < 0 || duration->days < 0 || duration->ns < 0)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Negative durations are not supported by the floor function");
+
     if (date ? !duration->ns : type->kind == MODEL_TYPE_TIME || duration->ns % 1000000 == 0)
         return BASE_OK;
     base_buf_init_in_arena(&text, eval->arena, 256);

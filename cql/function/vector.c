@@ -32,6 +32,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     double distance, score = NAN;
     if (a.len != dimensions * sizeof(float) || b.len != a.len)
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed vector value");
+
     const int rc = model_nearest_init(&nearest, metric, dimensions, b, eval->arena, NULL);
     if (rc == BASE_E_NOMEM)
         return cqli_eval_no_memory(eval);
@@ -41,6 +42,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Function system.%s doesn't support all-zero vectors.",
                             call->function->name);
+
     struct base_buf buf;
     base_buf_init(&buf, 4);
     return cqli_eval_finish_buffer(eval, &buf, model_float_put((float)score, &buf), out);
@@ -67,6 +69,7 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
                                  const struct model_type **type)
 {
     char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
+
     if (arg->kind == CQL_TERM_LIST) {
         enum cqli_match match;
         if (!(*type = new_float_vector_type(scope->p->arena, arg->item_count)))
@@ -80,6 +83,7 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
                 cqli_format_type(*type, name));
         return BASE_OK;
     }
+
     if (!*type || model_type_get_float_dimensions(*type))
         return BASE_OK;
     return base_err_set(

@@ -31,12 +31,14 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
 {
     struct cql_value from = {.state = CQL_VALUE_NULL}, upto = {.state = CQL_VALUE_NULL};
     struct model_elements it;
+
     if (part->items[1])
         BASE_TRY(cqli_expr_eval(part->items[1], eval, &from));
     if (part->kind == CQLI_EXPR_SLICE && part->items[2])
         BASE_TRY(cqli_expr_eval(part->items[2], eval, &upto));
     if (part->kind == CQLI_EXPR_ELEMENT)
         upto = from;
+
     if (!model_elements_begin(&it, type, value))
         return corrupt_collection(eval);
     struct cell_range found = {0, 0, part->kind == CQLI_EXPR_ELEMENT};
@@ -46,6 +48,7 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
         if (!model_elements_next(&it, &key, &is_null) ||
             (type->kind == MODEL_TYPE_MAP && !model_elements_next(&it, &ignored, &is_null)))
             return corrupt_collection(eval);
+
         if (i < cell_range->first || i >= cell_range->end ||
             (from.state == CQL_VALUE_SET &&
              model_value_compare(type->params[0], key, from.bytes) < 0) ||
@@ -93,9 +96,11 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
     uint8_t count[4];
     if (!model_elements_begin(&it, &list_type, list))
         return corrupt_collection(eval);
+
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     base_put_be32(count, cell_range->end - cell_range->first);
     int rc = is_list ? base_buf_put(&buf, count, 4) : BASE_OK;
+
     for (uint32_t i = 0; rc == BASE_OK && i < cell_range->end; i++) {
         struct base_slice element;
         bool is_null;
@@ -133,10 +138,12 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     struct cql_value times, value;
     bool exists = true;
     (void)args;
+
     if (!is_whole_column)
         BASE_TRY(selection_exists(selection, eval, &exists));
     if (!exists)
         return BASE_OK;
+
     int rc = call->function->op == TTL
                  ? cqli_row_ttl(eval->row, call->column, &times, eval->err)
                  : cqli_row_writetime(eval->row, call->column,
@@ -146,6 +153,8 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         *out = times;
         return rc;
     }
+
+    /* The times are a list with one entry for each cell, so the selected cells must be located. */
     struct cell_range cell_range = {0, UINT32_MAX, false};
     BASE_TRY(cqli_row_value(eval->row, call->column, &value, eval->err));
     BASE_TRY(narrow_to_selection(selection, value.bytes, call->column->type, eval, &cell_range));
@@ -192,6 +201,7 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
     const struct cql_term *column_term =
         call->item_count == 1 ? find_base_column(call->items, &is_single_cell) : NULL;
     const struct cqli_expr *column, *selection;
+
     if (!scope->selection)
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s can only be used in the selection clause of a SELECT statement",
@@ -200,15 +210,18 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
         return base_err_set(p->err, BASE_E_SYNTAX,
                             "%s requires one argument: a column, or a field or element of a column",
                             function->name);
+
     BASE_TRY(cqli_term_prepare_typed(scope, column_term, &column));
     if (model_column_is_key(column->column))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use selection function %s on PRIMARY KEY part %.*s",
                             function->name, BASE_SLICE_ARG(column->column->name));
     BASE_TRY(cqli_term_prepare_typed(scope, call->items, &selection));
+
     const struct model_type *type = model_type_scalar(function->result);
     if (model_type_is_multicell(column->type) && !is_single_cell && function->op != MAXWRITETIME)
         type = cqli_make_collection_type(p->arena, MODEL_TYPE_LIST, &type, 1);
+
     struct cqli_expr *expr = type ? cqli_expr_new(p, CQLI_EXPR_CELL_FUNCTION, type, 1) : NULL;
     if (!expr)
         return cqli_prepare_no_memory(p);

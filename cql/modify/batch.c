@@ -24,6 +24,7 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 {
     const struct cql_modify *parsed = &p->statement->modify;
     struct cqli_modify *m = base_arena_zalloc(p->arena, sizeof *m);
+
     size_t count = 0;
     for (const struct cql_statement *s = parsed->statements; s; s = s->next)
         count++;
@@ -31,6 +32,7 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     struct cqli_item *items = base_arena_alloc(p->arena, (count + 1) * sizeof *items);
     if (!m || !children || !items)
         return cqli_prepare_no_memory(p);
+
     m->kind = CQL_BATCH;
     m->batch = parsed->batch;
     m->children = children;
@@ -38,12 +40,14 @@ int cqli_batch_prepare(struct cqli_prepare *p, struct cql_prepared *out)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Global TTL on the BATCH statement is not supported.");
     BASE_TRY(cqli_using_prepare(p, m));
+
     for (const struct cql_statement *s = parsed->statements; s; s = s->next) {
         BASE_TRY(prepare_child(p, s, &children[m->child_count]));
         items[m->child_count] = (struct cqli_item){.modify = children[m->child_count].modify};
         m->child_count++;
     }
     BASE_TRY(cqli_batch_check(m->batch, m->timestamp != NULL, items, m->child_count, p->err));
+
     for (size_t i = m->child_count; i-- > 0;)
         cqli_prepend_part(out, &children[i]);
     cqli_inherit_pk_binds(out);
@@ -58,6 +62,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
 {
     bool conditional = false;
     size_t counter_count = 0;
+
     for (size_t i = 0; i < count; i++)
         conditional = conditional || items[i].modify->if_kind != CQLI_IF_NONE;
     if (has_timestamp && conditional)
@@ -66,6 +71,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
     if (has_timestamp && kind == CQL_BATCH_COUNTER)
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot provide custom timestamp for counter BATCH");
+
     for (size_t i = 0; i < count; i++) {
         const struct cqli_modify *m = items[i].modify;
         if (has_timestamp && m->timestamp)
@@ -84,6 +90,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
             return base_err_set(err, BASE_E_INVALID,
                                 "Batch with conditions cannot span multiple tables");
     }
+
     if (counter_count && has_timestamp)
         return base_err_set(err, BASE_E_INVALID,
                             "Cannot provide custom timestamp for a BATCH containing counters");
@@ -104,12 +111,14 @@ int cqli_batch_check_conditions(struct cqli_run *run)
 {
     if (run->row_conditions_count < 2)
         return BASE_OK;
+
     qsort(run->row_conditions, run->row_conditions_count, sizeof *run->row_conditions, by_row);
     for (size_t i = 1; i < run->row_conditions_count; i++) {
         const struct cqli_row_conditions *before = &run->row_conditions[i - 1],
                                          *it = &run->row_conditions[i];
         if (before->kind == it->kind || !base_slice_equal(before->ckey, it->ckey))
             continue;
+
         if (before->kind != CQLI_IF_COLUMNS && it->kind != CQLI_IF_COLUMNS)
             return base_err_set(
                 &run->exec->err, BASE_E_INVALID,
@@ -174,14 +183,17 @@ int cqli_batch_check_size(struct cqli_run *run, size_t count, size_t size,
     struct base_buf tables;
     if (count <= 1)
         return BASE_OK;
+
     base_buf_init_in_arena(&tables, run->exec->arena, 300);
     if (size > limits->batch_size_fail)
         return base_err_set(&run->exec->err, BASE_E_INVALID, "Batch too large");
+
     bool is_too_large = size > limits->batch_size_warn;
     bool has_too_many_partitions =
         run->kind == CQL_BATCH_UNLOGGED && count > limits->unlogged_batch_partitions_warn;
     if (!is_too_large && !has_too_many_partitions)
         return BASE_OK;
+
     print_tables(collector, &tables);
     if (is_too_large)
         warn_size(run, base_buf_view(&tables), size, limits->batch_size_warn);

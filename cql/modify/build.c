@@ -55,6 +55,7 @@ static int eval_timestamp(struct cqli_update *u, int64_t default_ts)
             return cqli_update_check_timestamp(u);
         }
     }
+
     /* The timestamp may come from the batch or from the protocol. The configured timestamp
      * guardrails do not apply to those. */
     return u->run->conditional
@@ -67,6 +68,7 @@ static int eval_ttl(struct cqli_update *u)
     struct cql_value value;
     if (u->modify->kind == CQL_DELETE)
         return BASE_OK;
+
     u->ttl = u->modify->table->options.default_time_to_live_s;
     if (u->modify->ttl) {
         BASE_TRY(cqli_expr_eval(u->modify->ttl, &u->eval, &value));
@@ -83,6 +85,7 @@ static int eval_ttl(struct cqli_update *u)
                                 "ttl is too large. requested (%d) maximum (%d)", u->ttl,
                                 MODEL_TTL_MAX);
     }
+
     int64_t at = u->now_s + u->ttl;
     u->expires_s = at < MODEL_EXPIRES_MAX ? at : MODEL_EXPIRES_MAX;
     return BASE_OK;
@@ -123,17 +126,21 @@ static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struc
     struct base_buf pk, pkey;
     if (!values)
         return cqli_eval_no_memory(&u->eval);
+
     for (size_t i = 0; i < n; i++) {
         values[i] = keys[i].bytes;
         len += values[i].len + (n > 1 ? 3 : 0);
     }
     BASE_TRY(model_key_check_length(len, u->eval.err));
+
+    /* A key with a single column is its own serialized form. */
     struct base_slice serialized_key = values[0];
     base_buf_init_in_arena(&pk, u->eval.arena, MODEL_KEY_LEN_MAX);
     if (n > 1 || len == 0) {
         BASE_TRY(model_pk_compose(values, n, &pk, u->eval.err));
         serialized_key = base_buf_view(&pk);
     }
+
     base_buf_init_in_arena(&pkey, u->eval.arena, MODEL_PKEY_LEN_MAX);
     int rc = model_pkey_put(serialized_key, &pkey);
     *out = base_buf_view(&pkey);
@@ -161,9 +168,11 @@ int cqli_update_build_ckey(struct cqli_update *u, const struct base_slice *value
     struct base_buf ckey;
     bool exact = true;
     size_t len = 0;
+
     for (size_t i = 0; i < table->clustering_count; i++)
         len += values[i].len;
     BASE_TRY(model_key_check_length(len, u->eval.err));
+
     base_buf_init_in_arena(&ckey, u->eval.arena, MODEL_CKEY_LEN_MAX);
     for (size_t i = 0; i < table->clustering_count; i++) {
         const int rc = model_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey,
@@ -171,6 +180,7 @@ int cqli_update_build_ckey(struct cqli_update *u, const struct base_slice *value
         if (rc != BASE_OK)
             return base_err_wrap(u->eval.err, rc, "column %.*s", BASE_SLICE_ARG(columns[i].name));
     }
+
     BASE_TRY(cqli_check_alloc(u->eval.err, model_ckey_end(MODEL_KEY_AT, &ckey)));
     *out = base_buf_view(&ckey);
     return exact ? BASE_OK
@@ -191,6 +201,7 @@ static int eval_insert_target(struct cqli_update *u)
     u->originals = base_arena_zalloc(u->eval.arena, sizeof *u->originals);
     if (!keys || !values || !pkey || !range || !u->originals)
         return cqli_eval_no_memory(&u->eval);
+
     BASE_TRY(eval_keys(u, keys, count));
     BASE_TRY(build_pkey(u, keys, pkey));
     for (size_t i = partition; i < count; i++)
@@ -198,6 +209,7 @@ static int eval_insert_target(struct cqli_update *u)
     if (u->modify->has_row)
         BASE_TRY(cqli_update_build_ckey(u, values, &range->lo, u->originals));
     range->hi = range->lo;
+
     u->target = (struct cqli_target){.pkeys = pkey,
                                      .pkey_count = 1,
                                      .slices = {range, u->modify->has_row},
@@ -262,16 +274,19 @@ static int eval_where_target(struct cqli_update *u)
     const struct cqli_modify *m = u->modify;
     if (u->run->conditional)
         BASE_TRY(check_lwt_has_no_in(u));
+
     BASE_TRY(cqli_restrictions_eval(m->where, &u->eval, &u->target));
     if (u->target.nothing && m->if_kind != CQLI_IF_NONE)
         return fail(u, "A conditional statement must specify a partition or a row, but this WHERE "
                        "clause can match none: restrict the primary key with = only");
     if (u->target.nothing)
         return BASE_OK;
+
     if (m->table->clustering_count == 0)
         u->target.slices = (struct model_slices){&only_row_range, 1};
     else if (!m->has_row)
         u->target.slices = (struct model_slices){NULL, 0};
+
     for (size_t i = 0; m->has_row && i < u->target.slices.count; i++) {
         if (is_single_row(&u->target.slices.ranges[i]))
             continue;
@@ -282,6 +297,7 @@ static int eval_where_target(struct cqli_update *u)
             return fail(u, "DELETE statements must restrict all PRIMARY KEY columns with equality "
                            "relations in order to delete non static columns");
     }
+
     if (m->inexact && m->has_row && u->target.slices.count &&
         u->target.slices.count <= ORIGINALS_MAX && is_single_row(&u->target.slices.ranges[0]))
         return save_original_clustering(u);
@@ -355,11 +371,13 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
         .now_s = run->now_s,
         .run = run,
     };
+
     /* Zero the operands: a deletion has none and must add nothing in estimate_row_size(). */
     u->operands =
         base_arena_zalloc(exec->arena, (item->modify->operation_count + 1) * sizeof *u->operands);
     if (!u->operands)
         return base_err_no_memory(&exec->err, NULL);
+
     BASE_TRY(eval_timestamp(u, ts));
     order_timestamps(u);
     BASE_TRY(eval_ttl(u));
@@ -407,12 +425,14 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     struct model_row_builder row;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, u->eval.arena, CQLI_WRITE_LEN_MAX);
+
     struct base_slice existing =
         m->reads ? take_existing(u, partition, ckey) : (struct base_slice){0};
     const struct base_slice pkey = u->target.pkeys[partition];
     const bool is_in_transaction = u->run->saved_keys != NULL;
     if (is_in_transaction && m->reads)
         BASE_TRY(cqli_sequence_apply(u, pkey, ckey, &existing));
+
     int rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
     if (rc == BASE_OK)
         rc = model_row_begin(&row, &bytes, u->ts);
@@ -422,6 +442,8 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     if (rc == BASE_OK)
         rc = model_row_put_originals(&row, originals);
     BASE_TRY(cqli_check_alloc(u->eval.err, rc));
+
+    /* All operations on one column are encoded together. */
     for (size_t n; from < to; from += n) {
         for (n = 1; from + n < to && m->operations[from + n].column == m->operations[from].column;)
             n++;
@@ -429,6 +451,7 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
     }
     model_row_end(&row);
     *out = base_buf_view(&bytes);
+
     if (BASE_UNLIKELY(m->table->has_checks))
         BASE_TRY(cqli_update_check_row(u, pkey, ckey, *out));
     BASE_TRY(model_index_check_row(m->table, *out, u->eval.err));
@@ -490,14 +513,17 @@ static int build_partition(struct cqli_update *u, struct cqli_mutations *collect
     const struct base_slice none = {0};
     struct cqli_partition *to;
     struct base_slice row;
+
     BASE_TRY(
         cqli_mutations_find_or_add_partition(collector, m->table, u->target.pkeys[partition], &to));
     if (m->kind == CQL_DELETE && m->operation_count == 0)
         return build_deletion(u, collector, to);
+
     if (m->static_count) {
         BASE_TRY(build_row(u, partition, none, none, 0, m->static_count, &row));
         BASE_TRY(cqli_mutations_add_static_row(collector, to, row));
     }
+
     /* An UPDATE of only static columns names a row only for the sake of its conditions. */
     bool writes_row = m->kind == CQL_INSERT ? m->has_row : m->operation_count > m->static_count;
     if (writes_row && !m->has_row)

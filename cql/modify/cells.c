@@ -112,6 +112,7 @@ static int add_list(struct cell_collector *g, struct model_elements *it, bool pr
     struct base_slice element;
     bool is_null;
     size_t first = g->count;
+
     while (it->left > 0) {
         struct model_cell cell = live_cell(g->update, g->column->id);
         struct base_buf path;
@@ -119,6 +120,7 @@ static int add_list(struct cell_collector *g, struct model_elements *it, bool pr
             return invalid(g->update, "Invalid list value");
         if (is_null)
             return invalid(g->update, "null is not supported inside collections");
+
         struct base_uuid position = cqli_next_list_path(g->update->run, prepend);
         base_buf_init_in_arena(&path, g->update->eval.arena, 64);
         BASE_TRY(model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
@@ -127,6 +129,7 @@ static int add_list(struct cell_collector *g, struct model_elements *it, bool pr
         cell.value = element;
         BASE_TRY(add_cell(g, &cell));
     }
+
     /* Each prepended path sorts before the previous one, so reverse the paths to preserve the order
      * of the elements. */
     for (size_t i = first, j = g->count; prepend && i + 1 < j; i++) {
@@ -147,6 +150,7 @@ static int add_elements(struct cell_collector *g, const struct model_type *type,
     bool is_null, map_value_is_null = false;
     if (!model_elements_begin(&it, type, value))
         return invalid(g->update, "Invalid collection value");
+
     if (type->kind == MODEL_TYPE_LIST)
         return add_list(g, &it, prepend);
     for (uint16_t field = 0; it.left > 0; field++) {
@@ -154,6 +158,7 @@ static int add_elements(struct cell_collector *g, const struct model_type *type,
             (type->kind == MODEL_TYPE_MAP &&
              !model_elements_next(&it, &map_value, &map_value_is_null)))
             return invalid(g->update, "Invalid collection value");
+
         if (is_null && type->kind == MODEL_TYPE_UDT)
             continue;
         if (is_null || map_value_is_null)
@@ -237,9 +242,11 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
     int n = 0;
     if (encoded.len == 0 || g->is_loaded || !model_deletion_is_none(g->deletion))
         return apply_new_cells(g);
+
     g->is_loaded = true;
     if (!model_row_decode(encoded, &row))
         return base_err_set(g->update->eval.err, BASE_E_CORRUPT, "corrupt row");
+
     struct model_cells it = model_cells_begin(&row);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
         if (cell.column != g->column->id ||
@@ -292,6 +299,7 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
         return invalid(g->update, "Invalid null value for list index");
     if (index->state == CQL_VALUE_UNSET)
         return is_delete ? BASE_OK : invalid(g->update, "Invalid unset value for list index");
+
     if (g->existing_count == 0)
         return invalid(g->update, is_delete
                                       ? "Attempted to delete an element from a list which is null"
@@ -300,6 +308,7 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
     if (i < 0 || (size_t)i >= g->existing_count)
         return base_err_set(g->update->eval.err, BASE_E_INVALID,
                             "List index %d out of bound, list has size %zu", i, g->existing_count);
+
     if (!is_delete && operands->value.state == CQL_VALUE_UNSET)
         return BASE_OK;
     bool dead = is_delete || operands->value.state == CQL_VALUE_NULL;
@@ -322,11 +331,14 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
         return invalid(g->update, "Invalid list value");
     if (!(values = base_arena_alloc(g->update->eval.arena, ((size_t)it.left + 1) * sizeof *values)))
         return cqli_eval_no_memory(&g->update->eval);
+
     while (it.left > 0) {
         if (!model_elements_next(&it, &values[count], &is_null))
             return invalid(g->update, "Invalid list value");
         count += !is_null;
     }
+
+    /* Sorting lets each stored element be looked up by bisection. */
     qsort(values, count, sizeof *values, base_compare_slices);
     for (size_t i = 0; i < g->existing_count; i++) {
         struct model_cell cell = dead_cell(g->update, g->column->id);
@@ -346,6 +358,7 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     bool nothing = value->state != CQL_VALUE_SET;
     if (cqli_operation_needs_read(op->kind))
         BASE_TRY(load_existing(g, existing));
+
     switch (op->kind) {
     case CQLI_SET:
         return assign_column(g, op, value);
@@ -354,6 +367,7 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     case CQLI_SET_FIELD:
         return value->state == CQL_VALUE_UNSET ? BASE_OK
                                                : add_field(g, op->field, nothing, value->bytes);
+
     case CQLI_APPEND:
     case CQLI_PREPEND:
     case CQLI_REMOVE:
@@ -362,11 +376,13 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
                                       op->kind == CQLI_PREPEND);
     case CQLI_REMOVE_VALUES:
         return nothing ? BASE_OK : remove_values(g, op, value->bytes);
+
     case CQLI_DELETE:
         g->deletion = (struct model_deletion){g->update->deleted_cell_ts, g->update->now_s};
         g->existing_count = 0;
         g->applied_count = g->count;
         return BASE_OK;
+
     case CQLI_DELETE_ELEMENT:
         if (operands->element.state == CQL_VALUE_UNSET && g->column->type->kind == MODEL_TYPE_SET)
             return BASE_OK;
@@ -374,6 +390,7 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
         return add_element(g, operands->element.bytes, true, (struct base_slice){0});
     case CQLI_DELETE_FIELD:
         return add_field(g, op->field, true, (struct base_slice){0});
+
     case CQLI_SET_INDEX:
     case CQLI_DELETE_INDEX:
         return set_or_delete_at_index(g, op, operands);
@@ -396,6 +413,7 @@ static int put_collected_cells(struct cell_collector *g, struct model_row_builde
                                         .flags = MODEL_CELL_COMPLEX_DELETION};
         rc = model_row_put_cell(row, &cell);
     }
+
     if (!sorted && g->count)
         qsort(g->items, g->count, sizeof *g->items, by_path);
     for (size_t i = 0; rc == BASE_OK && i < g->count; i++) {
@@ -424,12 +442,14 @@ static int compute_sum(struct cqli_update *u, const struct cqli_operation *op,
         return base_err_set(u->eval.err, BASE_E_INVALID,
                             "Invalid null value for an addition to column %.*s",
                             BASE_SLICE_ARG(op->column->name));
+
     if (op->column->kind == MODEL_COLUMN_STATIC)
         live.static_row = existing;
     else
         live.row = existing;
     if (cqli_row_init(&row, op->fetch, eval.arena, eval.arena, u->now_s) != BASE_OK)
         return cqli_eval_no_memory(&eval);
+
     BASE_TRY(cqli_row_load(&row, &live, u->eval.err));
     eval.row = &row;
     BASE_TRY(cqli_expr_eval(op->sum, &eval, out));
@@ -469,12 +489,14 @@ static int put_counter(struct cqli_update *u, struct model_row_builder *row,
     struct model_cell cell = {.column = op->column->id, .ts = u->ts, .flags = MODEL_CELL_COUNTER};
     uint64_t sum = 0;
     bool any = false;
+
     for (size_t i = 0; i < n; i++) {
         const struct cql_value *value = &operands[i].value;
         if (value->state == CQL_VALUE_UNSET)
             continue;
         if (value->state == CQL_VALUE_NULL || value->bytes.len != 8)
             return invalid(u, "Invalid null value for counter increment");
+
         const uint64_t count = base_get_be64(value->bytes.data);
         const bool down = op[i].kind == CQLI_COUNTER_DECREMENT;
         if (down && count == (uint64_t)INT64_MIN)
@@ -485,6 +507,7 @@ static int put_counter(struct cqli_update *u, struct model_row_builder *row,
         sum += down ? -count : count;
         any = true;
     }
+
     if (!any)
         return BASE_OK;
     ports->ops->random(ports, host, sizeof host);

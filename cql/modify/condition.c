@@ -41,16 +41,19 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
         if (i == type->param_count)
             return base_err_set(p->err, BASE_E_INVALID, "Unknown field %.*s for column %.*s",
                                 BASE_SLICE_ARG(parsed->field), BASE_SLICE_ARG(c->column->name));
+
         c->element = MODEL_CONDITION_PATH;
         c->field = (uint16_t)i;
         c->type = type->params[i];
         return BASE_OK;
     }
+
     if (!model_type_is_collection(type))
         return column_error(p, "Invalid element access syntax for non-collection column",
                             c->column->name);
     if (type->kind == MODEL_TYPE_SET)
         return column_error(p, "Invalid element access syntax for set column", c->column->name);
+
     bool list = type->kind == MODEL_TYPE_LIST;
     c->element = list ? MODEL_CONDITION_INDEX : MODEL_CONDITION_PATH;
     c->type = type->params[list ? 0 : 1];
@@ -68,8 +71,10 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
     if (parsed->op > CQL_OP_CONTAINS_KEY)
         return base_err_set(p->err, BASE_E_INVALID, "%s is not supported in IF conditions",
                             parsed->op == CQL_OP_LIKE ? "LIKE" : "IS NOT NULL");
+
     c->op = operators[parsed->op];
     c->op_text = cqli_operator_text(parsed->op);
+
     if (c->op == MODEL_CONDITION_CONTAINS || c->op == MODEL_CONDITION_CONTAINS_KEY) {
         bool key = c->op == MODEL_CONDITION_CONTAINS_KEY;
         if (!model_type_is_collection(type) || (key && type->kind != MODEL_TYPE_MAP))
@@ -79,6 +84,7 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
         c->type = type->params[type->kind == MODEL_TYPE_MAP && !key ? 1 : 0];
         return BASE_OK;
     }
+
     bool slice = c->op == MODEL_CONDITION_LT || c->op == MODEL_CONDITION_LE ||
                  c->op == MODEL_CONDITION_GT || c->op == MODEL_CONDITION_GE;
     if (slice && model_type_has_duration(type))
@@ -153,6 +159,7 @@ int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m)
     m->conditions = base_arena_zalloc(p->arena, (count + 1) * sizeof *m->conditions);
     if (!m->conditions)
         return cqli_prepare_no_memory(p);
+
     for (int statics = 0; statics < 2;
          statics++) { /* regular columns first, the order of the result's columns */
         for (const struct cql_relation *r = p->statement->modify.conditions; r; r = r->next) {
@@ -244,6 +251,7 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
     *out = base_arena_alloc(u->eval.arena, (c->operand_count + 1) * sizeof **out);
     if (!*out)
         return cqli_eval_no_memory(&u->eval);
+
     for (size_t i = 0; i < c->operand_count; i++) {
         BASE_TRY(cqli_expr_eval(c->operands[i], &u->eval, &value));
         if (c->is_list && value.state == CQL_VALUE_NULL)
@@ -252,6 +260,7 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
             BASE_TRY(check_empty(c, u->eval.err, deferred));
             value = (struct cql_value){.state = CQL_VALUE_NULL};
         }
+
         if (is_skipped_operand(c, &value))
             continue;
         BASE_TRY(check_operand(c, &value, u->eval.err, deferred));
@@ -275,14 +284,17 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
         return BASE_OK;
     if (!c->key)
         return cqli_check_alloc(u->eval.err, model_path_put_field(c->field, path));
+
     BASE_TRY(cqli_expr_eval(c->key, &u->eval, &key));
     *is_absent = key.state == CQL_VALUE_UNSET && c->element == MODEL_CONDITION_PATH;
     if (*is_absent)
         return BASE_OK;
+
     const char *what = c->element == MODEL_CONDITION_INDEX ? "list" : "map";
     if (key.state != CQL_VALUE_SET)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Invalid %s value for %s element access",
                             key.state == CQL_VALUE_NULL ? "null" : "unset", what);
+
     if (c->element == MODEL_CONDITION_PATH)
         return model_path_put(c->column->type, key.bytes, path, NULL, u->eval.err);
     int32_t i = key.bytes.len == 4 ? (int32_t)base_get_be32(key.bytes.data) : -1;
@@ -314,9 +326,11 @@ static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
     size_t count;
     uint32_t index;
     bool is_absent;
+
     base_buf_init_in_arena(&path, u->eval.arena, MODEL_PATH_LEN_MAX);
     BASE_TRY(eval_operands(u, c, &operands, &count, deferred));
     BASE_TRY(eval_part(u, c, &path, &index, &is_absent));
+
     int rc = BASE_OK;
     if (is_absent && holds_for_null(c, operands, count))
         rc = model_condition_put_row(out, MODEL_CONDITION_FETCH, ckey);
@@ -369,6 +383,7 @@ int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
     const struct cqli_modify *m = u->modify;
     struct base_buf out;
     base_buf_init_in_arena(&out, u->eval.arena, CQLI_WRITE_LEN_MAX);
+
     *to = (struct cqli_row_conditions){.item = u->run->next, .kind = m->if_kind};
     if (!statics && m->has_row && u->target.slices.count)
         to->ckey = u->target.slices.ranges[0].lo;
@@ -382,6 +397,7 @@ int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
             to->ckey);
         BASE_TRY(cqli_check_alloc(u->eval.err, rc));
     }
+
     to->conditions = base_buf_view(&out);
     return BASE_OK;
 }

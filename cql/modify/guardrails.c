@@ -70,6 +70,7 @@ static void measure_operation(struct cqli_column_usage *usage, const struct cqli
         operands->element.state == CQL_VALUE_SET ? operands->element.bytes.len : 0;
     if (operands->value.state == CQL_VALUE_UNSET)
         return;
+
     switch (op->kind) {
     case CQLI_SET:
     case CQLI_APPEND:

@@ -69,14 +69,18 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
     struct cql_value document;
     struct base_json_walk walk;
     bool more = true;
+
     BASE_TRY(cqli_expr_eval(u->modify->json, &u->eval, &document));
     if (document.state != CQL_VALUE_SET)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Got null for INSERT JSON values");
+
+    /* A column that the document omits becomes null, or stays unchanged with DEFAULT UNSET. */
     for (size_t i = 0; i < table->partition_key_count + table->clustering_count; i++)
         keys[i] = (struct cql_value){.state = CQL_VALUE_NULL};
     for (size_t i = 0; i < u->modify->operation_count; i++)
         u->operands[i].value =
             (struct cql_value){.state = u->modify->json_unset ? CQL_VALUE_UNSET : CQL_VALUE_NULL};
+
     size_t blank = 0;
     while (blank < document.bytes.len && strchr(" \t\r\n", document.bytes.data[blank]))
         blank++;
@@ -84,12 +88,14 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
         (void)base_err_set(u->eval.err, BASE_E_INVALID, "expected a JSON object");
         return not_a_map_error(u, document.bytes);
     }
+
     for (base_json_walk_begin(&walk, document.bytes);;) {
         struct base_slice name;
         if (base_json_walk_next(&walk, &more, u->eval.err) != BASE_OK)
             return not_a_map_error(u, document.bytes);
         if (!more)
             return BASE_OK;
+
         BASE_TRY(decode_column_name(u, &walk.key, &name));
         const struct model_column *column = model_table_column(table, name);
         if (!column)

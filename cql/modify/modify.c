@@ -94,19 +94,23 @@ static int prepare_insert_value(struct cqli_prepare *p, struct cqli_modify *m,
     const struct model_column *column;
     const struct cqli_expr *value;
     BASE_TRY(cqli_column_find(p, name, &column));
+
     size_t at = (size_t)(column - p->table->columns);
     bool is_key = at < p->table->partition_key_count + p->table->clustering_count;
     if (is_key && p->names && term->kind == CQL_TERM_FIELD)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Value reference %.*s cannot be used to insert PRIMARY KEY column %.*s",
                             BASE_SLICE_ARG(term->source), BASE_SLICE_ARG(name));
+
     BASE_TRY(is_key ? prepare_key_value(p, term, column, &value)
                     : cqli_expr_prepare(p, term, column->name, column->type, &value));
+
     bool is_duplicate = is_key && m->keys[at];
     for (size_t i = 0; i < m->operation_count; i++)
         is_duplicate = is_duplicate || m->operations[i].column == column;
     if (is_duplicate)
         return invalid(p, "The column names contains duplicates");
+
     if (is_key)
         m->keys[at] = value;
     else
@@ -158,11 +162,13 @@ static int check_insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
     m->has_row = true;
     if (m->json)
         return BASE_OK;
+
     for (size_t i = 0; i < partition; i++)
         if (!m->keys[i])
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Some partition key parts are missing: %.*s",
                                 BASE_SLICE_ARG(p->table->columns[i].name));
+
     for (size_t i = partition; i < partition + clustering; i++)
         given += m->keys[i] != NULL;
     if (given == 0 && clustering > 0 && m->static_count && m->static_count == m->operation_count)
@@ -198,15 +204,18 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
     if (model_table_has_counters(p->table))
         return invalid(p,
                        "INSERT statements are not allowed on counter tables, use UPDATE instead");
+
     m->keys = base_arena_zalloc(p->arena, (p->table->column_count + 1) * sizeof *m->keys);
     m->operations =
         base_arena_alloc(p->arena, (p->table->column_count + 1) * sizeof *m->operations);
     if (!m->keys || !m->operations)
         return cqli_prepare_no_memory(p);
+
     BASE_TRY(parsed->json ? prepare_insert_json(p, m) : prepare_insert_values(p, m));
     qsort(m->operations, m->operation_count, sizeof *m->operations, by_column);
     for (size_t i = 0; i < m->operation_count; i++)
         m->static_count += m->operations[i].column->kind == MODEL_COLUMN_STATIC;
+
     m->if_kind = parsed->if_not_exists ? CQLI_IF_NOT_EXISTS : CQLI_IF_NONE;
     BASE_TRY(check_insert_keys(p, m));
     if (m->operation_count == 0 && !model_table_writes_row_markers(p->table))
@@ -215,6 +224,7 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
             BASE_SLICE_ARG(
                 p->table->columns[p->table->partition_key_count + p->table->clustering_count]
                     .name));
+
     return set_insert_pk_binds(p, m, out);
 }
 
@@ -245,18 +255,23 @@ static int prepare_update_or_delete(struct cqli_prepare *p, struct cqli_modify *
     m->if_kind = parsed->if_exists    ? CQLI_IF_EXISTS
                  : parsed->conditions ? CQLI_IF_COLUMNS
                                       : CQLI_IF_NONE;
+
     BASE_TRY(cqli_operations_prepare(p, m));
     p->names = NULL; /* WHERE must not use LET variables: keys are needed before any read */
+
     const enum cqli_restrict_for use = m->kind == CQL_UPDATE ? CQLI_FOR_UPDATE : CQLI_FOR_DELETE;
     BASE_TRY(cqli_restrictions_prepare(p, p->statement->where, use, false, false, &m->where));
     if (m->if_kind == CQLI_IF_COLUMNS)
         BASE_TRY(cqli_conditions_prepare(p, m));
     BASE_TRY(check_clustering(p, m));
+
+    /* If the clustering key does not preserve a value's bytes, the row must store the original. */
     for (size_t i = 0; i < p->table->clustering_count && m->operation_count > m->static_count;
          i++) {
         const struct model_column *column = &p->table->columns[p->table->partition_key_count + i];
         m->inexact = m->inexact || model_type_traits[column->type->kind]->inexact;
     }
+
     return cqli_restrictions_pk_binds(p, m->where, &out->pk_binds, &out->pk_bind_count);
 }
 
@@ -302,24 +317,28 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     const struct model_schema *system = p->context->system;
     if (!m)
         return cqli_prepare_no_memory(p);
+
     if (system && !p->context->internal &&
         model_schema_table(system, p->table->keyspace, p->table->name) == p->table)
         return base_err_set(p->err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
                             BASE_SLICE_ARG(p->table->keyspace));
     if (p->table->view)
         return invalid(p, "Cannot directly modify a materialized view");
+
     m->kind = p->statement->kind;
     m->table = p->table;
     m->binds = p->binds;
     m->epoch = p->context->schema->epoch;
     BASE_TRY(m->kind == CQL_INSERT ? prepare_insert(p, m, out)
                                    : prepare_update_or_delete(p, m, out));
+
     BASE_TRY(cqli_using_prepare(p, m));
     BASE_TRY(check_counters(p, m));
     BASE_TRY(check_computed(p, m));
     BASE_TRY(check_uniques(p, m));
     if (m->if_kind != CQLI_IF_NONE && m->timestamp)
         return invalid(p, "Cannot provide custom timestamp for conditional updates");
+
     for (size_t i = 0; i < m->operation_count; i++) {
         m->reads = m->reads || cqli_operation_needs_read(m->operations[i].kind);
         out->computes_from_row |= m->operations[i].kind == CQLI_ADD;

@@ -170,6 +170,7 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
 {
     if (p->row_count == 1 && !p->static_rows && !p->ranges && model_deletion_is_none(p->deletion))
         return model_mutation_put_row(out, p->table->id, p->pkey, p->rows->ckey, p->rows->row);
+
     struct model_mutation_row_part *rows = NULL, *statics = NULL;
     struct model_range_deletion *ranges =
         base_arena_alloc(collector->arena, (p->range_count + 1) * sizeof *ranges);
@@ -177,6 +178,7 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
     size_t count = p->row_count, i = 0;
     if (!ranges)
         return BASE_E_NOMEM;
+
     BASE_TRY(copy_rows_to_array(collector, p->rows, count, &rows));
     if (p->unsorted)
         BASE_TRY(sort_rows(collector, rows, &count));
@@ -184,6 +186,7 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
         BASE_TRY(copy_rows_to_array(collector, p->static_rows, p->static_count, &statics));
         BASE_TRY(merge_row_versions(collector, statics, p->static_count, &static_row));
     }
+
     for (const struct cqli_range_part *range = p->ranges; range; range = range->next)
         ranges[i++] = range->range;
     return model_mutation_put(out, p->table->id, p->pkey, p->deletion, static_row, ranges,

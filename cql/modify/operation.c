@@ -44,6 +44,7 @@ static int invalid_assignment_error(struct cqli_prepare *p, const struct cql_ass
                                     const char *kind)
 {
     struct base_slice value = parsed->value->source;
+
     if (parsed->field.len)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operation (%.*s.%.*s = %.*s) for %s column %.*s",
@@ -54,6 +55,7 @@ static int invalid_assignment_error(struct cqli_prepare *p, const struct cql_ass
                             "Invalid operation (%.*s[%.*s] = %.*s) for %s column %.*s",
                             BASE_SLICE_ARG(parsed->column), BASE_SLICE_ARG(parsed->element->source),
                             BASE_SLICE_ARG(value), kind, BASE_SLICE_ARG(parsed->column));
+
     /* The value is a sum or a difference, whose source is the whole assignment for += and -=. */
     const struct cql_term *left = parsed->value->items;
     return base_err_set(
@@ -108,16 +110,19 @@ static int prepare_scalar_addition(struct cqli_prepare *p, const struct cql_assi
     bool minus = parsed->value->op == '-';
     if (!fetch || cqli_fetch_init(p->arena, p->table, fetch) != BASE_OK)
         return cqli_prepare_no_memory(p);
+
     if (!model_type_is_number(column->type) && (minus || !model_type_is_textual(column->type)))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operation (%.*s = %.*s) for non-numeric%s type %.*s",
                             BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(parsed->value->source),
                             minus ? "" : " and non-text", BASE_SLICE_ARG(column->name));
+
     op->kind = CQLI_ADD;
     cqli_fetch_add(fetch, column);
     cqli_fetch_finish(fetch);
     op->fetch = fetch;
     BASE_TRY(prepare_value(p, other, column->name, column->type, op));
+
     struct cqli_prepare without_lets = *p;
     without_lets.names = NULL; /* resolve the name as a column, not as a LET variable */
     BASE_TRY(cqli_expr_prepare_selector(&without_lets, &column_term, &stored_value));
@@ -135,6 +140,7 @@ static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment 
         op->kind = minus ? CQLI_COUNTER_DECREMENT : CQLI_COUNTER_INCREMENT;
         return prepare_value(p, other, op->column->name, type, op);
     }
+
     if (!column_first && !list)
         return invalid_assignment_error(p, parsed, "non list");
     if (p->names && !model_type_is_collection(type) && !model_type_has_fields(type))
@@ -148,13 +154,17 @@ static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment 
                                   base_err_text(p->err))
                    : rc;
     }
+
     if (type->frozen)
         return invalid_assignment_error(
             p, parsed, list && !column_first ? "frozen list" : "frozen collection");
+
     op->kind = !column_first ? CQLI_PREPEND
                : !minus      ? CQLI_APPEND
                : list        ? CQLI_REMOVE_VALUES
                              : CQLI_REMOVE;
+
+    /* The operand that is subtracted from a map is a set of its keys. */
     if (op->kind == CQLI_REMOVE && type->kind == MODEL_TYPE_MAP) {
         struct model_type *keys = base_arena_zalloc(p->arena, sizeof *keys);
         if (!keys)
@@ -163,6 +173,7 @@ static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment 
             (struct model_type){.kind = MODEL_TYPE_SET, .param_count = 1, .params = type->params};
         type = keys;
     }
+
     return prepare_value(p, other, op->column->name, type, op);
 }
 
@@ -188,6 +199,7 @@ static int prepare_column_assignment(struct cqli_prepare *p, const struct cql_as
                             : "Only expressions of the form X = <value> %c X are supported.",
                 column_left ? value->op : '+');
     }
+
     op->kind = CQLI_SET;
     BASE_TRY(prepare_value(p, value, op->column->name, op->column->type, op));
     if (op->column->type->kind == MODEL_TYPE_COUNTER)
@@ -218,11 +230,13 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
     BASE_TRY(cqli_column_find(p, parsed->column, &op->column));
     const struct model_type *type = op->column->type;
     struct base_slice name = op->column->name;
+
     if (model_column_is_key(op->column))
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Invalid identifier %.*s for deletion (should not be a PRIMARY KEY part)",
             BASE_SLICE_ARG(name));
+
     op->kind = CQLI_DELETE;
     if (parsed->field.len) {
         if (type->kind != MODEL_TYPE_UDT)
@@ -236,6 +250,7 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
         op->kind = CQLI_DELETE_FIELD;
         return find_field(p, op->column, parsed->field, &op->field);
     }
+
     if (!parsed->element)
         return BASE_OK;
     if (!model_type_is_collection(type))
@@ -246,6 +261,7 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid deletion operation for frozen collection column %.*s",
                             BASE_SLICE_ARG(name));
+
     op->kind = type->kind == MODEL_TYPE_LIST ? CQLI_DELETE_INDEX : CQLI_DELETE_ELEMENT;
     return prepare_element(p, parsed->element, op);
 }
@@ -293,15 +309,18 @@ int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m)
         count++;
     for (const struct cql_deletion *d = parsed->deletions; d; d = d->next)
         count++;
+
     m->operations = base_arena_alloc(p->arena, (count + 1) * sizeof *m->operations);
     if (!m->operations)
         return cqli_prepare_no_memory(p);
+
     for (const struct cql_assignment *a = parsed->assignments; a; a = a->next) {
         struct cqli_operation op = {.kind = CQLI_SET};
         BASE_TRY(prepare_assignment(p, a, &op));
         BASE_TRY(check_addition_is_first(p, m, &op));
         insert_sorted(m, &op);
     }
+
     for (const struct cql_deletion *d = parsed->deletions; d; d = d->next) {
         struct cqli_operation op = {.kind = CQLI_DELETE};
         BASE_TRY(prepare_deletion(p, d, &op));

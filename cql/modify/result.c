@@ -53,16 +53,21 @@ static int choose_columns(struct result_builder *s)
     const struct cqli_run *run = s->run;
     size_t keys = s->table->partition_key_count + s->table->clustering_count;
     bool all = false;
+
     s->columns =
         base_arena_alloc(run->exec->arena, (s->table->column_count + 1) * sizeof(*s->columns));
     if (!s->columns)
         return base_err_no_memory(&s->run->exec->err, NULL);
+
     for (size_t i = 0; i < run->item_count; i++) {
         const struct cqli_modify *m = run->items[i].modify;
         all = all || m->if_kind == CQLI_IF_EXISTS || m->if_kind == CQLI_IF_NOT_EXISTS;
         s->statics = s->statics || (m->static_count && m->if_kind != CQLI_IF_NONE);
         s->regulars = s->regulars || m->has_row;
     }
+
+    /* IF EXISTS and IF NOT EXISTS return every column. Other conditions return the columns that
+     * they test, after the primary key in a batch. */
     for (size_t i = 0; i < (all ? s->table->column_count : run->is_batch ? keys : 0); i++)
         add_result_column(s, &s->table->columns[i]);
     for (size_t i = 0; i < run->item_count && !all; i++)
@@ -162,6 +167,7 @@ static int put_column(struct result_builder *s, const struct model_column *colum
 {
     struct base_slice value = {0};
     bool is_null = true;
+
     base_buf_reset(&s->scratch);
     switch (column->kind) {
     case MODEL_COLUMN_PARTITION_KEY:
@@ -174,6 +180,7 @@ static int put_column(struct result_builder *s, const struct model_column *colum
     case MODEL_COLUMN_REGULAR:
         break;
     }
+
     if (is_column_fetched(s, column))
         BASE_TRY(model_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
                                       &s->run->exec->err));
@@ -224,11 +231,13 @@ static int put_current_rows(struct result_builder *s, struct base_slice current,
     uint64_t count;
     if (current.len == 0)
         return BASE_OK;
+
     if (!base_get_varint(&in, &count))
         return corrupt_error(s);
     for (uint64_t i = 0; i < count; i++) {
         if (!base_get_bytes(&in, &ckey) || !base_get_bytes(&in, &row))
             return corrupt_error(s);
+
         if (ckey.len == 0) {
             s->static_row = row;
         } else if (row.len) {
@@ -309,6 +318,7 @@ static enum cql_progress read_first_row(struct cqli_run *run)
         exec->rc = base_err_no_memory(&exec->err, NULL);
         return CQL_DONE;
     }
+
     run->cmd = MODEL_READ_INIT;
     run->cmd.table_id = partition->table->id;
     run->cmd.epoch = run->items[0].modify->epoch;
@@ -316,6 +326,7 @@ static enum cql_progress read_first_row(struct cqli_run *run)
     run->cmd.slices = model_slices_all;
     run->cmd.row_limit = 1;
     run->cmd.now_s = run->now_s;
+
     *run->read = (struct cql_read){
         .cmd = &run->cmd,
         .table = partition->table,

@@ -83,12 +83,16 @@ static bool set_up_next_read(struct cqli_run *run)
 {
     struct cqli_update *u = &run->update;
     const struct cqli_modify *m = u->modify;
+
+    /* Each partition has two positions: an even one for its static row, and an odd one for its
+     * regular rows. */
     for (; run->read_position < 2 * u->target.pkey_count; run->read_position++) {
         bool rows = run->read_position & 1;
         size_t n = rows ? list_columns_to_read(run, m->static_count, m->operation_count)
                         : list_columns_to_read(run, 0, m->static_count);
         if (n == 0)
             continue;
+
         run->cmd = MODEL_READ_INIT;
         run->cmd.table_id = m->table->id;
         run->cmd.epoch = m->epoch;
@@ -97,6 +101,7 @@ static bool set_up_next_read(struct cqli_run *run)
         run->cmd.columns = run->columns;
         run->cmd.column_count = n;
         run->cmd.now_s = run->now_s;
+
         *run->read = (struct cql_read){.cmd = &run->cmd,
                                        .table = m->table,
                                        .consistency = run->exec->consistency,
@@ -114,6 +119,7 @@ static int save_stored_row(struct cqli_run *run)
     bool rows = run->read_position & 1;
     if (rows && !row->ckey.len)
         return BASE_OK;
+
     struct cqli_stored_row *found = base_arena_alloc(run->exec->arena, sizeof *found);
     if (!found)
         return base_err_no_memory(&run->exec->err, NULL);
@@ -123,6 +129,7 @@ static int save_stored_row(struct cqli_run *run)
         rc = base_arena_copy(run->exec->arena, rows ? row->row : row->static_row, &found->row);
     if (rc != BASE_OK)
         return base_err_no_memory(&run->exec->err, NULL);
+
     if (run->update.found_last)
         run->update.found_last->next = found;
     else
@@ -139,6 +146,7 @@ static enum cql_progress continue_reads(struct cqli_run *run, int *rc)
     for (;;) {
         if (ports->ops->read_next(ports, run->read) == CQL_PENDING)
             return CQL_PENDING;
+
         *rc = run->read->rc;
         bool more = *rc == BASE_OK && run->read->row.pkey.len;
         if (more)
@@ -149,6 +157,7 @@ static enum cql_progress continue_reads(struct cqli_run *run, int *rc)
             run->exec->err = run->read->err;
             run->exec->outcome = run->read->outcome;
         }
+
         ports->ops->read_close(ports, run->read);
         run->read_position++;
         if (*rc != BASE_OK || !set_up_next_read(run))
@@ -177,9 +186,11 @@ static int collect_statement(struct cqli_run *run)
         return cqli_update_build_footprint(&run->update, &run->mutations);
     if (run->update.modify->if_kind != CQLI_IF_NONE)
         BASE_TRY(collect_conditions(run));
+
     int rc = cqli_update_build(&run->update, &run->mutations);
     if (rc != BASE_E_INVALID || !run->conditional)
         return rc;
+
     /* An error such as a list index out of bounds is reported only if the conditions hold, so save
      * it for later. */
     if (run->deferred_err)
@@ -216,6 +227,7 @@ static enum cql_progress run_items(struct cqli_run *run, int *rc)
                 }
             }
         }
+
         if (*rc == BASE_OK)
             *rc = collect_statement(run);
         if (*rc != BASE_OK)
@@ -262,12 +274,14 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
     size_t count = 0;
     if (!run->conditional)
         return BASE_OK;
+
     if (run->mutations.partitions.count != 1)
         return base_err_set(&run->exec->err, BASE_E_INVALID,
                             run->mutations.partitions.count
                                 ? "Batch with conditions cannot span multiple partitions"
                                 : "A conditional statement must specify a partition");
     BASE_TRY(cqli_batch_check_conditions(run));
+
     base_buf_init_in_arena(&all, run->exec->arena, CQLI_WRITE_LEN_MAX);
     base_buf_init_in_arena(&list, run->exec->arena, CQLI_WRITE_LEN_MAX);
     for (size_t i = 0; i < run->row_conditions_count; i++) {
@@ -280,8 +294,10 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
         count += deferred ? 1 : row_conditions->count;
         deferred = deferred ? deferred : row_conditions->deferred;
     }
+
     if (deferred)
         run->deferred_err = deferred;
+
     base_buf_record(&all, base_buf_end(&list));
     base_buf_add_varint(&all, count);
     base_buf_add_slice(&all, base_buf_view(&list));
@@ -340,6 +356,7 @@ static enum cql_progress write_all(struct cqli_run *run)
         .is_synced = run->items[0].modify->rows != NULL,
     };
     write->spec.bytes = base_buf_share(&bytes);
+
     write->table = run->mutations.first->table;
     write->ready = write_ready;
     write->rc = BASE_OK;
@@ -348,6 +365,7 @@ static enum cql_progress write_all(struct cqli_run *run)
     base_buf_init_in_arena(&write->current, exec->arena, CQLI_WRITE_LEN_MAX);
     write->ctx = run;
     write->state = NULL;
+
     run->stage = CQLI_RUN_WRITING;
     if (exec->tracing)
         exec->ports->ops->trace(exec->ports, "Sending %zu mutation%s of %zu bytes to replicas",
@@ -388,6 +406,7 @@ static int check_consistency_levels(const struct cqli_run *run)
         (exec->consistency == BASE_CL_SERIAL || exec->consistency == BASE_CL_LOCAL_SERIAL))
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "Counter operations are inherently non-serializable");
+
     if (exec->consistency == BASE_CL_SERIAL || exec->consistency == BASE_CL_LOCAL_SERIAL)
         return base_err_set(
             &exec->err, BASE_E_INVALID,
@@ -397,6 +416,7 @@ static int check_consistency_levels(const struct cqli_run *run)
                   "accepted but I don't care how many replicas commit it for non-SERIAL reads\""
                 : "You must use conditional updates for serializable writes",
             exec->consistency == BASE_CL_SERIAL ? "SERIAL" : "LOCAL_SERIAL");
+
     if (run->conditional && serial != BASE_CL_SERIAL && serial != BASE_CL_LOCAL_SERIAL &&
         serial != 0)
         return base_err_set(
@@ -439,6 +459,7 @@ static int choose_timestamp(struct cqli_run *run, const struct cqli_expr *timest
                              .now_us = run->now_us,
                              .err = &exec->err};
     struct cql_value value;
+
     if (timestamp) {
         BASE_TRY(cqli_expr_eval(timestamp, &eval, &value));
         if (value.state == CQL_VALUE_NULL)
@@ -448,6 +469,7 @@ static int choose_timestamp(struct cqli_run *run, const struct cqli_expr *timest
             return BASE_OK;
         }
     }
+
     if (exec->has_timestamp && !run->conditional) {
         run->ts = exec->timestamp_us;
         return BASE_OK;

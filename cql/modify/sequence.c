@@ -43,6 +43,7 @@ static int backdate_cells(struct base_arena *arena, struct base_slice *row)
     int more = 0;
     if (!model_row_decode(*row, &head))
         return BASE_E_CORRUPT;
+
     base_buf_init_in_arena(&out, arena, CQLI_WRITE_LEN_MAX);
     BASE_TRY(model_row_begin(&builder, &out, MODEL_TS_UNKNOWN));
     struct model_cells it = model_cells_begin(&head);
@@ -51,6 +52,7 @@ static int backdate_cells(struct base_arena *arena, struct base_slice *row)
         if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
             BASE_TRY(model_row_put_cell(&builder, &cell));
     }
+
     model_row_end(&builder);
     *row = base_buf_view(&out);
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;

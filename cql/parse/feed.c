@@ -144,6 +144,7 @@ static bool type_follows(struct cqli_lexer lexer, const uint8_t **end, bool *is_
     int previous = CQLI_TK_LP; /* the kind of the previous token; IDENT for any name */
     size_t depth = 0;          /* the number of unclosed '<' */
     *is_unambiguous = false;
+
     for (;;) {
         const struct cqli_token token = cqli_lex(&lexer);
         const bool is_name = cqli_token_is_name(token.kind) || token.kind == CQLI_TK_SET;
@@ -151,6 +152,7 @@ static bool type_follows(struct cqli_lexer lexer, const uint8_t **end, bool *is_
         const bool is_after_name = previous == CQLI_TK_IDENT;
         const bool is_after_type = is_after_name || previous == CQLI_TK_GT;
         const bool is_after_parameter = is_after_type || previous == CQLI_TK_INTEGER;
+
         bool is_allowed = false;
         switch (kind) {
         case CQLI_TK_IDENT:
@@ -181,6 +183,7 @@ static bool type_follows(struct cqli_lexer lexer, const uint8_t **end, bool *is_
         default:
             break;
         }
+
         if (!is_allowed)
             return false;
         previous = kind;
@@ -237,6 +240,7 @@ static bool is_column_in_select(const struct cqli_token_stream *stream)
 {
     struct cqli_lexer lexer = stream->lexer;
     int next = cqli_lex(&lexer).kind;
+
     /* Except at the start of a selection, the word is a column wherever an operand can begin. If a
      * string or a bind marker follows, however, it is the JSON keyword of an INSERT. The position
      * alone does not show that in INSERT INTO distinct JSON '{}', because the name of the table is
@@ -244,6 +248,7 @@ static bool is_column_in_select(const struct cqli_token_stream *stream)
     if (stream->previous != CQLI_TK_SELECT && stream->previous != CQLI_TK_JSON)
         return is_operand_position(stream) && next != CQLI_TK_STRING && next != CQLI_TK_QMARK &&
                next != CQLI_TK_COLON;
+
     switch (next) {
     case CQLI_TK_COMMA:
     case CQLI_TK_FROM:

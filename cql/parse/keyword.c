@@ -174,6 +174,7 @@ const struct cqli_keyword *cqli_keyword_find(struct base_slice word)
     char upper[WORD_LEN_MAX];
     if (word.len >= sizeof upper)
         return NULL;
+
     for (size_t i = 0; i < word.len; i++) {
         uint8_t c = word.data[i];
         upper[i] = (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);

@@ -146,19 +146,24 @@ static struct cqli_grammar *run_parser(struct cqli_parse *p, enum cqli_entry ent
                                      .previous = CQLI_TK_SEMI,
                                      .before_previous = CQLI_TK_SEMI};
     struct cqli_token start = {p->text.data, 0, CQLI_TOKEN_END, NULL};
+
     p->top_level = p->statement;
     if (!grammar) {
         p->rc = base_err_no_memory(p->err, "parse");
         return NULL;
     }
+
+    /* An initial pseudo-token selects the part of the grammar that applies. */
     if (entry == CQLI_ENTRY_COLUMNS)
         cqli_grammar_feed(grammar, CQLI_TK_ENTRY_COLUMNS, start);
     else if (entry == CQLI_ENTRY_OPTIONS)
         cqli_grammar_feed(grammar, CQLI_TK_ENTRY_OPTIONS, start);
+
     for (bool first = true; p->rc == BASE_OK;) {
         struct cqli_token token = cqli_token_stream_next(&feed);
         if (until && token.start >= until)
             break;
+
         p->token = token;
         if (token.kind == CQLI_TOKEN_BAD)
             cqli_fail_at(p, token.start, BASE_E_SYNTAX, "%s", token.fault);
@@ -184,6 +189,7 @@ static void format_expected_tokens(const struct cqli_parse *p, enum cqli_entry e
     struct cqli_parse reparse = {.arena = p->arena, .text = p->text, .statement = scratch};
     struct cqli_grammar *grammar = scratch ? run_parser(&reparse, entry, p->token.start) : NULL;
     size_t len = 0, count = 0;
+
     out[0] = 0;
     for (int kind = 0;
          grammar && reparse.rc == BASE_OK && kind < CQLI_TOKEN_KINDS_MAX && count <= WORDS_MAX;
@@ -194,6 +200,7 @@ static void format_expected_tokens(const struct cqli_parse *p, enum cqli_entry e
         int n = snprintf(out + len, size - len, "%s%s", count++ ? ", " : ": expected ", name);
         len = n > 0 && (size_t)n < size - len ? len + (size_t)n : len;
     }
+
     if (count > WORDS_MAX)
         out[0] = 0;
     cqli_grammar_free(grammar);
@@ -363,8 +370,11 @@ size_t cql_split(struct base_slice script)
             return empty ? 0 : script.len;
         if (token.kind == CQLI_TOKEN_BAD) /* The parser will report the error. */
             return script.len;
+
         if (token.kind == CQLI_TK_SEMI && !empty && (!batch || is_block_closed))
             return (size_t)(token.start + token.len - script.data);
+
+        /* Semicolons within a batch or a transaction do not end the statement. */
         if (token.kind == CQLI_TK_TRANSACTION && batch) {
             is_block_closed = is_block_closed || (transaction && previous == CQLI_TK_COMMIT);
             transaction = transaction || previous == CQLI_TK_BEGIN;

@@ -112,6 +112,7 @@ struct cql_term *cqli_new_map_or_udt_term(struct cqli_parse *p, struct cqli_term
 {
     if (!entries.head || entries.head->kind != CQL_TERM_COLUMN)
         return cqli_new_compound_term(p, CQL_TERM_MAP, entries, start, end);
+
     struct cqli_terms values = {0};
     for (struct cql_term *key = entries.head, *value, *next; key; key = next) {
         value = key->next;
@@ -124,6 +125,7 @@ struct cql_term *cqli_new_map_or_udt_term(struct cqli_parse *p, struct cqli_term
                          (const char *)key->source.data);
             return NULL;
         }
+
         value->field = key->text;
         value->next = NULL;
         cqli_terms_add(&values, value);
@@ -137,6 +139,7 @@ struct cql_term *cqli_new_call_term(struct cqli_parse *p, const struct cql_term 
     struct cql_name name = {0};
     if (!path)
         return NULL;
+
     name.name = path->text;
     if (path->kind == CQL_TERM_FIELD) {
         if (path->items->kind != CQL_TERM_COLUMN) {
@@ -147,6 +150,7 @@ struct cql_term *cqli_new_call_term(struct cqli_parse *p, const struct cql_term 
         }
         name.keyspace = path->items->text;
     }
+
     struct cql_term *term = cqli_new_compound_term(p, CQL_TERM_CALL, args, path->source.data, end);
     if (term)
         term->name = name;
@@ -242,11 +246,14 @@ void cqli_check_assignments(struct cqli_parse *p, const struct cql_assignment *f
         count++;
     if (count < 2)
         return;
+
     const struct cql_assignment **all = cqli_zalloc(p, count * sizeof(*all));
     if (!all)
         return;
     for (size_t i = 0; i < count; i++, first = first->next)
         all[i] = first;
+
+    /* Sorting brings the assignments to one column together. */
     qsort(all, count, sizeof(*all), compare_assignments);
     for (size_t i = 1; i < count; i++)
         if (base_slice_equal(all[i - 1]->column, all[i]->column) &&

@@ -40,6 +40,7 @@ static int split_tuple(const struct cqli_restrictions *r, uint32_t first, uint32
         if (!base_get_raw(&in, 4, &len))
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Expected %u elements in value tuple, but got %u", count, i);
+
         int32_t n = (int32_t)base_get_be32(len.data);
         if (n >= 0 && base_get_raw(&in, (size_t)n, &value.bytes))
             value.state = CQL_VALUE_SET;
@@ -47,6 +48,7 @@ static int split_tuple(const struct cqli_restrictions *r, uint32_t first, uint32
             return base_err_set(eval->err, BASE_E_INVALID, "Truncated value tuple");
         BASE_TRY(require_key_value(&r->table->columns[first + i], eval, &value, &out[i]));
     }
+
     if (base_reader_left(&in))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Expected %u elements in value tuple, but got more", count);
@@ -80,13 +82,16 @@ static int eval_bound_list(const struct cqli_restrictions *r, const struct cqli_
     struct cql_value value;
     struct base_slice whole;
     struct model_elements it;
+
     BASE_TRY(cqli_expr_eval(c->list, eval, &value));
     if (value.state != CQL_VALUE_SET)
         return require_key_value(column, eval, &value, &whole);
+
     if (!model_elements_begin(&it, type, value.bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Invalid IN values for column %.*s: expected a list",
                             BASE_SLICE_ARG(column->name));
+
     out->values =
         base_arena_alloc(eval->arena, ((size_t)it.left * c->count + 1) * sizeof *out->values);
     if (!out->values)
@@ -98,6 +103,7 @@ static int eval_bound_list(const struct cqli_restrictions *r, const struct cqli_
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Invalid IN values for column %.*s: truncated list",
                                 BASE_SLICE_ARG(column->name));
+
         struct base_slice *at = out->values + out->count * c->count;
         if (is_null)
             element.state = CQL_VALUE_NULL;
@@ -328,6 +334,7 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
     struct base_slice *values = base_arena_alloc(eval->arena, columns * sizeof *values);
     if (!a || !values)
         return cqli_eval_no_memory(eval);
+
     for (size_t i = 0; i < columns; i++) {
         BASE_TRY(cqli_alternatives(r, r->by_column[i], eval, &a[i]));
         BASE_TRY(sort_alternatives(r->table->columns[i].type, eval, &a[i]));
@@ -338,10 +345,13 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
                 limits->in_select_max);
         total *= a[i].count;
     }
+
     out->pkey_product = total;
     out->pkeys = base_arena_alloc(eval->arena, (total + 1) * sizeof *out->pkeys);
     if (!out->pkeys)
         return cqli_eval_no_memory(eval);
+
+    /* The digits of `n`, in a mixed radix, select one value for each column. */
     for (size_t n = 0; n < total; n++) {
         size_t rest = n;
         for (size_t i = columns; i-- > 0; rest /= a[i].count)
@@ -351,6 +361,7 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
             !r->token ||
             is_token_in_bounds(tokens, model_token_get(out->pkeys[out->pkey_count].data));
     }
+
     out->nothing = out->nothing || out->pkey_count == 0;
     return BASE_OK;
 }
@@ -376,6 +387,7 @@ static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_re
 {
     struct base_buf list;
     base_buf_init_in_arena(&list, eval->arena, FILTER_LEN_MAX);
+
     if (c->list || out->op == MODEL_FILTER_NOT_IN ||
         model_column_is_key(&r->table->columns[c->first])) {
         struct cqli_alternatives alternatives;
@@ -390,6 +402,7 @@ static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_re
                 BASE_TRY(base_buf_put_bytes(&list, value.bytes));
         }
     }
+
     out->operand = base_buf_view(&list);
     return BASE_OK;
 }
@@ -506,11 +519,13 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
     const struct model_table *table = r->table;
     size_t filter_count_max = 0, key = table->partition_key_count;
     const struct cqli_restriction *c;
+
     for (size_t i = 0; i < table->column_count; i++)
         filter_count_max += r->by_column[i] ? max_filter_count(r->by_column[i]) : 0;
     out->filters = base_arena_alloc(eval->arena, (filter_count_max + 1) * sizeof *out->filters);
     if (!out->filters)
         return cqli_eval_no_memory(eval);
+
     for (size_t i = 0; r->pk_filtered && i < key; i++) {
         if (r->by_column[i])
             BASE_TRY(put_filters(r, r->by_column[i], eval, out));
@@ -521,11 +536,14 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
         else if (cqli_clustering_has_lookup(r, c))
             BASE_TRY(put_lookup_filters(r, c, eval, out));
     }
+
     for (size_t n = key + table->clustering_count; n < table->column_count; n++) {
         if (r->by_column[n])
             BASE_TRY(put_filters(r, r->by_column[n], eval, out));
     }
     BASE_ASSERT(out->filter_count <= filter_count_max);
+
+    /* Finally, each filter is adapted to the indexes on its column. */
     for (size_t n = 0; n < out->filter_count; n++) {
         struct model_filter *filter = &out->filters[n];
         BASE_TRY(cqli_choose_analysis(r, filter, eval->err));

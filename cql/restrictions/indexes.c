@@ -76,6 +76,7 @@ static int complete_like(const struct cqli_restrictions *r, struct model_filter 
     struct model_like like = model_like_parse(filter->operand);
     const struct model_index *index = model_sasi_find(r->table, filter->column, like.any_start);
     const struct model_sasi sasi = index ? model_sasi_get(index) : (struct model_sasi){0};
+
     if (like.text.len == 0)
         return base_err_set(err, BASE_E_INVALID,
                             "LIKE value can't be empty: add text to the pattern");
@@ -83,6 +84,7 @@ static int complete_like(const struct cqli_restrictions *r, struct model_filter 
         return base_err_set(
             err, BASE_E_INVALID,
             "An index cannot serve a LIKE pattern that starts with %%: use ALLOW FILTERING");
+
     struct base_slice token;
     for (int n = 1; sasi.delimiter.len && model_take_token(&like.text, sasi.delimiter, &token); n++)
         if (n > PATTERN_TOKENS_MAX)
@@ -90,6 +92,7 @@ static int complete_like(const struct cqli_restrictions *r, struct model_filter 
                 err, BASE_E_INVALID,
                 "A LIKE pattern can have at most %d delimited terms: split the query",
                 PATTERN_TOKENS_MAX);
+
     filter->analysis = sasi.analysis;
     filter->element = sasi.delimiter;
     return BASE_OK;
@@ -138,11 +141,13 @@ int cqli_restrictions_check_vectors(struct cqli_prepare *p, const struct cqli_re
         const struct model_column *column = &p->table->columns[i];
         if (!r->by_column[i])
             continue;
+
         if (model_index_find_vector(p->table, column->id))
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Vector indexes only support ANN queries: replace the condition "
                                 "with ORDER BY %.*s ANN OF",
                                 BASE_SLICE_ARG(column->name));
+
         const bool is_slice =
             model_column_is_key(column) && r->pk_complete && !r->by_column[i]->is_filter;
         if (p->statement->select.ann_of && !is_slice && !has_index(p->table, column))

@@ -36,6 +36,7 @@ static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
                             "with the same column",
                             BASE_SLICE_ARG(p->table->columns[later].name));
     }
+
     if (old->lo.count && added->lo.count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "More than one restriction was found for the start bound on %s",
@@ -44,6 +45,7 @@ static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
         return base_err_set(p->err, BASE_E_INVALID,
                             "More than one restriction was found for the end bound on %s",
                             cqli_common_columns(p, old, added));
+
     if (added->excluded) {
         added->excluded->excluded = old->excluded;
         old->excluded = added->excluded;
@@ -54,6 +56,7 @@ static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
         old->hi = added->hi;
         old->hi_inclusive = added->hi_inclusive;
     }
+
     old->is_between = old->is_between || added->is_between;
     old->multi = old->multi || added->multi;
     old->count = added->count > old->count ? added->count : old->count;
@@ -95,8 +98,10 @@ int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s cannot be restricted by more than one relation if it includes a IN",
                             cqli_common_columns(p, old, added));
+
     if (has_like(old) || has_like(added))
         return merge_like(p, old, added);
+
     if (old->kind == CQLI_RESTRICTION_CONTAINS) {
         if (added->kind != CQLI_RESTRICTION_CONTAINS)
             return base_err_set(p->err, BASE_E_INVALID,
@@ -109,6 +114,7 @@ int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
         *end = added->contains;
         return BASE_OK;
     }
+
     if (added->kind != CQLI_RESTRICTION_SLICE)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -135,12 +141,14 @@ static int check_order(struct cqli_prepare *p, const struct cqli_restrictions *r
     const struct model_table *table = p->table;
     if (!last || r->allow_filtering || added->indexed)
         return BASE_OK;
+
     if (last->kind == CQLI_RESTRICTION_SLICE && added->first > last->first)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Clustering column \"%.*s\" cannot be restricted "
                             "(preceding column \"%.*s\" is restricted by a non-EQ relation)",
                             BASE_SLICE_ARG(table->columns[added->first].name),
                             BASE_SLICE_ARG(table->columns[last->first].name));
+
     if (added->first < last->first && added->kind == CQLI_RESTRICTION_SLICE) {
         uint32_t next = added->first + 1;
         while (!r->by_column[next])
@@ -159,6 +167,7 @@ int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrictions *r,
 {
     struct cqli_restriction *merged = added;
     const struct cqli_restriction *last = last_clustering(r);
+
     /* report the last column's conflict, like Cassandra */
     for (uint32_t i = added->count; i-- > 0;) {
         struct cqli_restriction *old = r->by_column[added->first + i];
@@ -170,8 +179,10 @@ int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrictions *r,
         old->sai = old->indexed && (old->sai || added->sai);
         merged = old;
     }
+
     if (p->table->columns[added->first].kind == MODEL_COLUMN_CLUSTERING)
         BASE_TRY(check_order(p, r, last, added));
+
     for (uint32_t i = 0; i < merged->count; i++) {
         BASE_ASSERT(!r->by_column[merged->first + i] || r->by_column[merged->first + i] == merged);
         r->by_column[merged->first + i] = merged;

@@ -65,11 +65,13 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     const struct model_type *type;
     struct base_slice name;
     *out = (struct cqli_operand){.count = r->count};
+
     if (r->multi && term->kind != CQL_TERM_TUPLE) {
         BASE_TRY(column_type(p, r->first, r->count, true, &type));
         BASE_TRY(format_tuple_bind_name(p, "(", r->first, r->count, &name));
         return cqli_expr_prepare(p, term, name, type, &out->whole);
     }
+
     if (r->multi && term->item_count != r->count)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Expected %u elements in value tuple, but got %u: %.*s", r->count,
@@ -77,6 +79,7 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     out->items = base_arena_zalloc(p->arena, r->count * sizeof *out->items);
     if (!out->items)
         return cqli_prepare_no_memory(p);
+
     const struct cql_term *item = r->multi ? term->items : term;
     for (uint32_t i = 0; i < r->count; i++, item = item->next) {
         const struct model_column *column = &p->table->columns[r->first + i];
@@ -102,6 +105,7 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
         BASE_TRY(format_tuple_bind_name(p, "in(", r->first, r->count, &name));
         return cqli_expr_prepare(p, term, name, type, &r->list);
     }
+
     r->operands = base_arena_zalloc(p->arena, (term->item_count + 1) * sizeof *r->operands);
     if (!r->operands)
         return cqli_prepare_no_memory(p);
@@ -109,6 +113,7 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
         BASE_TRY(prepare_operand(p, r, item, &r->operands[r->operand_count]));
         r->operand_count++;
     }
+
     if (r->operand_count == 1)
         r->kind = CQLI_RESTRICTION_EQ; /* as in Cassandra, IN with one value is = */
     return BASE_OK;
@@ -168,12 +173,14 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
     struct base_slice name = column->name;
     bool element = relation->left == CQL_LEFT_ELEMENT;
     const enum cql_operator op = cqli_operator_strip_not(relation->op);
+
     if (op == CQL_OP_CONTAINS_KEY && type->kind != MODEL_TYPE_MAP)
         return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s on non-map column %.*s",
                             cqli_operator_text(relation->op), BASE_SLICE_ARG(name));
     if (op == CQL_OP_CONTAINS && !model_type_is_collection(type))
         return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s on non-collection column %.*s",
                             cqli_operator_text(relation->op), BASE_SLICE_ARG(name));
+
     if (element && type->kind == MODEL_TYPE_LIST)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -190,6 +197,7 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
     if (element && op != CQL_OP_EQ)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Only EQ relations are supported on map entries");
+
     if (model_type_is_multicell(type) && type->kind == MODEL_TYPE_UDT)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -212,15 +220,18 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
     struct cqli_containment *c = base_arena_zalloc(p->arena, sizeof *c);
     if (!c)
         return cqli_prepare_no_memory(p);
+
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
     const enum cql_operator op = cqli_operator_strip_not(relation->op);
     const bool is_negated = op != relation->op;
+
     if (op == CQL_OP_CONTAINS_KEY) {
         c->op = is_negated ? MODEL_FILTER_NOT_CONTAINS_KEY : MODEL_FILTER_CONTAINS_KEY;
         return cqli_expr_prepare_part(p, relation->value, "key", column, type->params[0],
                                       &c->value);
     }
+
     if (op == CQL_OP_CONTAINS) {
         c->op = is_negated ? MODEL_FILTER_NOT_CONTAINS : MODEL_FILTER_CONTAINS;
     } else {
@@ -276,6 +287,7 @@ static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation 
         return prepare_contains(p, relation, r);
     if (relation->op == CQL_OP_LIKE)
         return prepare_like(p, relation, r);
+
     const enum cql_operator op = cqli_operator_strip_not(relation->op);
     if (op != relation->op) { /* A negation is an unbounded slice that excludes its operands. */
         struct cqli_restriction *excluded = base_arena_alloc(p->arena, sizeof *excluded);
@@ -286,11 +298,13 @@ static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation 
         r->excluded = excluded;
         r = excluded;
     }
+
     r->is_between = relation->is_between;
     if (op == CQL_OP_IN) {
         r->kind = CQLI_RESTRICTION_IN;
         return prepare_in(p, r, relation->value);
     }
+
     for (uint32_t i = 0; op != CQL_OP_EQ && i < r->count; i++)
         BASE_TRY(check_slice_type(p, &p->table->columns[r->first + i]));
     struct cqli_operand *operand = begin_comparison(p, op, r);
@@ -314,6 +328,7 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
     for (const struct cql_name_item *item = relation->columns; item; item = item->next) {
         uint32_t at;
         BASE_TRY(find_column(p, item->name, &at));
+
         if (table->columns[at].kind != MODEL_COLUMN_CLUSTERING)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Multi-column relations can only be applied to clustering columns "
@@ -328,6 +343,7 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
                                 "Clustering columns must appear in the PRIMARY KEY order in "
                                 "multi-column relations: %s",
                                 cqli_relation_text(p, relation));
+
         if (r->count == 0)
             r->first = at;
         r->count++;
@@ -342,14 +358,17 @@ static int check_token_columns(struct cqli_prepare *p, const struct cql_relation
     const struct model_table *table = p->table;
     size_t n = 0, key_column_count = 0;
     bool in_order = true;
+
     for (const struct cql_name_item *item = relation->columns; item; item = item->next, n++) {
         uint32_t at;
         BASE_TRY(find_column(p, item->name, &at));
         key_column_count += table->columns[at].kind == MODEL_COLUMN_PARTITION_KEY;
         in_order = in_order && at == n;
     }
+
     if (in_order && n == table->partition_key_count)
         return BASE_OK;
+
     if (key_column_count < table->partition_key_count)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -373,15 +392,18 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
     struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
     BASE_TRY(added ? check_token_columns(p, relation) : cqli_prepare_no_memory(p));
     added->count = (uint32_t)p->table->partition_key_count;
+
     if (relation->op > CQL_OP_GE || relation->op == CQL_OP_NE)
         return base_err_set(p->err, BASE_E_INVALID, "%s cannot be used with the token function",
                             cqli_operator_text(relation->op));
+
     struct cqli_operand *operand = begin_comparison(p, relation->op, added);
     if (!operand)
         return cqli_prepare_no_memory(p);
     operand->count = added->count;
     BASE_TRY(cqli_expr_prepare(p, relation->value, BASE_SLICE_LIT("partition key token"),
                                model_type_scalar(MODEL_TYPE_BIGINT), &operand->whole));
+
     if (!r->token) {
         r->token = added;
         return BASE_OK;
@@ -401,15 +423,18 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
 {
     if (relation->left == CQL_LEFT_TOKEN)
         return add_token_relation(p, r, relation);
+
     struct cqli_restriction *added = base_arena_zalloc(p->arena, sizeof *added);
     if (!added)
         return cqli_prepare_no_memory(p);
+
     if (relation->left == CQL_LEFT_TUPLE) {
         BASE_TRY(resolve_tuple_columns(p, relation, added));
     } else {
         added->count = 1;
         BASE_TRY(find_column(p, relation->columns->name, &added->first));
     }
+
     if (relation->op == CQL_OP_IS_NOT_NULL)
         return base_err_set(p->err, BASE_E_INVALID, "Unsupported restriction: %s",
                             cqli_relation_text(p, relation));
@@ -420,10 +445,12 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
     if (r->use != CQLI_FOR_SELECT && (is_containment(relation->op) || relation->op == CQL_OP_LIKE))
         return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s with %s",
                             cqli_restrictions_statement_name(r), cqli_operator_text(relation->op));
+
     if (!added->multi)
         BASE_TRY(check_column(p, relation, &p->table->columns[added->first]));
     BASE_TRY(prepare_right_side(p, relation, added));
     cqli_restriction_find_index(p, r, added);
+
     if (relation->op == CQL_OP_LIKE && !added->indexed && !r->allow_filtering)
         return base_err_set(
             p->err, BASE_E_INVALID,
@@ -467,6 +494,7 @@ int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation 
     *out = NULL;
     if (!r)
         return cqli_prepare_no_memory(p);
+
     r->use = use;
     r->table = p->table;
     r->allow_filtering = allow_filtering;
@@ -474,6 +502,7 @@ int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation 
     r->by_column = base_arena_zalloc(p->arena, p->table->column_count * sizeof *r->by_column);
     if (!r->by_column)
         return cqli_prepare_no_memory(p);
+
     for (; where; where = where->next)
         BASE_TRY(add_relation(p, r, where));
     BASE_TRY(cqli_restrictions_validate(p, r));

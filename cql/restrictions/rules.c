@@ -159,10 +159,12 @@ static int validate_clustering(struct cqli_prepare *p, struct cqli_restrictions 
                                 format_columns(p, r, false, r->table->partition_key_count,
                                                r->table->clustering_count));
     }
+
     if (r->ck_has_contains && !has_usable_index && !r->allow_filtering)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Clustering columns can only be restricted with CONTAINS with a "
                             "secondary index or filtering");
+
     if (!r->ck_filtered)
         return BASE_OK;
     if (has_usable_index) {
@@ -279,20 +281,24 @@ int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions 
     const bool key_index = analyze_partition_key(r);
     const bool non_key_index = analyze_non_key_columns(r);
     analyze_clustering(r);
+
     if (r->use != CQLI_FOR_SELECT)
         return validate_write(p, r);
     if (p->statement->kind == CQL_SELECT) /* and not the WHERE clause of a view */
         BASE_TRY(cqli_restrictions_check_vectors(p, r));
+
     /* Next to another index, an indexed clustering range can remain a slice of the scan. */
     bool clustering_index = clustering_indexed(r, !non_key_index),
          has_usable_index = key_index || clustering_index || non_key_index;
     BASE_TRY(validate_partition_key(p, r, has_usable_index));
     r->pk_counts_as_filter = r->uses_index || r->pk_filtered;
+
     if (r->only_statics && r->ck_count)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Cannot restrict clustering columns when selecting only static columns");
     BASE_TRY(validate_clustering(p, r, has_usable_index));
+
     if (r->is_range_scan && clustering_index)
         r->uses_index = true;
     r->ck_counts_as_filter = r->uses_index || r->ck_filtered;
@@ -300,6 +306,7 @@ int cqli_restrictions_validate(struct cqli_prepare *p, struct cqli_restrictions 
         r->uses_index = true;
     else if (r->non_key_count && !r->allow_filtering)
         return allow_filtering_error(p);
+
     if (r->uses_index && r->key_is_in)
         return base_err_set(
             p->err, BASE_E_INVALID,

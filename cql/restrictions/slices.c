@@ -36,12 +36,14 @@ static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t 
 {
     struct base_buf key;
     base_buf_init_in_arena(&key, s->eval->arena, MODEL_CKEY_LEN_MAX + 1);
+
     size_t len = prefix.len + 1;
     for (uint32_t i = 0; i < count; i++)
         len += values[i].len + 8;
     int rc = base_buf_reserve(&key, len < MODEL_CKEY_LEN_MAX ? len : MODEL_CKEY_LEN_MAX);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&key, prefix);
+
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
         const struct model_column *column = &s->r->table->columns[first + i];
         rc = model_ckey_put_bound(column->type, column->descending, values[i], 0, &key,
@@ -49,6 +51,7 @@ static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t 
     }
     if (rc == BASE_OK && position)
         rc = model_ckey_end(position, &key);
+
     if (rc == BASE_E_NOMEM)
         return cqli_eval_no_memory(s->eval);
     *out = base_buf_view(&key);
@@ -141,8 +144,11 @@ static int add_slice_ranges(struct slice_builder *s, struct base_slice prefix,
                        *b = a + lo->count + 1;
     if (!a)
         return cqli_eval_no_memory(s->eval);
+
     BASE_TRY(bound_ranges(s, prefix, lo, a, &lo_count));
     BASE_TRY(bound_ranges(s, prefix, hi, b, &hi_count));
+
+    /* Intersect each range of the lower bound with each range of the upper bound. */
     for (uint32_t i = 0; i < lo_count; i++) {
         for (uint32_t j = 0; j < hi_count; j++) {
             struct base_slice from = base_slice_compare(a[i].lo, b[j].lo) >= 0 ? a[i].lo : b[j].lo;
@@ -172,8 +178,10 @@ static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
                           .inclusive = inclusive};
     if (!values)
         return cqli_eval_no_memory(s->eval);
+
     if (!operand->count)
         return BASE_OK;
+
     if (s->r->use == CQLI_FOR_SELECT && !operand->whole && !c->multi && !c->is_between) {
         struct cql_value value;
         int rc = cqli_expr_eval(operand->items[0], s->eval, &value);
@@ -206,11 +214,13 @@ static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
     BASE_TRY(cqli_alternatives(s->r, c, s->eval, &alternatives));
     if (alternatives.count && prefixes->count > RANGES_MAX / alternatives.count)
         return too_many_ranges_error(s);
+
     size_t n = 0;
     struct prefix *items = base_arena_alloc(
         s->eval->arena, (prefixes->count * alternatives.count + 1) * sizeof *items);
     if (!items)
         return cqli_eval_no_memory(s->eval);
+
     for (size_t i = 0; i < prefixes->count; i++) {
         for (size_t j = 0; j < alternatives.count; j++) {
             const struct base_slice *values = alternatives.values + j * alternatives.width;
@@ -314,6 +324,9 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
     struct prefixes prefixes = {&empty, 1};
     uint32_t position = 0, i = 0;
     const struct cqli_restriction *c;
+
+    /* The leading EQ and IN restrictions give the prefixes. At most one slice restriction follows
+     * them. */
     while ((c = cqli_clustering_next(r, &i)) && !c->is_filter &&
            c->kind != CQLI_RESTRICTION_SLICE) {
         BASE_TRY(extend_prefixes(&s, &prefixes, c));
@@ -321,6 +334,7 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
     }
     const struct cqli_restriction *slice = c && !c->is_filter ? c : NULL;
     bool none = position == 0 && !slice;
+
     /* Without clustering columns, a named partition has one row, so it is requested as a single-row
      * read (see lsm_read_may_wait()). */
     if (none && (r->table->clustering_count || (r->use == CQLI_FOR_SELECT && !out->pkeys))) {
@@ -328,6 +342,7 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
         out->static_only = r->use != CQLI_FOR_SELECT;
         return BASE_OK;
     }
+
     if (!slice) {
         BASE_TRY(add_prefix_ranges(&s, &prefixes, position == r->table->clustering_count));
     } else {
@@ -337,6 +352,7 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
         for (size_t n = 0; n < prefixes.count; n++)
             BASE_TRY(add_slice_ranges(&s, prefixes.items[n].key, &lo, &hi));
     }
+
     merge_ranges(&s, out);
     /* Duplicate values count in the prefixes, and the parts of one slice count in the ranges. */
     out->ckey_product = prefixes.count < out->slices.count ? prefixes.count : out->slices.count;

@@ -28,6 +28,7 @@ static int print_term(const struct cql_term *term, struct base_buf *out)
 {
     if (term->source.len)
         return base_buf_put_slice(out, term->source);
+
     switch (term->kind) {
     case CQL_TERM_STRING:
         return base_buf_printf(out, "'%.*s'", BASE_SLICE_ARG(term->text));
@@ -64,11 +65,13 @@ static int print_relation(const struct cql_relation *relation, struct base_buf *
         print_columns(relation->columns, out);
     else
         base_buf_add_slice(out, relation->columns->name);
+
     if (relation->left == CQL_LEFT_ELEMENT) {
         base_buf_add_u8(out, '[');
         base_buf_record(out, print_term(relation->element, out));
         base_buf_add_u8(out, ']');
     }
+
     base_buf_addf(out, " %s ", op_texts[relation->op]);
     if (relation->value)
         base_buf_record(out, print_term(relation->value, out));

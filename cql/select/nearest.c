@@ -29,12 +29,14 @@ int cqli_nearest_prepare(struct cqli_prepare *p, struct cqli_select *select)
     const char *message = find_invalid_clause(parsed, select);
     if (message)
         return base_err_set(p->err, BASE_E_INVALID, "%s", message);
+
     BASE_TRY(cqli_column_find(p, parsed->order_by->name, &column));
     if (!model_type_get_float_dimensions(column->type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "ANN ordering is only supported on float vector indexes, and %.*s is "
                             "not a vector<float, n>",
                             BASE_SLICE_ARG(column->name));
+
     if (p->table->view)
         return base_err_set(p->err, BASE_E_INVALID,
                             "A materialized view has no vector index: search its base table");
@@ -43,6 +45,7 @@ int cqli_nearest_prepare(struct cqli_prepare *p, struct cqli_select *select)
                             "ANN ordering by vector requires the column to be indexed: create an "
                             "index on %.*s USING 'sai'",
                             BASE_SLICE_ARG(column->name));
+
     cqli_fetch_add(&select->fetch, column);
     return cqli_expr_prepare(p, parsed->ann_of, column->name, column->type, &select->query_vector);
 }
@@ -57,11 +60,13 @@ int cqli_nearest_start(struct cqli_select_run *run, struct cqli_eval *eval)
     if (run->limit == UINT64_MAX)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Top-K queries must have a limit specified: add LIMIT after ANN OF");
+
     BASE_TRY(cqli_expr_eval(run->select->query_vector, eval, &query));
     if (query.state != CQL_VALUE_SET)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid %s value for column %.*s in ANN OF",
                             query.state == CQL_VALUE_NULL ? "null" : "unset",
                             BASE_SLICE_ARG(column->name));
+
     struct model_nearest *nearest = base_arena_alloc(eval->arena, sizeof *nearest);
     struct model_order *order = base_arena_alloc(eval->arena, sizeof *order);
     if (!nearest || !order)

@@ -74,18 +74,22 @@ static bool decode_state(struct base_slice state, const struct model_table *tabl
 {
     uint64_t rows, partition_rows;
     uint8_t version;
+
     if (state.len < 5 || base_get_le32(state.data + state.len - 4) !=
                              checksum_of(base_slice(state.data, state.len - 4)))
         return false;
+
     struct base_reader in = base_reader(base_slice(state.data, state.len - 4));
     if (!base_get_u8(&in, &version) ||
         (version != VERSION_PLAIN &&
          (version != VERSION_STAMPED || !base_get_varint(&in, &out->stamp) || !out->stamp)))
         return false;
+
     if (!base_get_varint(&in, &rows) || !base_get_varint(&in, &partition_rows) ||
         !base_get_bytes(&in, &out->pkey) || !base_get_bytes(&in, &out->ckey) ||
         base_reader_left(&in))
         return false;
+
     out->rows_left = rows - 1;
     out->partition_rows_left = partition_rows - 1;
     return out->rows_left > 0 && out->pkey.len <= MODEL_PKEY_LEN_MAX && out->pkey.len >= 10 &&

@@ -61,10 +61,12 @@ static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice
         base_arena_alloc(run->exec->arena, (all->count + 1) * sizeof *ranges);
     if (!bytes || !ranges)
         return BASE_E_NOMEM;
+
     /* The cut is a copy of `ckey` with another position in its last byte. */
     memcpy(bytes, ckey.data, ckey.len);
     bytes[ckey.len - 1] = reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     const struct base_slice cut = base_slice(bytes, ckey.len);
+
     size_t n = 0;
     for (size_t i = 0; i < all->count; i++) {
         struct model_range range = all->ranges[i];
@@ -72,6 +74,7 @@ static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice
                                     : range.hi.len && base_slice_compare(range.hi, cut) <= 0;
         if (is_consumed)
             continue;
+
         if (!reversed && base_slice_compare(range.lo, cut) < 0)
             range.lo = cut;
         if (reversed && (range.hi.len == 0 || base_slice_compare(range.hi, cut) > 0))
@@ -117,15 +120,19 @@ static int apply_paging_state(struct cqli_select_run *run)
     BASE_TRY(cqli_paging_decode(run->exec->paging_state, run->select->table, &run->from,
                                 &run->exec->err));
     BASE_TRY(find_resume_partition(run));
+
     if (run->from.rows_left < run->limit)
         run->rows_left = run->from.rows_left;
     if (run->from.partition_rows_left > run->partition_limit)
         run->from.partition_rows_left = run->partition_limit;
+
     bool rest = run->from.ckey.len && run->from.partition_rows_left && !run->select->distinct;
     if (rest)
         BASE_TRY(trim_slices_for_resume(run, run->from.ckey));
     run->resumes = rest && run->rest.count;
     run->partition_rows_left = run->from.partition_rows_left;
+
+    /* A range scan continues after the partition in which the last page ended. */
     if (run->is_range) {
         struct base_buf start;
         base_buf_init_in_arena(&start, run->exec->arena, MODEL_PKEY_LEN_MAX);
@@ -134,6 +141,7 @@ static int apply_paging_state(struct cqli_select_run *run)
     }
     if (!run->resumes)
         run->first_pkey++;
+
     BASE_TRY(cqli_select_position_set(&run->last_returned, run->from.pkey, run->from.ckey));
     return cqli_select_position_set(&run->last_read, run->from.pkey, run->from.ckey);
 }
@@ -166,13 +174,16 @@ static int plan_steps(struct cqli_select_run *run)
     run->partition_rows_max = max_rows_per_partition(run);
     if (target->nothing)
         return BASE_OK;
+
     if (run->exec->paging_state.len && !(run->select->aggregated && !run->select->grouped))
         BASE_TRY(apply_paging_state(run));
+
     run->step_count =
         run->is_range ? 1 + (run->resumes ? 1 : 0) : target->pkey_count - run->first_pkey;
     run->slot_count = run->is_range                   ? 1
                       : run->step_count < READS_AHEAD ? run->step_count
                                                       : READS_AHEAD;
+
     if (run->slot_count == 0)
         return BASE_OK;
     run->slots = base_arena_alloc(run->exec->arena, run->slot_count * sizeof *run->slots);
@@ -233,20 +244,25 @@ int cqli_select_plan(struct cqli_select_run *run)
     struct cqli_eval eval = run->output.eval;
     eval.arena = run->exec->arena; /* the target must outlive the per-row arena */
     eval.row = NULL;
+
     if (run->exec->consistency == BASE_CL_ANY)
         return base_err_set(&run->exec->err, BASE_E_INVALID,
                             "ANY ConsistencyLevel is only supported for writes");
+
     BASE_TRY(cqli_restrictions_eval(run->select->restrictions, &eval, &run->target));
     BASE_TRY(eval_limit(run, &eval, run->select->limit, "LIMIT", &run->limit));
     BASE_TRY(eval_limit(run, &eval, run->select->partition_limit, "PER PARTITION LIMIT",
                         &run->partition_limit));
+
     if (run->select->query_vector)
         BASE_TRY(cqli_nearest_start(run, &eval));
     else if (run->select->ranks)
         BASE_TRY(cqli_ranked_start(run, run->select->ranks, run->select->rank_count));
+
     if (cqli_has_guardrails(run->exec))
         BASE_TRY(check_guardrails(run));
     BASE_TRY(check_sorting(run));
+
     BASE_TRY(plan_steps(run));
     warn_about_aggregation(run);
     return BASE_OK;

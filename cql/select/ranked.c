@@ -48,9 +48,11 @@ int cqli_ranked_start(struct cqli_select_run *run, const struct model_order *ord
                                                 .omits_nulls = rejects_nulls(&run->target, column),
                                                 .wanted = run->limit,
                                                 .bytes_max = RANKED_BYTES_MAX};
+
     if (!(run->ranking = base_arena_alloc(exec->arena, sizeof *run->ranking)))
         return BASE_E_NOMEM;
     model_ranking_init(run->ranking, &config);
+
     if (run->paged && run->limit == UINT64_MAX)
         cqli_warn(exec, "ORDER BY on an indexed column returns all rows in one page: add a LIMIT");
     else if (run->paged && (uint64_t)exec->page_size < run->limit)
@@ -59,6 +61,7 @@ int cqli_ranked_start(struct cqli_select_run *run, const struct model_order *ord
                   "less than LIMIT %llu. The page size has been set to match the LIMIT.",
                   (int)exec->page_size, (unsigned long long)run->limit);
     run->paged = false;
+
     BASE_TRY(model_ranking_begin_round(run->ranking, &run->rank_limit));
     if (!orders->nearest && !should_follow_index(table, &run->target, column))
         run->rank_limit = NULL;

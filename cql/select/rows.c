@@ -46,6 +46,7 @@ int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, st
     base_buf_init_in_arena(&o->group_key, exec->arena, KEY_LEN_MAX);
     base_buf_init_in_arena(&o->key, exec->arena, KEY_LEN_MAX);
     base_buf_init(&o->json, exec->result.rows.len_max);
+
     int64_t now_s = exec->now_s ? exec->now_s : now_us / 1000000;
     o->eval = (struct cqli_eval){.arena = &o->row_arena,
                                  .values = exec->values,
@@ -54,6 +55,7 @@ int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, st
                                  .ports = exec->ports,
                                  .now_us = now_us,
                                  .err = &exec->err};
+
     int rc = cqli_row_init(&o->row, &select->fetch, exec->arena, &o->row_arena, now_s);
     if (select->mask_owner && rc == BASE_OK && cqli_sees_masks(exec, select->mask_owner))
         rc = init_masked_row(o);
@@ -106,6 +108,7 @@ static int put_json_row(struct cqli_output *o)
 {
     base_buf_reset(&o->json);
     BASE_TRY(base_buf_put_u8(&o->json, '{'));
+
     for (size_t i = 0; i < o->select->selector_count; i++) {
         const struct cql_column_spec *spec = &o->select->columns[i];
         struct cql_value value;
@@ -118,6 +121,7 @@ static int put_json_row(struct cqli_output *o)
                      ? model_value_to_json(spec->type, value.bytes, &o->json, &o->exec->err)
                      : base_buf_printf(&o->json, "null"));
     }
+
     BASE_TRY(base_buf_put_u8(&o->json, '}'));
     struct cql_value text = {CQL_VALUE_SET, base_buf_view(&o->json)};
     return cqli_put_value(&o->exec->result.rows, &text);
@@ -193,15 +197,18 @@ static int print_key(struct cqli_output *o, struct base_buf *out)
     const size_t pk_count = table->partition_key_count,
                  count = pk_count + (o->row.live.ckey.len ? table->clustering_count : 0);
     struct base_buf bytes;
+
     base_buf_init_in_arena(&bytes, &o->row_arena, KEY_LEN_MAX);
     struct base_slice *values = base_arena_alloc(&o->row_arena, count * sizeof *values);
     if (!values)
         return BASE_E_NOMEM;
+
     BASE_TRY(model_pkey_decode(o->row.live.pkey, &bytes, NULL));
     BASE_TRY(model_pk_split(base_buf_view(&bytes), values, pk_count, NULL));
     if (count > pk_count)
         BASE_TRY(cqli_ckey_decode_values(table, o->row.live.ckey, &o->row_arena, values + pk_count,
                                          NULL));
+
     for (size_t i = 0; i < count; i++) {
         const struct model_column *column = &table->columns[i];
         BASE_TRY(base_buf_printf(out, "%s%.*s = ", i ? ", " : "", BASE_SLICE_ARG(column->name)));
@@ -233,8 +240,10 @@ static int make_group_key(struct cqli_output *o, struct base_buf *key)
     const struct cqli_select *select = o->select;
     const struct model_table *table = select->table;
     struct base_reader in = base_reader(o->row.live.ckey);
+
     base_buf_reset(key);
     BASE_TRY(base_buf_put_slice(key, o->row.live.pkey));
+
     size_t at = key->len; /* values are decoded after this offset and then discarded */
     for (size_t i = 0; o->row.live.ckey.len && i < select->group_clustering; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
@@ -246,6 +255,7 @@ static int make_group_key(struct cqli_output *o, struct base_buf *key)
     }
     size_t prefix = o->row.live.ckey.len - base_reader_left(&in);
     BASE_TRY(base_buf_put(key, o->row.live.ckey.data, prefix));
+
     if (!select->group_expr)
         return BASE_OK;
     struct cql_value value;
@@ -297,9 +307,11 @@ int cqli_output_sort(struct cqli_output *o, uint64_t limit)
     struct cql_result *result = &o->exec->result;
     struct base_buf sorted;
     BASE_ASSERT(o->sorted_count == result->row_count);
+
     if (o->sorted_count > 1)
         qsort(o->sorted, o->sorted_count, sizeof *o->sorted, compare_rows);
     size_t n = o->sorted_count < limit ? o->sorted_count : (size_t)limit;
+
     base_buf_init(&sorted, result->rows.len_max);
     int rc = base_buf_reserve(&sorted, result->rows.len);
     for (size_t i = 0; rc == BASE_OK && i < n; i++)
@@ -308,6 +320,7 @@ int cqli_output_sort(struct cqli_output *o, uint64_t limit)
         base_buf_fini(&sorted);
         return base_err_set(&o->exec->err, rc, "%s", base_err_describe(rc));
     }
+
     base_buf_fini(&result->rows);
     result->rows = sorted;
     result->row_count = (uint32_t)n;

@@ -40,6 +40,7 @@ static int check_distinct(struct cqli_prepare *p, const struct cqli_select *sele
         return base_err_set(p->err, BASE_E_INVALID,
                             "SELECT DISTINCT with WHERE clause only supports restriction by "
                             "partition key and/or static columns.");
+
     for (size_t i = 0; i < p->table->column_count; i++) {
         const struct model_column *column = &p->table->columns[i];
         if (is_requested(p, select, i) && column->kind != MODEL_COLUMN_PARTITION_KEY &&
@@ -49,6 +50,7 @@ static int check_distinct(struct cqli_prepare *p, const struct cqli_select *sele
                                 "and/or static columns (not %.*s)",
                                 BASE_SLICE_ARG(column->name));
     }
+
     for (size_t i = 0; r->is_range_scan && i < p->table->partition_key_count; i++) {
         if (!select->fetch.wanted[i])
             return base_err_set(
@@ -83,6 +85,7 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
                                  const struct cql_term *term, uint32_t *out)
 {
     const struct model_column *column;
+
     if (term->kind == CQL_TERM_COLUMN) {
         BASE_TRY(cqli_column_find(p, term->text, &column));
         if (!model_column_is_key(column))
@@ -93,12 +96,15 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
         *out = (uint32_t)(column - p->table->columns);
         return BASE_OK;
     }
+
+    /* Any other element is a function, which must depend on exactly one clustering column. */
     struct group_columns g = {.table = p->table};
     if (cqli_expr_has_aggregate(select->group_expr))
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Aggregate functions are not supported within the GROUP BY clause, got: %.*s",
             BASE_SLICE_ARG(term->name.name));
+
     cqli_expr_for_each_column(select->group_expr, count_group_column, &g);
     if (g.count == 0)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -107,6 +113,7 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
         return base_err_set(
             p->err, BASE_E_INVALID,
             "GROUP BY functions accept only one clustering column as parameter, got: %zu", g.count);
+
     column = &p->table->columns[g.column];
     if (column->kind != MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
@@ -130,6 +137,7 @@ static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
     const struct model_table *table = p->table;
     size_t key = table->partition_key_count, end = key + table->clustering_count, at = 0;
     bool function = false;
+
     for (const struct cql_term *term = p->statement->select.group_by; term; term = term->next) {
         uint32_t column = 0;
         if (function)
@@ -138,6 +146,7 @@ static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
                 "Functions are only supported on the last element of the GROUP BY clause");
         BASE_TRY(resolve_group_element(p, select, term, &column));
         function = term->kind != CQL_TERM_COLUMN;
+
         while (at < end && at != column) {
             if (!cqli_is_restricted_by_eq(select->restrictions, (uint32_t)at++))
                 return group_order_error(p);
@@ -145,9 +154,11 @@ static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
         if (at++ >= end)
             return group_order_error(p);
     }
+
     if (at < key)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Group by is not supported on only a part of the partition key");
+
     size_t clustering = at - key;
     if (clustering && select->distinct)
         return base_err_set(
@@ -179,11 +190,13 @@ static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
     const struct model_table *table = p->table;
     const struct model_column *column;
     BASE_TRY(cqli_column_find(p, item->name, &column));
+
     if (column->kind != MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Order by is currently only supported on the clustered columns of the "
                             "PRIMARY KEY, got %.*s",
                             BASE_SLICE_ARG(column->name));
+
     while (*position != column->position) {
         if (*position >= table->clustering_count ||
             !cqli_is_restricted_by_eq(select->restrictions,
@@ -193,6 +206,7 @@ static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
                                 "following their declared order in the PRIMARY KEY");
     }
     ++*position;
+
     bool reversed = item->descending != column->descending;
     if (select->order_count && reversed != select->reversed)
         return base_err_set(p->err, BASE_E_INVALID, "Unsupported order by relation");
@@ -226,6 +240,7 @@ static int prepare_key_order(struct cqli_prepare *p, struct cqli_select *select)
     const struct cql_select *parsed = &p->statement->select;
     const struct cqli_restrictions *r = select->restrictions;
     size_t position = 0;
+
     if (r->uses_index)
         return base_err_set(p->err, BASE_E_INVALID,
                             "A query that uses an index can only be ordered by an indexed column: "
@@ -234,14 +249,18 @@ static int prepare_key_order(struct cqli_prepare *p, struct cqli_select *select)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "ORDER BY is only supported when the partition key is restricted by an EQ or an IN.");
+
     size_t capacity = p->table->clustering_count + 1; /* one more than can be valid */
     struct cql_name_item *items = base_arena_alloc(p->arena, capacity * sizeof *items);
     select->order = base_arena_zalloc(p->arena, capacity * sizeof *select->order);
     if (!select->order || !items)
         return cqli_prepare_no_memory(p);
+
     size_t count = collect_order_columns(parsed->order_by, items, capacity);
     for (size_t i = 0; i < count; i++)
         BASE_TRY(add_order_column(p, select, &items[i], &position));
+
+    /* With IN on the partition key, the rows of several partitions must be sorted together. */
     select->sorted = r->key_is_in;
     for (size_t i = 0; select->sorted && i < select->order_count; i++)
         cqli_fetch_add(&select->fetch, &p->table->columns[select->order[i].column]);
@@ -256,11 +275,13 @@ static int prepare_ranks(struct cqli_prepare *p, struct cqli_select *select)
         return base_err_set(p->err, BASE_E_INVALID,
                             "ORDER BY on an indexed column cannot be combined with aggregates, "
                             "GROUP BY, DISTINCT or PER PARTITION LIMIT: remove them, or use SQL");
+
     const size_t capacity = p->table->column_count + 1; /* one more than can be valid */
     struct cql_name_item *items = base_arena_alloc(p->arena, capacity * sizeof *items);
     select->ranks = base_arena_alloc(p->arena, capacity * sizeof *select->ranks);
     if (!select->ranks || !items)
         return cqli_prepare_no_memory(p);
+
     select->rank_count = collect_order_columns(parsed->order_by, items, capacity);
     for (size_t i = 0; i < select->rank_count; i++) {
         const struct model_column *column;
@@ -270,6 +291,7 @@ static int prepare_ranks(struct cqli_prepare *p, struct cqli_select *select)
                                 "Cannot order by %.*s: use a column of a scalar type other than "
                                 "duration, or ANN OF for a vector",
                                 BASE_SLICE_ARG(column->name));
+
         select->ranks[i] =
             (struct model_order){.column = column->id, .descending = items[i].descending};
         cqli_fetch_add(&select->fetch, column);

@@ -73,10 +73,12 @@ static void build_read_command(struct cqli_select_run *run, size_t step, struct 
                                .size_bytes_max = UINT64_MAX,
                                .now_s = run->now_s,
                                .rank = run->rank_limit};
+
     if (select->distinct)
         cmd->partition_row_limit = 1;
     else if (!select->aggregated)
         cmd->partition_row_limit = resumed ? run->from.partition_rows_left : run->partition_limit;
+
     if (resumed) {
         cmd->pkey = run->from.pkey;
     } else if (is_range_step(run, step)) {
@@ -112,6 +114,7 @@ static void open_step(struct cqli_select_run *run, size_t step)
 {
     struct cqli_select_slot *slot = slot_of(run, step);
     BASE_ASSERT(slot->state == CQLI_SLOT_CLOSED);
+
     build_read_command(run, step, &slot->cmd);
     slot->run = run;
     slot->read.cmd = &slot->cmd;
@@ -125,6 +128,7 @@ static void open_step(struct cqli_select_run *run, size_t step)
     slot->read.warning = NULL;
     slot->read.outcome = (struct cql_outcome){0};
     base_err_clear(&slot->read.err);
+
     cqli_tombstones_begin(slot);
     request_next_row(run, slot);
 }
@@ -290,12 +294,14 @@ static int add_row_to_group(struct cqli_select_run *run, const struct model_live
 {
     struct cqli_output *o = &run->output;
     bool same, same_partition = base_slice_equal(base_buf_view(&run->last_read.pkey), row->pkey);
+
     BASE_TRY(load_row(run, row));
     BASE_TRY(cqli_output_same_group(o, &same));
     if (o->in_group && !same)
         BASE_TRY(end_group(run, next_action));
     if (*next_action != KEEP_READING)
         return BASE_OK;
+
     if (!o->in_group) {
         if (same_partition && run->partition_rows_left == 0)
             return skip_partition(run);
@@ -306,6 +312,7 @@ static int add_row_to_group(struct cqli_select_run *run, const struct model_live
         if (!same_partition)
             run->partition_rows_left = run->partition_limit;
     }
+
     if (o->select->grouped)
         BASE_TRY(cqli_select_position_set(&run->last_read, row->pkey, row->ckey));
     return cqli_output_add_to_group(o);
@@ -373,15 +380,21 @@ static void close_all(struct cqli_select_run *run)
 static void finish(struct cqli_select_run *run, int rc)
 {
     struct cql_exec *exec = run->exec;
+
+    /* A result that combines several reads or pages is valid only if the table is still the
+     * same. */
     if (rc == BASE_OK && (run->step_count > 1 || exec->paging_state.len) &&
         exec->ports->ops->check_table)
         rc = exec->ports->ops->check_table(exec->ports, run->select->table, run->select->epoch,
                                            &exec->err);
+
     if (rc == BASE_OK && run->select->sorted)
         rc = cqli_output_sort(&run->output, run->limit);
+
     if (exec->tracing && run->vectors.number)
         exec->ports->ops->trace(exec->ports, "Read %llu batches of rows by column",
                                 (unsigned long long)run->vectors.number);
+
     close_all(run);
     exec->rc = rc;
     if (rc != BASE_OK) {
@@ -496,6 +509,7 @@ static enum cql_progress drive(struct cqli_select_run *run)
 {
     enum next_action next_action = KEEP_READING;
     int rc = BASE_OK;
+
     while (rc == BASE_OK && next_action == KEEP_READING && run->step < run->step_count) {
         open_ahead(run);
         struct cqli_select_slot *slot = slot_of(run, run->step);
@@ -506,12 +520,14 @@ static enum cql_progress drive(struct cqli_select_run *run)
             return CQL_PENDING;
         rc = process_read_result(run, slot, &next_action);
     }
+
     if (rc == BASE_OK && run->ranking)
         rc = append_ranked_rows(run, &next_action);
     if (rc == BASE_OK && next_action == KEEP_READING)
         rc = finish_last_group(run, &next_action);
     if (rc == BASE_OK && next_action == STOP_WITH_MORE)
         rc = put_paging_state(run);
+
     finish(run, rc);
     return CQL_DONE;
 }
@@ -527,20 +543,24 @@ enum cql_progress cqli_select_start(struct cql_exec *exec)
         exec->rc = base_err_no_memory(&exec->err, NULL);
         return CQL_DONE;
     }
+
     *run = (struct cqli_select_run){
         .exec = exec, .select = select, .limit = UINT64_MAX, .partition_limit = UINT64_MAX};
     int64_t now_us = exec->now_s ? exec->now_s * 1000000 : exec->ports->ops->now_us(exec->ports);
     run->now_s = exec->now_s ? exec->now_s : now_us / 1000000;
     run->paged =
         exec->page_size > 0 && !(select->aggregated && !select->grouped) && !select->sorted;
+
     model_vectors_init(&run->vectors, select->table);
     cqli_select_position_init(&run->last_read, exec->arena);
     cqli_select_position_init(&run->last_returned, exec->arena);
+
     exec->result.kind = CQL_RESULT_ROWS;
     exec->result.columns = exec->prepared->columns;
     exec->result.column_count = exec->prepared->column_count;
     exec->result.row_count = 0;
     exec->result.has_more = false;
+
     int rc = cqli_output_init(&run->output, select, exec, now_us);
     if (rc == BASE_OK)
         rc = cqli_select_plan(run);
@@ -550,6 +570,7 @@ enum cql_progress cqli_select_start(struct cql_exec *exec)
         finish(run, rc);
         return CQL_DONE;
     }
+
     if (exec->tracing)
         exec->ports->ops->trace(exec->ports, "Executing a read of %s of %.*s.%.*s",
                                 run->is_range ? "a token range" : "partitions",

@@ -32,6 +32,7 @@ static int prepare_selector(struct cqli_prepare *p, struct cqli_select *select,
 {
     struct cqli_selector *out = &select->selectors[i];
     *spec = (struct cql_column_spec){.keyspace = p->table->keyspace, .table = p->table->name};
+
     if (selector->term->kind == CQL_TERM_COLUMN) {
         BASE_TRY(cqli_column_find(p, selector->term->text, &out->column));
         cqli_fetch_add(&select->fetch, out->column);
@@ -44,6 +45,7 @@ static int prepare_selector(struct cqli_prepare *p, struct cqli_select *select,
         spec->type = cqli_expr_type(out->expr);
         select->aggregated = select->aggregated || cqli_expr_has_aggregate(out->expr);
     }
+
     if (selector->alias.len)
         spec->name = selector->alias;
     return BASE_OK;
@@ -67,8 +69,10 @@ static int prepare_selectors(struct cqli_prepare *p, struct cqli_select *select)
     if (!specs || !select->selectors ||
         cqli_fetch_init(p->arena, p->table, &select->fetch) != BASE_OK)
         return cqli_prepare_no_memory(p);
+
     select->columns = specs;
     select->selector_count = n;
+
     if (p->statement->select.star) {
         for (; i < n; i++) {
             const struct model_column *column = &p->table->columns[i];
@@ -79,6 +83,7 @@ static int prepare_selectors(struct cqli_prepare *p, struct cqli_select *select)
         }
         return BASE_OK;
     }
+
     for (const struct cql_selector *s = p->statement->select.selectors; s; s = s->next, i++)
         BASE_TRY(prepare_selector(p, select, s, i, &specs[i]));
     return BASE_OK;
@@ -156,6 +161,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     struct cql_column_spec *json = base_arena_zalloc(p->arena, sizeof *json);
     if (!select || !json)
         return cqli_prepare_no_memory(p);
+
     const struct model_table *owner = model_mask_get_owner(p->context->schema, p->table);
     select->table = p->table;
     select->mask_owner = owner->has_masks ? owner : NULL;
@@ -164,22 +170,26 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     select->distinct = parsed->distinct;
     *json = (struct cql_column_spec){p->table->keyspace, p->table->name, BASE_SLICE_LIT("[json]"),
                                      model_type_scalar(MODEL_TYPE_TEXT)};
+
     BASE_TRY(prepare_selectors(p, select));
     BASE_TRY(cqli_restrictions_prepare(p, p->statement->where, CQLI_FOR_SELECT, may_filter,
                                        cqli_select_only_statics(p, select), &select->restrictions));
     BASE_TRY(prepare_groups(p, select));
     BASE_TRY(cqli_select_validate(p, select));
+
     if (select->aggregated)
         BASE_TRY(prepare_aggregation(p, select));
     BASE_TRY(parsed->ann_of ? cqli_nearest_prepare(p, select)
                             : cqli_select_prepare_order_by(p, select));
     BASE_TRY(cqli_restrictions_check_filtering(p, select->restrictions));
     BASE_TRY(prepare_limits(p, select));
+
     BASE_TRY(
         cqli_restrictions_pk_binds(p, select->restrictions, &out->pk_binds, &out->pk_bind_count));
     cqli_fetch_finish(&select->fetch);
     select->reads_times = reads_cell_times(select);
     select->accepts_batches = !select->query_vector && !select->ranks && can_use_batches(select);
+
     out->select = select;
     out->sorts_rows = select->sorted || select->ranks || select->query_vector;
     out->columns = select->json ? json : select->columns;

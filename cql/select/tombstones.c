@@ -63,18 +63,21 @@ void cqli_tombstones_check_failure(struct cqli_select_slot *slot)
     char query[TEXT_SIZE / 2];
     if (slot->tombstones.count <= slot->tombstones.max)
         return;
+
     describe_read(slot, query, sizeof query);
     base_err_set(&read->err, BASE_E_LIMIT,
                  "Scanned over %llu tombstones during query %s; query aborted "
                  "(READ_TOO_MANY_TOMBSTONES, see tombstone_failure_threshold): restrict the query "
                  "to rows that have not been deleted, or compact the table",
                  (unsigned long long)slot->tombstones.max, query);
+
     read->rc = BASE_E_LIMIT;
     read->outcome =
         (struct cql_outcome){.required = read->outcome.required ? read->outcome.required : 1,
                              .failures = 1,
                              .too_many_tombstones = true,
                              .consistency = read->consistency};
+
     report_to_node(slot->run->exec, read->err.text, &read->outcome);
     slot->tombstones.count = 0; /* a failure is not also a warning */
 }

@@ -58,12 +58,14 @@ static int evaluate_let(struct cqli_transaction_run *run, size_t i, struct base_
     struct cql_value *to = &run->values[let->first];
     struct cql_exec exec;
     struct base_slice row = {0};
+
     BASE_TRY(check_limit(run, let, err));
     int rc = cqli_transaction_run_select(run, i, let, &exec, err);
     if (rc == BASE_OK)
         rc = base_arena_copy(&run->arena, base_buf_view(&exec.result.rows), &row);
     run->has_row[i] = exec.result.row_count > 0;
     cql_result_fini(&exec.result);
+
     struct base_reader in = base_reader(row);
     for (size_t k = 0; rc == BASE_OK && k < let->select.column_count; k++) {
         to[k] = (struct cql_value){.state = CQL_VALUE_NULL};
@@ -104,6 +106,7 @@ static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)
     struct cql_result *result = &run->exec->result;
     if (!statement->result && !statement->reference_count)
         return BASE_OK;
+
     if (statement->result) {
         struct cql_exec exec;
         cql_result_fini(result);
@@ -112,6 +115,7 @@ static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)
         *result = exec.result;
         return rc;
     }
+
     base_buf_reset(&result->rows);
     result->kind = CQL_RESULT_ROWS;
     result->columns = run->exec->prepared->columns;
@@ -150,11 +154,13 @@ static int evaluate_condition(struct cqli_transaction_run *run,
         *holds = run->has_row[test->row - run->statement->lets] != test->negated;
         return BASE_OK;
     }
+
     BASE_TRY(cqli_expr_eval(test->left, eval, &left));
     if (!test->right) {
         *holds = (left.state == CQL_VALUE_SET) != test->negated;
         return BASE_OK;
     }
+
     BASE_TRY(cqli_expr_eval(test->right, eval, &right));
     const struct cqli_expr *sides[] = {test->left, test->right};
     for (size_t i = 0; i < BASE_COUNT(sides); i++) {
@@ -165,6 +171,7 @@ static int evaluate_condition(struct cqli_transaction_run *run,
                 eval->err, BASE_E_INVALID,
                 "Invalid comparison with null for operator; use IS NULL or IS NOT NULL instead");
     }
+
     *holds = left.state == CQL_VALUE_SET && right.state == CQL_VALUE_SET &&
              comparison_holds(test->op, model_value_compare(test->type, left.bytes, right.bytes));
     return BASE_OK;

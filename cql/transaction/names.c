@@ -29,6 +29,7 @@ static int find_name(const struct cqli_let_resolver *names, struct cqli_prepare 
     const struct cqli_transaction *t = BASE_CONTAINER(names, struct cqli_transaction, names);
     const struct cql_term *row = term->kind == CQL_TERM_FIELD ? term->items : term;
     const struct cqli_let *let = cqli_let_find(t, row->text);
+
     if (!let)
         return base_err_set(p->err, BASE_E_INVALID, "Cannot resolve reference to tuple '%.*s'.",
                             BASE_SLICE_ARG(row->text));
@@ -37,12 +38,14 @@ static int find_name(const struct cqli_let_resolver *names, struct cqli_prepare 
             p->err, BASE_E_INVALID,
             "Row reference (%.*s) can only be used with IS NULL/IS NOT NULL conditions",
             BASE_SLICE_ARG(row->text));
+
     for (uint32_t i = 0; i < let->select.column_count; i++)
         if (base_slice_equal(let->select.columns[i].name, term->text)) {
             *number = let->first + i;
             *type = let->select.columns[i].type;
             return BASE_OK;
         }
+
     return base_err_set(p->err, BASE_E_INVALID, "Column '%.*s' does not exist in tuple '%.*s'.",
                         BASE_SLICE_ARG(term->text), BASE_SLICE_ARG(row->text));
 }

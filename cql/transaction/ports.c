@@ -20,12 +20,14 @@ static int record_read(struct cqli_inner_ports *inner, const struct cql_read *re
     uint32_t *columns = base_arena_alloc(inner->arena, columns_size + 1);
     if (!cmd || !columns)
         return base_err_no_memory(err, NULL);
+
     if (inner->read_count == CQLI_TRANSACTION_READS_MAX)
         return base_err_set(err, BASE_E_INVALID, "too many reads in a transaction (limit %d)",
                             CQLI_TRANSACTION_READS_MAX);
     if (!inner->reads && !(inner->reads = base_arena_alloc(
                                inner->arena, CQLI_TRANSACTION_READS_MAX * sizeof *inner->reads)))
         return base_err_no_memory(err, NULL);
+
     *cmd = *read->cmd;
     /* Paxos may merge the rows and write them to other replicas. */
     cmd->omits_values = cmd->takes_batches = false;
@@ -33,6 +35,7 @@ static int record_read(struct cqli_inner_ports *inner, const struct cql_read *re
     if (columns_size)
         /* Copy the column ids, because the next read reuses the array. */
         cmd->columns = memcpy(columns, cmd->columns, columns_size);
+
     inner->reads[inner->read_count++] =
         (struct model_transaction_read){.table = read->table, .cmd = cmd};
     return BASE_OK;

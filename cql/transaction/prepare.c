@@ -74,9 +74,11 @@ static int prepare_select(struct cqli_prepare *outer, const struct cql_statement
     char position[POSITION_TEXT_SIZE];
     let->name = statement->let;
     let->limit = -1;
+
     BASE_TRY(begin_inner_statement(outer, statement, &p, &let->select));
     p.names = NULL;
     BASE_TRY(cqli_select_prepare(&p, &let->select));
+
     if (!cqli_select_names_partitions(let->select.select))
         return base_err_set(
             p.err, BASE_E_INVALID,
@@ -86,6 +88,7 @@ static int prepare_select(struct cqli_prepare *outer, const struct cql_statement
                 : "SELECT must specify either all partition key elements. Partition key elements "
                   "must be always specified with equality operators; returning select%.*s %s",
             BASE_SLICE_ARG(let->name), format_position(statement, position));
+
     if (let->name.len && !cqli_select_has_one_row(let->select.select) &&
         !has_limit_one(statement, &let->limit))
         return base_err_set(
@@ -259,6 +262,7 @@ int cqli_transaction_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 {
     const struct cql_statement *s = p->statement->modify.statements;
     struct cqli_transaction *t = base_arena_zalloc(p->arena, sizeof *t);
+
     size_t count = 0;
     for (const struct cql_statement *each = s; each; each = each->next)
         count++;
@@ -266,22 +270,29 @@ int cqli_transaction_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     struct cql_prepared *changes = base_arena_zalloc(p->arena, (count + 1) * sizeof *changes);
     if (!t || !lets || !changes)
         return cqli_prepare_no_memory(p);
+
     t->lets = lets;
     t->changes = changes;
     t->value_count = p->bind_count;
     cqli_names_init(t);
+
+    /* A transaction consists of LET assignments, an optional SELECT, conditions and changes, in
+     * this order. */
     for (; s && s->let.len; s = s->next)
         BASE_TRY(prepare_let(p, s, t));
     if (!s)
         return base_err_set(p->err, BASE_E_INVALID, "Transaction contains no reads or writes");
+
     p->names = &t->names;
     if (s->kind == CQL_SELECT) {
         BASE_TRY(prepare_result(p, s, t, out));
         s = s->next;
     }
+
     BASE_TRY(prepare_conditions(p, t));
     for (; s; s = s->next)
         BASE_TRY(prepare_change(p, s, &changes[t->change_count++]));
+
     link_parts(t, out);
     cqli_inherit_pk_binds(out);
     out->transaction = t;

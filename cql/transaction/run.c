@@ -49,12 +49,14 @@ static int gather_partitions(struct cqli_transaction_run *run)
         base_arena_alloc(run->exec->arena, (count + 1) * sizeof *all);
     if (!all)
         return base_err_no_memory(&run->exec->err, NULL);
+
     for (size_t i = 0; i < run->inner.read_count; i++)
         all[n++] = (struct model_transaction_partition){run->inner.reads[i].table->id,
                                                         run->inner.reads[i].cmd->pkey};
     while (n < count && model_mutation_decode(&in, &m))
         all[n++] = (struct model_transaction_partition){m.table_id, m.pkey};
     BASE_ASSERT(n == count); /* the mutations were encoded locally */
+
     spec->partitions = all;
     spec->partition_count = model_transaction_sort_partitions(all, n);
     return spec->partition_count <= MODEL_TRANSACTION_PARTITIONS_MAX
@@ -98,10 +100,12 @@ static enum cql_progress submit_transaction(struct cqli_transaction_run *run)
     run->port.ready = ready;
     run->port.ctx = run;
     base_arena_init(&run->arena);
+
     if (run->exec->tracing)
         ports->ops->trace(ports, "Beginning a transaction over %zu partition%s",
                           run->port.spec.partition_count,
                           run->port.spec.partition_count == 1 ? "" : "s");
+
     if (ports->ops->transact(ports, &run->port) == CQL_PENDING)
         return CQL_PENDING;
     collect_outcome(run);
@@ -120,13 +124,16 @@ static int begin(struct cqli_transaction_run *run)
     run->has_row = base_arena_zalloc(exec->arena, statement->let_count + 1);
     if (!run->values || !run->first_reads || !run->has_row)
         return base_err_no_memory(&run->exec->err, NULL);
+
     if (!exec->ports->ops->transact)
         return base_err_set(&exec->err, BASE_E_INVALID,
                             "transactions are not supported in this context");
+
     if (exec->value_count)
         memcpy(run->values, exec->values, exec->value_count * sizeof *run->values);
     for (size_t i = exec->value_count; i < statement->value_count; i++)
         run->values[i] = (struct cql_value){.state = CQL_VALUE_NULL};
+
     if (!exec->now_s) /* all passes must use the same time */
         exec->now_s = exec->ports->ops->now_us(exec->ports) / 1000000;
     cqli_inner_init(&run->inner, exec);

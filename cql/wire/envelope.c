@@ -104,6 +104,7 @@ static int read_header(const struct cql_wire_in *in, const uint8_t *p, struct cq
     message->stream = (int16_t)base_get_be16(p + 2);
     message->opcode = p[4];
     *len = base_get_be32(p + 5);
+
     if (in->version && message->version != in->version)
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid message version. Got %u/v%u but previous messages on this "
@@ -114,6 +115,7 @@ static int read_header(const struct cql_wire_in *in, const uint8_t *p, struct cq
                             "Wrong protocol direction (expected %s, got %s) for opcode %u",
                             in->is_client ? "RESPONSE" : "REQUEST",
                             message->is_response ? "RESPONSE" : "REQUEST", message->opcode);
+
     if (*len > in->frame_size_max)
         return base_err_set(err, BASE_E_LIMIT,
                             "Request is too big: length %u exceeds maximum allowed length %u", *len,
@@ -145,17 +147,20 @@ static int decompress_body(struct cql_wire_in *in, struct cql_message *message,
     if (in->compression == CQL_WIRE_PLAIN)
         return base_err_set(err, BASE_E_INVALID,
                             "Message has a compressed body, but no compression was negotiated");
+
     if (!read_uncompressed_length(in->compression, &body, &len))
         return base_err_set(err, BASE_E_INVALID, "Compressed body is truncated");
     if (len > in->frame_size_max)
         return base_err_set(err, BASE_E_LIMIT,
                             "Request is too big: length %llu exceeds maximum allowed length %u",
                             (unsigned long long)len, in->frame_size_max);
+
     message->body = (struct base_slice){0};
     base_buf_reset(&in->plain);
     int rc = base_buf_reserve(&in->plain, len ? len : 1);
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "decompress");
+
     if (base_decompress(in->compression == CQL_WIRE_LZ4 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_SNAPPY,
                         body, in->plain.data, len) != BASE_OK)
         return base_err_set(err, BASE_E_INVALID, "Compressed body is corrupt");
@@ -197,15 +202,19 @@ static enum cql_wire_step next_unsegmented(struct cql_wire_in *in, struct base_s
                                            struct cql_message *message, struct base_err *err)
 {
     uint32_t len;
+
+    /* Skip what remains of a message that was too big. */
     size_t dropped = in->discard < bytes.len ? in->discard : bytes.len;
     in->discard -= dropped;
     *used = dropped;
     *wanted = CQL_WIRE_HEADER_LEN;
     bytes = base_slice(bytes.data + dropped, bytes.len - dropped);
+
     if (BASE_UNLIKELY(is_legacy_protocol(in, bytes, message, err)))
         return CQL_WIRE_BAD;
     if (bytes.len < CQL_WIRE_HEADER_LEN)
         return CQL_WIRE_MORE;
+
     int rc = read_header(in, bytes.data, message, &len, err);
     *wanted = CQL_WIRE_HEADER_LEN + (size_t)len;
     if (rc != BASE_OK) {
@@ -215,6 +224,7 @@ static enum cql_wire_step next_unsegmented(struct cql_wire_in *in, struct base_s
     }
     if (bytes.len < *wanted)
         return CQL_WIRE_MORE;
+
     message->body = base_slice(bytes.data + CQL_WIRE_HEADER_LEN, len);
     if ((message->flags & CQL_FLAG_COMPRESSED) && message->version < 5 &&
         (rc = decompress_body(in, message, err)) != BASE_OK) {
@@ -222,6 +232,7 @@ static enum cql_wire_step next_unsegmented(struct cql_wire_in *in, struct base_s
         *used += step == CQL_WIRE_TOO_BIG ? *wanted : 0;
         return step;
     }
+
     message->flags &= (uint8_t)~CQL_FLAG_COMPRESSED;
     *used += *wanted;
     return CQL_WIRE_MESSAGE;
@@ -262,12 +273,15 @@ static enum cql_wire_step read_segment(const struct cql_wire_in *in, struct base
     *wanted = s->header_len;
     if (bytes.len < s->header_len)
         return CQL_WIRE_MORE;
+
+    /* The header is a little-endian word with the lengths and a flag, followed by its CRC-24. */
     size_t word_len = s->header_len - 3;
     uint64_t word = base_get_le32(bytes.data) & (lz4 ? UINT32_MAX : 0xFFFFFF);
     if (lz4)
         word |= (uint64_t)bytes.data[4] << 32;
     if (cql_wire_crc24(bytes.data, word_len) != get_le24(bytes.data + word_len))
         return bad_stream(err, "Segment header: checksum mismatch");
+
     size_t len = word & CQL_WIRE_SEGMENT_PAYLOAD_MAX;
     s->plain_len = lz4 ? (uint32_t)(word >> 17) & CQL_WIRE_SEGMENT_PAYLOAD_MAX : 0;
     s->self_contained = word & (lz4 ? SELF_CONTAINED_LZ4 : SELF_CONTAINED_PLAIN);
@@ -275,6 +289,7 @@ static enum cql_wire_step read_segment(const struct cql_wire_in *in, struct base
     *wanted = s->total;
     if (bytes.len < s->total)
         return CQL_WIRE_MORE;
+
     s->payload = base_slice(bytes.data + s->header_len, len);
     if (cql_wire_crc32(s->payload.data, len) != base_get_le32(s->payload.data + len))
         return bad_stream(err, "Segment payload: checksum mismatch");
@@ -318,6 +333,7 @@ static enum cql_wire_step next_multi_segment(struct cql_wire_in *in, const struc
     uint32_t len = 0;
     if (in->discard)
         return skip_segment(in, s, err);
+
     if (!in->partial) {
         base_buf_reset(&in->assembly);
         in->assembly_at = 0;
@@ -327,6 +343,7 @@ static enum cql_wire_step next_multi_segment(struct cql_wire_in *in, const struc
         return CQL_WIRE_BAD;
     if (in->assembly.len < CQL_WIRE_HEADER_LEN)
         return CQL_WIRE_MORE;
+
     int rc = read_header(in, in->assembly.data, message, &len, err);
     size_t total = CQL_WIRE_HEADER_LEN + (size_t)len;
     if (rc != BASE_OK && classify_error(in, rc, len) == CQL_WIRE_TOO_BIG &&
@@ -337,11 +354,13 @@ static enum cql_wire_step next_multi_segment(struct cql_wire_in *in, const struc
     }
     if (rc != BASE_OK)
         return CQL_WIRE_BAD;
+
     if (in->assembly.len < total)
         return CQL_WIRE_MORE;
     if (in->assembly.len > total)
         return bad_stream(
             err, "Unexpected data after the end of a multi-segment message in its last segment");
+
     in->partial = false;
     in->assembly_at = total;
     message->flags &= (uint8_t)~CQL_FLAG_COMPRESSED;
@@ -390,6 +409,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
             *used += len + (in->segment_left == 0 ? SEGMENT_TRAILER : 0);
             return step;
         }
+
         if (!in->partial && in->assembly_at < in->assembly.len) {
             struct base_slice payload =
                 base_slice(in->assembly.data + in->assembly_at, in->assembly.len - in->assembly_at);
@@ -397,6 +417,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
             in->assembly_at += len;
             return step;
         }
+
         enum cql_wire_step step = read_segment(in, rest, &s, wanted, err);
         if (step != CQL_WIRE_MESSAGE)
             return step;
@@ -405,6 +426,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
                 return CQL_WIRE_BAD;
             continue;
         }
+
         *used += s.total;
         const bool knew_size =
             in->partial && (in->discard || in->assembly.len >= CQL_WIRE_HEADER_LEN);
@@ -412,6 +434,7 @@ static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_sli
         if (step != CQL_WIRE_MORE)
             return step;
         *message = (struct cql_message){0};
+
         if (in->stops_at_size && !knew_size) {
             *wanted = 0;
             return step;
@@ -508,12 +531,14 @@ int cql_wire_begin(struct cql_wire_out *out, enum cql_opcode opcode, int16_t str
     size_t at = out->bytes.len;
     bool opens = out->segments && out->segment_at == NONE;
     int rc = opens ? begin_segment(out) : BASE_OK;
+
     uint8_t header[CQL_WIRE_HEADER_LEN] = {(uint8_t)(out->version | (out->is_client ? 0 : 0x80)),
                                            flags, 0, 0, (uint8_t)opcode};
     base_put_be16(header + 2, (uint16_t)stream);
     size_t header_at = out->bytes.len;
     if (rc == BASE_OK)
         rc = base_buf_put(&out->bytes, header, sizeof header);
+
     if (rc == BASE_OK) {
         out->message_at = header_at;
     } else if (opens) {
@@ -579,7 +604,10 @@ static int close_segment(struct cql_wire_out *out, bool self_contained)
     size_t len = out->bytes.len - start, stored = len;
     uint64_t word;
     BASE_ASSERT(len > 0 && len <= CQL_WIRE_SEGMENT_PAYLOAD_MAX);
+
     BASE_TRY(base_buf_reserve(&out->bytes, SEGMENT_TRAILER));
+
+    /* The payload is stored compressed only if that makes it shorter. */
     if (out->compression == CQL_WIRE_LZ4) {
         base_buf_reset(&out->scratch);
         if (len > COMPRESS_THRESHOLD)
@@ -595,10 +623,13 @@ static int close_segment(struct cql_wire_out *out, bool self_contained)
     } else {
         word = len | (self_contained ? SELF_CONTAINED_PLAIN : 0);
     }
+
+    /* Fill in the header that was reserved, and append the payload's checksum. */
     uint8_t bytes[8], *header = out->bytes.data + out->segment_at;
     base_put_le64(bytes, word);
     memcpy(header, bytes, header_len - 3);
     put_le24(header + header_len - 3, cql_wire_crc24(header, header_len - 3));
+
     base_put_le32(out->bytes.data + start + stored,
                   cql_wire_crc32(out->bytes.data + start, stored));
     out->bytes.len = start + stored + SEGMENT_TRAILER;
@@ -612,11 +643,15 @@ static int spill(struct cql_wire_out *out)
 {
     struct base_slice message =
         base_slice(out->bytes.data + out->message_at, out->bytes.len - out->message_at);
+
+    /* Set the message aside, so that the segment can be closed without it. */
     base_buf_reset(&out->spill);
     BASE_TRY(base_buf_put_slice(&out->spill, message));
+
     cql_wire_abandon(out);
     if (out->segment_at != NONE)
         BASE_TRY(close_segment(out, true));
+
     message = base_buf_view(&out->spill);
     size_t at = out->bytes.len;
     bool fits_one_segment = message.len <= CQL_WIRE_SEGMENT_PAYLOAD_MAX;
@@ -631,6 +666,7 @@ static int spill(struct cql_wire_out *out)
             rc = close_segment(out, false);
         message = base_slice(message.data + len, message.len - len);
     }
+
     if (rc != BASE_OK) {
         out->bytes.len = at;
         out->segment_at = NONE;
@@ -643,10 +679,12 @@ int cql_wire_end(struct cql_wire_out *out)
     BASE_ASSERT(out->message_at != NONE);
     size_t body_at = out->message_at + CQL_WIRE_HEADER_LEN;
     BASE_ASSERT(out->bytes.len >= body_at);
+
     int rc = out->bytes.len - body_at > INT32_MAX ? BASE_E_LIMIT : BASE_OK;
     if (rc == BASE_OK && !out->segments && out->compression != CQL_WIRE_PLAIN &&
         out->bytes.len - body_at > COMPRESS_THRESHOLD)
         rc = compress_body(out, body_at);
+
     if (rc == BASE_OK) {
         base_put_be32(out->bytes.data + out->message_at + 5, (uint32_t)(out->bytes.len - body_at));
         if (out->segments &&
@@ -654,6 +692,7 @@ int cql_wire_end(struct cql_wire_out *out)
                 CQL_WIRE_SEGMENT_PAYLOAD_MAX)
             rc = spill(out);
     }
+
     if (rc != BASE_OK && out->message_at != NONE)
         cql_wire_abandon(out);
     out->message_at = NONE;

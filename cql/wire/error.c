@@ -176,6 +176,7 @@ static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
     case CQL_ERROR_CAS_WRITE_UNKNOWN:
         put_counts(buf, o, o->received, o->required);
         break;
+
     case CQL_ERROR_WRITE_TIMEOUT:
     case CQL_ERROR_WRITE_FAILURE:
         put_counts(buf, o, o->received, o->required);
@@ -183,6 +184,7 @@ static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
             put_failures(buf, version, error);
         put_write_type(buf, version, error);
         break;
+
     case CQL_ERROR_READ_TIMEOUT:
     case CQL_ERROR_READ_FAILURE:
         put_counts(buf, o, o->received, o->required);
@@ -190,6 +192,7 @@ static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
             put_failures(buf, version, error);
         base_buf_add_u8(buf, o->data_present);
         break;
+
     case CQL_ERROR_FUNCTION_FAILURE:
     case CQL_ERROR_ALREADY_EXISTS:
         cql_wire_add_string(buf, error->keyspace);
@@ -198,6 +201,7 @@ static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
             base_buf_record(buf,
                             cql_wire_put_string_list(buf, error->arg_types, error->arg_type_count));
         break;
+
     case CQL_ERROR_UNPREPARED:
         cql_wire_add_short_bytes(buf, error->id);
         break;
@@ -243,11 +247,14 @@ static bool get_failures(struct base_reader *r, struct base_arena *arena, uint8_
     out->outcome.failures = (unsigned)n;
     if (version < 5)
         return true;
+
+    /* An entry takes at least 7 bytes, which bounds the allocation. */
     struct cql_failure *map = (size_t)n <= base_reader_left(r) / 7
                                   ? base_arena_alloc(arena, ((size_t)n + 1) * sizeof *map)
                                   : NULL;
     if (!map)
         return false;
+
     for (int32_t i = 0; i < n; i++) {
         uint8_t len;
         if (!base_get_u8(r, &len) || (len != 4 && len != 16) ||
@@ -285,12 +292,14 @@ static bool get_details(struct base_reader *r, struct base_arena *arena, uint8_t
         o->is_write = true;
         o->write_type = WRITE_TYPE_CAS;
         return get_counts(r, o, &o->received, &o->required);
+
     case CQL_ERROR_WRITE_TIMEOUT:
     case CQL_ERROR_WRITE_FAILURE:
         o->is_write = true;
         return get_counts(r, o, &o->received, &o->required) &&
                (out->code == CQL_ERROR_WRITE_TIMEOUT || get_failures(r, arena, version, out)) &&
                get_write_type(r, version, out);
+
     case CQL_ERROR_READ_TIMEOUT:
     case CQL_ERROR_READ_FAILURE:
         if (!get_counts(r, o, &o->received, &o->required) ||
@@ -299,6 +308,7 @@ static bool get_details(struct base_reader *r, struct base_arena *arena, uint8_t
             return false;
         o->data_present = present;
         return true;
+
     case CQL_ERROR_FUNCTION_FAILURE:
     case CQL_ERROR_ALREADY_EXISTS:
         if (!cql_wire_get_string(r, &out->keyspace) || !cql_wire_get_string(r, &out->name))
@@ -309,6 +319,7 @@ static bool get_details(struct base_reader *r, struct base_arena *arena, uint8_t
             return false;
         out->arg_types = types;
         return true;
+
     case CQL_ERROR_UNPREPARED:
         return cql_wire_get_short_bytes(r, &out->id);
     default:

@@ -165,11 +165,13 @@ static int get_optional_fields(struct base_reader *r, struct base_arena *arena, 
 {
     if (flags & HAS_VALUES)
         BASE_TRY(get_values(r, arena, version, flags & HAS_NAMES, o, err));
+
     o->skip_metadata = flags & SKIP_METADATA;
     o->has_page_size = flags & HAS_PAGE_SIZE;
     o->has_serial_consistency = flags & HAS_SERIAL;
     o->has_timestamp = flags & HAS_TIMESTAMP;
     o->has_now = flags & HAS_NOW;
+
     bool is_null;
     bool ok = (!o->has_page_size || cql_wire_get_int(r, &o->page_size)) &&
               (!(flags & HAS_PAGING_STATE) || cql_wire_get_bytes(r, &o->paging_state, &is_null)) &&
@@ -180,6 +182,7 @@ static int get_optional_fields(struct base_reader *r, struct base_arena *arena, 
               (!o->has_now || cql_wire_get_int(r, &o->now_s));
     if (!ok)
         return malformed_error(err, "The request's options");
+
     if (o->has_timestamp && o->timestamp_us == INT64_MIN)
         return base_err_set(err, BASE_E_INVALID,
                             "Out of bound timestamp, must be in [%lld, %lld] (got %lld)",
@@ -266,11 +269,13 @@ int cql_get_batch(struct base_arena *arena, uint8_t version, struct base_slice b
     uint8_t kind;
     uint16_t n;
     memset(out, 0, sizeof *out);
+
     if (!base_get_u8(&r, &kind) || !cql_wire_get_short(&r, &n) || n > base_reader_left(&r) / 3)
         return malformed_error(err, "A BATCH");
     if (kind > CQL_BATCH_COUNTER)
         return base_err_set(err, BASE_E_INVALID, "Invalid BATCH message type %u", kind);
     out->kind = (enum cql_batch_kind)kind;
+
     struct cql_batch_statement *statements = base_arena_alloc(arena, (n + 1u) * sizeof *statements);
     if (!statements)
         return base_err_no_memory(err, "batch");
@@ -278,5 +283,6 @@ int cql_get_batch(struct base_arena *arena, uint8_t version, struct base_slice b
         BASE_TRY(get_statement(&r, arena, version, &statements[i], err));
     out->statements = statements;
     out->statement_count = n;
+
     return get_options(&r, arena, version, BATCH_FLAGS, &out->options, err);
 }

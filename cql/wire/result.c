@@ -82,6 +82,7 @@ int cql_put_result(struct base_buf *buf, uint8_t version, const struct cql_resul
                    const struct cql_rows_options *options)
 {
     static const struct cql_rows_options none;
+
     cql_wire_add_int(buf, (int32_t)result->kind);
     switch (result->kind) {
     case CQL_RESULT_VOID:
@@ -106,10 +107,13 @@ int cql_put_prepared(struct base_buf *buf, uint8_t version, const struct cql_pre
 {
     bool global = is_single_table(info->binds, info->bind_count),
          result_global = is_single_table(info->columns, info->column_count);
+
     cql_wire_add_int(buf, CQL_RESULT_PREPARED);
     cql_wire_add_short_bytes(buf, info->id);
     if (version >= 5)
         cql_wire_add_short_bytes(buf, info->result_metadata_id);
+
+    /* The metadata of the bind markers precedes that of the result. */
     cql_wire_add_int(buf, global ? GLOBAL_TABLE : 0);
     cql_wire_add_int(buf, (int32_t)info->bind_count);
     if (version >= 4)
@@ -117,6 +121,7 @@ int cql_put_prepared(struct base_buf *buf, uint8_t version, const struct cql_pre
     for (size_t i = 0; i < info->pk_count && version >= 4; i++)
         cql_wire_add_short(buf, info->pk_indexes[i]);
     put_columns(buf, version, info->binds, info->bind_count, global);
+
     cql_wire_add_int(buf, info->column_count == 0 ? NO_METADATA : result_global ? GLOBAL_TABLE : 0);
     cql_wire_add_int(buf, (int32_t)info->column_count);
     put_columns(buf, version, info->columns, info->column_count, result_global);
@@ -150,11 +155,13 @@ static int get_columns(struct base_reader *r, struct base_arena *arena, int32_t 
     if ((flags & GLOBAL_TABLE) &&
         (!cql_wire_get_string(r, &global.keyspace) || !cql_wire_get_string(r, &global.table)))
         return malformed_error(err);
+
     if (count > base_reader_left(r) / 4)
         return malformed_error(err);
     struct cql_column_spec *columns = base_arena_alloc(arena, (count + 1) * sizeof *columns);
     if (!columns)
         return base_err_no_memory(err, "columns");
+
     for (size_t i = 0; i < count; i++) {
         struct cql_column_spec *c = &columns[i];
         *c = global;
@@ -195,10 +202,14 @@ static int get_rows(struct base_reader *r, struct base_arena *arena, struct cql_
     BASE_TRY(get_metadata(r, arena, out, err));
     if (!cql_wire_get_int(r, &rows) || rows < 0)
         return malformed_error(err);
+
     out->row_count = (uint32_t)rows;
+
+    /* The rows are not decoded here, but every cell must lie within the message. */
     const uint8_t *start = r->p;
     if (out->column_count && out->row_count > base_reader_left(r) / 4 / out->column_count)
         return malformed_error(err);
+
     for (size_t cells = (size_t)out->row_count * out->column_count; cells; cells--) {
         struct base_slice cell;
         bool is_null;
@@ -208,6 +219,7 @@ static int get_rows(struct base_reader *r, struct base_arena *arena, struct cql_
         else if (!cql_wire_get_bytes(r, &cell, &is_null))
             return malformed_error(err);
     }
+
     out->rows = base_slice(start, (size_t)(r->p - start));
     return BASE_OK;
 }
@@ -268,8 +280,10 @@ int cql_get_result(struct base_arena *arena, uint8_t version, struct base_slice 
     int32_t kind;
     int rc = BASE_OK;
     memset(out, 0, sizeof *out);
+
     if (!cql_wire_get_int(&r, &kind) || kind < CQL_RESULT_VOID || kind > CQL_RESULT_SCHEMA_CHANGE)
         return malformed_error(err);
+
     out->kind = (enum cql_result_kind)kind;
     switch (out->kind) {
     case CQL_RESULT_VOID:
@@ -289,6 +303,7 @@ int cql_get_result(struct base_arena *arena, uint8_t version, struct base_slice 
                  : malformed_error(err);
         break;
     }
+
     if (rc != BASE_OK)
         memset(out, 0, sizeof *out);
     return rc;

@@ -311,6 +311,7 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
     struct base_reader r = base_reader(message->body);
     bool ok = true;
     *out = (struct cql_prefix){0};
+
     if (message->is_response && (message->flags & CQL_FLAG_TRACING)) {
         struct base_slice id;
         ok = base_get_raw(&r, sizeof out->tracing_id.b, &id);
@@ -318,13 +319,16 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
         if (ok)
             memcpy(out->tracing_id.b, id.data, id.len);
     }
+
     if (ok && message->is_response && (message->flags & CQL_FLAG_WARNING)) {
         struct base_slice *warnings;
         ok = cql_wire_get_string_list(&r, arena, &warnings, &out->warning_count);
         out->warnings = warnings;
     }
+
     if (ok && (message->flags & CQL_FLAG_CUSTOM_PAYLOAD) && message->version >= 4)
         ok = get_payload(&r, arena, out);
+
     if (!ok) {
         *out = (struct cql_prefix){0};
         return base_err_set(err, BASE_E_INVALID,
@@ -354,6 +358,7 @@ int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct model_
 {
     if (version < model_type_traits[type->kind]->protocol_version) /* send its class name */
         return put_class_option(buf, type);
+
     cql_wire_add_short(buf, (uint16_t)type->kind);
     bool is_udt = type->kind == MODEL_TYPE_UDT;
     if (is_udt) {
@@ -362,6 +367,7 @@ int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct model_
     }
     if (is_udt || type->kind == MODEL_TYPE_TUPLE)
         cql_wire_add_count(buf, type->param_count);
+
     /* Nested user types can expand exponentially, so the loop stops at the limit. */
     for (uint32_t i = 0; i < type->param_count && !buf->failure; i++) {
         if (is_udt)
@@ -410,11 +416,13 @@ static int get_compound(struct base_reader *r, struct base_arena *arena, unsigne
         return base_err_no_memory(err, "types");
     type->kind = kind;
     type->frozen = depth > 0 || kind == MODEL_TYPE_TUPLE;
+
     BASE_TRY(get_type_header(r, arena, type, &names, err));
     const struct model_type **params =
         base_arena_zalloc(arena, (type->param_count + 1) * sizeof *params);
     if (!params)
         return base_err_no_memory(err, "types");
+
     for (uint32_t i = 0; i < type->param_count; i++) {
         if (names && !cql_wire_get_string(r, &names[i]))
             return malformed_type_error(err);
@@ -433,8 +441,10 @@ static int get_type(struct base_reader *r, struct base_arena *arena, unsigned de
     if (depth > MODEL_TYPE_DEPTH_MAX)
         return base_err_set(err, BASE_E_INVALID, "Types cannot be nested more than %d levels deep",
                             MODEL_TYPE_DEPTH_MAX);
+
     if (!cql_wire_get_short(r, &code))
         return malformed_type_error(err);
+
     switch (code) {
     case MODEL_TYPE_CUSTOM:
         return cql_wire_get_string(r, &text) ? cqli_wire_parse_class(arena, text, depth, out, err)

@@ -78,12 +78,14 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, int64_
     int more;
     if (!model_row_decode(encoded, &row) || model_row_is_empty(&row))
         return false;
+
     struct model_cell row_marker = {.ts = model_row_liveness_ts(&row)};
     if (row.flags & MODEL_ROW_LIVENESS_TTL)
         row_marker = (struct model_cell){.flags = MODEL_CELL_EXPIRING,
                                          .ts = row_marker.ts,
                                          .ttl = row.ttl,
                                          .local_s = row.expires_s};
+
     *event = (struct model_event){.ckey = ckey,
                                   .end_ckey = ckey,
                                   .row = row,
@@ -94,6 +96,8 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, int64_
         row_marker = (struct model_cell){.ts = MODEL_TS_NONE};
     event->ttl_s = row_marker.ttl;
     *deleted_ts = row.deletion.ts;
+
+    /* The event reports the newest timestamp and the longest TTL among the cells. */
     struct model_cells cells = model_cells_begin(&row);
     while ((more = model_cells_next(&cells, &cell)) > 0) {
         if (cell.column == MODEL_COLUMN_VIEW_LIVENESS && (cell.flags & MODEL_CELL_DEAD)) {
@@ -109,6 +113,7 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, int64_
             cell.ttl > event->ttl_s)
             event->ttl_s = cell.ttl;
     }
+
     event->row_marker = row_marker;
     event->op = row_marker.ts == MODEL_TS_NONE ? MODEL_EVENT_UPDATE : MODEL_EVENT_INSERT;
     return more == 0;
@@ -139,12 +144,14 @@ static bool take_event(struct model_events *events, struct model_event *event)
         *event = events->write;
         return true;
     }
+
     if (events->has_deletion) {
         events->has_deletion = false;
         *event = make_deletion(MODEL_EVENT_DELETE_PARTITION, base_slice(static_ckey, 1),
                                base_slice(last_ckey, 1), rest->deletion.ts);
         return true;
     }
+
     if (rest->range_count) {
         struct model_range_deletion range;
         rest->range_count--;
@@ -153,11 +160,13 @@ static bool take_event(struct model_events *events, struct model_event *event)
         *event = make_deletion(MODEL_EVENT_DELETE_RANGE, range.lo, range.hi, range.deletion.ts);
         return true;
     }
+
     if (rest->static_row.len) {
         row = rest->static_row;
         rest->static_row = (struct base_slice){0};
         return split_row(events, base_slice(static_ckey, 1), row, event);
     }
+
     BASE_ASSERT(rest->row_count > 0);
     rest->row_count--;
     return model_mutation_next_row(&rest->rows, &ckey, &row) && split_row(events, ckey, row, event);

@@ -277,14 +277,17 @@ static void put_element(struct formatter *f, const struct model_type *type,
                                                  : type->params[0];
         value_type = type->params[type->param_count - 1];
     }
+
     base_json_open_object(&f->json, NULL);
     base_json_key(&f->json, "key");
     put_value(f, key_type, key);
+
     base_json_key(&f->json, "value");
     if (model_cell_is_live(cell))
         put_value(f, value_type, type->kind == MODEL_TYPE_SET ? key : cell->value);
     else
         base_json_null(&f->json, NULL);
+
     put_deletion_ts(f, model_cell_is_live(cell) ? MODEL_TS_NONE : cell->ts);
     if (model_cell_is_live(cell))
         put_lifetime(f, cell);
@@ -396,11 +399,13 @@ static void put_columns(struct formatter *f, put_column_fn *put)
         if (cell.column == previous)
             continue;
         previous = cell.column;
+
         const struct model_dropped_column *drop = model_table_find_dropped(f->table, cell.column);
         const int64_t dropped_ts = drop ? drop->dropped_us : MODEL_TS_NONE,
                       deleted_ts = f->event->deleted_ts;
         const struct column_cells cells = {model_table_column_by_id(f->table, cell.column), before,
                                            dropped_ts > deleted_ts ? dropped_ts : deleted_ts};
+
         struct column_cells probe = cells;
         if (cells.column && next_cell(&probe, &first)) {
             base_json_key_slice(&f->json, cells.column->name);
@@ -432,14 +437,17 @@ static void put_detailed_component(struct formatter *f, const struct model_colum
 static void put_mutation_members(struct formatter *f)
 {
     const struct model_event *event = f->event;
+
     base_json_key(&f->json, "key");
     put_key(f);
     base_json_i64(&f->json, "writetime", event->writetime_us);
+
     if (event->op == MODEL_EVENT_INSERT) {
         base_json_open_object(&f->json, "marker");
         put_lifetime(f, &event->row_marker);
         base_json_close_object(&f->json);
     }
+
     base_json_open_object(&f->json, "after");
     put_key_columns(f, put_detailed_component);
     if (model_event_has_cells(event))
@@ -449,6 +457,7 @@ static void put_mutation_members(struct formatter *f)
         put_bound(f, event->end_ckey, false);
     }
     base_json_close_object(&f->json);
+
     put_hex_member(f, "position", event->pkey, event->ckey);
     put_hex_member(f, "end_position", event->pkey, event->end_ckey);
 }
@@ -481,6 +490,7 @@ static void put_envelope(struct formatter *f)
         [MODEL_EVENT_DELETE_PARTITION] = 'd', [MODEL_EVENT_TRUNCATE] = 't',
         [MODEL_EVENT_SCHEMA] = 's',
     };
+
     base_json_open_object(&f->json, NULL);
     base_json_string(&f->json, "op", base_slice(&debezium_ops[f->event->op], 1));
     base_json_string(&f->json, "kind", base_slice_str(model_event_get_op_name(f->event->op)));
@@ -488,12 +498,14 @@ static void put_envelope(struct formatter *f)
     check(f, put_id(f->view, &f->text));
     base_json_string(&f->json, "id", base_buf_view(&f->text));
     base_json_i64(&f->json, "ts_ms", f->view->origin->captured_us / 1000);
+
     base_json_open_object(&f->json, "source");
     base_json_string(&f->json, "connector", BASE_SLICE_LIT("ringlet"));
     base_json_string(&f->json, "keyspace", f->table->keyspace);
     base_json_string(&f->json, "table", f->table->name);
     base_json_i64(&f->json, "ts_ms", get_time_ms(f));
     base_json_close_object(&f->json);
+
     base_json_u64(&f->json, "generation", f->view->origin->truncated_epoch);
     if (model_event_has_key(f->event))
         put_mutation_members(f);
@@ -528,14 +540,17 @@ static void put_summary(struct formatter *f)
 {
     const struct model_event *event = f->event;
     uint8_t time_ms[8];
+
     base_put_be64(time_ms, (uint64_t)get_time_ms(f));
     check(f, model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP), base_slice(time_ms, 8),
                                  f->json.out, NULL));
     check(f, base_buf_printf(f->json.out, " %s", model_event_get_op_name(event->op)));
+
     if (model_event_has_key(event)) {
         put_text(f, " ");
         put_key(f);
     }
+
     if (model_event_has_cells(event)) {
         put_text(f, " ");
         put_cells(f);
@@ -546,6 +561,7 @@ static void put_summary(struct formatter *f)
         put_text(f, " ");
         base_json_string(&f->json, NULL, f->view->origin->definition);
     }
+
     if (event->ttl_s)
         check(f, base_buf_printf(f->json.out, " ttl %" PRId32, event->ttl_s));
 }
@@ -559,9 +575,11 @@ int model_event_format(const struct model_event_view *view, enum model_event_for
                   ? MODELI_JSON_SQL /* SQL's columns */
                   : MODELI_JSON_LOSSLESS;
     f.sql_types = form == MODEL_EVENT_ENVELOPE ? NULL : view->sql_types;
+
     base_json_writer_init(&f.json, out);
     base_buf_init(&f.value, out->len_max);
     base_buf_init(&f.text, out->len_max);
+
     switch (form) {
     case MODEL_EVENT_ID:
         check(&f, put_id(view, out));
@@ -587,6 +605,7 @@ int model_event_format(const struct model_event_view *view, enum model_event_for
         put_summary(&f);
         break;
     }
+
     if (!check(&f, base_json_finish(&f.json)))
         out->len = start;
     base_buf_fini(&f.value);

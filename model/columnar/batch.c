@@ -63,6 +63,7 @@ static bool is_regular(const struct model_columnar *b, uint32_t i)
         return false;
     if (BASE_LIKELY((flags & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION)) == MODEL_ROW_LIVENESS))
         return true;
+
     int64_t deleted_ts = MODEL_TS_NONE;
     if (flags & MODEL_ROW_DELETION) {
         uint8_t scratch[MODEL_STRINGS_SCRATCH_LEN];
@@ -73,6 +74,7 @@ static bool is_regular(const struct model_columnar *b, uint32_t i)
         deleted_ts =
             (int64_t)(model_numbers_get_or_zero(b->times.ts, i) - (uint64_t)base_unzigzag(age));
     }
+
     const struct lifetime life = get_lifetime(b, i);
     return life.ts_min <= life.ts_max && life.ts_min > deleted_ts;
 }
@@ -92,13 +94,17 @@ static struct model_columnar_marks *update_marks(const struct model_columnar *b,
     struct model_columnar_marks *marks = (struct model_columnar_marks *)(uintptr_t)&b->marks;
     if (now_s < atomic_load(&marks->valid_before_s))
         return marks;
+
     const bool has_expired = b->summary.expires_s <= now_s, by_row = expires_by_row(b);
     int64_t valid_before_s = has_expired ? INT64_MAX : b->summary.expires_s,
             dead_from_s = INT64_MIN;
     uint64_t words[BASE_COUNT(marks->rows)] = {0};
+
+    /* Mark the rows that are irregular or have expired data. */
     for (uint32_t i = 0; b->summary.flags & MODEL_COLUMNAR_IRREGULAR && i < b->row_count; i++)
         if (!is_regular(b, i))
             words[i / WORD_BITS] |= UINT64_C(1) << i % WORD_BITS;
+
     for (uint32_t i = 0; has_expired && i < b->row_count; i++) {
         struct lifetime life;
         if (by_row)
@@ -112,6 +118,9 @@ static struct model_columnar_marks *update_marks(const struct model_columnar *b,
             valid_before_s = life.first_expiry_s;
         dead_from_s = life.last_expiry_s > dead_from_s ? life.last_expiry_s : dead_from_s;
     }
+
+    /* The marks are published before the time up to which they are valid, because other threads may
+     * be reading the block. */
     for (size_t k = 0; k < BASE_COUNT(words); k++)
         if (words[k])
             atomic_fetch_or(&marks->rows[k], words[k]);
@@ -155,12 +164,15 @@ static uint32_t count_live(const struct model_columnar *b, struct run run,
     if (summary->ts_min <= limits->deleted_ts ||
         (limits->excludes_tombstones && summary->flags & MODEL_COLUMNAR_HAS_TOMBSTONES))
         return 0;
+
+    /* Cells of a dropped column must be filtered row by row. */
     for (size_t i = 0; purge && i < purge->drop_filter_count; i++) {
         const struct model_drop_filter *dropped = &purge->drop_filters[i];
         if ((!dropped->is_readded || summary->ts_min <= dropped->ts_max) &&
             model_columnar_find_column(b, dropped->id))
             return 0;
     }
+
     if (!(summary->flags & MODEL_COLUMNAR_IRREGULAR) && summary->expires_s > now_s)
         return run.count;
     if (model_columnar_find_column(b, MODEL_COLUMN_VIEW_LIVENESS))
@@ -190,6 +202,7 @@ struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint
 {
     const uint32_t offered = end - begin;
     const uint32_t wanted = offered < limits->rows_max ? offered : (uint32_t)limits->rows_max;
+
     if (limits->ckey.len && reversed) {
         const uint32_t first = model_columnar_find_row(b, limits->ckey, true);
         begin = first > begin ? first : begin;
@@ -199,11 +212,13 @@ struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint
     }
     if (begin >= end || (limits->rejected && limits->rejected->block != b))
         return (struct model_batch){0};
+
     const struct run run = {reversed ? end - 1 : begin, end - begin < wanted ? end - begin : wanted,
                             reversed};
     const uint32_t count = limits->rejected     ? run.count
                            : limits->wants_dead ? count_dead(b, run, limits)
                                                 : count_live(b, run, limits);
+
     if (count == 0 || (limits->is_large && count < b->row_count / 16))
         return (struct model_batch){0};
     return (struct model_batch){.block = b,

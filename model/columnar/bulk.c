@@ -149,6 +149,8 @@ int model_bulk_get_ckeys(const struct model_columnar *b, size_t begin, size_t co
     const size_t stride = model_columnar_get_ckey_capacity(b), size = count * stride;
     const bool is_fixed = v->encoding == MODEL_STRINGS_FIXED;
     uint64_t numbers[MODEL_COLUMNAR_ROWS_MAX];
+
+    /* Build one template key and repeat it. Only the varying bytes then differ between the keys. */
     base_buf_reset(scratch);
     BASE_TRY(base_buf_reserve(scratch, size));
     BASE_TRY(base_buf_put_slice(scratch, prefix));
@@ -157,10 +159,12 @@ int model_bulk_get_ckeys(const struct model_columnar *b, size_t begin, size_t co
     uint8_t *const data = scratch->data;
     const size_t len = scratch->len;
     model_bulk_repeat(data, stride, size);
+
     for (size_t i = 0; i < count; i++)
         keys[i] = base_reader(
             is_fixed ? base_slice(data + i * stride, len)
                      : model_columnar_get_ckey(b, (uint32_t)(begin + i), data + i * stride));
+
     for (size_t k = 0; is_fixed && k < v->lane_count; k++) {
         const size_t shift = 64 - 8u * v->lanes[2 * k + 1];
         uint8_t *lane = data + prefix.len + v->lanes[2 * k];
@@ -204,6 +208,7 @@ int model_bulk_read_component(const struct model_column *column, struct base_rea
 {
     uint64_t flip;
     const size_t len = get_integer_len(column, &flip);
+
     if (len != sizeof(uint64_t) && len != sizeof(uint32_t)) {
         const bool is_string = model_type_is_string(column->type) && !column->descending;
         for (size_t i = 0; i < count; i++)
@@ -211,10 +216,12 @@ int model_bulk_read_component(const struct model_column *column, struct base_rea
                 BASE_TRY(read_any_component(column, &keys[i], arena, &values[i]));
         return BASE_OK;
     }
+
     uint64_t *words = base_arena_alloc(arena, count * sizeof *words);
     if (!words)
         return BASE_E_NOMEM;
     flip = __builtin_bswap64(flip);
+
     for (size_t i = 0; i < count; i++) {
         const uint8_t *p = keys[i].p;
         if (BASE_UNLIKELY(base_reader_left(&keys[i]) <= len || *p++ != MODEL_KEY_NEXT)) {

@@ -99,6 +99,7 @@ static bool parse_vectors(struct parser *p, struct model_columnar *b)
         !parse_numbers(p, &b->flags) || !parse_times(p, &b->times) ||
         !model_strings_parse(&p->in, p->row_count, &p->pool, &b->extras))
         return false;
+
     b->row_len_max = (size_t)HEADER_LEN_MAX + b->extras.len_max + MODEL_COLUMNAR_PADDING;
     b->is_uniform = true;
     for (size_t k = 0; k < b->column_count; k++) {
@@ -111,6 +112,7 @@ static bool parse_vectors(struct parser *p, struct model_columnar *b)
         b->is_uniform &= find_head(column, k > 0 ? column[-1].id : 0);
         b->row_len_max += (size_t)HEADER_LEN_MAX + column->values.len_max;
     }
+
     return base_reader_left(&p->in) == 0 && p->pool.next == p->pool.end;
 }
 
@@ -120,21 +122,26 @@ int model_columnar_parse(struct base_slice bytes, struct model_columnar **out)
     *out = NULL;
     if (bytes.len < MODEL_COLUMNAR_PADDING || bytes.len > UINT32_MAX)
         return BASE_E_CORRUPT;
+
     struct parser p = {.in =
                            base_reader(base_slice(bytes.data, bytes.len - MODEL_COLUMNAR_PADDING))};
     if (!base_get_raw(&p.in, 3 * sizeof(uint16_t), &counts))
         return BASE_E_CORRUPT;
+
     p.row_count = base_get_le16(counts.data);
     const size_t column_count = base_get_le16(counts.data + 2),
                  numbers_count = base_get_le16(counts.data + 4);
     if (p.row_count == 0 || p.row_count > MODEL_COLUMNAR_ROWS_MAX || column_count > numbers_count ||
         numbers_count > bytes.len / NUMBERS_LEN_MIN)
         return BASE_E_CORRUPT;
+
+    /* One allocation holds the block, its columns and the descriptors of its vectors. */
     const size_t size = sizeof **out + column_count * sizeof(*out)->columns[0] +
                         numbers_count * sizeof *p.pool.next;
     struct model_columnar *b = malloc(size);
     if (!b)
         return BASE_E_NOMEM;
+
     b->bytes = bytes;
     b->row_count = (uint32_t)p.row_count;
     b->column_count = (uint32_t)column_count;
@@ -142,6 +149,7 @@ int model_columnar_parse(struct base_slice bytes, struct model_columnar **out)
     b->marks = (struct model_columnar_marks){.valid_before_s = INT64_MIN, .dead_from_s = INT64_MAX};
     p.pool.next = (void *)(b->columns + column_count);
     p.pool.end = p.pool.next + numbers_count;
+
     if (!parse_vectors(&p, b)) {
         free(b);
         return BASE_E_CORRUPT;
@@ -199,15 +207,18 @@ static uint32_t find_word(const struct model_strings *keys, uint32_t count, stru
                           bool past)
 {
     const size_t len = keys->len_max, unused_bits = 64 - 8 * len;
+
     uint64_t target = 0;
     for (size_t k = 0; k < len; k++)
         target = target << 8 | (k < rest.len ? rest.data[k] : 0);
     const bool skips_equal =
         rest.len > len && compare_ckey(base_slice(rest.data, len), rest) < (past ? 1 : 0);
+
     const uint64_t first = model_strings_get_fixed_word(keys, 0) >> unused_bits,
                    last = model_strings_get_fixed_word(keys, count - 1) >> unused_bits;
     if (target < first || target > last)
         return target < first ? 0 : count;
+
     const double share = first < last ? (double)(target - first) / (double)(last - first) : 0;
     uint32_t lo = 0, hi = count, middle = (uint32_t)(share * (count - 1) + 0.5);
     for (bool is_guess = true; lo < hi; is_guess = false) {
@@ -225,13 +236,18 @@ uint32_t model_columnar_find_row(const struct model_columnar *b, struct base_sli
 {
     uint8_t scratch[MODEL_STRINGS_SCRATCH_LEN];
     const size_t prefix_len = b->ckey_prefix.len;
+
+    /* All keys share the prefix, so a key that differs there lies before or after the whole
+     * block. */
     const int order = base_slice_compare(
         base_slice(ckey.data, ckey.len < prefix_len ? ckey.len : prefix_len), b->ckey_prefix);
     if (order != 0 || ckey.len == prefix_len)
         return order > 0 ? b->row_count : 0;
+
     const struct base_slice rest = {ckey.data + prefix_len, ckey.len - prefix_len};
     if (is_word(&b->ckeys) && b->ckeys.len_max > 0)
         return find_word(&b->ckeys, b->row_count, rest, past);
+
     uint32_t lo = 0, hi = b->row_count;
     while (lo < hi) {
         const uint32_t middle = (lo + hi) / 2;
@@ -248,6 +264,7 @@ int model_columnar_check_order(const struct model_columnar *b, uint32_t begin, u
 {
     const struct model_strings *keys = &b->ckeys;
     uint32_t i = begin + 1;
+
     if (is_word(keys) && keys->len_max > 0) {
         const size_t unused_bits = 64 - 8 * keys->len_max;
         uint64_t previous = model_strings_get_fixed_word(keys, begin) >> unused_bits, key;
@@ -268,6 +285,7 @@ int model_columnar_check_order(const struct model_columnar *b, uint32_t begin, u
         }
         free(key);
     }
+
     *ascend = i >= end;
     return BASE_OK;
 }
@@ -326,6 +344,7 @@ struct base_slice model_columnar_get_row(const struct model_columnar *b, uint32_
     const uint8_t flags = (uint8_t)model_numbers_get(b->flags, i);
     const struct model_item_times row =
         model_columnar_get_row_times(b, i, flags, model_numbers_get_or_zero(b->times.ts, i));
+
     uint8_t *p = out + MODEL_ROW_HEAD_LEN;
     out[0] = flags;
     base_put_le64(out + 1, row.ts);
@@ -333,8 +352,10 @@ struct base_slice model_columnar_get_row(const struct model_columnar *b, uint32_
         p = base_put_varint(base_put_varint(p, row.ttl), row.local_s);
     if (flags & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
         p = write_string(p, &b->extras, i);
+
     if (b->is_uniform)
         return (struct base_slice){out, (size_t)(write_uniform_cells(p, b, i) - out)};
+
     uint32_t previous_id = 0;
     for (const struct model_columnar_column *c = b->columns; c < b->columns + b->column_count;
          c++) {
@@ -365,11 +386,13 @@ int model_columnar_decode_column(const struct model_columnar_column *column, uin
         memset(out, 0, (end - begin) * sizeof *out);
         return BASE_OK;
     }
+
     const struct model_numbers *forms = column->forms;
     BASE_TRY(model_strings_decode(&column->values, begin, end, out, scratch));
     if (forms->is_constant && forms->base != MODEL_COLUMNAR_ENCODED &&
         model_columnar_has_value(forms->base))
         return BASE_OK;
+
     for (uint32_t i = begin; i < end; i++) {
         const uint64_t form = model_numbers_get(forms, i);
         if (form == MODEL_COLUMNAR_ENCODED)
@@ -387,10 +410,12 @@ bool model_columnar_summarize(struct base_slice encoded, struct model_columnar_s
     struct model_row row;
     if (!model_row_decode(encoded, &row))
         return false;
+
     bool is_live = row.flags & MODEL_ROW_LIVENESS;
     int64_t ts_min = is_live ? row.row_ts : INT64_MAX;
     if (row.flags & MODEL_ROW_LIVENESS_TTL && row.expires_s < s->expires_s)
         s->expires_s = row.expires_s;
+
     for (struct model_cells it = model_cells_begin(&row); base_reader_left(&it.reader);) {
         struct model_cell cell;
         struct base_slice value;
@@ -401,6 +426,7 @@ bool model_columnar_summarize(struct base_slice encoded, struct model_columnar_s
             ts_min = row.row_ts < ts_min ? row.row_ts : ts_min;
             continue;
         }
+
         if (model_cells_next_slow(&it, &cell) <= 0)
             return false;
         if (!model_cell_is_live(&cell))
@@ -413,6 +439,7 @@ bool model_columnar_summarize(struct base_slice encoded, struct model_columnar_s
         if (cell.flags & MODEL_CELL_EXPIRING && cell.local_s < s->expires_s)
             s->expires_s = cell.local_s;
     }
+
     s->ts_min = ts_min < s->ts_min ? ts_min : s->ts_min;
     /* INSERT OR REPLACE writes a row deletion that is older than the rest of the row. */
     if (!is_live || ts_min <= row.deletion.ts ||
@@ -441,9 +468,12 @@ int model_columnar_verify(const struct model_columnar *b)
     bool ok = true;
     if (!row)
         return BASE_E_NOMEM;
+
     for (uint32_t i = 0; ok && i < b->row_count; i++)
         ok = model_columnar_summarize(model_columnar_get_row(b, i, row), &summary);
     free(row);
+
+    /* Predicates rely on the bounds of the numbers, so those must be true as well. */
     for (size_t k = 0; ok && k < b->column_count; k++) {
         const struct model_strings *values = &b->columns[k].values;
         ok = (values->encoding != MODEL_STRINGS_DECIMAL && values->lane_count != 1) ||
@@ -451,6 +481,7 @@ int model_columnar_verify(const struct model_columnar *b)
         if (ok && values->encoding == MODEL_STRINGS_DECIMAL)
             ok = has_true_bounds(&values->numbers[1], b->row_count);
     }
+
     return ok && summary.flags == b->summary.flags && summary.ts_min == b->summary.ts_min &&
                    summary.expires_s == b->summary.expires_s
                ? BASE_OK

@@ -128,10 +128,12 @@ static void collect_header(struct builder *b, size_t i, struct base_slice encode
     const uint64_t ts = (uint64_t)row.row_ts, ttl = (uint64_t)row.ttl,
                    expires_s = (uint64_t)row.expires_s;
     const uint8_t *extras = encoded.data + MODEL_ROW_HEAD_LEN;
+
     b->forms[i] = row.flags;
     b->liveness[i].ttl = ttl;
     b->liveness[i].expires_s = expires_s;
     set_time(b, TIME_TS, i, ts);
+
     if (row.flags & MODEL_ROW_LIVENESS_TTL) {
         set_time(b, TIME_TTL, i, ttl);
         set_time(b, TIME_LOCAL_S, i, expires_s - model_columnar_predict_local_s(ts, ttl));
@@ -140,6 +142,7 @@ static void collect_header(struct builder *b, size_t i, struct base_slice encode
         extras += get_varint_len(expires_s);
         b->is_exact &= extras[-1] < 0x80;
     }
+
     const size_t extras_len = (size_t)(encoded.data + encoded.len - row.cells.len - extras);
     b->strings[i] = (struct base_slice){extras_len ? extras : NULL, extras_len};
     b->readers[i].cells = model_cells_begin(&row);
@@ -154,6 +157,7 @@ static size_t collect_cell_times(struct builder *b, size_t i, const struct model
     const uint64_t age = (uint64_t)b->readers[i].cells.row_ts - (uint64_t)cell->ts;
     const uint64_t ttl = (uint64_t)cell->ttl, row_ttl = b->liveness[i].ttl;
     size_t len = 0;
+
     if (cell->flags & MODEL_CELL_OWN_TS) {
         set_time(b, TIME_TS, i, age);
         len += get_varint_len(base_zigzag((int64_t)age));
@@ -162,6 +166,7 @@ static size_t collect_cell_times(struct builder *b, size_t i, const struct model
         set_time(b, TIME_TTL, i, ttl - row_ttl);
         len += get_varint_len(ttl);
     }
+
     if (cell->flags & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
         const uint64_t predicted = cell->flags & MODEL_CELL_EXPIRING && row_ttl
                                        ? b->liveness[i].expires_s
@@ -180,12 +185,14 @@ static void collect_cells(struct builder *b, size_t i)
     const uint8_t *after_column =
         r->cells.reader.p + get_varint_len((uint32_t)column - r->cells.column);
     struct model_cell cell;
+
     read_cell(r, &cell);
     const uint8_t flags = cell.flags;
     size_t len = 1;
     b->is_exact &= after_column[-1] < 0x80;
     b->forms[i] = flags;
     b->strings[i] = (struct base_slice){0};
+
     if (flags & (MODEL_CELL_OWN_TS | MODEL_CELL_EXPIRING | MODEL_CELL_DEAD) &&
         !(flags & (MODEL_CELL_PATH | MODEL_CELL_COMPLEX_DELETION)))
         len += collect_cell_times(b, i, &cell);
@@ -193,6 +200,8 @@ static void collect_cells(struct builder *b, size_t i)
         b->strings[i] = cell.value.len ? cell.value : BASE_SLICE_LIT("");
         len += get_varint_len(cell.value.len) + cell.value.len;
     }
+
+    /* The cells of a multi-cell column are stored together, in their row encoding. */
     while (r->column == column)
         read_cell(r, &cell);
     const size_t actual_len = (size_t)(r->cells.reader.p - after_column);
@@ -239,16 +248,21 @@ static int put_block(struct builder *b, const struct model_item *rows, size_t le
 {
     static const uint8_t padding[MODEL_COLUMNAR_PADDING];
     const size_t start = b->out->len;
+
     int rc = put_summary(b, rows);
     if (rc != BASE_OK || !b->is_exact || (rc = put_ckeys(b, rows)) != BASE_OK)
         return rc;
+
     for (size_t i = 0; i < b->count; i++)
         collect_header(b, i, rows[i].row);
     rc = put_vectors(b);
+
     for (size_t column_count = 0; rc == BASE_OK; column_count++) {
         if (!b->is_exact || b->out->len - start + sizeof padding > len_max ||
             b->numbers_count > NUMBERS_MAX)
             return BASE_OK;
+
+        /* The counts at the start of the block are known only after the last column. */
         const uint64_t column = find_next_column(b);
         if (column == NO_COLUMN) {
             base_put_le16(b->out->data + start, (uint16_t)b->count);
@@ -314,6 +328,7 @@ int model_columnar_project(const struct model_columnar *b, const uint32_t *ids, 
     const size_t start = out->len;
     size_t copied = 0, numbers_count = base_get_le16(b->bytes.data + 4);
     uint64_t forms[ROWS_MAX];
+
     for (size_t k = 0; k < b->column_count; k++) {
         const struct model_columnar_column *column = &b->columns[k];
         /* A constant vector has the same encoding for any number of elements. */
@@ -322,6 +337,7 @@ int model_columnar_project(const struct model_columnar *b, const uint32_t *ids, 
             ids++;
         if ((ids < ids_end && *ids == column->id) || !get_emptied_forms(column, form_count, forms))
             continue;
+
         BASE_TRY(copy_part(b, copied, column->forms_at, out));
         BASE_TRY(model_numbers_put(out, forms, form_count));
         BASE_TRY(copy_part(b, column->times_at, column->values_at, out));
@@ -329,6 +345,7 @@ int model_columnar_project(const struct model_columnar *b, const uint32_t *ids, 
         copied = column->end_at;
         numbers_count -= model_strings_count_numbers(&column->values);
     }
+
     BASE_TRY(copy_part(b, copied, b->bytes.len, out));
     base_put_le16(out->data + start + 4, (uint16_t)numbers_count);
     return BASE_OK;

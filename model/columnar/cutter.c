@@ -132,6 +132,8 @@ static bool is_too_short(const struct model_cutter *c)
 int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *block, size_t *count)
 {
     BASE_ASSERT(c->count > 0 && (has_ended || model_cutter_is_full(c)));
+
+    /* The buffer may have moved while it grew, so the rows get their addresses only now. */
     const uint8_t *p = c->bytes.data;
     for (struct model_item *row = c->rows; row < c->rows + c->count; row++) {
         row->ckey.data = p;
@@ -139,10 +141,14 @@ int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *bl
         p += row->ckey.len + row->row.len;
     }
     BASE_ASSERT(p == c->bytes.data + c->bytes.len);
+
     base_buf_reset(block);
     *count = c->count;
     if (is_too_short(c))
         return BASE_OK;
+
+    /* The size of a block is known only once it is built, so an oversized one is retried with fewer
+     * rows. */
     size_t tried = SIZE_MAX;
     for (int attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
         const size_t chosen = choose_count(c, has_ended);
@@ -152,6 +158,7 @@ int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *bl
         if (block->len <= c->block_size + c->block_size / 4)
             break;
     }
+
     if (block->len > 0 && (block->len <= 2 * c->block_size || c->use == MODEL_COLUMNAR_ALWAYS)) {
         *count = tried;
     } else {

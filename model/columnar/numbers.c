@@ -83,6 +83,7 @@ static uint8_t *pack_residuals(uint8_t *p, const uint64_t *steps, size_t count, 
 int model_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count)
 {
     BASE_ASSERT(count >= 1 && count <= MODEL_COLUMNAR_ROWS_MAX);
+
     uint64_t steps[MODEL_COLUMNAR_ROWS_MAX]; /* differences from the first number, in factors */
     const uint64_t factor = find_factor(numbers, count);
     for (size_t i = 0; factor == 1 && i < count; i++)
@@ -92,7 +93,9 @@ int model_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t coun
         const uint64_t step = get_magnitude(difference) / factor;
         steps[i] = (int64_t)difference < 0 ? -step : step;
     }
+
     const struct fit fit = factor > 0 ? choose_fit(steps, count) : (struct fit){0};
+
     BASE_TRY(base_buf_reserve(out, 4 * BASE_VARINT_LEN_MAX + (count + 1) * sizeof *steps));
     uint8_t *p = out->data + out->len;
     p = base_put_varint(p, base_zigzag((int64_t)(numbers[0] + factor * fit.least)));

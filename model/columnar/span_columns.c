@@ -18,9 +18,11 @@ __attribute__((always_inline)) static inline uint8_t *unescape_key(const struct 
 {
     if (entry->key_len < TERMINATOR_LEN)
         return NULL;
+
     const uint8_t *p = entry->key, *const end = p + entry->key_len - TERMINATOR_LEN;
     for (; p < end && base_get_be16(p) == 0x00ff; p += 2) /* the leading zeros of a number */
         *out++ = 0;
+
     if (end - p >= 4 && end - p <= 8) { /* two words, which may overlap */
         const uint32_t first = base_get_le32(p), last = base_get_le32(end - 4);
         if (!has_zero_byte(first) && !has_zero_byte(last)) {
@@ -30,6 +32,7 @@ __attribute__((always_inline)) static inline uint8_t *unescape_key(const struct 
             p = end;
         }
     }
+
     while (p < end) {
         const uint32_t word = end - p >= 4 ? base_get_le32(p) : 0;
         if (has_zero_byte(word)) {
@@ -79,6 +82,7 @@ decode_numbers(const struct model_vectors *v, size_t size, struct model_vector *
         const size_t zeros = (size_t)entry->key_len - TERMINATOR_LEN - size;
         if (zeros > size)
             return false;
+
         /* The first `zeros` bytes of `head` and of `tail` are the two halves of the escapes. */
         const uint64_t head = get_high_bytes(entry->key, size);
         const uint64_t tail = get_high_bytes(entry->key + zeros, size);
@@ -87,6 +91,7 @@ decode_numbers(const struct model_vectors *v, size_t size, struct model_vector *
         const uint64_t bad_escapes =
             ((head ^ escapes) | (tail ^ escapes ^ -(uint64_t)(zeros & 1))) & lead;
         const uint64_t other_zeros = (rest - ones) & ~rest & ones << 7;
+
         if (BASE_LIKELY(!(bad_escapes | other_zeros) &&
                         base_get_be16(entry->key + zeros + size) == 1))
             base_put_be64(at, tail & ~lead);
@@ -105,18 +110,22 @@ int modeli_span_decode_key(const struct model_vectors *v, const struct model_col
     const uint16_t *const last = v->rows + v->count;
     const bool is_composite = v->table->partition_key_count > 1;
     const size_t fixed = is_composite ? 0 : model_type_traits[column->type->kind]->size;
+
     base_buf_reset(&out->scratch);
     if (fixed == 4 || fixed == 8) {
         BASE_TRY(base_buf_reserve(&out->scratch, (v->count + 2) * fixed));
         if (fixed == 4 ? decode_numbers(v, 4, out) : decode_numbers(v, 8, out))
             return BASE_OK;
     }
+
+    /* Unescaping never lengthens a key, so the escaped lengths bound the space. */
     size_t size = 0;
     for (const uint16_t *row = v->rows; row < last; row++) {
         size += entries[*row]->key_len;
         __builtin_prefetch(entries[*row]->key);
     }
     BASE_TRY(base_buf_reserve(&out->scratch, size));
+
     uint8_t *at = out->scratch.data;
     for (const uint16_t *row = v->rows; row < last; row++) {
         uint8_t *end = unescape_key(entries[*row], at);

@@ -163,20 +163,24 @@ int model_strings_decode(const struct model_strings *vector, size_t begin, size_
         numbers[1] = v.numbers[has_two];
         v.numbers = numbers;
     }
+
     if (v.encoding == MODEL_STRINGS_PLAIN || v.encoding == MODEL_STRINGS_DICTIONARY) {
         for (size_t i = begin; i < end; i++)
             *out++ = v.encoding == MODEL_STRINGS_PLAIN ? model_strings_get_plain(&v, i)
                                                        : model_strings_get_entry(&v, i);
         return BASE_OK;
     }
+
     base_buf_reset(scratch);
     BASE_TRY(base_buf_reserve(scratch, (end - begin) * v.len_max + MODEL_COLUMNAR_PADDING));
     uint8_t *p = scratch->data;
+
     if (v.encoding == MODEL_STRINGS_DECIMAL && v.len_max == sizeof(double) &&
         numbers[1].is_constant && numbers[1].base == 0 && !numbers[0].is_constant) {
         decode_exact_doubles(numbers[0], v.exponent, begin, end, p, out);
         return BASE_OK;
     }
+
     for (size_t i = begin; i < end; i++, p += v.len_max) {
         if (v.encoding == MODEL_STRINGS_DECIMAL)
             base_put_be64(p, model_strings_get_decimal_word(&v, i));
@@ -223,15 +227,18 @@ bool model_strings_get_real_bounds(const struct model_strings *v, double *least,
     if (v->encoding != MODEL_STRINGS_DECIMAL || !model_numbers_get_span(v->numbers, &span) ||
         !model_numbers_get_span(&v->numbers[1], &corrections_span))
         return false;
+
     const int64_t correction = (int64_t)v->numbers[1].base;
     if (corrections_span > CORRECTION_MAX || correction < -CORRECTION_MAX ||
         correction > CORRECTION_MAX)
         return false;
+
     const int64_t first = (int64_t)v->numbers->base, last = (int64_t)(v->numbers->base + span);
     *least = get_quotient(v, first);
     *greatest = get_quotient(v, last);
     if (correction == 0 && corrections_span == 0)
         return first <= last;
+
     /* Arithmetic, such as 0.1 + 0.2, leaves values that miss their decimals by a few units in the
      * last place. A negative correction would turn zero into a NaN. */
     const double units = (double)llabs(correction) + (double)corrections_span;

@@ -67,6 +67,7 @@ static int put_dictionary(struct base_buf *out, const struct input *in, size_t *
     uint8_t slots[DICTIONARY_SLOTS] = {0}; /* a code plus one, or 0 if free */
     uint64_t codes[MODEL_COLUMNAR_ROWS_MAX];
     size_t entry_count = 0;
+
     for (size_t i = 0; i < in->count; i++) {
         if (!in->is_present[i])
             continue;
@@ -81,6 +82,7 @@ static int put_dictionary(struct base_buf *out, const struct input *in, size_t *
         }
         codes[i] = slots[slot] - 1u;
     }
+
     if (entry_count == 0)
         return BASE_OK;
     BASE_TRY(base_buf_put_u8(out, MODEL_STRINGS_DICTIONARY));
@@ -163,12 +165,16 @@ static int put_fixed(struct base_buf *out, const struct input *in, size_t *numbe
     uint8_t common[MODEL_STRINGS_FIXED_LEN_MAX], lanes[2 * MODEL_STRINGS_FIXED_LEN_MAX];
     if (!in->has_one_length || in->first.len > sizeof common)
         return BASE_OK;
+
     const size_t lane_count = find_lanes(in, lanes);
     if (lane_count > MODEL_STRINGS_LANES_MAX)
         return BASE_OK;
+
+    /* The template holds the bytes that all strings share, with zeros in the lanes. */
     memcpy(common, in->first.data, in->first.len);
     for (size_t k = 0; k < lane_count; k++)
         memset(common + lanes[2 * k], 0, lanes[2 * k + 1]);
+
     const size_t start = out->len;
     BASE_TRY(base_buf_put_u8(out, MODEL_STRINGS_FIXED));
     BASE_TRY(base_buf_put_bytes(out, base_slice(common, in->first.len)));
@@ -176,6 +182,7 @@ static int put_fixed(struct base_buf *out, const struct input *in, size_t *numbe
     BASE_TRY(base_buf_put(out, lanes, 2 * lane_count));
     for (size_t k = 0; k < lane_count; k++)
         BASE_TRY(put_lane(out, in, lanes[2 * k], lanes[2 * k + 1]));
+
     /* Packing hides repetitions, such as those of a UUID at the start of consecutive keys. */
     if (lane_count > 1 && out->len - start > 2 * MATCH_LEN * in->count + sizeof common &&
         out->len - start > estimate_compressed_len(in))
@@ -215,6 +222,7 @@ static bool find_exponent(const struct input *in, size_t *exponent, bool *fits, 
     size_t misfits = 0, stale_count = 0; /* the first strings were fitted with a lower exponent */
     bool has_nonzero = false;
     *exponent = 0;
+
     for (size_t i = 0; i < in->count; i++) {
         size_t e = *exponent;
         while (in->is_present[i] && e <= MODEL_STRINGS_EXPONENT_MAX &&
@@ -223,12 +231,14 @@ static bool find_exponent(const struct input *in, size_t *exponent, bool *fits, 
         fits[i] = in->is_present[i] && e <= MODEL_STRINGS_EXPONENT_MAX;
         if (in->is_present[i] && !fits[i] && ++misfits > 2 + i / 8)
             return false;
+
         has_nonzero |= fits[i] && integers[i] != 0;
         if (fits[i] && e > *exponent) {
             *exponent = e;
             stale_count = i;
         }
     }
+
     for (size_t i = 0; i < stale_count; i++)
         fits[i] = fits[i] && fit_decimal(in->strings[i], *exponent, &integers[i], &corrections[i]);
     return has_nonzero;
@@ -240,9 +250,11 @@ static int put_decimal(struct base_buf *out, const struct input *in, size_t *num
     bool fits[MODEL_COLUMNAR_ROWS_MAX];
     size_t exponent, model = 0;
     const size_t len = in->first.len;
+
     if (!in->has_one_length || (len != sizeof(float) && len != sizeof(double)) ||
         !find_exponent(in, &exponent, fits, integers, corrections))
         return BASE_OK;
+
     while (!fits[model])
         model++;
     /* Equal misfits, such as NaN, get equal corrections, which then need a single bit. */
@@ -252,6 +264,7 @@ static int put_decimal(struct base_buf *out, const struct input *in, size_t *num
         integers[i] = integers[model];
         corrections[i] = (uint64_t)get_correction(in->strings[i], integers[i], exponent);
     }
+
     const uint8_t header[] = {MODEL_STRINGS_DECIMAL, (uint8_t)len, (uint8_t)exponent};
     BASE_TRY(base_buf_put(out, header, sizeof header));
     BASE_TRY(put_present_numbers(out, in, integers));
@@ -283,6 +296,7 @@ int model_strings_put(struct base_buf *out, const struct base_slice *strings, si
         encoder *put;
         size_t enough_bits;
     } encoders[] = {{put_decimal, 0}, {put_fixed, 16}, {put_dictionary, 12}, {put_plain, SIZE_MAX}};
+
     BASE_ASSERT(count >= 1 && count <= MODEL_COLUMNAR_ROWS_MAX);
     struct input in;
     const size_t start = out->len;
@@ -292,7 +306,10 @@ int model_strings_put(struct base_buf *out, const struct base_slice *strings, si
         size_t attempt_numbers_count = 0;
         if (best_len > 0 && best_len * 8 / count <= encoders[k].enough_bits)
             continue;
+
         BASE_TRY(encoders[k].put(out, &in, &attempt_numbers_count));
+
+        /* Each attempt is appended after the best one so far, and replaces it if it is shorter. */
         const size_t len = out->len - start - best_len;
         if (len > 0 && (best_len == 0 || len < best_len)) {
             memmove(out->data + start, out->data + start + best_len, len);

@@ -61,6 +61,7 @@ static int put_clustering_value(const struct model_column *column, struct base_s
     struct base_reader in = base_reader(ckey);
     const size_t start = out->len;
     int64_t integer;
+
     if (column->position == 0 &&
         model_ckey_first_integer(column->type, column->descending, ckey, &integer)) {
         const size_t len = column->type->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
@@ -69,6 +70,8 @@ static int put_clustering_value(const struct model_column *column, struct base_s
         out->len += len;
         return BASE_OK;
     }
+
+    /* Reaching a component means decoding those before it, which are then discarded. */
     for (const struct model_column *c = column - column->position; c <= column; c++) {
         uint8_t position;
         bool empty;
@@ -112,6 +115,7 @@ static int decode_cells(struct model_vectors *v, uint32_t id, struct base_slice 
         model_simple_get_values(v->batch.rows, count, id, 1, out);
         return BASE_OK;
     }
+
     if (v->cells.len == 0) {
         uint32_t id_count = 0;
         for (size_t i = 0; i < v->table->column_count; i++)
@@ -121,6 +125,7 @@ static int decode_cells(struct model_vectors *v, uint32_t id, struct base_slice 
         v->cells.len = id_count * column_size;
         model_simple_get_values(v->batch.rows, count, 0, id_count, (void *)v->cells.data);
     }
+
     memcpy(out, v->cells.data + id * column_size, column_size);
     return BASE_OK;
 }
@@ -134,10 +139,12 @@ static int decode(struct model_vectors *v, const struct model_column *column,
         if (!(out->values = malloc(MODEL_COLUMNAR_ROWS_MAX * sizeof *out->values)))
             return BASE_E_NOMEM;
     }
+
     if (column->kind == MODEL_COLUMN_PARTITION_KEY)
         return modeli_span_decode_key(v, column, out);
     if (column->kind == MODEL_COLUMN_CLUSTERING)
         return decode_clustering(v, column, out);
+
     if (v->span.count)
         return model_span_get_cells(&v->span, column->id, v->rows, v->count, out->values);
     if (!batch->block)
@@ -252,6 +259,7 @@ static bool select_by_bounds(struct model_vectors *v, const struct model_predica
     const struct model_columnar_column *column =
         model_columnar_find_column(v->batch.block, p->column->id);
     bool holds_if_empty;
+
     if (column) {
         const int order = compare_bounds(&column->values, operand);
         if (order == 0)
@@ -264,6 +272,7 @@ static bool select_by_bounds(struct model_vectors *v, const struct model_predica
             (p->test(p->ctx, BASE_SLICE_LIT(""), &holds_if_empty) != BASE_OK || holds_if_empty))
             return false;
     }
+
     v->count = 0;
     return true;
 }
@@ -314,12 +323,14 @@ static int skip_rest(struct model_vectors *v, const struct model_predicate *p, s
                                                  .column = p->column->id,
                                                  .test = p->test,
                                                  .ctx = p->ctx};
+
     const struct model_batch_limits limits = {
         .deleted_ts = MODEL_TS_NONE, .rows_max = batch->rest, .rejected = &rejected};
     struct model_batch skipped;
     BASE_TRY(rows->source->ops->batch(rows->source, &limits, &skipped, err));
     if (skipped.begin < skipped.end)
         rows->batch_wait = skipped.is_interrupted;
+
     v->batch.rest = 0;
     return BASE_OK;
 }
@@ -346,6 +357,7 @@ static const uint16_t *find_candidate(const struct model_vectors *v,
                                       const struct model_predicate *p, struct number operand)
 {
     const uint16_t *row = v->rows, *const end = row + v->count;
+
     if (operand.is_real) {
         const double least = p->holds_below ? -INFINITY : operand.real,
                      greatest = p->holds_above ? INFINITY : operand.real;
@@ -373,13 +385,16 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
     const struct base_slice *values;
     if (v->count == 0)
         return BASE_OK;
+
     if (p->column->kind == MODEL_COLUMN_REGULAR && v->batch.block &&
         select_by_bounds(v, p, operand))
         return v->count == 0 && v->batch.rest ? skip_rest(v, p, err) : BASE_OK;
+
     BASE_TRY(model_vectors_get_column(v, p->column, &values, err));
     if (p->column->type->kind == MODEL_TYPE_TEXT && p->operand.len && !p->holds_below &&
         !p->holds_above)
         deselect_unequal_texts(v, values, p->operand);
+
     struct base_slice tested = {0}; /* equal entries of a dictionary have the same address */
     bool tested_holds = false;
     uint16_t *kept = v->rows;
@@ -393,11 +408,13 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
                 return fail_column(v, p->column, rc, err);
             tested = value;
         }
+
         *kept = *row;
         kept += order < 0   ? p->holds_below
                 : order > 0 ? p->holds_above
                             : value.data && tested_holds;
     }
+
     v->count = (uint32_t)(kept - v->rows);
     if (v->count == 0 && v->batch.rows && operand.len && p->column->kind == MODEL_COLUMN_REGULAR)
         return skip_encoded_rows(v, p, err);
@@ -410,6 +427,7 @@ int model_vectors_select(struct model_vectors *v, const struct model_predicate *
 static int begin_batch(struct model_vectors *v, bool reversed, struct base_err *err)
 {
     const struct model_batch batch = v->batch;
+
     if (!v->columns)
         v->columns = calloc(v->table->column_count, sizeof *v->columns);
     if (!v->rows)
@@ -421,12 +439,14 @@ static int begin_batch(struct model_vectors *v, bool reversed, struct base_err *
         (base_buf_reserve(&v->ckey, model_columnar_get_ckey_capacity(batch.block)) != BASE_OK ||
          base_buf_put_slice(&v->ckey, batch.block->ckey_prefix) != BASE_OK))
         return base_err_no_memory(err, "read");
+
     v->number++;
     v->has_decoded_cells = false;
     v->count = batch.end - batch.begin;
     /* The inner loop has a constant length, so that the compiler vectorizes it. */
     enum { RUN = 16 };
     _Static_assert(MODEL_COLUMNAR_ROWS_MAX % RUN == 0, "the last run must fit");
+
     const uint16_t step = reversed ? UINT16_MAX : 1;
     uint16_t row = (uint16_t)(reversed ? batch.end - 1 : batch.begin);
     for (uint16_t *p = v->rows, *end = p + v->count; p < end; p += RUN)
@@ -486,10 +506,12 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
 {
     if (!model_vectors_supports_filters(rows->table, rows->cmd))
         return model_rows_next(rows, out, err);
+
     while (v->count == 0) {
         BASE_TRY(model_rows_next_or_batch(rows, out, &v->batch, err));
         if (v->batch.begin == v->batch.end)
             return BASE_OK;
+
         BASE_ASSERT(v->table == rows->table);
         v->reader = rows;
         int rc = begin_batch(v, rows->cmd->reversed && v->batch.block, err);
@@ -500,6 +522,7 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
             return rc;
         }
     }
+
     model_rows_count_batch(rows, v->count);
     return BASE_OK;
 }

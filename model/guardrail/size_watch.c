@@ -18,11 +18,13 @@ void model_size_watch_check_row(const struct model_size_watch *watch, struct bas
     struct model_oversized place = {.table_id = table_id, .pkey = pkey};
     struct model_row decoded;
     struct model_cell cell;
+
     if (!model_guardrail_is_on(watch->guardrails, MODEL_GUARD_COLLECTION_SIZE) &&
         !model_guardrail_is_on(watch->guardrails, MODEL_GUARD_ITEMS_PER_COLLECTION))
         return;
     if (!row.len || !model_row_decode(row, &decoded))
         return;
+
     struct model_cells cells = model_cells_begin(&decoded);
     for (bool has_cell = model_cells_next(&cells, &cell) > 0; has_cell;) {
         uint64_t count = 0, size = 0;
@@ -33,6 +35,7 @@ void model_size_watch_check_row(const struct model_size_watch *watch, struct bas
             count++;
             size += model_guardrail_cell_size(cell.path.len, cell.value.len);
         }
+
         check(watch, &place, MODEL_GUARD_ITEMS_PER_COLLECTION, count);
         check(watch, &place, MODEL_GUARD_COLLECTION_SIZE, size);
     }

@@ -13,11 +13,14 @@ int model_page_block_encode(const struct model_batch *batch, bool reversed, cons
     BASE_TRY(base_buf_put_slice(last_ckey, b->ckey_prefix));
     last_ckey->len =
         model_columnar_get_ckey(b, reversed ? batch->begin : batch->end - 1, last_ckey->data).len;
+
     if (!payload)
         return BASE_OK;
+
     base_buf_reset(payload);
     BASE_TRY(base_buf_put_varint(payload, batch->begin));
     BASE_TRY(base_buf_put_varint(payload, batch->end));
+
     /* Projecting a block that is not uniform takes time for each of its cells, and a page may have
      * many batches of one block. */
     const bool is_worth_projecting = b->is_uniform || batch->end - batch->begin > b->row_count / 2;
@@ -40,9 +43,11 @@ int model_page_block_open(struct model_page_block *b, struct base_slice payload,
     struct base_reader in = base_reader(payload);
     struct model_columnar *columnar;
     uint64_t begin, end;
+
     model_page_block_close(b);
     if (!base_get_varint(&in, &begin) || !base_get_varint(&in, &end) || begin >= end)
         return BASE_E_CORRUPT;
+
     BASE_TRY(model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &columnar));
     const size_t ckey_capacity = model_columnar_get_ckey_capacity(columnar);
     const bool is_in_block = end <= columnar->row_count;
@@ -51,6 +56,7 @@ int model_page_block_open(struct model_page_block *b, struct base_slice payload,
         free(columnar);
         return is_in_block ? BASE_E_NOMEM : BASE_E_CORRUPT;
     }
+
     if (columnar->ckey_prefix.len)
         memcpy(space, columnar->ckey_prefix.data, columnar->ckey_prefix.len);
     *b = (struct model_page_block){.columnar = columnar,

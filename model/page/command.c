@@ -144,11 +144,13 @@ static void put_options(const struct model_command *r, struct base_buf *out)
                         (r->is_projected ? OPTION_COLUMNS : 0) |
                         (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) |
                         (r->rank.count ? OPTION_RANK : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
+
     if (!r->cmd.unrepaired_s && !r->skip_paxos_wait && !options)
         return;
     base_buf_add_varint(out, base_zigzag(r->cmd.unrepaired_s));
     if (!options)
         return;
+
     base_buf_add_u8(out, (uint8_t)(options | (r->skip_paxos_wait ? OPTION_SKIP_PAXOS_WAIT : 0)));
     if (r->is_projected) {
         base_buf_add_varint(out, r->cmd.column_count);
@@ -167,17 +169,20 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
                   (r->limits.count_static_only ? READ_COUNT_STATIC_ONLY : 0) |
                   (r->by_index ? READ_BY_INDEX : 0) | (r->cmd.row_keys.len ? READ_ROW_KEYS : 0) |
                   (r->count ? READ_COUNT : 0) | (r->subrange_digests ? READ_SUBRANGE_DIGESTS : 0));
+
     /* A limit is encoded as its value plus one, so that "no limit" becomes 0 and takes one byte. */
     const uint64_t numbers[] = {
         base_zigzag(r->truncated_us),     base_zigzag(r->cmd.now_s), r->limits.rows_max + 1,
         r->limits.partition_rows_max + 1, r->limits.bytes_max + 1,   base_zigzag(r->gc_before_s),
     };
+
     base_buf_add_u8(out, flags);
     base_buf_add(out, r->cmd.table_id.b, sizeof r->cmd.table_id.b);
     put_key_range(r, out);
     model_slices_put(&r->cmd.slices, out);
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         base_buf_add_varint(out, numbers[i]);
+
     if (r->by_index) {
         base_buf_add_varint(out, r->index_count);
         for (size_t i = 0; i < r->index_count; i++)
@@ -190,6 +195,7 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
         base_buf_add_bytes(out, r->after_ckey);
         base_buf_add_varint(out, r->rows_before);
     }
+
     put_options(r, out);
     return base_buf_end(out);
 }
@@ -394,10 +400,12 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     uint8_t options;
     if (!base_reader_left(in))
         return BASE_OK;
+
     if (!base_get_varint(in, &unrepaired))
         return BASE_E_CORRUPT;
     out->cmd.unrepaired_s = base_unzigzag(unrepaired);
     out->skip_paxos_wait = !unrepaired;
+
     if (!base_get_u8(in, &options))
         return BASE_OK;
     out->cmd.live_only = options & OPTION_LIVE_ONLY;
@@ -405,6 +413,7 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     out->is_projected = options & OPTION_COLUMNS;
     out->has_content_digest = options & OPTION_CONTENT_DIGEST;
     options &= (uint8_t)~OPTION_CONTENT_DIGEST;
+
     const int blocks = (options & ~OPTION_RANK) >> OPTION_BLOCKS_SHIFT;
     if (unrepaired || blocks > MODEL_PAGE_BLOCKS_ANY || !(options & ~OPTION_SKIP_PAXOS_WAIT) ||
         (out->cmd.live_only && !out->cmd.pkey.len))
@@ -412,6 +421,7 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     out->blocks = (enum model_page_blocks)blocks;
     if (out->has_content_digest && (!out->blocks || out->by_index || out->subrange_digests))
         return BASE_E_CORRUPT;
+
     if (out->is_projected)
         BASE_TRY(get_columns(in, arena, &out->cmd));
     if (options & OPTION_RANK)

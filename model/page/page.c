@@ -47,6 +47,7 @@ static bool get_record(struct base_reader *in, struct record *out)
     if (tag & ~known)
         return false;
     bool first = tag & MODEL_PAGE_DELETION, second = tag & MODEL_PAGE_STATIC;
+
     switch (out->tag) {
     case MODEL_PAGE_PARTITION:
         return base_get_bytes(in, &out->pkey) && (!first || model_deletion_get(in, &out->before)) &&
@@ -161,11 +162,13 @@ static bool check_end(const struct validator *c, const struct record *record)
         return false;
     if (record->tag == MODEL_PAGE_END)
         return true;
+
     int order = c->in_partition ? base_slice_compare(record->pkey, c->pkey) : 1;
     if (!model_pkey_is_valid(record->pkey) || order < 0)
         return false;
     if (!record->ckey.len)
         return true;
+
     if (!model_ckey_is_valid(record->ckey, true) && !model_ckey_is_valid(record->ckey, false))
         return false;
     if (order > 0 || !c->ckey.len || compare_in_read_order(c->ckey, record->ckey, c->reversed) <= 0)
@@ -183,6 +186,7 @@ int model_page_validate(struct base_slice page, bool reversed, bool allows_block
     struct validator c = {.reversed = reversed, .open = MODEL_DELETION_NONE};
     struct record record;
     *end = (struct model_page_end){0};
+
     for (;;) {
         size_t at = page.len - base_reader_left(&in);
         if (!get_record(&in, &record))
@@ -301,16 +305,19 @@ static int page_next_partition(struct model_source *source, struct model_partiti
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     s->items_ended = true;
     s->block.begin = s->block.end;
+
     while (!s->at_end) {
         if (!get_record(&s->in, &record))
             return fail_corrupt(s, err);
         if (is_item(&record))
             continue;
+
         int order = s->bounded ? base_slice_compare(record.pkey, s->upto_pkey) : -1;
         if (record.tag != MODEL_PAGE_PARTITION || order > 0) {
             s->at_end = true;
             break;
         }
+
         s->items_ended = false;
         s->in_last_partition = order == 0;
         s->open = MODEL_DELETION_NONE;
@@ -365,10 +372,12 @@ static int page_next(struct model_source *source, struct model_item *out, struct
     struct record record;
     *out = (struct model_item){
         .kind = MODEL_ITEM_END, .before = MODEL_DELETION_NONE, .after = MODEL_DELETION_NONE};
+
     if (s->items_ended)
         return BASE_OK;
     if (model_page_block_has_rows(&s->block))
         return next_block_row(s, out, err);
+
     struct base_reader before = s->in;
     if (!get_record(&s->in, &record))
         return fail_corrupt(s, err);
@@ -377,12 +386,15 @@ static int page_next(struct model_source *source, struct model_item *out, struct
         s->items_ended = true;
         return BASE_OK;
     }
+
     if (record.tag == MODEL_PAGE_BLOCK) {
         BASE_TRY(open_block(s, &record, err));
         return next_block_row(s, out, err);
     }
+
     if (is_past_upto(s, record.ckey))
         return close_at_upto(s, out);
+
     bool marker = record.tag == MODEL_PAGE_MARKER;
     if (marker)
         s->open = s->reversed ? record.before : record.after;
@@ -427,6 +439,7 @@ int model_page_open_source(struct base_slice page, bool reversed, const struct m
     bool bounded = upto && upto->more;
     size_t key_size = bounded ? upto->pkey.len + upto->ckey.len : 0;
     *out = NULL;
+
     struct page_source *s = malloc(sizeof *s + key_size);
     if (!s)
         return base_err_no_memory(err, "page");
@@ -436,6 +449,7 @@ int model_page_open_source(struct base_slice page, bool reversed, const struct m
                               .bounded = bounded,
                               .items_ended = true,
                               .open = MODEL_DELETION_NONE};
+
     if (bounded) {
         memcpy(s->key, upto->pkey.data, upto->pkey.len);
         s->upto_pkey = base_slice(s->key, upto->pkey.len);
@@ -456,12 +470,14 @@ static int narrow_slices(const struct model_read *cmd, struct base_slice at,
     size_t count = 0;
     if (!ranges)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < cmd->slices.count; i++) {
         struct base_slice lo = cmd->slices.ranges[i].lo, hi = cmd->slices.ranges[i].hi;
         if (!cmd->reversed && (!lo.len || base_slice_compare(lo, at) < 0))
             lo = at;
         if (cmd->reversed && (!hi.len || base_slice_compare(at, hi) < 0))
             hi = at;
+
         /* A slice that consists of this one bound has no rows. */
         bool is_single_bound = base_slice_equal(lo, hi) && base_slice_equal(lo, at);
         bool is_empty = lo.len && hi.len && base_slice_compare(lo, hi) > 0;
@@ -497,6 +513,8 @@ int model_page_continue(const struct model_read *cmd, struct base_slice pkey,
 {
     BASE_ASSERT(pkey.len >= 8);
     *has_partition = *has_range = false;
+
+    /* The rest of the partition is one read, and the partitions after it are another. */
     if (ckey.len) {
         uint8_t *key = base_arena_alloc_aligned(arena, ckey.len, 1);
         if (!key)
@@ -508,6 +526,7 @@ int model_page_continue(const struct model_read *cmd, struct base_slice pkey,
                                &partition->slices));
         *has_partition = partition->slices.count > 0;
     }
+
     if (cmd->pkey.len)
         return BASE_OK;
     int rc = narrow_token_range(cmd, pkey, arena, range);

@@ -119,11 +119,13 @@ static int close_open_tombstone(struct model_page_writer *w)
 {
     if (model_deletion_is_none(w->open))
         return BASE_OK;
+
     struct base_buf *key = &w->scratch;
     base_buf_reset(key);
     BASE_TRY(base_buf_put_slice(key, last_ckey(w)));
     BASE_TRY(base_buf_reserve(w->out, key->len + 4 * BASE_VARINT_LEN_MAX));
     BASE_ASSERT(key->len > 0);
+
     struct model_deletion ending = w->open;
     /* Rewrite the last marker so that it only closes. It does close a tombstone, by invariant 2. */
     if (w->marker_at) {
@@ -133,6 +135,7 @@ static int close_open_tombstone(struct model_page_writer *w)
     } else {
         key->data[key->len - 1] = w->reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     }
+
     put_marker(w, base_buf_view(key), w->reversed ? MODEL_DELETION_NONE : ending,
                w->reversed ? ending : MODEL_DELETION_NONE);
     w->open = MODEL_DELETION_NONE;
@@ -270,6 +273,7 @@ static void put_partition(struct model_page_writer *w, struct partition *partiti
     p = base_put_bytes(p, partition->pkey);
     w->pkey_len = partition->pkey.len;
     w->pkey_at = (size_t)(p - w->out->data) - w->pkey_len;
+
     if (!model_deletion_is_none(partition->deletion)) {
         *tag |= MODEL_PAGE_DELETION;
         p = model_deletion_put(p, partition->deletion);
@@ -279,8 +283,10 @@ static void put_partition(struct model_page_writer *w, struct partition *partiti
         p = base_put_bytes(p, partition->static_row);
     }
     w->out->len = (size_t)(p - w->out->data);
+
     w->ckey_len = 0;
     w->marker_at = 0;
+
     if (w->hashing) {
         w->partition_hash = base_checksum(tag, (size_t)(p - tag));
         w->hash += w->partition_hash;
@@ -302,6 +308,7 @@ static void put_item(struct model_page_writer *w, enum model_page_tag tag,
                      const struct model_item *item, struct base_slice row)
 {
     size_t at = w->out->len;
+
     if (tag == MODEL_PAGE_MARKER) {
         put_marker(w, item->ckey, item->before, item->after);
         w->marker_at = at;
@@ -318,6 +325,8 @@ static void put_item(struct model_page_writer *w, enum model_page_tag tag,
         w->out->len = (size_t)(p - w->out->data);
         w->marker_at = 0;
     }
+
+    /* The last position is remembered as an offset into the page, whose buffer may move. */
     struct base_reader in = base_reader(base_slice(w->out->data + at + 1, w->out->len - at - 1));
     struct base_slice ckey;
     bool is_decoded = base_get_bytes(&in, &ckey);
@@ -337,10 +346,12 @@ static int reserve_or_end_page(struct model_page_writer *w, const struct partiti
     w->ended = can_end && is_full(w);
     if (w->ended)
         return BASE_OK;
+
     const size_t bytes = ckey_len + row_len;
     int rc = reserve_item(
         w, bytes + (partition->written ? 0 : partition->pkey.len + partition->static_row.len),
         partition->pkey.len, ckey_len);
+
     if (rc == BASE_E_LIMIT && can_end) {
         w->ended = true;
         return BASE_OK;
@@ -390,10 +401,12 @@ static int request_batch(struct model_page_writer *w, struct model_source *sourc
         .rows_max = rows_left < partition_rows_left ? rows_left : partition_rows_left,
         .excludes_tombstones = w->blocks == MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES,
         .is_large = w->hashing != MODEL_PAGE_HASHING_ONLY};
+
     /* A block can be much larger than the nominal size of its batch, which a row cannot. */
     const bool has_room = !is_full(w) && !reaches_byte_limit(w, (w->out->len - w->start) / 2);
     const int rc =
         source->ops->batch && has_room ? source->ops->batch(source, &limits, batch, err) : BASE_OK;
+
     if (batch->begin < batch->end) {
         w->batch_backoff = 1;
     } else {
@@ -435,19 +448,24 @@ static int add_hashed_block(struct model_page_writer *w, struct partition *parti
     const int rc = model_hash_batch(&hasher, batch, &w->scratch, rows);
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "encode page");
+
+    /* Take rows in read order until the byte limit is reached, but at least one. */
     uint64_t size = get_nominal_size(w, partition);
     uint32_t left = batch->end - batch->begin;
     do
         size += rows[w->reversed ? batch->begin + left - 1 : batch->end - left].size;
     while (--left > 0 && !reaches_byte_limit(w, size));
+
     *is_cut = left > 0;
     if (w->reversed)
         batch->begin += left;
     else
         batch->end -= left;
+
     BASE_TRY(add_block(w, partition, batch, err));
     if (w->ended)
         return BASE_OK;
+
     uint64_t sum = 0;
     for (uint32_t i = batch->begin; i < batch->end; i++)
         sum += model_hash_mix(w->partition_hash, rows[i].hash);
@@ -523,6 +541,7 @@ static int add_items(struct model_page_writer *w, struct model_source *source,
         const uint32_t live_count = batch.end - batch.begin + live;
         w->rows += live_count;
         w->partition_rows += live_count;
+
         w->ended = is_cut;
         if (is_cut)
             return BASE_OK;
@@ -548,10 +567,12 @@ static int begin_partition(struct model_page_writer *w, const struct model_parti
         BASE_TRY(base_err_explain(err, rc, "encode page: static row"));
         partition->static_row = base_buf_view(static_row);
     }
+
     /* A large static row would leave room for one row in each page that repeats it. Such a page
      * gets as many bytes of rows again, so that reading the partition takes linear time. */
     if (partition->static_row.len >= LARGE_STATIC_BYTES && !w->has_content)
         w->free_bytes = 2 * partition->static_row.len;
+
     /* Every page of a partition includes its deletion, because another replica may have rows that
      * it covers. It also includes the static row while more rows are wanted, because each page may
      * come from different replicas, and the one with the newest static row may have none of the
@@ -561,6 +582,7 @@ static int begin_partition(struct model_page_writer *w, const struct model_parti
         !model_deletion_is_none(partition->deletion) || (partition->static_row.len && wants_rows);
     if (!is_needed)
         return BASE_OK; /* the partition is written with its first item, if any */
+
     BASE_TRY(reserve_or_end_page(w, partition, 0, 0, err));
     if (!w->ended)
         put_partition(w, partition);
@@ -573,13 +595,16 @@ static int add_partition(struct model_page_writer *w, struct model_source *sourc
 {
     struct partition partition = {0};
     w->open = MODEL_DELETION_NONE;
+
     BASE_TRY(begin_partition(w, from, &partition, static_row, err));
     if (w->ended)
         return BASE_OK;
+
     if (w->partition_rows < w->limits.partition_rows_max)
         BASE_TRY(add_items(w, source, &partition, err));
     if (w->ended)
         return BASE_OK;
+
     w->static_counted = partition.written && w->partition_rows == 0 && partition.static_live &&
                         w->limits.count_static_only;
     w->rows += w->static_counted;
@@ -671,6 +696,7 @@ int model_page_finish(struct model_page_writer *w, const struct model_page_end *
 {
     struct model_page_end position = {.more = w->ended, .rows = w->rows};
     int rc = BASE_OK;
+
     if (end) {
         position.more = end->more;
         position.pkey = end->pkey;
@@ -695,11 +721,13 @@ int model_page_finish(struct model_page_writer *w, const struct model_page_end *
         position.ckey = last_ckey(w);
         position.partition_rows = w->partition_rows;
     }
+
     const size_t end_at = w->out->len;
     if (rc == BASE_OK)
         rc = model_page_put_end(w->out, &position);
     if (rc == BASE_OK && w->hashing)
         rc = put_content_digest(w, end_at);
+
     base_buf_fini(&w->scratch);
     base_buf_fini(&w->projected);
     if (rc != BASE_OK)

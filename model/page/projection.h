@@ -26,8 +26,10 @@ static inline int model_row_project(const struct model_row *row,
     struct model_cells cells = model_cells_begin(row);
     struct model_cell cell;
     int found = 0;
+
     base_buf_reset(out);
     BASE_TRY(model_row_begin_like(&b, out, row));
+
     while ((found = model_cells_next(&cells, &cell)) > 0) {
         const bool is_exempt =
             (cell.flags & MODEL_CELL_COUNTER) || cell.column == MODEL_COLUMN_VIEW_LIVENESS;
@@ -37,6 +39,7 @@ static inline int model_row_project(const struct model_row *row,
         if (fate != MODEL_CELL_FATE_DROP)
             BASE_TRY(model_row_put_cell(&b, &cell));
     }
+
     if (found < 0)
         return BASE_E_CORRUPT;
     model_row_end(&b);

@@ -131,6 +131,7 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
     struct model_cell cell;
     if (!model_row_decode(encoded, &row))
         return false;
+
     struct model_row_hash sum = hash_key(ckey);
     const struct model_item_times liveness = {(uint64_t)model_row_liveness_ts(&row),
                                               (uint64_t)row.ttl, (uint64_t)row.expires_s};
@@ -138,6 +139,7 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
     if (row.originals.len)
         sum.hash += model_hash_mix(get_seed(PART_ORIGINALS), reduce_string(row.originals));
     sum.size += row.originals.len;
+
     const bool are_plain_cells_usual = row.flags & MODEL_ROW_LIVENESS && !row.ttl;
     struct model_cells it = model_cells_begin(&row);
     for (size_t cursor = 0; base_reader_left(&it.reader);) {
@@ -150,12 +152,14 @@ bool model_hash_row(const struct model_row_hasher *h, struct base_slice ckey,
             }
             continue;
         }
+
         if (model_cells_next_slow(&it, &cell) <= 0)
             return false;
         const struct model_item_times t = {(uint64_t)cell.ts, (uint64_t)cell.ttl,
                                            (uint64_t)cell.local_s};
         const bool has_value =
             is_requested(h, cell.column, &cursor) || cell.flags & MODEL_CELL_COUNTER;
+
         struct model_row_hash value = {0};
         if (cell.path.len)
             value = reduce_element(&cell, has_value);
@@ -197,6 +201,7 @@ static bool decode_strings(struct block_hasher *s, struct model_strings v)
     const size_t end = s->end, unused_bits = 64 - 8 * (size_t)v.len_max;
     if (v.len_max == 0 || v.len_max > WORD_LEN)
         return false;
+
     if (v.encoding == MODEL_STRINGS_DECIMAL) {
         const struct model_numbers copies[] = {v.numbers[0], v.numbers[1]};
         v.numbers = copies;
@@ -213,6 +218,7 @@ static bool decode_strings(struct block_hasher *s, struct model_strings v)
         for (size_t i = s->begin; i < end; i++)
             s->numbers[i] = model_strings_get_fixed_word(&v, i) >> unused_bits;
     }
+
     return v.encoding == MODEL_STRINGS_DECIMAL || v.encoding == MODEL_STRINGS_FIXED;
 }
 
@@ -310,12 +316,15 @@ static uint64_t add_column(struct block_hasher *s, const struct model_columnar_c
     const bool has_numbers = has_values && decode_strings(s, column->values);
     const uint64_t seed = get_cell_seed(column->id, 0),
                    len = has_numbers ? column->values.len_max : 0;
+
+    /* If all rows have the usual form of cell, the size is common to them. */
     if (has_numbers == has_values && s->block->flags->is_constant && column->forms->is_constant &&
         is_usual_at(s->block, column, 0)) {
         for (uint32_t i = s->begin; has_numbers && i < s->end; i++)
             s->out[i].hash += model_hash_mix(seed, reduce_number(s->numbers[i], len));
         return CELL_SIZE + len;
     }
+
     for (uint32_t i = s->begin; i < s->end; i++) {
         if (has_numbers != has_values || !is_usual_at(s->block, column, i)) {
             add_cell_at(s, column, i, has_values);
@@ -333,9 +342,11 @@ int model_hash_batch(const struct model_row_hasher *h, const struct model_batch 
 {
     const struct model_columnar *b = batch->block;
     const size_t ckey_capacity = model_columnar_get_ckey_capacity(b);
+
     base_buf_reset(scratch);
     BASE_TRY(base_buf_reserve(scratch, ckey_capacity + b->row_len_max));
     BASE_TRY(base_buf_put_slice(scratch, b->ckey_prefix));
+
     struct block_hasher s; /* an initializer would clear the arrays */
     s.hasher = h;
     s.block = b;
@@ -344,11 +355,14 @@ int model_hash_batch(const struct model_row_hasher *h, const struct model_batch 
     s.ckey = scratch->data;
     s.out = out;
     memset(s.needs_rebuild, 0, sizeof s.needs_rebuild);
+
     hash_keys(&s);
     add_headers(&s);
     uint64_t common_size = 0;
     for (size_t k = 0, cursor = 0; k < b->column_count; k++)
         common_size += add_column(&s, &b->columns[k], is_requested(h, b->columns[k].id, &cursor));
+
+    /* Rows that could not be hashed by column are rebuilt and hashed individually. */
     for (uint32_t i = s.begin; i < s.end; i++) {
         out[i].size += common_size;
         if (s.needs_rebuild[i] &&

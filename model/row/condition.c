@@ -71,16 +71,20 @@ static bool decode_column(struct base_reader *in, struct model_condition *out)
         op > MODEL_CONDITION_CONTAINS_KEY || !base_get_u8(in, &element) ||
         element > MODEL_CONDITION_INDEX)
         return false;
+
     out->column = (uint32_t)column;
     out->op = (enum model_condition_op)op;
     out->element = (enum model_condition_element)element;
+
     if (element == MODEL_CONDITION_PATH && (!base_get_bytes(in, &out->path) || out->path.len == 0))
         return false;
     if (element == MODEL_CONDITION_INDEX && !base_get_u32le(in, &out->index))
         return false;
+
     if (!base_get_varint(in, &out->operand_count) ||
         (out->operand_count != 1 && op != MODEL_CONDITION_IN))
         return false;
+
     out->operands = *in;
     for (uint64_t i = 0; i < out->operand_count; i++)
         if (!next_operand(in, &operand))
@@ -161,12 +165,14 @@ static int check_column(const struct model_condition *c, const struct model_tabl
     const struct model_column *column = model_table_column_by_id(table, c->column);
     if (!column || (column->kind != MODEL_COLUMN_REGULAR && column->kind != MODEL_COLUMN_STATIC))
         return base_err_set(err, BASE_E_INVALID, "condition refers to an unknown column");
+
     const struct model_type *compared = compared_type(c, column->type);
     const struct model_type *type = compared ? operand_type(c, compared) : NULL;
     if (!type || (column->kind == MODEL_COLUMN_STATIC) != (c->ckey.len == 0) ||
         column->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(err, BASE_E_INVALID, "condition is not valid for column %.*s",
                             BASE_SLICE_ARG(column->name));
+
     struct base_reader operands = c->operands;
     for (uint64_t i = 0; i < c->operand_count; i++) {
         struct model_condition_operand operand;
@@ -178,6 +184,7 @@ static int check_column(const struct model_condition *c, const struct model_tabl
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "condition on %.*s", BASE_SLICE_ARG(column->name));
     }
+
     return check_path(c, column->type, err);
 }
 
@@ -228,14 +235,18 @@ int model_conditions_compute_slices(struct base_arena *arena, struct base_slice 
     struct base_slice ckey, row;
     uint64_t count;
     *out = (struct model_slices){0};
+
     if (!base_get_varint(&in, &count) || count > conditions.len ||
         (mutation.len && !model_mutation_decode(&bytes, &m)))
         return base_err_set(err, BASE_E_CORRUPT, "malformed conditions");
+
     size_t n = 0, kept = 0;
     struct model_range *ranges =
         base_arena_alloc(arena, (size_t)(count + m.row_count + 1) * sizeof *ranges);
     if (!ranges)
         return base_err_no_memory(err, "conditions");
+
+    /* Each row that a condition or the mutation names becomes a slice. */
     for (uint64_t i = 0; i < count; i++) {
         struct model_condition c;
         if (!model_condition_decode(&in, &c))
@@ -243,12 +254,15 @@ int model_conditions_compute_slices(struct base_arena *arena, struct base_slice 
         if (c.ckey.len)
             ranges[n++] = (struct model_range){c.ckey, c.ckey};
     }
+
     while (m.row_count-- > 0) {
         if (!model_mutation_next_row(&m.rows, &ckey, &row))
             return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         ranges[n++] = (struct model_range){ckey, ckey};
     }
     qsort(ranges, n, sizeof *ranges, model_compare_ranges);
+
+    /* A row may be named more than once. */
     for (size_t i = 0; i < n; i++)
         if (kept == 0 || !base_slice_equal(ranges[kept - 1].lo, ranges[i].lo))
             ranges[kept++] = ranges[i];
@@ -277,10 +291,12 @@ static int find_cell(struct evaluator *eval, const struct model_condition *c,
     struct model_cell cell;
     uint32_t index = 0;
     int n = 0;
+
     if (encoded.len == 0)
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return report_corrupt_row(eval);
+
     struct model_cells it = model_cells_begin(&row);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
         if (cell.column < c->column || !model_cell_is_live(&cell))
@@ -305,6 +321,7 @@ static int find_frozen_element(struct evaluator *eval, const struct model_condit
     bool null, map_value_is_null = false;
     uint16_t field = 0;
     size_t start = eval->scratch.len;
+
     if (type->kind == MODEL_TYPE_MAP) {
         BASE_TRY(model_path_get(type, &(struct model_cell){.path = c->path}, &eval->scratch, &key,
                                 eval->err));
@@ -312,6 +329,7 @@ static int find_frozen_element(struct evaluator *eval, const struct model_condit
         return report_corrupt_row(eval);
     }
     eval->scratch.len = start; /* nothing else is appended while `key` is in use */
+
     if (!model_elements_begin(&it, type, frozen_value))
         return report_corrupt_row(eval);
     for (uint32_t i = 0; it.left > 0; i++) {
@@ -319,6 +337,7 @@ static int find_frozen_element(struct evaluator *eval, const struct model_condit
             (type->kind == MODEL_TYPE_MAP &&
              !model_elements_next(&it, &map_value, &map_value_is_null)))
             return report_corrupt_row(eval);
+
         bool found = type->kind == MODEL_TYPE_MAP
                          ? model_value_compare(type->params[0], element, key) == 0
                          : i == (type->kind == MODEL_TYPE_UDT ? field : c->index);
@@ -455,8 +474,10 @@ int model_conditions_evaluate(struct base_slice conditions, const struct model_t
     uint64_t count;
     size_t start = current->len;
     int rc = BASE_OK;
+
     *hold = base_get_varint(&in, &count);
     BASE_ASSERT(*hold && count > 0);
+
     base_buf_init(&eval.scratch, SIZE_MAX / 2);
     while (rc == BASE_OK && *hold && count-- > 0) {
         struct model_condition c;
@@ -469,6 +490,7 @@ int model_conditions_evaluate(struct base_slice conditions, const struct model_t
             *hold = (row.len > 0) == (c.kind == MODEL_CONDITION_EXISTS);
     }
     base_buf_fini(&eval.scratch);
+
     if (rc == BASE_OK && !*hold)
         rc = base_err_explain(err, put_current_rows(conditions, rows, row_count, current),
                               "return the current values of a failed condition");

@@ -30,17 +30,22 @@ int model_counter_merge(struct base_slice a, struct base_slice b, struct base_bu
     struct model_counter_shard sa = {0}, sb = {0};
     int more_a = model_counter_next_shard(&in_a, &sa),
         more_b = model_counter_next_shard(&in_b, &sb), rc = BASE_OK;
+
+    /* Both lists are sorted by host. Of two shards of one host, the one with the later clock
+     * wins. */
     while (rc == BASE_OK && more_a >= 0 && more_b >= 0 && more_a + more_b > 0) {
         int c = !more_a ? 1 : !more_b ? -1 : memcmp(sa.host.data, sb.host.data, 16);
         bool take_a = c < 0;
         if (c == 0)
             take_a = sa.clock != sb.clock ? sa.clock > sb.clock : sa.count >= sb.count;
         rc = base_buf_put_slice(out, take_a ? sa.encoded : sb.encoded);
+
         if (c <= 0)
             more_a = model_counter_next_shard(&in_a, &sa);
         if (c >= 0)
             more_b = model_counter_next_shard(&in_b, &sb);
     }
+
     if (rc == BASE_OK && (more_a < 0 || more_b < 0))
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)

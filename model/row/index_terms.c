@@ -50,6 +50,7 @@ static bool add_index(struct model_indexer *ix, const struct model_table *table,
 {
     const struct model_column *column = model_table_column_by_id(table, index->column);
     BASE_ASSERT(column);
+
     struct index_def index_def = {.id = index->id,
                                   .column = column->id,
                                   .kind = column->kind,
@@ -61,14 +62,17 @@ static bool add_index(struct model_indexer *ix, const struct model_table *table,
     if (!index_def.type ||
         (delimiter.len && base_arena_copy(&ix->arena, delimiter, &index_def.delimiter) != BASE_OK))
         return false;
+
     index_def.term_type = model_index_get_term_type(
         index_def.type, index->target == MODEL_INDEX_ENTRIES ? MODEL_INDEX_VALUES : index->target);
     index_def.vector = (struct model_vector_index){
         column->id, model_type_get_float_dimensions(column->type), index->metric};
+
     size_t at = ix->count++;
     for (; at > 0 && ix->entries[at - 1].id > index_def.id; at--)
         ix->entries[at] = ix->entries[at - 1];
     ix->entries[at] = index_def;
+
     ix->has_index[column->kind] |= !index->metric;
     if (column->kind == MODEL_COLUMN_CLUSTERING && column->position >= ix->clustering_used)
         ix->clustering_used = column->position + 1;
@@ -81,24 +85,29 @@ int model_indexer_new(const struct model_table *table, struct model_indexer **ou
     *out = NULL;
     if (table->index_count == 0)
         return BASE_OK;
+
     struct model_indexer *ix = calloc(1, sizeof *ix);
     if (!ix)
         return base_err_no_memory(err, "indexes");
     atomic_init(&ix->refs, 1);
     base_arena_init(&ix->arena);
+
     ix->partition_key_count = table->partition_key_count;
     ix->entries = base_arena_zalloc(&ix->arena, table->index_count * sizeof *ix->entries);
     ix->clustering =
         base_arena_zalloc(&ix->arena, (table->clustering_count + 1) * sizeof *ix->clustering);
     bool ok = ix->entries && ix->clustering;
+
     for (size_t i = 0; ok && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
         ix->clustering[i].type = model_type_copy(&ix->arena, column->type);
         ix->clustering[i].descending = column->descending;
         ok = ix->clustering[i].type != NULL;
     }
+
     for (size_t i = 0; ok && i < table->index_count; i++)
         ok = add_index(ix, table, &table->indexes[i]);
+
     if (!ok) {
         model_indexer_release(ix);
         return base_err_no_memory(err, "indexes");
@@ -189,9 +198,11 @@ static int check_cell(const struct model_table *table, const struct model_cell *
         size_t len;
         if (index->column != cell->column || !column)
             continue;
+
         if (index->metric && model_nearest_check(index->metric, column->type->dimension,
                                                  cell->value, err) != BASE_OK)
             return base_err_wrap(err, BASE_E_INVALID, "column %.*s", BASE_SLICE_ARG(column->name));
+
         if (!is_legacy_index(index))
             continue;
         int rc = indexed_len(column->type, index->target, cell, scratch, &len);
@@ -383,6 +394,7 @@ int model_indexer_emit_key_terms(const struct model_indexer *ix, struct base_sli
 {
     if (!ix->has_index[MODEL_COLUMN_PARTITION_KEY])
         return BASE_OK;
+
     struct base_slice inline_values[8], *values = inline_values;
     struct base_buf pk;
     int emit_rc = BASE_OK;
@@ -390,12 +402,14 @@ int model_indexer_emit_key_terms(const struct model_indexer *ix, struct base_sli
     if (ix->partition_key_count > BASE_COUNT(inline_values) &&
         !(values = calloc(ix->partition_key_count, sizeof *values)))
         return BASE_E_NOMEM;
+
     int rc = model_pkey_decode(pkey, &pk, NULL);
     if (rc == BASE_OK)
         rc = model_pk_split(base_buf_view(&pk), values, ix->partition_key_count, NULL);
     for (size_t i = 0; i < ix->count && rc == BASE_OK && emit_rc == BASE_OK; i++)
         if (ix->entries[i].kind == MODEL_COLUMN_PARTITION_KEY)
             emit_rc = emit_value(emit, i, &ix->entries[i], values[ix->entries[i].position]);
+
     base_buf_fini(&pk);
     if (values != inline_values)
         free(values);
@@ -411,6 +425,7 @@ static int emit_clustering(const struct model_indexer *ix, struct base_slice cke
     struct base_reader in = base_reader(ckey);
     struct base_buf value;
     int rc = BASE_OK;
+
     base_buf_init(&value, SCRATCH_LEN_MAX);
     for (size_t k = 0; k < ix->clustering_used && rc == BASE_OK; k++) {
         bool empty;
@@ -423,6 +438,7 @@ static int emit_clustering(const struct model_indexer *ix, struct base_slice cke
             rc = rc == BASE_E_NOMEM ? rc : BASE_OK;
             break;
         }
+
         for (size_t i = 0; i < ix->count && rc == BASE_OK; i++)
             if (ix->entries[i].kind == MODEL_COLUMN_CLUSTERING && ix->entries[i].position == k)
                 rc = emit_value(emit, i, &ix->entries[i], base_buf_view(&value));
@@ -455,10 +471,12 @@ static int check_null(const struct index_def *e, const struct model_row *row, bo
     struct model_cells it = model_cells_begin(row);
     struct model_cell cell;
     int more;
+
     *may_be_null = true;
     while ((more = model_cells_next(&it, &cell)) > 0) {
         if (model_cell_is_live(&cell) && cell.ts > newest_ts)
             newest_ts = cell.ts;
+
         if (cell.column != e->column)
             continue;
         if (!model_cell_is_live(&cell) || (cell.flags & MODEL_CELL_EXPIRING) ||
@@ -466,6 +484,7 @@ static int check_null(const struct index_def *e, const struct model_row *row, bo
             return BASE_OK;
         value_ts = cell.ts;
     }
+
     *may_be_null = value_ts < newest_ts;
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
@@ -641,10 +660,12 @@ static int build_prefix_range(const struct index_def *e, const struct model_filt
     struct model_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
     if (!range)
         return BASE_E_NOMEM;
+
     if (!e->delimiter.len) {
         out->range_count = 1;
         return make_prefix_range(e, like, arena, range);
     }
+
     for (struct base_slice rest = like.text; model_take_token(&rest, e->delimiter, &like.text);) {
         struct model_term_range part = {0};
         BASE_TRY(make_prefix_range(e, like, arena, &part));
@@ -685,6 +706,7 @@ int model_indexer_find_lookup(const struct model_indexer *ix, const struct model
         if (e->vector.metric || !index_serves(&index, e->delimiter, e->type, filter) ||
             (cmd->pkey.len && model_indexer_is_partition_level(ix, i)))
             continue;
+
         *out = (struct model_index_lookup){.index = i};
         const int rc = filter->op == MODEL_FILTER_IN     ? build_term_list(e, filter, arena, out)
                        : filter->op == MODEL_FILTER_LIKE ? build_prefix_range(e, filter, arena, out)
@@ -692,6 +714,7 @@ int model_indexer_find_lookup(const struct model_indexer *ix, const struct model
         if (rc == BASE_OK || rc == BASE_E_NOMEM) /* an operand without a term needs a scan */
             return rc;
     }
+
     *out = (struct model_index_lookup){0};
     return BASE_OK;
 }

@@ -57,17 +57,20 @@ static void free_list(struct model_lookahead *a)
 static int copy_head(struct model_lookahead *a, struct base_err *err)
 {
     struct model_entries *list = &a->list;
+
     struct model_entry entry = {.token = base_get_be64(a->head.pkey.data),
                                 .key_len = (uint32_t)(a->head.pkey.len - sizeof entry.token)};
     entry.key = copy_bytes(list, a->head.pkey.data + sizeof entry.token, entry.key_len);
     if (!entry.key || model_entries_add_deletion(list, &entry, a->head.deletion) != BASE_OK)
         return base_err_no_memory(err, "read");
+
     for (uint32_t count = 0;; count++) {
         struct model_item *item = &a->pending;
         BASE_TRY(a->inner->ops->next(a->inner, item, err));
         if (item->kind != MODEL_ITEM_ROW || count == MODEL_NARROW_ROWS_MAX ||
             list->size_bytes + item->row.len > 2 * MODEL_ENTRIES_BYTES_MAX)
             return BASE_OK;
+
         entry.ckey = copy_bytes(list, item->ckey.data, item->ckey.len);
         entry.ckey_len = (uint32_t)item->ckey.len;
         entry.row = copy_bytes(list, item->row.data, item->row.len);
@@ -93,10 +96,12 @@ int model_lookahead_fill(struct model_lookahead *a, uint32_t count, struct base_
     struct model_entries *list = &a->list;
     BASE_ASSERT(!a->is_in_head && a->at == list->count);
     BASE_ASSERT(count > 0 && count <= MODEL_SPAN_ROWS_MAX);
+
     clear_list(a);
     if (!list->items && !(list->items = aligned_alloc(64, ENTRIES_MAX * sizeof *list->items)))
         return base_err_no_memory(err, "read");
     list->count_max = count;
+
     while (can_copy_head(a) && !model_entries_are_full(list)) {
         BASE_TRY(copy_head(a, err));
         if (a->pending.kind != MODEL_ITEM_END)
@@ -137,8 +142,10 @@ static int lookahead_partition(struct model_source *src, struct model_partition 
 {
     struct model_lookahead *a = BASE_CONTAINER(src, struct model_lookahead, source);
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+
     BASE_TRY(model_lookahead_skip_partition(a, err));
     const struct model_entry *items = a->list.items;
+
     if (a->at == a->whole_count) {
         a->is_in_head = a->head.pkey.len > 0;
         a->end = a->list.count;
@@ -150,6 +157,8 @@ static int lookahead_partition(struct model_source *src, struct model_partition 
         BASE_TRY(base_err_explain(err, model_entry_put_pkey(&items[a->at], &a->pkey), "read"));
         out->pkey = base_buf_view(&a->pkey);
     }
+
+    /* An entry without a clustering key carries the partition's deletion. */
     if (a->at < a->end && items[a->at].ckey_len == 0)
         memcpy(&out->deletion, items[a->at++].row, sizeof out->deletion);
     return BASE_OK;

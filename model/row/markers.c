@@ -63,6 +63,7 @@ static bool sweep_init(struct sweep *s, struct base_arena *arena,
     s->bounds = base_arena_alloc(arena, 2 * n * sizeof *s->bounds);
     if (!s->by_lo || !s->heap || !s->bounds)
         return false;
+
     s->count = s->heap_count = 0;
     for (size_t i = 0; i < n; i++) {
         const struct model_range_deletion *range = &ranges[i];
@@ -73,6 +74,7 @@ static bool sweep_init(struct sweep *s, struct base_arena *arena,
         s->bounds[2 * s->count + 1] = &range->hi;
         s->by_lo[s->count++] = range;
     }
+
     if (s->count > 1) {
         qsort(s->by_lo, s->count, sizeof *s->by_lo, compare_lo);
         qsort(s->bounds, 2 * s->count, sizeof *s->bounds, compare_bound);
@@ -87,26 +89,32 @@ int model_markers_normalize(struct base_arena *arena, const struct model_range_d
     *out_count = 0;
     if (n == 0)
         return BASE_OK;
+
     struct sweep s;
     struct model_marker *markers = base_arena_alloc(arena, 2 * n * sizeof *markers);
     if (!markers || !sweep_init(&s, arena, ranges, n))
         return BASE_E_NOMEM;
+
     size_t count = 0, begun = 0;
     struct model_deletion open = MODEL_DELETION_NONE;
     for (size_t i = 0; i < 2 * s.count; i++) {
         struct base_slice at = *s.bounds[i];
         if (i + 1 < 2 * s.count && base_slice_equal(at, *s.bounds[i + 1]))
             continue; /* handle equal bounds together, at the last of them */
+
+        /* The heap's top must be the newest deletion that is open after this bound. */
         while (begun < s.count && base_slice_compare(s.by_lo[begun]->lo, at) <= 0)
             heap_push(&s, s.by_lo[begun++]);
         while (s.heap_count > 0 && base_slice_compare(s.heap[0]->hi, at) <= 0)
             heap_pop(&s);
+
         struct model_deletion after = s.heap_count ? s.heap[0]->deletion : MODEL_DELETION_NONE;
         if (model_deletion_equal(open, after))
             continue;
         markers[count++] = (struct model_marker){.ckey = at, .before = open, .after = after};
         open = after;
     }
+
     BASE_ASSERT(model_deletion_is_none(open));
     *out = markers;
     *out_count = count;

@@ -127,6 +127,7 @@ static void queue_put(struct queue *q, struct input *input, struct base_slice ke
     bool ties = false;
     size_t lo = 0, hi = q->count; /* insertion point is in lo..hi; keys below lo come later */
     size_t probe = hi - 1;
+
     while (lo < hi) {
         int c = entry_compare(&q->entries[probe], prefix, key);
         if (descending)
@@ -142,6 +143,7 @@ static void queue_put(struct queue *q, struct input *input, struct base_slice ke
         }
         probe = lo + (hi - lo) / 2;
     }
+
     if (lo < q->count)
         memmove(q->entries + lo + 1, q->entries + lo, (q->count - lo) * sizeof *q->entries);
     q->entries[lo] = (struct entry){prefix, {key.data, key.len}, input, ties};
@@ -382,10 +384,12 @@ static bool build_marker(struct merge *m, struct model_deletion previous_open,
         /* A placeholder is not returned, because its key may lie outside the slices. */
         return m->options.keep_empty && !model_deletion_equal(marker->before, marker->after);
     }
+
     struct model_deletion old_deletion = get_visible_deletion(m, previous_open),
                           new_deletion = get_visible_deletion(m, m->open);
     if (model_deletion_equal(old_deletion, new_deletion))
         return false;
+
     bool reversed = m->options.reversed;
     *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
                                .ckey = marker->ckey,
@@ -429,6 +433,7 @@ static int skip_dead_rows(struct merge *m, struct model_item *out, struct base_e
         .deleted_ts = MODEL_TS_NONE, .rows_max = UINT64_MAX, .wants_dead = true};
     if (m->group_count != 1 || m->options.keep_tombstones || m->options.tombstones)
         return BASE_OK;
+
     for (;;) {
         struct model_batch dead = {0};
         const int rc = request_batch(m, limits, &dead, err);
@@ -436,6 +441,7 @@ static int skip_dead_rows(struct merge *m, struct model_item *out, struct base_e
             return merge_fail(m, rc, out);
         if (dead.begin == dead.end)
             return BASE_OK;
+
         if (m->options.dead)
             m->options.dead->tombstones += dead.end - dead.begin;
         if (m->options.dropped) {
@@ -453,9 +459,11 @@ static int next_single(struct merge *m, struct model_item *out, struct base_err 
         int rc = input->src->ops->next(input->src, out, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, rc, out);
+
         if (BASE_LIKELY(out->kind == MODEL_ITEM_ROW)) {
             if (BASE_LIKELY(can_pass_through(m, out->row, m->covering)))
                 return BASE_OK;
+
             struct base_slice row = out->row;
             rc = resolve_row(m, &row, 1, m->covering, &m->rows_scratch, &out->row);
             if (rc != BASE_OK)
@@ -517,12 +525,14 @@ static int next_merged(struct merge *m, struct model_item *out, struct base_err 
 {
     for (size_t dead_run = 0;;) {
         BASE_TRY(advance_group(m, out, err));
+
         size_t n = m->group_count;
         if (n == 0) {
             m->at_end = true;
             *out = (struct model_item){.kind = MODEL_ITEM_END};
             return BASE_OK;
         }
+
         const struct model_item *item = &m->group[0]->item;
         if (BASE_UNLIKELY(item->kind == MODEL_ITEM_MARKER)) {
             struct model_deletion previous_open = m->open;
@@ -535,12 +545,14 @@ static int next_merged(struct merge *m, struct model_item *out, struct base_err 
                 return BASE_OK;
             continue;
         }
+
         for (size_t i = 0; i < n; i++) {
             if (m->group[i]->item.kind != MODEL_ITEM_ROW)
                 return merge_error(m, out, err, BASE_E_CORRUPT,
                                    "range tombstone marker has the same key as a row");
             m->versions[i] = m->group[i]->item.row;
         }
+
         *out = (struct model_item){.kind = MODEL_ITEM_ROW, .ckey = item->ckey};
         int rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
         if (BASE_UNLIKELY(rc != BASE_OK))
@@ -635,12 +647,14 @@ static int merge_batch(struct model_source *src, const struct model_batch_limits
     *out = (struct model_batch){0};
     if (m->failed || m->at_end || m->has_first || limits->purge)
         return BASE_OK;
+
     if (limits->rejected) {
         if (m->options.tombstones || m->group_count != 1 || m->group[0] != m->batch_input)
             return BASE_OK;
         if (limits->rejected->block)
             BASE_TRY(discard_rejected_rows(m, limits->rejected, err));
     }
+
     if (m->group_count > 1)
         BASE_TRY(reduce_group(m, err));
     if (m->group_count == 1)
@@ -688,12 +702,14 @@ static int enter_partition(struct merge *m, struct model_partition *out, struct 
 {
     *out = (struct model_partition){.pkey = m->active[0]->partition.pkey,
                                     .deletion = MODEL_DELETION_NONE};
+
     m->pkey = out->pkey;
     m->partition_deletion = MODEL_DELETION_NONE;
     m->purgeable_known = m->has_first = m->at_end = false;
     m->rows.count = 0;
     m->group_count = 0;
     m->batch_input = NULL;
+
     for (size_t i = 0; i < m->active_count; i++) {
         struct input *input = m->active[i];
         m->partition_deletion =
@@ -701,6 +717,7 @@ static int enter_partition(struct merge *m, struct model_partition *out, struct 
         input->open = MODEL_DELETION_NONE;
         m->group[m->group_count++] = input; /* every input must fetch its first item */
     }
+
     m->open = MODEL_DELETION_NONE;
     m->covering = m->partition_deletion;
     if (m->options.keep_tombstones && !merge_can_purge(m, m->partition_deletion))
@@ -715,6 +732,7 @@ static int merge_partition(struct model_source *src, struct model_partition *out
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (m->failed)
         return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
+
     for (;;) {
         int rc = activate_next_partition(m, err);
         if (rc == BASE_OK && m->active_count == 0) {
@@ -722,6 +740,7 @@ static int merge_partition(struct model_source *src, struct model_partition *out
             m->has_first = false;
             return BASE_OK;
         }
+
         if (rc == BASE_OK)
             rc = enter_partition(m, out, err);
         bool empty = m->options.keep_tombstones && !m->options.keep_empty &&
@@ -731,6 +750,7 @@ static int merge_partition(struct model_source *src, struct model_partition *out
             m->has_first = rc == BASE_OK && m->first.kind != MODEL_ITEM_END;
             empty = !m->has_first;
         }
+
         if (rc == BASE_OK && !empty)
             return BASE_OK;
         *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
@@ -764,13 +784,16 @@ static int merge_span(struct model_source *src, uint32_t rows_max, struct model_
     *out = (struct model_span){0};
     if (m->failed || options->keep_tombstones || options->keep_empty || options->tombstones)
         return BASE_OK;
+
     if (!m->spans)
         BASE_TRY(m->failed = begin_spans(m, err));
+
     for (size_t i = 0; i < m->active_count; i++) {
         struct model_lookahead *active =
             BASE_CONTAINER(m->active[i]->src, struct model_lookahead, source);
         BASE_TRY(m->failed = model_lookahead_skip_partition(active, err));
     }
+
     for (size_t i = 0; i < m->input_count; i++) {
         model_lookahead_unread_partition(model_span_merger_get_input(m->spans, i));
         m->active[i] = &m->inputs[i];
@@ -844,14 +867,17 @@ int model_merge_reopen(struct model_source *merge, struct model_source *const *s
 {
     BASE_ASSERT(merge->ops == &merge_ops);
     struct merge *m = BASE_CONTAINER(merge, struct merge, source);
+
     close_inputs(m);
     m->failed = BASE_OK;
     m->at_end = true;
     m->has_first = false;
+
     if (!merge_reserve(m, n)) {
         close_sources(sources, n);
         return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
     }
+
     m->options = *options;
     m->input_count = m->active_count = n;
     for (size_t i = 0; i < n; i++) {
@@ -871,11 +897,13 @@ int model_merge_open(struct model_source *const *sources, size_t n,
         close_sources(sources, n);
         return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
     }
+
     m->source.ops = &merge_ops;
     base_buf_init(&m->rows_scratch.merged, ROW_LEN_MAX);
     base_buf_init(&m->rows_scratch.purged, ROW_LEN_MAX);
     base_buf_init(&m->static_scratch.merged, ROW_LEN_MAX);
     base_buf_init(&m->static_scratch.purged, ROW_LEN_MAX);
+
     int rc = model_merge_reopen(&m->source, sources, n, options, err);
     if (rc != BASE_OK)
         merge_close(&m->source);

@@ -89,15 +89,18 @@ static int next_cell(struct model_cell_splitter *it, struct base_slice element,
     switch (it->type->kind) {
     case MODEL_TYPE_SET:
         return next_path(it, element, cell, err);
+
     case MODEL_TYPE_MAP:
         BASE_TRY(next_path(it, element, cell, err));
         return model_elements_next(&it->elements, &cell->value, &is_null) && !is_null
                    ? BASE_OK
                    : fail(it->type, BASE_E_CORRUPT, err);
+
     case MODEL_TYPE_LIST:
         BASE_ASSERT(list_item);
         cell->value = element;
         return next_path(it, base_slice(list_item->b, 16), cell, err);
+
     default: /* UDT */
         it->path.len = 0;
         BASE_TRY(
@@ -181,6 +184,7 @@ int model_cell_assembler_add(struct model_cell_assembler *im, const struct model
     int rc = BASE_OK;
     if (!model_cell_is_live(cell))
         return BASE_OK;
+
     switch (im->type->kind) {
     case MODEL_TYPE_SET:
     case MODEL_TYPE_MAP:
@@ -203,6 +207,7 @@ int model_cell_assembler_add(struct model_cell_assembler *im, const struct model
         break;
     }
     }
+
     if (rc != BASE_OK)
         return fail(im->type, rc, err);
     im->count++;

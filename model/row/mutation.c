@@ -45,6 +45,7 @@ __attribute__((noinline)) static bool decode_mutation(struct base_reader *in,
         !base_get_u8(in, &flags) || (flags & ~MUTATION_FLAGS_KNOWN))
         return false;
     memcpy(m->table_id.b, id.data, 16);
+
     if ((flags & MODEL_MUTATION_EPOCH) && (!base_get_varint(in, &m->epoch) || m->epoch == 0))
         return false;
     if ((flags & MODEL_MUTATION_PARTITION_DELETION) && !model_deletion_get(in, &m->deletion))
@@ -52,6 +53,8 @@ __attribute__((noinline)) static bool decode_mutation(struct base_reader *in,
     if ((flags & MODEL_MUTATION_STATIC) &&
         (!base_get_bytes(in, &m->static_row) || m->static_row.len == 0))
         return false;
+
+    /* Ranges and rows are only traversed here, to find where they end. */
     if (flags & MODEL_MUTATION_RANGES) {
         if (!base_get_varint(in, &m->range_count) || m->range_count == 0)
             return false;
@@ -63,6 +66,7 @@ __attribute__((noinline)) static bool decode_mutation(struct base_reader *in,
         }
         m->ranges.end = in->p;
     }
+
     if (flags & MODEL_MUTATION_ROWS) {
         if (!base_get_varint(in, &m->row_count) || m->row_count == 0)
             return false;
@@ -118,8 +122,10 @@ bool model_mutation_check(const struct model_mutation *m)
     size_t end = m->pkey.len;
     if (end < 8 + 2 || m->pkey.data[end - 2] != 0x00 || m->pkey.data[end - 1] != 0x01)
         return false;
+
     if (m->static_row.len && !model_row_check_static(m->static_row))
         return false;
+
     struct base_reader in = m->ranges;
     for (uint64_t i = 0; i < m->range_count; i++) {
         struct model_range_deletion range;
@@ -127,6 +133,7 @@ bool model_mutation_check(const struct model_mutation *m)
             !model_ckey_is_valid(range.hi, false) || base_slice_compare(range.lo, range.hi) >= 0)
             return false;
     }
+
     in = m->rows;
     struct base_slice last = {0};
     for (uint64_t i = 0; i < m->row_count; i++) {
@@ -177,8 +184,10 @@ int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct b
                        const struct model_mutation_row_part *rows, size_t row_count)
 {
     BASE_ASSERT(pkey.len > 0);
+
     BASE_TRY(base_buf_reserve(
         out, max_encoded_size(pkey, static_row, ranges, range_count, rows, row_count)));
+
     uint8_t *p = out->data + out->len;
     memcpy(p, table_id.b, 16);
     p = base_put_bytes(p + 16, pkey);
@@ -186,10 +195,12 @@ int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct b
                      (static_row.len ? MODEL_MUTATION_STATIC : 0) |
                      (range_count ? MODEL_MUTATION_RANGES : 0) |
                      (row_count ? MODEL_MUTATION_ROWS : 0));
+
     if (!model_deletion_is_none(deletion))
         p = model_deletion_put(p, deletion);
     if (static_row.len)
         p = base_put_bytes(p, static_row);
+
     if (range_count)
         p = base_put_varint(p, range_count);
     for (size_t i = 0; i < range_count; i++) {
@@ -197,6 +208,7 @@ int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct b
         p = base_put_bytes(p, ranges[i].hi);
         p = model_deletion_put(p, ranges[i].deletion);
     }
+
     if (row_count)
         p = base_put_varint(p, row_count);
     for (size_t i = 0; i < row_count; i++) {
@@ -204,6 +216,7 @@ int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct b
         p = base_put_bytes(p, rows[i].ckey);
         p = base_put_bytes(p, rows[i].row);
     }
+
     out->len = (size_t)(p - out->data);
     return BASE_OK;
 }
@@ -214,12 +227,16 @@ int model_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutat
     struct base_reader in = base_reader(mutations);
     if (epoch == 0) /* a peer may send 0, but no table exists at that epoch */
         return BASE_E_CORRUPT;
+
     while (base_reader_left(&in) > 0) {
         const uint8_t *start = in.p;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
+
         BASE_TRY(base_buf_reserve(out, (size_t)(in.p - start) + BASE_VARINT_LEN_MAX));
+
+        /* The flags follow the partition key, and the epoch is inserted after them. */
         const uint8_t *flags = m.pkey.data + m.pkey.len;
         const size_t head_len = (size_t)(flags - start), tail_len = (size_t)(in.p - flags) - 1;
         uint8_t *p = out->data + out->len;
@@ -241,6 +258,7 @@ bool model_mutation_get_timestamp_range(const struct model_mutation *m, int64_t 
     struct base_reader ranges = m->ranges, rows = m->rows;
     struct model_range_deletion range = {.deletion = m->deletion};
     bool ok = !m->static_row.len || model_row_stats(m->static_row, &stats);
+
     *oldest = INT64_MAX;
     *newest = MODEL_TS_NONE;
     for (uint64_t i = 0; ok; i++) { /* the partition deletion first, then the ranges */
@@ -252,10 +270,12 @@ bool model_mutation_get_timestamp_range(const struct model_mutation *m, int64_t 
             break;
         ok = model_mutation_next_range(&ranges, &range);
     }
+
     for (uint64_t i = 0; i < m->row_count && ok; i++) {
         struct base_slice ckey, row;
         ok = model_mutation_next_row(&rows, &ckey, &row) && model_row_stats(row, &stats);
     }
+
     *oldest = stats.ts_min < *oldest ? stats.ts_min : *oldest;
     *newest = stats.ts_max > *newest ? stats.ts_max : *newest;
     return ok;
@@ -278,10 +298,12 @@ int model_mutation_list_parts(const struct model_mutation *all, size_t count,
         out->range_count += all[i].range_count;
         out->row_count += all[i].row_count;
     }
+
     out->ranges = base_arena_alloc(arena, (out->range_count + 1) * sizeof *out->ranges);
     out->rows = base_arena_alloc(arena, (out->row_count + 1) * sizeof *out->rows);
     if (!out->ranges || !out->rows)
         return BASE_E_NOMEM;
+
     for (size_t i = 0, r = 0, n = 0; i < count; i++) {
         struct base_reader ranges = all[i].ranges, rows = all[i].rows;
         for (uint64_t k = 0; k < all[i].range_count; k++)
@@ -291,6 +313,7 @@ int model_mutation_list_parts(const struct model_mutation *all, size_t count,
             if (!model_mutation_next_row(&rows, &out->rows[n].ckey, &out->rows[n].row))
                 return BASE_E_CORRUPT;
     }
+
     bool is_sorted = true;
     for (size_t n = 1; is_sorted && n < out->row_count; n++)
         is_sorted = compare_ckeys(&out->rows[n - 1], &out->rows[n]) <= 0;
@@ -305,11 +328,13 @@ static int merge_rows(struct model_mutation_row_part *rows, size_t *count, struc
     struct base_slice *versions = base_arena_alloc(arena, (*count + 1) * sizeof *versions);
     size_t kept = 0;
     int rc = versions ? BASE_OK : BASE_E_NOMEM;
+
     for (size_t i = 0, n; rc == BASE_OK && i < *count; i += n) {
         struct base_buf merged;
         for (n = 0; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey); n++)
             versions[n] = rows[i + n].row;
         rows[kept] = rows[i];
+
         if (n > 1) {
             base_buf_init_in_arena(&merged, arena, SIZE_MAX / 2);
             rc = model_row_merge(versions, n, MODEL_DELETION_NONE, &merged);
@@ -405,10 +430,14 @@ static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slic
     struct model_cell cell;
     if (!model_row_check(encoded) || !model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+
     struct model_cells cells = model_cells_begin(&row);
     bool has_cell = model_cells_next(&cells, &cell) > 0;
+
+    /* Each part takes at least one cell, and then as many as fit. */
     for (bool is_first = true; is_first || has_cell; is_first = false) {
         BASE_TRY(begin_part(s, &row, is_first, &cell, &b));
+
         while (has_cell) {
             const size_t used = s->row.len - b.cells_at;
             if (used &&
@@ -417,6 +446,7 @@ static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slic
             BASE_TRY(model_row_put_cell(&b, &cell));
             has_cell = model_cells_next(&cells, &cell) > 0;
         }
+
         model_row_end(&b);
         BASE_TRY(emit_part(s, ckey));
     }

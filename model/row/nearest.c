@@ -33,6 +33,7 @@ __attribute__((target("avx"))) static size_t sum_with_avx(const struct model_nea
     const __m128i swap = _mm_set_epi8(12, 13, 14, 15, 8, 9, 10, 11, 4, 5, 6, 7, 0, 1, 2, 3);
     const size_t count = nearest->dimensions / LANES * LANES;
     __m256d products[LANES / 4] = {{0}}, squares[LANES / 4] = {{0}};
+
     for (size_t i = 0; i < count; i += LANES) {
 #pragma GCC unroll 4
         for (size_t k = 0; k < LANES / 4; k++) {
@@ -52,6 +53,7 @@ __attribute__((target("avx"))) static size_t sum_with_avx(const struct model_nea
         _mm256_storeu_pd(sums->products + 4 * k, products[k]);
         _mm256_storeu_pd(sums->squares + 4 * k, squares[k]);
     }
+
     return count;
 }
 #endif
@@ -66,6 +68,7 @@ static void sum(const struct model_nearest *nearest, const uint8_t *value, doubl
     if (__builtin_cpu_supports("avx"))
         i = sum_with_avx(nearest, value, &sums);
 #endif
+
     for (; i < nearest->dimensions; i++) {
         double x = get_component(value, i), y = nearest->query[i];
         if (nearest->metric == MODEL_METRIC_EUCLIDEAN)
@@ -74,6 +77,7 @@ static void sum(const struct model_nearest *nearest, const uint8_t *value, doubl
         sums.products[i % LANES] += xy;
         sums.squares[i % LANES] += xx;
     }
+
     for (i = 1; i < LANES; i++) {
         sums.products[0] += sums.products[i];
         sums.squares[0] += sums.squares[i];
@@ -108,6 +112,7 @@ int model_nearest_check(enum model_metric metric, uint32_t dimensions, struct ba
     if (!dimensions || value.len != dimensions * sizeof(float))
         return base_err_set(err, BASE_E_INVALID, "expected a vector of %u dimensions, but got %g",
                             dimensions, (double)value.len / sizeof(float));
+
     for (size_t i = 0; i < dimensions; i++) {
         const uint32_t bits = base_get_be32(value.data + i * sizeof bits);
         if ((bits & FLOAT_EXPONENT) == FLOAT_EXPONENT)
@@ -117,6 +122,7 @@ int model_nearest_check(enum model_metric metric, uint32_t dimensions, struct ba
                                 i);
         all_bits |= bits;
     }
+
     if (metric == MODEL_METRIC_COSINE && all_bits << 1 == 0)
         return base_err_set(err, BASE_E_INVALID,
                             "Zero vectors cannot be indexed or queried with cosine similarity");

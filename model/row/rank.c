@@ -81,6 +81,7 @@ int model_rank_get_value(const struct model_table *table, const struct model_col
 {
     bool is_present = true;
     *value = (struct base_slice){0};
+
     if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
         base_buf_reset(scratch);
         BASE_TRY(get_partition_value(table, column->position, row->pkey, scratch, value));
@@ -91,6 +92,7 @@ int model_rank_get_value(const struct model_table *table, const struct model_col
     } else if ((is_present = row->ckey.len > 0)) {
         BASE_TRY(get_clustering_value(table, column->position, row->ckey, scratch, value));
     }
+
     if (!is_present || model_rank_is_null(column->type, *value))
         *value = (struct base_slice){0};
     else if (!value->len)
@@ -120,12 +122,15 @@ int model_rank_put(const struct model_table *table, const struct model_order *or
     const struct model_column *column = model_table_column_by_id(table, order->column);
     const size_t start = out->len;
     struct base_slice value;
+
     if (order->nearest ? !column || !model_type_get_float_dimensions(column->type)
                        : !model_rank_supports(column))
         return BASE_E_INVALID;
+
     BASE_TRY(model_rank_get_value(table, column, row, scratch, &value));
     if (order->nearest)
         return put_distance(order->nearest, value, out, is_null);
+
     *is_null = !value.data;
     if (model_rank_is_signed_zero(column->type, value))
         value.data = positive_zero;
@@ -134,6 +139,8 @@ int model_rank_put(const struct model_table *table, const struct model_order *or
                                               : MODEL_KEY_NEXT_EMPTY));
     if (value.len)
         BASE_TRY(model_order_encode(column->type, value, out, NULL, NULL));
+
+    /* Complementing the bytes reverses their order. */
     for (size_t i = start; order->descending && i < out->len; i++)
         out->data[i] ^= 0xFF;
     return BASE_OK;
@@ -187,16 +194,19 @@ int model_top_add(struct model_top *top, struct base_slice key, const struct mod
     struct model_top_entry *evicted = top->count == top->count_max ? top->entries[0] : NULL;
     if (evicted && base_slice_compare(key, evicted->key) >= 0)
         return BASE_OK;
+
     row = row ? row : &no_row;
     const size_t bytes = top->bytes + get_entry_size(key, row) -
                          (evicted ? get_entry_size(evicted->key, &evicted->row) : 0);
     if (bytes > top->bytes_max)
         return BASE_E_LIMIT;
+
     BASE_TRY(base_array_reserve((void **)&top->entries, &top->cap, top->count + 1,
                                 sizeof *top->entries));
     struct model_top_entry *entry = entry_new(key, row);
     if (!entry)
         return BASE_E_NOMEM;
+
     top->bytes = bytes;
     if (evicted) {
         free(evicted);
@@ -204,6 +214,8 @@ int model_top_add(struct model_top *top, struct base_slice key, const struct mod
         sift_down(top, 0);
         return BASE_OK;
     }
+
+    /* The entries need to form a heap only once the array is full. */
     top->entries[top->count++] = entry;
     for (size_t i = top->count / 2; top->count == top->count_max && i > 0; i--)
         sift_down(top, i - 1);

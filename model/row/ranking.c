@@ -72,17 +72,21 @@ int model_ranking_begin_round(struct model_ranking *r, const struct model_rank_l
 {
     BASE_ASSERT(!r->is_complete && r->next == r->top.count);
     BASE_TRY(remember_returned_rows(r));
+
+    /* Each further round asks for several times as many rows as the one before. */
     if (r->returned.count)
         r->config.wanted = r->returned.count * (GROWTH - 1);
     uint64_t count = r->returned.count + r->config.wanted;
     if (count < (uint64_t)r->limit.count * GROWTH)
         count = (uint64_t)r->limit.count * GROWTH;
+
     if (r->returned.count && count > CONTINUED_APPROXIMATE_ROWS_MAX &&
         model_order_is_approximate(&r->limit.order)) {
         r->exact = *r->limit.order.nearest;
         r->exact.effort = MODEL_EFFORT_EXACT;
         r->limit.order.nearest = &r->exact;
     }
+
     /* If the last limit left that many rows, a wider one would not be applied either. */
     const bool is_limited = count <= MODEL_RANK_COUNT_MAX && r->seen <= MODEL_RANK_COUNT_MAX;
     model_top_clear(&r->top);
@@ -100,6 +104,7 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
     *key = (struct base_slice){0};
     *is_due = false;
     base_buf_reset(&r->key);
+
     for (size_t i = 0; i < config->order_count; i++) {
         bool is_null;
         BASE_TRY(
@@ -107,18 +112,23 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
         if (i == 0 && is_null && r->limit.omits_nulls)
             return BASE_OK;
     }
+
     if (config->orders_ties) {
         BASE_TRY(base_buf_put_slice(&r->key, row->pkey));
         BASE_TRY(base_buf_put_slice(&r->key, row->ckey));
     }
     *key = base_buf_view(&r->key);
+
     *is_due = !r->returned.count;
     if (*is_due)
         return BASE_OK;
+
+    /* After the first round, rows that have been returned already are skipped. */
     BASE_TRY(copy_primary_key(r, row));
     *is_due = !model_top_contains(&r->returned, base_buf_view(&r->scratch));
     if (!*is_due || base_slice_compare(*key, base_buf_view(&r->last)) >= 0)
         return BASE_OK;
+
     *is_due = !model_order_is_approximate(config->orders);
     r->has_skipped = true;
     return *is_due ? BASE_E_CONFLICT : BASE_OK;

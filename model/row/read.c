@@ -149,17 +149,21 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
     out->op = model_filter_strip_not(filter->op);
     out->is_negated = out->op != filter->op;
     out->column = model_table_column_by_id(table, filter->column);
+
     base_buf_init(&out->path, MODEL_PATH_LEN_MAX);
     base_buf_init(&out->analyzed_operand, SCRATCH_LEN_MAX);
     base_buf_init(&out->element, SCRATCH_LEN_MAX);
     base_buf_init(&out->analyzed, SCRATCH_LEN_MAX);
     base_arena_init(&out->arena);
+
     if (!out->column)
         return base_err_set(err, BASE_E_INVALID,
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
     const struct model_type *type = out->column->type;
     BASE_TRY(check_operator(filter, out->column, err));
+
+    /* The operand is converted once, into the form that the evaluation compares. */
     base_err_clear(err);
     int rc = BASE_OK;
     if (filter->analysis) {
@@ -172,6 +176,7 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
         rc = model_path_put(type, out->op == MODEL_FILTER_ENTRY ? filter->element : filter->operand,
                             &out->path, NULL, err);
     }
+
     return rc == BASE_OK
                ? rc
                : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(out->column->name));
@@ -325,10 +330,12 @@ static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded
     struct model_cell cell;
     int more;
     *holds = false;
+
     if (encoded.len == 0)
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+
     bool multicell = model_type_is_multicell(f->column->type);
     struct model_cells it = model_cells_begin(&row);
     while ((more = model_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
@@ -338,6 +345,7 @@ static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded
             return evaluate_counter(f, cell.value, holds);
         if (!multicell)
             return evaluate_value(f, cell.value, holds);
+
         bool is_found;
         BASE_TRY(evaluate_element(f, &cell, &is_found));
         if (is_found) {
@@ -357,6 +365,7 @@ static int evaluate_clustering(struct model_rows *rows, struct model_rows_filter
     const struct model_table *table = rows->table;
     struct base_reader in = base_reader(ckey);
     *holds = false;
+
     for (size_t i = 0; i <= f->column->position; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
         bool empty;
@@ -370,6 +379,7 @@ static int evaluate_clustering(struct model_rows *rows, struct model_rows_filter
                 "corrupt clustering key in table %.*s: found %zu components, expected %zu",
                 BASE_SLICE_ARG(table->name), i, table->clustering_count);
     }
+
     return evaluate_value(f, base_buf_view(&rows->scratch), holds);
 }
 
@@ -409,6 +419,7 @@ static int evaluate_filters(struct model_rows *rows, const struct model_item *ro
         base_err_clear(err);
         if (is_partition_level(f->column) != !row)
             continue;
+
         if (f->column->kind == MODEL_COLUMN_PARTITION_KEY)
             rc = evaluate_partition_key(rows, f, all_match, err);
         else if (f->column->kind == MODEL_COLUMN_CLUSTERING)
@@ -543,6 +554,7 @@ static int next_partition(struct model_rows *rows, struct base_err *err)
 {
     bool all_match = true;
     rows->in_partition = false;
+
     do {
         if (BASE_UNLIKELY(rows->more && !rows->holds && rows->partition.pkey.len &&
                           !base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last))))
@@ -553,12 +565,14 @@ static int next_partition(struct model_rows *rows, struct base_err *err)
         if (rows->filters)
             BASE_TRY(evaluate_filters(rows, NULL, &all_match, err));
     } while (!all_match);
+
     rows->in_partition = true;
     if (BASE_UNLIKELY(rows->last.len &&
                       base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last)))) {
         rows->holds = false; /* the partition continues; keep its counts, decide at its end */
         return BASE_OK;
     }
+
     rows->partition_rows_seen = 0;
     rows->partition_rows_left = rows->cmd->partition_row_limit;
     return BASE_OK;
@@ -570,14 +584,19 @@ static int request_batch(struct model_rows *rows, struct model_batch *batch, str
     struct model_batch_limits limits = {
         .deleted_ts = MODEL_TS_NONE, .rows_max = rows->batch_rows_max, .accepts_rows = true};
     int rc = BASE_OK;
+
     if (rows->rows_left < limits.rows_max)
         limits.rows_max = rows->rows_left;
     if (rows->partition_rows_left < limits.rows_max)
         limits.rows_max = rows->partition_rows_left;
+
     /* The rows of a batch have no size to count against a page's limit. */
     if (rows->source->ops->batch && rows->cmd->size_bytes_max == UINT64_MAX &&
         limits.rows_max >= BATCH_ROWS_MIN)
         rc = rows->source->ops->batch(rows->source, &limits, batch, err);
+
+    /* After a refusal, ever more rows are read singly before the next request. After a success, the
+     * batches grow. */
     if (batch->begin == batch->end) {
         rows->batch_wait = rows->batch_backoff - 1;
         rows->batch_backoff *= rows->batch_backoff < BATCH_BACKOFF_MAX ? 2 : 1;
@@ -604,10 +623,12 @@ static int request_span(struct model_rows *rows, struct base_err *err)
     struct model_span *span = rows->span;
     if (rows->partition_rows_seen > MODEL_NARROW_ROWS_MAX || rows->rows_left < SPAN_ROWS_MIN)
         return BASE_OK;
+
     while (rows->span_wait == 0) {
         const uint64_t rows_max =
             rows->rows_left < rows->span_rows_max ? rows->rows_left : rows->span_rows_max;
         BASE_TRY(rows->source->ops->span(rows->source, (uint32_t)rows_max, span, err));
+
         if (span->consumed_count >= SPAN_ROWS_MIN) {
             rows->span_backoff = 0;
             rows->span_rows_max *= rows->span_rows_max < MODEL_SPAN_ROWS_MAX ? 2 : 1;
@@ -618,6 +639,7 @@ static int request_span(struct model_rows *rows, struct base_err *err)
         if (span->count)
             return BASE_OK;
     }
+
     rows->span_wait--;
     return BASE_OK;
 }
@@ -631,6 +653,7 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
     const struct model_read *cmd = rows->cmd;
     int rc = BASE_OK;
     *out = (struct model_live_row){0};
+
     if (BASE_UNLIKELY(cmd->filter_count && !rows->filters))
         BASE_TRY(prepare_filters(rows, err));
     for (;;) {
@@ -638,6 +661,7 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
             rows->stopped = true;
             return BASE_OK;
         }
+
         if (!rows->in_partition || rows->partition_rows_left == 0) {
             if (rows->span && ((rc = request_span(rows, err)) != BASE_OK || rows->span->count))
                 return rc;
@@ -649,6 +673,7 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
             if (BASE_UNLIKELY(rows->partition_rows_left == 0))
                 continue;
         }
+
         if (batch && rows->batch_wait > 0) {
             rows->batch_wait--;
         } else if (batch && ((rc = request_batch(rows, batch, err)) != BASE_OK ||
@@ -657,6 +682,7 @@ __attribute__((always_inline)) static inline int read_next(struct model_rows *ro
             out->static_row = rows->partition.static_row;
             return rc;
         }
+
         struct model_item item;
         BASE_TRY(rows->source->ops->next(rows->source, &item, err));
         if (BASE_LIKELY(item.kind == MODEL_ITEM_ROW)) {

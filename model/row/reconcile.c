@@ -33,10 +33,16 @@ static int cell_rank(const struct model_cell *a, const struct model_cell *b)
 {
     uint8_t kinds = a->flags | b->flags;
     bool a_dead = a->flags & MODEL_CELL_DEAD, b_dead = b->flags & MODEL_CELL_DEAD;
+
+    /* A deleted counter stays deleted, whatever the timestamps are. */
     if (BASE_UNLIKELY((kinds & MODEL_CELL_COUNTER) && a_dead != b_dead))
         return a_dead ? 1 : -1;
+
     if (a->ts != b->ts)
         return a->ts > b->ts ? 1 : -1;
+
+    /* With equal timestamps, a tombstone wins over an expiring cell, and that over a permanent
+     * one. */
     if (kinds & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING)) {
         if (a_dead != b_dead)
             return a_dead ? 1 : -1;
@@ -49,6 +55,7 @@ static int cell_rank(const struct model_cell *a, const struct model_cell *b)
         if (a->ttl != b->ttl)
             return a->ttl < b->ttl ? 1 : -1;
     }
+
     int c = base_slice_compare(a->value, b->value);
     return c ? c : base_slice_compare(a->path_original, b->path_original);
 }
@@ -213,6 +220,7 @@ static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
     e->liveness = (struct liveness){.ts = MODEL_TS_NONE};
     e->deletion = MODEL_DELETION_NONE;
     uint8_t flags = 0;
+
     for (size_t i = 0; i < m->count; i++) {
         struct version *v = &m->versions[i];
         if (!model_row_decode(encoded[i], &v->row))
@@ -224,12 +232,15 @@ static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
         v->started = false;
         BASE_TRY(version_advance(v));
         m->is_view_row |= v->more > 0 && v->cell.column == MODEL_COLUMN_VIEW_LIVENESS;
+
         struct liveness liveness = liveness_of(&v->row);
         if (liveness_supersedes(&liveness, &e->liveness))
             e->liveness = liveness;
         e->deletion = model_deletion_max(e->deletion, v->row.deletion);
         flags |= v->row.flags;
     }
+
+    /* A row deletion is kept only if it supersedes the covering one. */
     m->row_deletion = covering;
     if (model_deletion_supersedes(e->deletion, covering))
         m->row_deletion = e->deletion;
@@ -254,6 +265,7 @@ static int merge_view_rows(struct row_merger *m, const struct base_slice *encode
     struct base_slice latest[VERSIONS_MAX];
     struct model_cell liveness_cell = {0};
     size_t n = 0;
+
     for (size_t i = 0; i < m->count; i++) {
         const struct version *v = &m->versions[i];
         if (v->more <= 0 || v->cell.column != MODEL_COLUMN_VIEW_LIVENESS)
@@ -266,10 +278,12 @@ static int merge_view_rows(struct row_merger *m, const struct base_slice *encode
         if (rank >= 0)
             latest[n++] = encoded[i];
     }
+
     BASE_ASSERT(n > 0);
     m->count = n;
     int rc = merge_headers(m, latest, covering);
     m->column_deletion = MODEL_DELETION_NONE; /* the row deletion applies only to the other cells */
+
     if (rc == BASE_OK && liveness_cell.ts <= covering.ts) {
         m->count = 0;
         m->emitter.liveness = (struct liveness){.ts = MODEL_TS_NONE};
@@ -325,8 +339,10 @@ static int merge_group(struct row_merger *m, struct version *const *group, size_
         m->column = first->column;
         m->column_deletion = m->row_deletion;
     }
+
     if (BASE_UNLIKELY(first->flags & MODEL_CELL_COMPLEX_DELETION))
         return merge_complex_deletion(m, group, n);
+
     const struct model_cell *winner = NULL;
     struct model_cell counter;
     for (size_t i = 0; i < n; i++) {
@@ -344,6 +360,7 @@ static int merge_group(struct row_merger *m, struct version *const *group, size_
             winner = cell;
         }
     }
+
     return winner ? emit_cell(&m->emitter, winner) : BASE_OK;
 }
 
@@ -352,11 +369,14 @@ static int merge_cells(struct row_merger *m)
 {
     struct version *live[VERSIONS_MAX], *group[VERSIONS_MAX];
     size_t live_count = 0;
+
     for (size_t i = 0; i < m->count; i++) {
         if (m->versions[i].more > 0)
             live[live_count++] = &m->versions[i];
     }
+
     while (live_count > 0) {
+        /* Find the versions whose next cell comes first. */
         size_t n = 1;
         group[0] = live[0];
         for (size_t i = 1; i < live_count; i++) {
@@ -366,9 +386,12 @@ static int merge_cells(struct row_merger *m)
             if (c <= 0)
                 group[n++] = live[i];
         }
+
         BASE_TRY(merge_group(m, group, n));
         for (size_t i = 0; i < n; i++)
             BASE_TRY(version_advance(group[i]));
+
+        /* Versions without further cells drop out. */
         size_t left = 0;
         for (size_t i = 0; i < live_count; i++) {
             if (live[i]->more > 0)
@@ -390,6 +413,7 @@ static bool fully_overwrites(struct base_slice newer, struct base_slice older,
         ((n.flags | o.flags) & ~MODEL_ROW_LIVENESS) || n.row_ts <= o.row_ts ||
         n.row_ts <= covering.ts || (o.flags & ~n.flags))
         return false;
+
     struct model_cells n_cells = model_cells_begin(&n), o_cells = model_cells_begin(&o);
     struct model_cell n_cell = {0}, o_cell;
     int more, n_more = model_cells_next(&n_cells, &n_cell);
@@ -400,6 +424,7 @@ static bool fully_overwrites(struct base_slice newer, struct base_slice older,
             ((n_cell.flags | o_cell.flags) & ~MODEL_CELL_EMPTY))
             return false;
     }
+
     while (n_more > 0) /* scan the remaining cells only to detect corruption */
         n_more = model_cells_next(&n_cells, &n_cell);
     return more == 0 && n_more == 0;
@@ -417,6 +442,7 @@ static int merge_versions(const struct base_slice *encoded, size_t n,
     m.emitter.begun = false;
     m.emitter.originals = (struct base_slice){0};
     base_buf_init(&m.counter, out->len_max);
+
     size_t start = out->len;
     int rc = merge_headers(&m, encoded, covering);
     if (rc == BASE_OK && BASE_UNLIKELY(m.is_view_row))
@@ -425,6 +451,7 @@ static int merge_versions(const struct base_slice *encoded, size_t n,
         rc = merge_cells(&m);
     if (rc == BASE_OK)
         rc = emit_end(&m.emitter);
+
     if (rc != BASE_OK)
         out->len = start;
     base_buf_fini(&m.counter);
@@ -437,10 +464,12 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
                            struct model_deletion covering, struct base_buf *out)
 {
     struct base_buf so_far, next;
+
     /* The limit of `out` does not apply yet, because a later version may delete most of the row.
      * The length of the versions bounds these buffers. */
     base_buf_init(&so_far, SIZE_MAX / 2);
     base_buf_init(&next, SIZE_MAX / 2);
+
     int rc = BASE_OK;
     size_t at = 0;
     for (bool is_last = false; rc == BASE_OK && !is_last;) {
@@ -451,6 +480,7 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
             some[count++] = base_buf_view(&so_far);
         while (count < VERSIONS_MAX && at < n)
             some[count++] = encoded[at++];
+
         base_buf_reset(&next);
         rc = is_last ? merge_versions(some, count, covering, out)
                      : merge_versions(some, count, MODEL_DELETION_NONE, &next);
@@ -458,6 +488,7 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
         so_far = next;
         next = swap;
     }
+
     BASE_ASSERT(rc != BASE_OK || at == n);
     base_buf_fini(&so_far);
     base_buf_fini(&next);
@@ -507,6 +538,7 @@ static void purge_header(struct row_purger *p)
     p->column = 0;
     p->drop_filter_at = 0;
     p->view_row_dead = false;
+
     p->liveness = liveness_of(row);
     bool expired = p->liveness.ttl != 0 && p->liveness.expires_s <= p->purge->now_s;
     if ((row->flags & MODEL_ROW_LIVENESS) &&
@@ -517,6 +549,7 @@ static void purge_header(struct row_purger *p)
     }
     if (p->liveness.ts != MODEL_TS_NONE && !expired)
         p->live = true;
+
     if ((row->flags & MODEL_ROW_DELETION) &&
         can_purge(p->purge, row->deletion.ts, row->deletion.local_s)) {
         p->deletion = MODEL_DELETION_NONE;
@@ -544,10 +577,12 @@ static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
         p->changed = true;
         return false;
     }
+
     if (cell->column != p->column) {
         p->column = cell->column;
         p->column_deletion = p->row.deletion;
     }
+
     struct model_deletion complex = {cell->ts, cell->local_s};
     bool shadowed =
         cell->flags & MODEL_CELL_COMPLEX_DELETION
@@ -559,6 +594,8 @@ static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
     }
     if (cell->flags & MODEL_CELL_COMPLEX_DELETION)
         p->column_deletion = complex;
+
+    /* An expired cell becomes a tombstone that dates from the time of its write. */
     if ((cell->flags & MODEL_CELL_EXPIRING) && cell->local_s <= p->purge->now_s) {
         int64_t written_s = cell->local_s - cell->ttl;
         *cell = (struct model_cell){.column = cell->column,
@@ -569,10 +606,12 @@ static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
                                     .path_original = cell->path_original};
         p->changed = true;
     }
+
     if (model_cell_is_live(cell)) {
         p->live = true;
         return true;
     }
+
     p->dead_cells +=
         !(cell->flags & MODEL_CELL_COMPLEX_DELETION) && cell->local_s >= p->purge->gc_before_s;
     if (!can_purge(p->purge, cell->ts, cell->local_s))
@@ -651,16 +690,21 @@ int model_row_purge(struct base_slice encoded, const struct model_purge *purge,
     size_t start = out->len;
     if (!model_row_decode(encoded, &p.row))
         return BASE_E_CORRUPT;
+
+    /* The first pass finds out whether anything changes, so that an intact row need not be
+     * copied. */
     int rc = purge_scan(&p);
     bool is_live = p.live;
     if (purge->tombstone_count)
         *purge->tombstone_count += count_tombstones(&p);
     if (rc == BASE_OK && (p.changed || !changed) && !(purge->live_only && !is_live))
         rc = purge_write(&p, out);
+
     if (rc != BASE_OK) {
         out->len = start;
         is_live = p.changed = false;
     }
+
     if (changed)
         *changed = p.changed;
     if (live)

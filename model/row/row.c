@@ -75,12 +75,14 @@ __attribute__((noinline)) static bool decode_row(struct base_slice encoded, stru
 {
     if (encoded.len < MODEL_ROW_HEAD_LEN)
         return false;
+
     struct base_reader in = base_reader(encoded);
     in.p += MODEL_ROW_HEAD_LEN;
     r->flags = encoded.data[0];
     r->row_ts = (int64_t)base_get_le64(encoded.data + 1);
     if ((r->flags & ~ROW_FLAGS_KNOWN) || r->row_ts == MODEL_TS_NONE)
         return false;
+
     if (r->flags & MODEL_ROW_LIVENESS_TTL) {
         if (!(r->flags & MODEL_ROW_LIVENESS) || !get_ttl(&in, &r->ttl) ||
             !get_seconds(&in, &r->expires_s))
@@ -91,6 +93,7 @@ __attribute__((noinline)) static bool decode_row(struct base_slice encoded, stru
             r->deletion.ts == MODEL_TS_NONE)
             return false;
     }
+
     if (r->flags & MODEL_ROW_ORIGINALS) {
         if (!base_get_bytes(&in, &r->originals) || r->originals.len == 0)
             return false;
@@ -98,6 +101,7 @@ __attribute__((noinline)) static bool decode_row(struct base_slice encoded, stru
     struct base_slice later;
     if ((r->flags & MODEL_ROW_LATER) && (!base_get_bytes(&in, &later) || later.len == 0))
         return false;
+
     r->cells = base_slice(in.p, base_reader_left(&in));
     return true;
 }
@@ -150,6 +154,7 @@ int model_cells_next_slow(struct model_cells *it, struct model_cell *cell)
         goto corrupt;
     it->column += (uint32_t)delta;
     cell->column = it->column;
+
     if ((cell->flags & MODEL_CELL_OWN_TS) &&
         (!get_ts(in, it->row_ts, &cell->ts) || cell->ts == MODEL_TS_NONE))
         goto corrupt;
@@ -158,6 +163,7 @@ int model_cells_next_slow(struct model_cells *it, struct model_cell *cell)
     if ((cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION)) &&
         !get_seconds(in, &cell->local_s))
         goto corrupt;
+
     if ((cell->flags & MODEL_CELL_PATH) &&
         (!base_get_bytes(in, &cell->path) || cell->path.len == 0))
         goto corrupt;
@@ -168,6 +174,7 @@ int model_cells_next_slow(struct model_cells *it, struct model_cell *cell)
         !base_get_bytes(in, &cell->value))
         goto corrupt;
     return 1;
+
 corrupt:
     *cell = (struct model_cell){0};
     base_reader_fail(in);
@@ -179,6 +186,7 @@ bool model_row_check(struct base_slice encoded)
     struct model_row row;
     if (!model_row_decode(encoded, &row) || model_row_is_empty(&row))
         return false;
+
     struct model_cells it = model_cells_begin(&row);
     struct model_cell cell, last = {0};
     uint8_t flags = 0;
@@ -186,6 +194,7 @@ bool model_row_check(struct base_slice encoded)
     for (bool first = true; (more = model_cells_next(&it, &cell)) > 0; first = false) {
         if (!first && model_cell_order(&last, &cell) >= 0)
             return false;
+
         bool has_value =
             !(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_EMPTY));
         if (has_value && cell.value.len == 0 && !(cell.flags & MODEL_CELL_COUNTER))
@@ -193,12 +202,15 @@ bool model_row_check(struct base_slice encoded)
         int64_t total;
         if ((cell.flags & MODEL_CELL_COUNTER) && !model_counter_total(cell.value, &total))
             return false;
+
         if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION))
             flags |= MODEL_ROW_MORTAL;
         if (cell.flags & MODEL_CELL_OWN_TS)
             flags |= MODEL_ROW_OWN_TS;
         last = cell;
     }
+
+    /* The row's summary flags must agree with its cells. */
     return more == 0 && flags == (row.flags & (MODEL_ROW_MORTAL | MODEL_ROW_OWN_TS));
 }
 
@@ -231,6 +243,7 @@ bool model_row_stats(struct base_slice encoded, struct model_row_stats *stats)
     struct model_row row;
     if (!model_row_decode(encoded, &row))
         return false;
+
     if (row.flags & MODEL_ROW_LIVENESS)
         record_timestamp(stats, row.row_ts);
     if (row.flags & MODEL_ROW_LIVENESS_TTL)
@@ -242,6 +255,8 @@ bool model_row_stats(struct base_slice encoded, struct model_row_stats *stats)
         record_local_time(stats, row.deletion.local_s);
         stats->tombstone_count++;
     }
+
+    /* Plain cells share the row's timestamp, so they only need to be counted. */
     struct model_cells it = model_cells_begin(&row);
     uint32_t plain_count = 0;
     for (struct base_slice value; model_cells_next_plain(&it, &value);)
@@ -250,6 +265,7 @@ bool model_row_stats(struct base_slice encoded, struct model_row_stats *stats)
         record_timestamp(stats, row.row_ts);
     stats->cell_count += plain_count;
     stats->permanent_count += plain_count;
+
     while (base_reader_left(&it.reader)) {
         struct model_cell cell;
         if (model_cells_next(&it, &cell) <= 0)
@@ -263,6 +279,7 @@ bool model_row_stats(struct base_slice encoded, struct model_row_stats *stats)
         } else if (!(cell.flags & MODEL_CELL_EXPIRING)) {
             stats->permanent_count++;
         }
+
         if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
             stats->cell_count++;
     }

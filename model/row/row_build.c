@@ -103,6 +103,8 @@ int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cel
     BASE_ASSERT(cell->ts != MODEL_TS_NONE);
     BASE_ASSERT(!(cell->flags & MODEL_CELL_EXPIRING) ||
                 (cell->ttl > 0 && cell->ttl <= MODEL_TTL_MAX));
+
+    /* Most flags follow from the cell's contents. */
     bool has_value = model_cell_is_live(cell);
     uint8_t flags = cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING |
                                    MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_COUNTER);
@@ -114,11 +116,13 @@ int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cel
         flags |= MODEL_CELL_PATH_ORIGINAL;
     if (has_value && cell->value.len == 0 && !(flags & MODEL_CELL_COUNTER))
         flags |= MODEL_CELL_EMPTY;
+
     size_t need =
         7 * BASE_VARINT_LEN_MAX + 1 + cell->path.len + cell->path_original.len + cell->value.len;
     int rc = base_buf_reserve(b->out, need);
     if (rc != BASE_OK)
         return discard_row(b, rc);
+
     uint8_t *p = b->out->data + b->out->len;
     p = base_put_varint(p, cell->column - b->column);
     *p++ = flags;
@@ -128,6 +132,7 @@ int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cel
         p = base_put_varint(p, (uint64_t)cell->ttl);
     if (flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION))
         p = base_put_varint(p, (uint64_t)cap_seconds(cell->local_s));
+
     if (flags & MODEL_CELL_PATH)
         p = base_put_bytes(p, cell->path);
     if (flags & MODEL_CELL_PATH_ORIGINAL)
@@ -135,6 +140,8 @@ int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cel
     if (has_value && !(flags & MODEL_CELL_EMPTY))
         p = base_put_bytes(p, cell->value);
     b->out->len = (size_t)(p - b->out->data);
+
+    /* The row's flags summarize those of its cells. */
     b->column = cell->column;
     if (flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION))
         b->flags |= MODEL_ROW_MORTAL;

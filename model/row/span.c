@@ -142,6 +142,7 @@ __attribute__((noinline)) static const uint64_t *sort_window(struct model_span_m
     uint64_t *sorted = m->keys[0] + 1, *run = m->keys[1] + 1, *spare = m->keys[2] + 1;
     size_t total = 0;
     sorted[-1] = run[-1] = spare[-1] = 0;
+
     for (struct input *in; (in = find_shortest_input(m)) != NULL; in->count = 0) {
         struct model_entry *entries = in->lookahead.list.items + in->lookahead.at;
         uint64_t *keys = total ? run : sorted, previous = 0;
@@ -153,6 +154,7 @@ __attribute__((noinline)) static const uint64_t *sort_window(struct model_span_m
             keys[i] = (previous & ~LOW_BITS) + 2 * (total + i) + entries[i].is_permanent;
             m->slots[total + i] = &entries[i];
         }
+
         if (total) {
             uint64_t *out = spare;
             sorted[total] = run[count] = SENTINEL;
@@ -160,6 +162,7 @@ __attribute__((noinline)) static const uint64_t *sort_window(struct model_span_m
             spare = sorted;
             sorted = out;
         }
+
         total += count;
         model_lookahead_consume(&in->lookahead, in->count);
     }
@@ -181,6 +184,7 @@ static bool is_evidently_live(const struct model_purge *purge, struct model_entr
 {
     int64_t live_ts = MODEL_TS_NONE, deleted_ts = MODEL_TS_NONE;
     unsigned flags = 0;
+
     for (size_t i = 0; i < count; i++) {
         struct model_entry *entry = versions[i];
         struct model_row row;
@@ -191,11 +195,13 @@ static bool is_evidently_live(const struct model_purge *purge, struct model_entr
         if (!model_row_decode(get_row(entry), &row) || (row.flags & MODEL_ROW_ORIGINALS) ||
             ((row.flags & MODEL_ROW_LIVENESS_TTL) && row.expires_s <= purge->now_s))
             return false;
+
         entry->cell_at = entry->row_len - (uint32_t)row.cells.len;
         flags |= row.flags;
         live_ts = model_row_liveness_ts(&row) > live_ts ? row.row_ts : live_ts;
         deleted_ts = row.deletion.ts > deleted_ts ? row.deletion.ts : deleted_ts;
     }
+
     if (flags & MODEL_ROW_DELETION) /* INSERT OR REPLACE writes one just before its row */
         return live_ts > deleted_ts;
     return (flags & MODEL_ROW_LIVENESS) ||
@@ -228,6 +234,7 @@ static int rewrite_row(struct model_span_merger *m, struct model_entry *const *v
     struct base_slice row = get_row(versions[0]);
     bool is_changed;
     *is_live = false;
+
     base_buf_reset(&m->merged);
     base_buf_reset(&m->purged);
     if (count > 1 || !model_deletion_is_none(covering)) {
@@ -236,10 +243,12 @@ static int rewrite_row(struct model_span_merger *m, struct model_entry *const *v
         BASE_TRY(model_row_merge(m->versions, count, covering, &m->merged));
         row = base_buf_view(&m->merged);
     }
+
     if (row.len)
         BASE_TRY(model_row_purge(row, &m->purge, &m->purged, &is_changed, is_live));
     if (!*is_live)
         return BASE_OK;
+
     BASE_TRY(base_arena_copy(&m->arena, is_changed ? base_buf_view(&m->purged) : row, &row));
     versions[0]->row = row.data;
     versions[0]->row_len = (uint32_t)row.len;
@@ -302,10 +311,13 @@ static int resolve_partition(struct model_span_merger *m, struct model_entry **e
 {
     struct model_deletion covering = MODEL_DELETION_NONE, deletion;
     const bool is_one_row = sort_entries(entries, count, compare_rows);
+
+    /* The partition's deletions sort first, because they have no clustering key. */
     for (; count && entries[0]->ckey_len == 0; entries++, count--) {
         memcpy(&deletion, entries[0]->row, sizeof deletion);
         covering = model_deletion_max(covering, deletion);
     }
+
     for (size_t n; count; entries += n, count -= n) {
         n = is_one_row ? count : 1;
         while (n < count && compare_rows(entries[0], entries[n]) == 0)
@@ -341,22 +353,26 @@ static int resolve_window(struct model_span_merger *m, const uint64_t *keys, siz
 {
     uint16_t listed[MODEL_SPAN_ROWS_MAX];
     size_t listed_count = 0;
+
     for (size_t i = 0; i < total; i++) {
         m->rows[i] = m->slots[(keys[i] & LOW_BITS) / 2];
         listed[listed_count] = (uint16_t)i;
         listed_count += (size_t)((keys[i] ^ keys[i + 1]) <= LOW_BITS) | (~keys[i] & 1);
     }
+
     for (size_t k = 0; k < listed_count && listed[k] + 1u < total; k++) {
         __builtin_prefetch(m->rows[listed[k]]->key);
         __builtin_prefetch(m->rows[listed[k]]->row);
         __builtin_prefetch(m->rows[listed[k] + 1]->key);
     }
+
     for (size_t k = 0, end = 0; k < listed_count; k++) {
         const size_t begin = listed[k];
         if (begin < end)
             continue;
         for (end = begin + 1; (keys[begin] ^ keys[end]) <= LOW_BITS;)
             end++;
+
         struct model_entry **group = m->rows + begin;
         size_t count = end - begin;
         if (count <= 2 && group[0]->ckey_len && (count == 1 || is_same_row(group[0], group[1])) &&
@@ -365,6 +381,7 @@ static int resolve_window(struct model_span_merger *m, const uint64_t *keys, siz
                 group[1] = NULL;
             continue;
         }
+
         BASE_TRY(resolve_group(m, group, &count));
         while (begin + count < end)
             group[count++] = NULL;
@@ -378,14 +395,19 @@ int model_span_merger_next(struct model_span_merger *m, uint32_t rows_max, struc
     uint64_t bound;
     *out = (struct model_span){0};
     BASE_TRY(fill_inputs(m, rows_max, &bound, err));
+
     const uint32_t total = choose_window(m, bound, rows_max);
     if (total == 0)
         return BASE_OK;
+
     const uint64_t *key = sort_window(m);
     if (!key)
         return base_err_set(err, BASE_E_CORRUPT, "merge: partitions are out of order");
+
     base_arena_reset(&m->arena);
     BASE_TRY(base_err_explain(err, resolve_window(m, key, total), "merge: cannot read row"));
+
+    /* Close the gaps that merged and dead rows have left. */
     uint32_t count = 0;
     for (size_t i = 0; i < total; i++) {
         struct model_entry *row = m->rows[i];
@@ -412,6 +434,8 @@ approach_column(struct model_entry *entry, uint32_t column, struct model_cells *
 {
     const uint8_t *p = entry->row + MODEL_ROW_HEAD_LEN, *const end = entry->row + entry->row_len;
     uint32_t passed = 0;
+
+    /* An earlier call may have left a position before this column. */
     if (entry->cell_at && entry->cell_column < column) {
         p = entry->row + entry->cell_at;
         passed = entry->cell_column;
@@ -421,6 +445,7 @@ approach_column(struct model_entry *entry, uint32_t column, struct model_cells *
             return false;
         p = end - row.cells.len;
     }
+
     while (end - p >= 3 && passed + p[0] < column) {
         const uint8_t *len = p + 2;
         if (BASE_UNLIKELY(p[1])) {
@@ -436,6 +461,7 @@ approach_column(struct model_entry *entry, uint32_t column, struct model_cells *
         passed += p[0];
         p = len + 1 + *len;
     }
+
     entry->cell_at = (uint32_t)(p - entry->row);
     entry->cell_column = passed;
     *it = (struct model_cells){{p, end}, (int64_t)base_get_le64(entry->row + 1), passed};
@@ -463,6 +489,7 @@ __attribute__((noinline)) static int reconcile_cells(struct model_entry *entry, 
                                                      struct base_slice *value)
 {
     struct model_cell cells[2], *winner = NULL;
+
     for (; entry; entry = entry->other) {
         struct model_cell *cell = &cells[winner == cells];
         const int found = find_cell(entry, column, cell);
@@ -475,6 +502,7 @@ __attribute__((noinline)) static int reconcile_cells(struct model_entry *entry, 
         if (found && (!winner || model_cell_compare(cell, winner) < 0))
             winner = cell;
     }
+
     if (!winner || !model_cell_is_live(winner) || winner->ts <= hidden_ts ||
         ((winner->flags & MODEL_CELL_EXPIRING) && winner->local_s <= now_s))
         *value = (struct base_slice){0};
@@ -492,10 +520,12 @@ static inline bool get_plain_cell(struct model_entry *entry, uint32_t column,
     const size_t end = entry->row_len;
     size_t at = MODEL_ROW_HEAD_LEN;
     uint32_t passed = 0;
+
     if (entry->cell_at && entry->cell_column < column) {
         at = entry->cell_at;
         passed = entry->cell_column;
     }
+
     while (at + sizeof(uint32_t) <= end) {
         const uint32_t head = base_get_le32(row + at);
         const size_t len = row[at + 2];
@@ -503,6 +533,7 @@ static inline bool get_plain_cell(struct model_entry *entry, uint32_t column,
             break;
         passed += head & 0xff;
         at += 3 + len;
+
         if (passed < column)
             continue;
         if (passed > column || at > end)
@@ -520,11 +551,13 @@ int model_span_get_cells(const struct model_span *span, uint32_t column, const u
 {
     const struct model_purge *purge = span->purge;
     int64_t hidden_ts = MODEL_TS_NONE;
+
     for (size_t i = 0; i < purge->drop_filter_count; i++) {
         const struct model_drop_filter *filter = &purge->drop_filters[i];
         if (filter->id == column)
             hidden_ts = filter->is_readded ? filter->ts_max : INT64_MAX;
     }
+
     for (const uint16_t *i = selected; i < selected + count; i++) {
         struct model_entry *entry = span->rows[*i];
         struct model_cells it;
@@ -534,6 +567,7 @@ int model_span_get_cells(const struct model_span *span, uint32_t column, const u
             __builtin_prefetch(ahead);
             __builtin_prefetch((const void *)((uintptr_t)ahead + 64));
         }
+
         /* A plain cell has the timestamp of its row, so it is live if that has one version. */
         const bool is_single = !entry->other && hidden_ts == MODEL_TS_NONE;
         if (BASE_LIKELY(is_single && entry->is_permanent &&

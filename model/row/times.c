@@ -8,14 +8,17 @@ bool model_row_get_times(struct base_slice encoded, int64_t *expires_s, int64_t 
     int n;
     *expires_s = MODEL_EXPIRY_UNKNOWN;
     *writetime_us = MODEL_TS_UNKNOWN;
+
     if (encoded.len == 0 || !model_row_decode(encoded, &head))
         return encoded.len == 0;
+
     if (model_row_liveness_ts(&head) > MODEL_TS_UNKNOWN) {
         *expires_s = head.flags & MODEL_ROW_LIVENESS_TTL ? head.expires_s : MODEL_EXPIRY_NEVER;
         *writetime_us = head.row_ts;
         if (head.flags == MODEL_ROW_LIVENESS)
             return true; /* no cell expires or has another timestamp */
     }
+
     /* Over cassandra://, an inherited expiry can come out a second late. The next UPDATE must not
      * inherit that second. */
     const int64_t error_s = model_row_liveness_ts(&head) == MODEL_TS_UNKNOWN;

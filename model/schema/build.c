@@ -128,6 +128,7 @@ static int copy_params(struct build *b, const struct model_type *from, struct ty
     const struct model_type **params = alloc_array(b, from->param_count, sizeof *params);
     if (!params)
         return no_memory(b);
+
     *type_size = (struct type_size){.nodes = 1};
     mode.depth--;
     for (uint32_t i = 0; i < from->param_count; i++) {
@@ -140,6 +141,7 @@ static int copy_params(struct build *b, const struct model_type *from, struct ty
             return base_err_set(b->err, BASE_E_LIMIT, "type has too many components (limit %d)",
                                 TYPE_NODES_MAX);
     }
+
     type_size->height++;
     to->params = params;
     to->param_count = from->param_count;
@@ -170,11 +172,13 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
     const struct model_user_type *user = &b->from->types[index];
     const struct model_type *from = user->type;
     struct udt *udt = &b->udts[index];
+
     if (udt->type_size.height > mode.depth)
         return report_too_deep(b);
     if (udt->in_progress)
         return base_err_set(b->err, BASE_E_INVALID, "type %.*s.%.*s would contain itself",
                             BASE_SLICE_ARG(user->keyspace), BASE_SLICE_ARG(user->name));
+
     if (!udt->view[mode.frozen]) {
         struct model_type *to = base_arena_zalloc(b->arena, sizeof *to);
         struct base_slice *names = alloc_array(b, from->param_count, sizeof *names);
@@ -193,6 +197,7 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
         udt->view[mode.frozen] = to;
         udt->type_size = *type_size;
     }
+
     *out = udt->view[mode.frozen];
     *type_size = udt->type_size;
     return BASE_OK;
@@ -235,8 +240,10 @@ static int copy_type(struct build *b, const struct model_type *from, struct type
     *type_size = (struct type_size){1, 1};
     if (mode.depth == 0)
         return report_too_deep(b);
+
     if (from->kind == MODEL_TYPE_UDT)
         return resolve_user_type(b, from, mode, out, type_size);
+
     const bool always_frozen = from->kind == MODEL_TYPE_VECTOR || from->kind == MODEL_TYPE_TUPLE;
     if (!always_frozen && !model_type_is_collection(from)) {
         *out = model_type_scalar(from->kind);
@@ -244,6 +251,7 @@ static int copy_type(struct build *b, const struct model_type *from, struct type
                     : base_err_set(b->err, BASE_E_INVALID, "unknown type kind 0x%02x",
                                    (unsigned)from->kind);
     }
+
     const uint32_t expected = from->kind == MODEL_TYPE_MAP ? 2 : 1;
     const bool has_params =
         from->kind == MODEL_TYPE_TUPLE ? from->param_count > 0 : from->param_count == expected;
@@ -251,6 +259,7 @@ static int copy_type(struct build *b, const struct model_type *from, struct type
     if (!has_params || (from->kind == MODEL_TYPE_VECTOR && !has_dimension))
         return base_err_set(b->err, BASE_E_INVALID, "invalid parameters for type kind 0x%02x",
                             (unsigned)from->kind);
+
     struct model_type *to = base_arena_zalloc(b->arena, sizeof *to);
     if (!to)
         return no_memory(b);
@@ -302,6 +311,8 @@ static int build_types(struct build *b, const struct model_keyspace *from,
         base_arena_zalloc(&b->scratch, (from->type_count ? from->type_count : 1) * sizeof *b->udts);
     if (!types || !b->udts)
         return no_memory(b);
+
+    /* All definitions are checked before any is copied, because one type can refer to another. */
     for (size_t i = 0; i < from->type_count; i++) {
         const struct model_user_type *user = &from->types[i];
         int rc = BASE_OK;
@@ -315,6 +326,7 @@ static int build_types(struct build *b, const struct model_keyspace *from,
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "type %.*s", BASE_SLICE_ARG(user->name));
     }
+
     for (size_t i = 0; i < from->type_count; i++) {
         struct type_size type_size;
         int rc = copy_udt(b, i, mode_plain, &types[i].type, &type_size);
@@ -413,6 +425,7 @@ static int build_column(struct build *b, const struct model_table *from, size_t 
 static int build_columns(struct build *b, const struct model_table *from, struct model_table *to)
 {
     size_t keys = from->partition_key_count + from->clustering_count;
+
     if (from->column_count > MODEL_COLUMNS_MAX)
         return base_err_set(b->err, BASE_E_LIMIT, "too many columns in table: %zu (limit %d)",
                             from->column_count, MODEL_COLUMNS_MAX);
@@ -426,6 +439,7 @@ static int build_columns(struct build *b, const struct model_table *from, struct
             b->err, BASE_E_INVALID,
             "static columns are only useful (and thus allowed) if the table has at least "
             "one clustering column");
+
     struct model_column *columns = alloc_array(b, from->column_count, sizeof *columns);
     if (!columns)
         return no_memory(b);
@@ -444,6 +458,7 @@ static int build_dropped_columns(struct build *b, const struct model_table *from
     struct model_dropped_column *dropped = alloc_array(b, from->dropped_count, sizeof *dropped);
     if (!dropped)
         return no_memory(b);
+
     for (size_t i = 0; i < from->dropped_count; i++) {
         struct type_mode mode = mode_plain;
         struct type_size type_size;
@@ -468,6 +483,7 @@ static int build_drop_filters(struct build *b, struct model_table *table)
         alloc_array(b, table->dropped_count, sizeof *drop_filters);
     if (!drop_filters)
         return no_memory(b);
+
     for (size_t i = 0; i < table->dropped_count; i++) {
         const struct model_dropped_column *d = &table->dropped[i];
         const struct model_column *readded = model_table_column_by_id(table, d->id);
@@ -477,6 +493,7 @@ static int build_drop_filters(struct build *b, struct model_table *table)
             return base_err_set(b->err, BASE_E_INVALID,
                                 "column id %u is used for both %.*s and %.*s", (unsigned)d->id,
                                 BASE_SLICE_ARG(readded->name), BASE_SLICE_ARG(d->name));
+
         for (; at > 0 && drop_filters[at - 1].id > d->id; at--)
             drop_filters[at] = drop_filters[at - 1];
         drop_filters[at] = (struct model_drop_filter){d->id, readded != NULL, d->dropped_us};
@@ -494,10 +511,14 @@ static int build_column_ids(struct build *b, struct model_table *table)
     uint16_t *by_id = alloc_array(b, table->column_count, sizeof *by_id);
     if (!ids || !by_id)
         return no_memory(b);
+
+    /* A sort key has the id in its high half and the column's index, or UINT32_MAX if it is
+     * dropped, in its low half. */
     for (size_t i = 0; i < table->column_count; i++)
         ids[i] = (uint64_t)table->columns[i].id << 32 | i;
     for (size_t i = 0; i < table->dropped_count; i++)
         ids[table->column_count + i] = (uint64_t)table->dropped[i].id << 32 | UINT32_MAX;
+
     qsort(ids, total, sizeof *ids, base_compare_u64);
     for (size_t i = 0; i < total; i++) {
         uint32_t id = (uint32_t)(ids[i] >> 32), index = (uint32_t)ids[i];
@@ -509,6 +530,7 @@ static int build_column_ids(struct build *b, struct model_table *table)
         if (index != UINT32_MAX)
             by_id[n++] = (uint16_t)index;
     }
+
     BASE_ASSERT(n == table->column_count);
     table->columns_by_id = by_id;
     return build_drop_filters(b, table);
@@ -583,17 +605,21 @@ static int build_table(struct build *b, const struct model_table *from, struct m
     to->view_count = 0;
     to->has_checks = to->has_masks = false;
     to->keyspace_id = b->from->id;
+
     if (!model_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
         model_uuid_is_zero(from->id))
         return base_err_set(b->err, BASE_E_INVALID, "invalid name, wrong keyspace or missing id");
+
     BASE_TRY(copy_slice(b, from->keyspace, &to->keyspace));
     BASE_TRY(copy_slice(b, from->name, &to->name));
     BASE_TRY(own_slice(b, &to->label));
+
     BASE_TRY(build_columns(b, from, to));
     BASE_TRY(build_dropped_columns(b, from, to));
     BASE_TRY(build_column_ids(b, to));
     BASE_TRY(build_indexes(b, from, to));
     BASE_TRY(check_column_names(b, to));
+
     BASE_TRY(modeli_checks_compile(b->arena, to, b->err));
     BASE_TRY(build_table_options(b, &from->options, &to->options));
     return from->view ? build_view(b, from->view, &to->view) : BASE_OK;
@@ -641,6 +667,7 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
     if (!model_short_name_valid(from->name))
         return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
                             BASE_SLICE_ARG(from->name));
+
     b->from = from;
     *to = *from;
     int rc = copy_slice(b, from->name, &to->name);
@@ -652,6 +679,7 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
         rc = build_types(b, from, to);
     if (rc != BASE_OK)
         return base_err_wrap(b->err, rc, "keyspace %.*s", BASE_SLICE_ARG(from->name));
+
     struct model_table *copies = alloc_array(b, from->table_count, sizeof *copies);
     size_t claims_count = 0;
     if (!copies)
@@ -669,6 +697,7 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
             return base_err_wrap(b->err, rc, "table %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                                  BASE_SLICE_ARG(table->name));
     }
+
     BASE_TRY(list_tables(b, copies, from->table_count, claims_count, to));
     BASE_TRY(modeli_views_attach(b->arena, to, view_count, b->err));
     return check_index_names(b, to);
@@ -687,12 +716,14 @@ static int build_table_ids(struct build *b, struct model_schema *schema)
     size_t count = 0, n = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
         count += model_keyspace_count_stored(&schema->keyspaces[i]);
+
     const struct model_table **tables = alloc_array(b, count, sizeof *tables);
     if (!tables)
         return no_memory(b);
     for (size_t i = 0; i < schema->keyspace_count; i++)
         for (size_t k = 0; schema->keyspaces[i].tables[k]; k++)
             tables[n++] = schema->keyspaces[i].tables[k];
+
     qsort(tables, count, sizeof *tables, compare_table_ids);
     for (size_t i = 1; i < count; i++)
         if (base_uuid_equal(tables[i - 1]->id, tables[i]->id))
@@ -700,6 +731,7 @@ static int build_table_ids(struct build *b, struct model_schema *schema)
                 b->err, BASE_E_INVALID, "tables %.*s.%.*s and %.*s.%.*s have the same id",
                 BASE_SLICE_ARG(tables[i - 1]->keyspace), BASE_SLICE_ARG(tables[i - 1]->name),
                 BASE_SLICE_ARG(tables[i]->keyspace), BASE_SLICE_ARG(tables[i]->name));
+
     schema->tables_by_id = tables;
     schema->table_count = count;
     return BASE_OK;
@@ -712,12 +744,14 @@ int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **
     struct model_schema *schema = model_schema_new();
     if (!schema)
         return base_err_no_memory(err, "schema");
+
     struct build b = {.arena = &schema->arena, .err = err};
     base_arena_init(&b.scratch);
     schema->epoch = draft->epoch;
     struct model_keyspace *keyspaces = alloc_array(&b, draft->keyspace_count, sizeof *keyspaces);
     schema->keyspaces = keyspaces;
     schema->keyspace_count = draft->keyspace_count;
+
     int rc = keyspaces ? BASE_OK : no_memory(&b);
     for (size_t i = 0; rc == BASE_OK && i < draft->keyspace_count; i++) {
         const struct model_keyspace *from = &draft->keyspaces[i];
@@ -729,6 +763,7 @@ int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **
     }
     if (rc == BASE_OK)
         rc = build_table_ids(&b, schema);
+
     base_arena_fini(&b.scratch);
     if (rc != BASE_OK)
         model_schema_release(schema);

@@ -68,10 +68,12 @@ static int apply_keyspace(struct apply *a)
         a->keyspace_count--;
         return BASE_OK;
     }
+
     if (!c->keyspace_new || !base_slice_equal(c->keyspace_new->name, c->keyspace))
         return base_err_set(a->err, BASE_E_INVALID,
                             "schema change contains no definition of keyspace %.*s",
                             BASE_SLICE_ARG(c->keyspace));
+
     if (c->kind == MODEL_CHANGE_KEYSPACE_CREATE) {
         bool found;
         size_t at =
@@ -85,6 +87,7 @@ static int apply_keyspace(struct apply *a)
         a->keyspace_count++;
         *a->keyspace = (struct model_keyspace){.name = c->keyspace};
     }
+
     a->keyspace->replication = c->keyspace_new->replication;
     a->keyspace->durable_writes = c->keyspace_new->durable_writes;
     a->keyspace->grows = c->keyspace_new->grows;
@@ -114,6 +117,7 @@ static int check_type_unused(struct apply *a, size_t index)
 {
     const struct model_keyspace *ks = a->keyspace;
     struct base_slice name = a->change->name;
+
     for (size_t i = 0; i < ks->table_count; i++)
         for (size_t k = 0; k < ks->tables[i]->column_count; k++)
             if (uses_user_type(ks->tables[i]->columns[k].type, name))
@@ -123,6 +127,7 @@ static int check_type_unused(struct apply *a, size_t index)
                                     NAME_ARG(a), BASE_SLICE_ARG(ks->name),
                                     BASE_SLICE_ARG(ks->tables[i]->name),
                                     BASE_SLICE_ARG(ks->tables[i]->columns[k].name));
+
     for (size_t i = 0; i < ks->type_count; i++)
         for (uint32_t k = 0; i != index && k < ks->types[i].type->param_count; k++)
             if (uses_user_type(ks->types[i].type->params[k], name))
@@ -169,6 +174,7 @@ static int apply_type(struct apply *a)
     struct model_keyspace *ks = a->keyspace;
     bool found, create = c->kind == MODEL_CHANGE_TYPE_CREATE,
                 drop = c->kind == MODEL_CHANGE_TYPE_DROP;
+
     size_t at = modeli_type_lower_bound(ks->types, ks->type_count, c->name, &found);
     if (create && found)
         return base_err_set(a->err, BASE_E_EXISTS,
@@ -182,9 +188,11 @@ static int apply_type(struct apply *a)
         return base_err_set(a->err, BASE_E_INVALID,
                             "schema change contains no definition of type " NAME_FMT "",
                             NAME_ARG(a));
+
     if (!create)
         BASE_TRY(drop ? check_type_unused(a, at)
                       : check_type_altered(a, ks->types[at].type, c->type_new));
+
     const enum edit edit = create ? EDIT_INSERT : drop ? EDIT_REMOVE : EDIT_NONE;
     struct model_user_type *types =
         edit_array(a, ks->types, ks->type_count, sizeof *types, at, edit);
@@ -214,18 +222,23 @@ static int check_table_altered(struct apply *a, const struct model_table *from,
                                const struct model_table *to)
 {
     const char *message = NULL;
+
     if (!base_uuid_equal(from->id, to->id))
         return base_err_set(a->err, BASE_E_STALE,
                             "table " NAME_FMT " was dropped and recreated concurrently",
                             NAME_ARG(a));
+
     if (from->partition_key_count != to->partition_key_count ||
         from->clustering_count != to->clustering_count)
         message = "cannot change the primary key columns";
     else if (to->next_column_id < from->next_column_id)
         message = "cannot reuse column ids";
+
     for (size_t i = 0; !message && i < from->dropped_count; i++)
         if (!model_table_find_dropped(to, from->dropped[i].id))
             message = "cannot remove the record of a dropped column";
+
+    /* Every old column must either be unchanged or be recorded as dropped. */
     for (size_t i = 0; !message && i < from->column_count; i++) {
         const struct model_column *x = &from->columns[i], *y = model_table_column_by_id(to, x->id);
         if (!y && from->view_count)
@@ -238,11 +251,13 @@ static int check_table_altered(struct apply *a, const struct model_table *from,
                  y->descending != x->descending || !is_same_type(x->type, y->type))
             message = "cannot change the position or type of a column";
     }
+
     for (size_t i = 0; !message && i < to->column_count; i++)
         if (to->columns[i].id < from->next_column_id &&
             !model_table_column_by_id(from, to->columns[i].id) &&
             !is_readded_column(from, &to->columns[i]))
             message = "a new column requires a new id";
+
     if (!message)
         message = modeli_indexes_validate_alter(from, to);
     return message ? base_err_set(a->err, BASE_E_INVALID, "table " NAME_FMT ": %s", NAME_ARG(a),
@@ -275,6 +290,7 @@ static int check_table_change(struct apply *a, const struct model_table *old)
     const struct model_change *c = a->change;
     bool has_definition =
         c->kind == MODEL_CHANGE_TABLE_CREATE || c->kind == MODEL_CHANGE_TABLE_ALTER;
+
     if (c->kind == MODEL_CHANGE_TABLE_CREATE && old)
         return base_err_set(a->err, BASE_E_EXISTS,
                             "Cannot add already existing table \"%.*s\" to keyspace \"%.*s\"",
@@ -282,6 +298,7 @@ static int check_table_change(struct apply *a, const struct model_table *old)
     if (c->kind != MODEL_CHANGE_TABLE_CREATE && !old)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Table '" NAME_FMT "' doesn't exist",
                             NAME_ARG(a));
+
     if (has_definition &&
         (!c->table_new || !base_slice_equal(c->table_new->keyspace, c->keyspace) ||
          !base_slice_equal(c->table_new->name, c->name)))
@@ -292,6 +309,7 @@ static int check_table_change(struct apply *a, const struct model_table *old)
         return base_err_set(a->err, BASE_E_STALE,
                             "table " NAME_FMT " was dropped and recreated concurrently",
                             NAME_ARG(a));
+
     /* Earlier parts may have dropped the views. If one remains, building the snapshot fails. */
     if (c->kind == MODEL_CHANGE_TABLE_DROP && old->view_count && !a->has_parts)
         return base_err_set(a->err, BASE_E_INVALID,
@@ -327,12 +345,14 @@ static int update_views(struct apply *a, const struct model_table *old,
 static int move_renamed_table(struct apply *a, size_t *at, bool *found)
 {
     struct model_keyspace *ks = a->keyspace;
+
     size_t from = 0;
     while (from < ks->table_count &&
            !base_uuid_equal(ks->tables[from]->id, a->change->table_new->id))
         from++;
     if (from == ks->table_count)
         return BASE_OK;
+
     const size_t size = sizeof *ks->tables;
     *at -= from < *at;
     const void *others = edit_array(a, ks->tables, ks->table_count, size, from, EDIT_REMOVE);
@@ -352,11 +372,13 @@ static int apply_table(struct apply *a)
     struct model_keyspace *ks = a->keyspace;
     bool found, create = c->kind == MODEL_CHANGE_TABLE_CREATE,
                 drop = c->kind == MODEL_CHANGE_TABLE_DROP;
+
     size_t at = modeli_table_lower_bound(ks->tables, ks->table_count, c->name, &found);
     if (!found && c->kind == MODEL_CHANGE_TABLE_ALTER && c->table_new)
         BASE_TRY(move_renamed_table(a, &at, &found));
     const struct model_table *old = found ? ks->tables[at] : NULL;
     BASE_TRY(check_table_change(a, old));
+
     const enum edit edit = create ? EDIT_INSERT : drop ? EDIT_REMOVE : EDIT_NONE;
     const struct model_table **tables =
         edit_array(a, ks->tables, ks->table_count, sizeof *tables, at, edit);
@@ -364,6 +386,7 @@ static int apply_table(struct apply *a)
         return no_memory(a);
     ks->tables = tables;
     ks->table_count = ks->table_count + create - drop;
+
     if (create)
         tables[at] = c->table_new;
     if (create || drop)
@@ -387,9 +410,11 @@ static int apply_kind(struct apply *a)
 {
     const struct model_change *c = a->change;
     bool found;
+
     const size_t at =
         modeli_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
     a->keyspace = found ? &a->keyspaces[at] : NULL;
+
     if (c->kind == MODEL_CHANGE_TOPOLOGY)
         return BASE_OK;
     if (c->kind == MODEL_CHANGE_KEYSPACE_CREATE && a->keyspace)
@@ -398,6 +423,7 @@ static int apply_kind(struct apply *a)
     if (c->kind != MODEL_CHANGE_KEYSPACE_CREATE && !a->keyspace)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Keyspace '%.*s' doesn't exist",
                             BASE_SLICE_ARG(c->keyspace));
+
     switch (c->kind) {
     case MODEL_CHANGE_KEYSPACE_CREATE:
     case MODEL_CHANGE_KEYSPACE_ALTER:
@@ -428,21 +454,25 @@ int model_schema_apply(const struct model_schema *schema, const struct model_cha
             err, BASE_E_STALE,
             "the schema was changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)schema->epoch);
+
     struct apply a = {.change = change, .keyspace_count = schema->keyspace_count, .err = err};
     base_arena_init(&a.scratch);
     a.epoch = schema->epoch + 1;
     a.has_parts = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     a.keyspaces =
         edit_array(&a, schema->keyspaces, a.keyspace_count, sizeof *a.keyspaces, 0, EDIT_NONE);
+
     int rc = a.keyspaces ? BASE_OK : no_memory(&a);
     for (size_t i = 0; rc == BASE_OK && i < (a.has_parts ? change->part_count : 1); i++) {
         a.change = a.has_parts ? &change->parts[i] : change;
         rc = apply_kind(&a);
     }
+
     if (rc == BASE_OK) {
         struct modeli_draft draft = {a.epoch, a.keyspaces, a.keyspace_count};
         rc = modeli_schema_build(&draft, out, err);
     }
+
     base_arena_fini(&a.scratch);
     return rc;
 }

@@ -193,6 +193,7 @@ static int set_number(const struct option *option, struct base_slice text, void 
                       struct base_err *err)
 {
     double value;
+
     if (option->syntax == SIZE && !parse_size(text, &value))
         return base_err_set(err, BASE_E_CONFIG,
                             "%.*s is not a valid size for %s: expected a value such as 100MiB",
@@ -204,9 +205,11 @@ static int set_number(const struct option *option, struct base_slice text, void 
         return base_err_set(err, BASE_E_CONFIG,
                             "Unable to parse value %.*s of compaction option %s: not a number",
                             BASE_SLICE_ARG(text), option->name);
+
     if (!(value >= option->min && value <= option->max))
         return base_err_set(err, BASE_E_CONFIG, "compaction option %s is out of range (got %.*s)",
                             option->name, BASE_SLICE_ARG(text));
+
     if (option->syntax == REAL || option->syntax == FRACTION)
         *(double *)member = value;
     else
@@ -270,6 +273,7 @@ static int set_scaling(struct base_slice text, struct model_scaling *member, str
 {
     struct model_scaling scaling = {0};
     (void)take_suffix(&text, ',');
+
     for (size_t start = 0, end = 0; end <= text.len; end++) {
         if (end < text.len && text.data[end] != ',')
             continue;
@@ -280,10 +284,12 @@ static int set_scaling(struct base_slice text, struct model_scaling *member, str
                 err, BASE_E_CONFIG,
                 "Scaling parameter %.*s must be N, L<n> or T<n> with n >= 2, or an integer",
                 BASE_SLICE_ARG(parameter));
+
         if (scaling.count < MODEL_SCALING_LEVELS_MAX)
             scaling.values[scaling.count++] = value;
         start = end + 1;
     }
+
     *member = scaling;
     return BASE_OK;
 }
@@ -297,10 +303,12 @@ static int set_option(const struct model_option *entry, bool is_stored,
     struct base_slice text = entry->value.data ? entry->value : BASE_SLICE_LIT("");
     if (base_slice_equal(entry->key, BASE_SLICE_LIT("class")))
         return BASE_OK;
+
     for (const struct option *option = options; option < options + BASE_COUNT(options); option++) {
         if (!(option->strategies & 1u << out->strategy) ||
             !base_slice_equal(entry->key, base_slice_str(option->name)))
             continue;
+
         void *member = (char *)out + option->offset;
         if (option->syntax == BOOLEAN || option->syntax == FLAG)
             return set_boolean(option, text, is_stored, member, err);
@@ -309,6 +317,7 @@ static int set_option(const struct model_option *entry, bool is_stored,
         return option->syntax == SCALING ? set_scaling(text, member, err)
                                          : set_number(option, text, member, err);
     }
+
     return base_err_set(err, BASE_E_CONFIG, "Properties specified [%.*s] are not understood by %s",
                         BASE_SLICE_ARG(entry->key), strategy_names[out->strategy]);
 }
@@ -334,6 +343,7 @@ static int check_consistency(const struct model_options *map, const struct model
     if (c->bucket_high <= c->bucket_low)
         return base_err_set(err, BASE_E_CONFIG,
                             "compaction option bucket_high must be greater than bucket_low");
+
     if (c->min_threshold < 2)
         return base_err_set(err, BASE_E_CONFIG,
                             "Min compaction threshold cannot be less than 2 (got %lld)",
@@ -343,6 +353,7 @@ static int check_consistency(const struct model_options *map, const struct model
                             "Min compaction threshold (got %lld) cannot be greater than max "
                             "compaction threshold (got %lld)",
                             (long long)c->min_threshold, (long long)c->max_threshold);
+
     double size_limit = ceil((double)c->target_sstable_size * sqrt(0.5));
     if (c->strategy == MODEL_STRATEGY_UNIFIED && model_options_get(map, "min_sstable_size").data &&
         (double)c->min_sstable_size >= size_limit)

@@ -188,6 +188,7 @@ static const char *find_misuse(const struct model_column *column,
         return "a write does not know a counter's value; use a bigint in a transactional table";
     if (model_type_is_multicell(type))
         return "the column must be frozen";
+
     if (term->subject == MODEL_CHECK_NOT_NULL)
         return model_column_is_key(column) ? "a key is never null; remove the constraint" : NULL;
     if (term->subject == MODEL_CHECK_VALUE)
@@ -195,6 +196,7 @@ static const char *find_misuse(const struct model_column *column,
                        type->kind == MODEL_TYPE_TIME || type->kind == MODEL_TYPE_TIMESTAMP
                    ? NULL
                    : "only numbers, dates and times can be compared; text has LENGTH and REGEXP";
+
     if (has_pattern(term) && term->op != MODEL_CHECK_EQ && term->op != MODEL_CHECK_NE)
         return "the operator must be = or !=";
     if (has_pattern(term) || term->subject == MODEL_CHECK_JSON)
@@ -208,19 +210,23 @@ static int compile_term(struct base_arena *arena, const struct model_column *col
                         struct compiled_term *term, struct base_err *err)
 {
     const struct model_check_term *source = &term->source;
+
     const char *misuse = find_misuse(column, source);
     if (misuse)
         return base_err_set(err, BASE_E_INVALID, "%s", misuse);
     if (source->literal.len > MODEL_CHECK_LITERAL_LEN_MAX || !base_utf8_valid(source->literal))
         return base_err_set(err, BASE_E_INVALID, "the operand must be at most %d bytes of UTF-8",
                             MODEL_CHECK_LITERAL_LEN_MAX);
+
     if (has_pattern(source)) {
         const bool is_search = source->subject == MODEL_CHECK_REGEXP_FIND;
         int rc = model_regexp_compile(arena, source->literal, is_search, &term->regexp, err);
         return is_new || rc == BASE_E_NOMEM ? rc : BASE_OK;
     }
+
     if (!model_check_has_operand(source->subject))
         return BASE_OK;
+
     struct base_buf operand;
     base_buf_init_in_arena(&operand, arena, MODEL_CHECK_LITERAL_LEN_MAX);
     term->type =
@@ -231,6 +237,7 @@ static int compile_term(struct base_arena *arena, const struct model_column *col
     if (rc != BASE_OK || operand.len == 0)
         return base_err_set(err, BASE_E_INVALID, "the operand must be a value of type %s",
                             model_type_traits[term->type->kind]->name);
+
     term->operand = base_buf_view(&operand);
     if (is_new && is_nan(term->type, term->operand))
         return base_err_set(
@@ -376,11 +383,13 @@ static int test_term(const struct compiled_term *term, const struct model_type *
 {
     const enum model_check_subject subject = term->source.subject;
     uint8_t length[4];
+
     *holds = value.len || model_type_is_string(type);
     if (!*holds || subject == MODEL_CHECK_NOT_NULL)
         return BASE_OK;
     if (subject == MODEL_CHECK_JSON)
         return test_json(value, holds);
+
     if (has_pattern(&term->source)) {
         bool matches;
         if (!term->regexp)
@@ -389,6 +398,7 @@ static int test_term(const struct compiled_term *term, const struct model_type *
         *holds = matches == (term->source.op == MODEL_CHECK_EQ);
         return BASE_OK;
     }
+
     if (subject != MODEL_CHECK_VALUE) {
         base_put_be32(length, (uint32_t)measure(subject, type, value));
         value = base_slice(length, sizeof length);
@@ -446,11 +456,13 @@ static int check_components(struct base_arena *arena, const struct model_table *
     struct base_buf bytes;
     if (!values)
         return base_err_no_memory(err, NULL);
+
     base_buf_init_in_arena(&bytes, arena, MODEL_CKEY_LEN_MAX);
     BASE_TRY(model_pkey_decode(pkey, &bytes, err));
     BASE_TRY(model_pk_split(base_buf_view(&bytes), values, table->partition_key_count, err));
     for (size_t i = 0; i < table->partition_key_count; i++, column++)
         BASE_TRY(model_check_value(table, column, values[i], work, err));
+
     for (size_t i = 0; ckey.len && i < table->clustering_count; i++, column++) {
         bool is_empty;
         uint8_t end;

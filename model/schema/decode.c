@@ -132,6 +132,7 @@ static const struct model_type *get_type(struct decoder *d, int depth)
     const struct model_type *scalar = model_type_scalar((enum model_type_kind)kind);
     if (d->rc == BASE_OK && scalar)
         return scalar;
+
     uint8_t flags = get_u8(d);
     if (!require(d, depth > 0 && flags <= TYPE_FROZEN))
         return placeholder;
@@ -139,11 +140,13 @@ static const struct model_type *get_type(struct decoder *d, int depth)
     if (!type)
         return placeholder;
     *type = (struct model_type){.kind = (enum model_type_kind)kind, .frozen = flags & TYPE_FROZEN};
+
     if (kind == MODEL_TYPE_UDT) {
         type->keyspace = get_bytes(d);
         type->name = get_bytes(d);
         return type;
     }
+
     size_t count = kind == MODEL_TYPE_MAP ? 2 : 1;
     if (kind == MODEL_TYPE_VECTOR)
         type->dimension = get_u32(d);
@@ -153,6 +156,7 @@ static const struct model_type *get_type(struct decoder *d, int depth)
         require(d, model_type_is_collection(type));
     if (!require(d, count <= base_reader_left(&d->in)))
         return placeholder;
+
     const struct model_type **params = allocate(d, count, sizeof *params);
     if (!params)
         return placeholder;
@@ -173,16 +177,19 @@ static const struct model_type *get_fields(struct decoder *d, struct base_slice 
     struct model_type *type = allocate(d, 1, sizeof *type);
     if (!require(d, count <= UINT32_MAX))
         return model_type_scalar(MODEL_TYPE_BLOB);
+
     for (size_t i = 0; i < count && d->rc == BASE_OK; i++) {
         names[i] = get_bytes(d);
         params[i] = get_type(d, MODEL_TYPE_DEPTH_MAX);
     }
+
     *type = (struct model_type){.kind = MODEL_TYPE_UDT,
                                 .param_count = (uint32_t)count,
                                 .params = params,
                                 .keyspace = keyspace,
                                 .name = name,
                                 .field_names = names};
+
     if (d->format >= FORMAT_ATTRIBUTES) {
         struct model_annotation *annotations = allocate(d, count + 1, sizeof *annotations);
         for (size_t i = 0; i <= count && d->rc == BASE_OK; i++)
@@ -232,6 +239,7 @@ static void get_indexes(struct decoder *d, struct model_table *table)
         indexes[i].column = get_u32(d);
         indexes[i].target = (enum model_index_target)get_u8(d);
         indexes[i].index_class = get_bytes(d);
+
         if (d->format >= FORMAT_INDEX_OPTIONS) {
             indexes[i].named_options = get_u8(d);
             indexes[i].analysis = get_u8(d);
@@ -244,6 +252,7 @@ static void get_indexes(struct decoder *d, struct model_table *table)
         }
         if (d->format >= FORMAT_ATTRIBUTES)
             indexes[i].sasi_options = get_options(d);
+
         require(d, indexes[i].target <= MODEL_INDEX_FULL);
     }
     table->indexes = indexes;
@@ -254,11 +263,13 @@ static const struct model_view *get_view(struct decoder *d)
     uint8_t is_view = get_u8(d);
     if (!require(d, is_view <= 1) || !is_view)
         return NULL;
+
     struct model_view *view = allocate(d, 1, sizeof *view);
     if (!view)
         return NULL;
     view->table_id = get_uuid(d);
     view->all_columns = get_u8(d) != 0;
+
     struct model_view_condition *conditions =
         get_array(d, 3, sizeof *conditions, &view->condition_count);
     for (size_t i = 0; i < view->condition_count && d->rc == BASE_OK; i++) {
@@ -269,6 +280,7 @@ static const struct model_view *get_view(struct decoder *d)
         conditions[i].test = (enum model_view_operator)(test & ~CONDITION_NEGATED);
         conditions[i].is_negated = test & CONDITION_NEGATED;
         conditions[i].value = get_bytes(d);
+
         require(d, d->format >= FORMAT_ATTRIBUTES
                        ? conditions[i].test <= MODEL_VIEW_LIKE
                        : test <= (extended ? MODEL_VIEW_CONTAINS_KEY : MODEL_VIEW_IN));
@@ -283,6 +295,7 @@ static const struct model_table *get_table(struct decoder *d)
     struct model_table *table = allocate(d, 1, sizeof *table);
     if (!table)
         return &placeholder;
+
     table->id = get_uuid(d);
     table->keyspace = get_bytes(d);
     table->name = get_bytes(d);
@@ -291,6 +304,7 @@ static const struct model_table *get_table(struct decoder *d)
     table->partition_key_count = get_u32(d);
     table->clustering_count = get_u32(d);
     table->static_count = get_u32(d);
+
     struct model_column *columns = get_array(d, 4, sizeof *columns, &table->column_count);
     for (size_t i = 0; i < table->column_count && d->rc == BASE_OK; i++) {
         columns[i].id = get_u32(d);
@@ -305,6 +319,7 @@ static const struct model_table *get_table(struct decoder *d)
         modeli_column_set_kind(table, &columns[i], i);
     }
     table->columns = columns;
+
     struct model_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
         dropped[i].id = get_u32(d);
@@ -318,8 +333,11 @@ static const struct model_table *get_table(struct decoder *d)
         dropped[i].type = get_type(d, MODEL_TYPE_DEPTH_MAX);
     }
     table->dropped = dropped;
+
     get_table_options(d, &table->options);
     table->next_index_id = 1;
+
+    /* Each later format appends its fields to those of the earlier ones. */
     if (d->format >= FORMAT_INDEXED)
         get_indexes(d, table);
     if (d->format >= FORMAT_VIEWS)
@@ -385,6 +403,7 @@ static void get_change_body(struct decoder *d, struct model_change *c)
         c->keyspace_new = ks;
         return;
     }
+
     case MODEL_CHANGE_TYPE_CREATE:
     case MODEL_CHANGE_TYPE_ALTER:
         c->type_new = get_fields(d, c->keyspace, c->name);
@@ -393,6 +412,7 @@ static void get_change_body(struct decoder *d, struct model_change *c)
     case MODEL_CHANGE_TABLE_ALTER:
         c->table_new = get_table(d);
         return;
+
     case MODEL_CHANGE_TABLE_TRUNCATE:
         c->table_id = get_uuid(d);
         c->time_us = base_unzigzag(get_varint(d));
@@ -406,6 +426,7 @@ static void get_change_body(struct decoder *d, struct model_change *c)
     case MODEL_CHANGE_TABLES_REPLACE:
         get_parts(d, c);
         return;
+
     case MODEL_CHANGE_KEYSPACE_DROP:
     case MODEL_CHANGE_TYPE_DROP:
         return;
@@ -418,17 +439,21 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
 {
     struct decoder d = {.in = base_reader(bytes), .arena = arena};
     *out = (struct model_change){0};
+
+    /* The version is twice the format if a proposal id follows, and one less otherwise. */
     uint8_t version = get_u8(&d);
     if (d.rc == BASE_OK && (version == 0 || version > 2 * FORMAT_LATEST))
         return base_err_set(err, BASE_E_VERSION,
                             "schema change: unsupported format version %u (supported: 1 to %d)",
                             (unsigned)version, 2 * FORMAT_LATEST);
     d.format = (enum modeli_format)((version + 1) / 2);
+
     struct model_change c = {0};
     if (version && version % 2 == 0) {
         c.proposal = get_uuid(&d);
         require(&d, !model_uuid_is_zero(c.proposal)); /* a zero proposal id must be omitted */
     }
+
     c.kind = (enum model_change_kind)get_u8(&d);
     c.expected_epoch = get_varint(&d);
     c.keyspace = get_bytes(&d);
@@ -437,6 +462,7 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
         c.kind == MODEL_CHANGE_TABLE_ALTER || c.kind == MODEL_CHANGE_TABLE_DROP;
     if (require(&d, !is_part || may_be_part))
         get_change_body(&d, &c);
+
     if (d.rc == BASE_OK && d.format != modeli_format_of_change(&c))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     if (d.rc == BASE_E_VERSION)
@@ -479,12 +505,14 @@ int model_schema_decode(struct base_slice bytes, struct model_schema **out, stru
     struct decoder d = {.in = base_reader(bytes), .arena = &scratch};
     struct modeli_draft draft = {0};
     *out = NULL;
+
     uint8_t version = get_u8(&d);
     if (d.rc == BASE_OK && (version < FORMAT_PLAIN || version > FORMAT_LATEST))
         return base_err_set(err, BASE_E_VERSION,
                             "schema: unsupported format version %u (supported: %d to %d)",
                             (unsigned)version, FORMAT_PLAIN, FORMAT_LATEST);
     d.format = (enum modeli_format)version;
+
     draft.epoch = get_varint(&d);
     struct model_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
     for (size_t i = 0; i < draft.keyspace_count; i++)
@@ -492,6 +520,7 @@ int model_schema_decode(struct base_slice bytes, struct model_schema **out, stru
     draft.keyspaces = keyspaces;
     if (d.rc == BASE_OK && d.format != modeli_format_of_keyspaces(keyspaces, draft.keyspace_count))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
+
     int rc = end_decoding(&d, "schema", bytes, err);
     if (rc == BASE_OK) {
         rc = modeli_schema_build(&draft, out, err);

@@ -113,12 +113,14 @@ static void put_indexes(struct base_buf *out, const struct model_table *table,
 {
     base_buf_add_varint(out, table->next_index_id ? table->next_index_id : 1);
     base_buf_add_varint(out, table->index_count);
+
     for (size_t i = 0; i < table->index_count; i++) {
         base_buf_add_varint(out, table->indexes[i].id);
         base_buf_add_bytes(out, table->indexes[i].name);
         base_buf_add_varint(out, table->indexes[i].column);
         base_buf_add_u8(out, (uint8_t)table->indexes[i].target);
         base_buf_add_bytes(out, table->indexes[i].index_class);
+
         if (format >= FORMAT_INDEX_OPTIONS) {
             base_buf_add_u8(out, table->indexes[i].named_options);
             base_buf_add_u8(out, table->indexes[i].analysis);
@@ -247,6 +249,7 @@ static void put_table(struct base_buf *out, const struct model_table *table,
     base_buf_add_varint(out, table->partition_key_count);
     base_buf_add_varint(out, table->clustering_count);
     base_buf_add_varint(out, table->static_count);
+
     base_buf_add_varint(out, table->column_count);
     for (size_t i = 0; i < table->column_count; i++) {
         base_buf_add_varint(out, table->columns[i].id);
@@ -259,6 +262,7 @@ static void put_table(struct base_buf *out, const struct model_table *table,
             put_annotation(out, table->columns[i].annotation);
         }
     }
+
     base_buf_add_varint(out, table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
         base_buf_add_varint(out, table->dropped[i].id);
@@ -268,7 +272,10 @@ static void put_table(struct base_buf *out, const struct model_table *table,
         base_buf_add_bytes(out, table->dropped[i].name);
         put_type(out, table->dropped[i].type);
     }
+
     put_table_options(out, &table->options);
+
+    /* Each later format appends its fields to those of the earlier ones. */
     if (format >= FORMAT_INDEXED)
         put_indexes(out, table, format);
     if (format >= FORMAT_VIEWS)
@@ -313,13 +320,17 @@ int model_change_encode(const struct model_change *change, struct base_buf *out)
     size_t start = out->len;
     bool has_proposal_id = !model_uuid_is_zero(change->proposal);
     enum modeli_format format = modeli_format_of_change(change);
+
+    /* The version is twice the format if a proposal id follows, and one less otherwise. */
     base_buf_add_u8(out, (uint8_t)(2 * (unsigned)format - !has_proposal_id));
     if (has_proposal_id)
         put_uuid(out, change->proposal);
+
     base_buf_add_u8(out, (uint8_t)change->kind);
     base_buf_add_varint(out, change->expected_epoch);
     base_buf_add_bytes(out, change->keyspace);
     base_buf_add_bytes(out, change->name);
+
     switch (change->kind) {
     case MODEL_CHANGE_KEYSPACE_CREATE:
     case MODEL_CHANGE_KEYSPACE_ALTER:
@@ -358,18 +369,22 @@ int model_schema_encode(const struct model_schema *schema, struct base_buf *out)
     size_t start = out->len;
     enum modeli_format format =
         modeli_format_of_keyspaces(schema->keyspaces, schema->keyspace_count);
+
     base_buf_add_u8(out, (uint8_t)format);
     base_buf_add_varint(out, schema->epoch);
     base_buf_add_varint(out, schema->keyspace_count);
+
     for (size_t i = 0; i < schema->keyspace_count; i++) {
         const struct model_keyspace *ks = &schema->keyspaces[i];
         base_buf_add_bytes(out, ks->name);
         put_keyspace_options(out, ks, format);
+
         base_buf_add_varint(out, ks->type_count);
         for (size_t k = 0; k < ks->type_count; k++) {
             base_buf_add_bytes(out, ks->types[k].name);
             put_fields(out, ks->types[k].type, format);
         }
+
         base_buf_add_varint(out, ks->table_count);
         for (size_t k = 0; k < ks->table_count; k++)
             put_table(out, ks->tables[k], format);

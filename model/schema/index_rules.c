@@ -30,6 +30,7 @@ bool model_index_is_valid_target(const struct model_table *table, const struct m
         return false;
     if (column->kind == MODEL_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
         return false; /* a single-column partition key needs no index */
+
     switch (target) {
     case MODEL_INDEX_VALUE:
         return !model_type_is_collection(type) && !model_type_is_multicell(type);
@@ -186,6 +187,7 @@ static const char *validate_index(const struct model_table *table, size_t at)
 {
     const struct model_index *index = &table->indexes[at];
     const struct model_column *column = model_table_column_by_id(table, index->column);
+
     if (!model_name_valid(index->name) ||
         (at && base_slice_compare(table->indexes[at - 1].name, index->name) >= 0))
         return "invalid name, duplicate or out of order";
@@ -194,16 +196,19 @@ static const char *validate_index(const struct model_table *table, size_t at)
     for (size_t i = 0; i < at; i++)
         if (table->indexes[i].id == index->id)
             return "duplicate id";
+
     if (!column)
         return "the indexed column does not exist";
     if (!model_index_is_valid_target(table, column, index->target))
         return "the column does not support this kind of index";
+
     if (model_index_is_sasi(index)) {
         const bool is_valid = model_sasi_check(index, column, NULL) == BASE_OK &&
                               index->analysis == model_sasi_get(index).analysis &&
                               !index->named_options && !index->metric && !index->metric_spelling;
         return is_valid ? NULL : "invalid SASI options";
     }
+
     if (index->sasi_options.count || index->named_options >= MODEL_ANALYSIS_CASE_FOLD ||
         index->analysis & ~index->named_options)
         return "invalid options";

@@ -43,6 +43,7 @@ bool model_mask_decode(const struct model_column *column, struct model_mask *out
     *out = (struct model_mask){0};
     if (!column->mask.len)
         return false;
+
     struct base_reader in = base_reader(column->mask);
     if (!base_get_bytes(&in, &out->function))
         return false;
@@ -52,6 +53,7 @@ bool model_mask_decode(const struct model_column *column, struct model_mask *out
         if (is_null > 1 || (!is_null && !base_get_bytes(&in, &argument->value)))
             return false;
     }
+
     if (base_reader_left(&in) || !set_argument_types(out, column->type))
         return false;
     for (const struct model_mask_argument *a = out->arguments; a < out->arguments + out->count; a++)

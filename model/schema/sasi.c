@@ -67,6 +67,7 @@ static int check_analyzer(const struct model_index *index, bool is_text, struct 
     if (base_slice_equal(analyzer, ANALYZER("NoOp")) ||
         (!is_text && !get_option(index, "analyzer_class").data))
         return BASE_OK;
+
     if (!is_text) {
         message = "applies only to text and ascii columns; remove analyzer_class";
     } else if (base_slice_equal(analyzer, ANALYZER("Delimiter"))) {
@@ -80,6 +81,7 @@ static int check_analyzer(const struct model_index *index, bool is_text, struct 
                 get_option(index, "normalize_uppercase").data)) {
         message = "takes either case_sensitive or a normalize option; remove one of them";
     }
+
     return message ? base_err_set(err, BASE_E_CONFIG, "%.*s %s", BASE_SLICE_ARG(analyzer), message)
                    : BASE_OK;
 }

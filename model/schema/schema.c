@@ -203,6 +203,7 @@ const struct model_column *model_table_column_by_id(const struct model_table *ta
                 return &table->columns[i];
         return NULL;
     }
+
     size_t low = 0, high = table->column_count;
     while (low < high) {
         size_t mid = low + (high - low) / 2;

@@ -68,10 +68,12 @@ static bool is_valid_multi_column(const struct model_view_condition *condition,
 static const char *validate_view(const struct model_table *view, const struct model_table *table)
 {
     size_t keys = view->partition_key_count + view->clustering_count, base_key_count = 0;
+
     if (!table || table->view)
         return "the base table does not exist";
     if (model_table_has_counters(table) || view->static_count || view->index_count)
         return "counters, static columns and indexes are not supported";
+
     for (size_t i = 0; i < view->column_count; i++) {
         const struct model_column *column = model_table_column_by_id(table, view->columns[i].id);
         if (!column || column->kind == MODEL_COLUMN_STATIC ||
@@ -81,15 +83,18 @@ static const char *validate_view(const struct model_table *view, const struct mo
             return "the primary key must include all primary key columns of the base table";
         base_key_count += i < keys && model_column_is_key(column);
     }
+
     if (base_key_count != table->partition_key_count + table->clustering_count ||
         keys > base_key_count + 1)
         return "the primary key must consist of the base table's primary key columns and at most "
                "one other column";
+
     for (size_t i = 0; i < view->view->condition_count; i++) {
         const struct model_view_condition *condition = &view->view->conditions[i];
         const struct model_column *column = model_table_column_by_id(table, condition->column);
         if (!column)
             return "a condition refers to an unknown column";
+
         if (condition->is_negated && !is_containment(condition) &&
             condition->test != MODEL_VIEW_EQ && condition->test != MODEL_VIEW_IN)
             return "a condition does not match any operator that can be negated";
@@ -136,6 +141,7 @@ int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *k
                         size_t *view_count, struct base_err *err)
 {
     size_t count = 0;
+
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *view = keyspace->tables[i];
         if (!view->view)
@@ -147,6 +153,7 @@ int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *k
                                 message);
         count++;
     }
+
     for (size_t i = 0; count && i < keyspace->table_count; i++)
         if (attach_views(arena, keyspace, (struct model_table *)(uintptr_t)keyspace->tables[i]) !=
             BASE_OK)
@@ -174,6 +181,7 @@ int modeli_view_update_from_base(struct base_arena *arena, const struct model_ta
     size_t keys = old->partition_key_count + old->clustering_count, count = 0;
     if (!view || !columns)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < old->column_count; i++) {
         struct model_column column = old->columns[i];
         const struct model_column *updated = model_table_column_by_id(table, column.id);
@@ -187,10 +195,13 @@ int modeli_view_update_from_base(struct base_arena *arena, const struct model_ta
             insert_by_name(columns, keys, count, column);
         count++;
     }
+
+    /* A view that selects all columns also gains those that were added to its base table. */
     for (size_t i = 0; old->view->all_columns && i < table->column_count; i++)
         if (table->columns[i].kind == MODEL_COLUMN_REGULAR &&
             !model_table_column_by_id(old, table->columns[i].id))
             insert_by_name(columns, keys, count++, table->columns[i]);
+
     *view = *old;
     view->columns = columns;
     view->columns_by_id = NULL;

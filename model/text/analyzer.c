@@ -216,11 +216,13 @@ static bool fold_code_point(int32_t c, char folded[FOLDED_LEN_MAX + 1])
         return true;
     if (!is_decomposed(c))
         return false;
+
     const utf8proc_ssize_t count =
         utf8proc_decompose_char(c, parts, BASE_COUNT(parts),
                                 UTF8PROC_DECOMPOSE | UTF8PROC_COMPAT | UTF8PROC_STRIPMARK, NULL);
     if (count < 1 || (size_t)count > BASE_COUNT(parts))
         return false;
+
     for (utf8proc_ssize_t i = 0; i < count; i++) {
         if (parts[i] < 0x80)
             folded[strlen(folded)] = (char)parts[i];
@@ -261,11 +263,13 @@ int model_analyze_text(unsigned analysis, struct base_slice text, struct base_bu
     int (*const steps[])(struct base_slice, struct base_buf *) = {
         put_lower_case, put_normalized, put_folded,
         analysis & MODEL_ANALYSIS_LOWER_CASE ? put_case_folded : put_uniform_lower_case};
+
     BASE_ASSERT(analysis <= MODEL_ANALYSIS_ALL);
     if (base_ascii_valid(text))
         return put_ascii(analysis, text, out);
     if (!analysis || !base_utf8_valid(text))
         return base_buf_put_slice(out, text);
+
     struct base_buf results[BASE_COUNT(steps)];
     int rc = BASE_OK;
     for (unsigned i = 0; i < BASE_COUNT(steps); i++) {
@@ -276,6 +280,7 @@ int model_analyze_text(unsigned analysis, struct base_slice text, struct base_bu
         rc = steps[i](text, is_last ? out : &results[i]);
         text = base_buf_view(&results[i]);
     }
+
     for (size_t i = 0; i < BASE_COUNT(steps); i++)
         base_buf_fini(&results[i]);
     return rc;

@@ -61,10 +61,12 @@ static void translate_property(struct translator *t, bool is_negated)
     static const char *const posix[] = {"Alnum}", "Alpha}", "ASCII}", "Blank}", "Cntrl}",
                                         "Digit}", "Graph}", "Lower}", "Print}", "Punct}",
                                         "Space}", "Upper}", "XDigit}"};
+
     const bool is_unicode = skip(&t->rest, "Is");
     for (size_t i = 0; (t->flags & FLAG_CASELESS) && i < BASE_COUNT(cased); i++)
         if (skip(&t->rest, cased[i]))
             t->refusal = "the flag i cannot apply to a property of case; use \\p{L} or \\p{Alpha}";
+
     for (size_t i = 0; !is_unicode && i < BASE_COUNT(posix); i++) {
         if (!skip(&t->rest, posix[i]))
             continue;
@@ -74,6 +76,7 @@ static void translate_property(struct translator *t, bool is_negated)
         base_buf_add_str(t->out, t->in_class ? ":]" : ":]]");
         return;
     }
+
     base_buf_add_str(t->out, is_negated ? "\\P{" : "\\p{");
     copy(t, strcspn(t->rest, "}") + 1);
 }
@@ -104,6 +107,7 @@ static long translate_character(struct translator *t)
 {
     const char *start = t->rest;
     const uint8_t first = (uint8_t)start[0], second = (uint8_t)start[1];
+
     if (t->in_quote && first < 0x80) {
         base_buf_addf(t->out, is_letter(first) ? "%c" : "\\x%02x", *t->rest++);
         return first;
@@ -112,6 +116,7 @@ static long translate_character(struct translator *t)
         translate_property(t, second == 'P');
         return -1;
     }
+
     if (skip(&t->rest, "\\x{")) {
         const long code = translate_code(t, 16, 1, 7);
         if (!skip(&t->rest, "}"))
@@ -124,11 +129,13 @@ static long translate_character(struct translator *t)
         return translate_code(t, 16, 4, 4);
     if (skip(&t->rest, "\\0"))
         return translate_code(t, 8, 0, *t->rest <= '3' ? 3 : 2);
+
     copy(t, first != '\\' ? 1 : strchr("cpP", second) ? 3 : 2);
     while ((*t->rest & 0xc0) == 0x80)
         copy(t, 1);
     if (first != '\\')
         return first;
+
     if ((t->flags & FLAG_CASELESS) && second && strchr(DIGITS "gk", second))
         t->refusal = "the flag i cannot apply to a backreference; enclose that in (?-i:)";
     return !is_letter(second) ? second : strchr("acefnrt", second) ? 0 : -1;
@@ -141,10 +148,12 @@ static void translate_range(struct translator *t)
     const size_t start = t->out->len;
     const long low = translate_character(t);
     long high = low;
+
     if (t->in_class && !t->in_quote && low >= 0 && t->rest[0] == '-' && !strchr("[]", t->rest[1])) {
         copy(t, 1);
         high = translate_character(t);
     }
+
     if (!(t->flags & FLAG_CASELESS))
         return;
     if (!t->in_class && is_letter(low)) {
@@ -165,13 +174,16 @@ static void translate_group(struct translator *t)
         t->refusal = "groups are nested too deeply";
         return;
     }
+
     t->outer_flags[t->depth++] = t->flags;
     copy(t, 1);
     if (*t->rest != '?')
         return;
+
     copy(t, 1);
     if (*t->rest == '<')
         copy(t, strcspn(t->rest, "=!>"));
+
     for (bool clears = false; *t->rest && strchr("imsx-", *t->rest); t->rest++) {
         const int flag = *t->rest == '-' ? 0 : 1 << (strchr(flag_letters, *t->rest) - flag_letters);
         clears |= !flag;
@@ -179,6 +191,7 @@ static void translate_group(struct translator *t)
         if (flag != FLAG_CASELESS)
             base_buf_add(t->out, t->rest, 1);
     }
+
     if (*t->rest == ')')
         t->outer_flags[t->depth - 1] = t->flags;
     else if (!strchr(":=!>", *t->rest))
@@ -228,6 +241,7 @@ static void translate_class_item(struct translator *t)
 static const char *translate(const char *pattern, bool is_search, struct base_buf *out)
 {
     struct translator t = {.rest = pattern, .out = out, .is_search = is_search};
+
     while (*t.rest && !t.refusal) {
         if (skip(&t.rest, t.in_quote ? "\\E" : "\\Q")) {
             t.in_quote = !t.in_quote;
@@ -351,16 +365,19 @@ int model_regexp_match(const struct model_regexp *regexp, struct base_slice text
     pcre2_match_context *context = pcre2_match_context_create(NULL);
     pcre2_match_data *data = pcre2_match_data_create(1, NULL);
     int result = PCRE2_ERROR_NOMEMORY;
+
     if (context && data) {
         pcre2_set_callout(context, count_step, &meter);
         pcre2_set_heap_limit(context, HEAP_KIB_MAX);
         result = pcre2_match(regexp->code, text.len ? text.data : (const uint8_t *)"", text.len, 0,
                              0, data, context);
     }
+
     pcre2_match_data_free(data);
     pcre2_match_context_free(context);
     *work = meter.work;
     *matches = result >= 0;
+
     if (result >= PCRE2_ERROR_NOMATCH)
         return BASE_OK;
     if (result >= PCRE2_ERROR_UTF8_ERR21)

@@ -185,6 +185,7 @@ static int divide_decimal(struct number *a, const struct number *b)
 {
     if (mpz_sgn(b->unscaled) == 0)
         return BASE_E_INVALID;
+
     /* The position of the quotient's first digit determines the scale that it needs. */
     int64_t first = count_digits(a->unscaled) - a->scale - (count_digits(b->unscaled) - b->scale);
     int64_t scale = QUOTIENT_DIGITS - first;
@@ -192,6 +193,7 @@ static int divide_decimal(struct number *a, const struct number *b)
     scale = scale > b->scale ? scale : b->scale;
     scale = scale > QUOTIENT_DIGITS ? scale : QUOTIENT_DIGITS;
     scale = scale < QUOTIENT_SCALE_MAX ? scale : QUOTIENT_SCALE_MAX;
+
     /* a / b at this scale: (ua * 10^(scale + sb - sa)) / ub */
     int64_t by = scale + b->scale - a->scale;
     struct number divisor = {.scale = 0};
@@ -200,6 +202,7 @@ static int divide_decimal(struct number *a, const struct number *b)
     if (rc == BASE_OK)
         divide(a->unscaled, a->unscaled, divisor.unscaled, HALF_UP);
     mpz_clear(divisor.unscaled);
+
     a->scale = scale;
     strip_trailing_zeros(a);
     return rc;

@@ -57,10 +57,14 @@ bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int6
     int64_t day = ms / 86400000, in_day = ms % 86400000, year;
     int month, day_of_month;
     *out = 0;
+
     if (in_day < 0) {
         day--;
         in_day += 86400000;
     }
+
+    /* Months are added in the calendar, and the day is clamped to the end of the resulting
+     * month. */
     if (months != 0) {
         civil_from_days(day, &year, &month, &day_of_month);
         __int128 total = (__int128)year * 12 + month - 1 + months;
@@ -73,6 +77,7 @@ bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int6
             day_of_month = days_in_month(year, month);
         day = days_from_civil(year, month, day_of_month);
     }
+
     at = ((__int128)day + days) * 86400000 + in_day + rest_ns / 1000000;
     if (at < INT64_MIN || at > INT64_MAX)
         return false;
@@ -155,16 +160,19 @@ static bool parse_zone(struct base_reader *c, int64_t *utc_offset_s)
 {
     while (accept_char(c, ' '))
         ;
+
     *utc_offset_s = 0;
     struct base_slice rest = base_slice(c->p, (size_t)(c->end - c->p));
     if (rest.len == 0)
         return true;
+
     if (base_slice_equal_nocase(rest, BASE_SLICE_LIT("Z")) ||
         base_slice_equal_nocase(rest, BASE_SLICE_LIT("UTC")) ||
         base_slice_equal_nocase(rest, BASE_SLICE_LIT("GMT"))) {
         c->p = c->end;
         return true;
     }
+
     int hours, minutes = 0;
     bool west = accept_char(c, '-');
     if ((!west && !accept_char(c, '+')) || !parse_digits(c, 2, 2, &hours))
@@ -172,6 +180,7 @@ static bool parse_zone(struct base_reader *c, int64_t *utc_offset_s)
     accept_char(c, ':');
     if (c->p < c->end && !parse_digits(c, 2, 2, &minutes))
         return false;
+
     if (hours > 18 || minutes > 59)
         return false;
     *utc_offset_s = ((int64_t)hours * 3600 + minutes * 60) * (west ? -1 : 1);
@@ -338,6 +347,7 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
 {
     size_t i = 0, parts = 0;
     int rc = BASE_OK;
+
     for (; rc == BASE_OK && parts < 3; parts++) {
         size_t start = parts ? i + 1 : 0, end = start;
         if (parts && (i >= text->len || text->data[i] != ':'))
@@ -350,8 +360,10 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
                              (int)(end - start), (const char *)text->data + start);
         i = end;
     }
+
     if (parts < 2 || (parts == 2 && !short_form))
         return false;
+
     if (parts == 3 && i < text->len && text->data[i] == '.') {
         size_t start = i++;
         while (i < text->len && i - start < 10 && modeli_is_digit(text->data[i]))
@@ -359,6 +371,7 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
         if (rc == BASE_OK)
             rc = base_buf_put(padded, text->data + start, i - start);
     }
+
     *text = base_slice(text->data + i, text->len - i);
     return rc == BASE_OK;
 }
@@ -397,6 +410,7 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
     char bytes[64];
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
+
     struct base_buf padded = base_buf_fixed(bytes, sizeof bytes);
     size_t day = text.len && (text.data[0] == '-' || text.data[0] == '+'), start = out->len;
     while (day < text.len && modeli_is_digit(text.data[day]))
@@ -404,9 +418,11 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
     day += 6; /* -mm-dd */
     if (text.len < day || !is_date_form(base_slice(text.data, day)))
         return BASE_E_INVALID;
+
     if (base_buf_put(&padded, text.data, day) != BASE_OK)
         return BASE_E_INVALID;
     text = base_slice(text.data + day, text.len - day);
+
     bool is_end_of_day = false;
     if (text.len > 1 &&
         (text.data[0] == 'T' || (text.data[0] == ' ' && modeli_is_digit(text.data[1])))) {
@@ -419,6 +435,7 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
         if (is_end_of_day)
             memcpy(hour, "00", 2);
     }
+
     if (!is_zone(text) || base_buf_put_slice(&padded, text) != BASE_OK)
         return BASE_E_INVALID;
     BASE_TRY(kind->from_text(kind, modeli_trim(base_buf_view(&padded)), out));

@@ -44,6 +44,7 @@ static int decimal_init(struct decimal *d, struct base_slice value)
     d->text = base_buf_fixed(d->small, sizeof d->small);
     if (value.len < 5)
         return BASE_E_CORRUPT;
+
     struct base_slice unscaled = modeli_varint_minimal(base_slice(value.data + 4, value.len - 4));
     if (unscaled.len > 16)
         base_buf_init(&d->text, MODELI_DIGITS_MAX + 16);
@@ -52,6 +53,7 @@ static int decimal_init(struct decimal *d, struct base_slice value)
         decimal_fini(d);
         return rc;
     }
+
     d->scale = (int32_t)base_get_be32(value.data);
     d->unscaled_digits = (char *)d->text.data;
     d->unscaled_len = d->text.len;
@@ -61,6 +63,7 @@ static int decimal_init(struct decimal *d, struct base_slice value)
         d->unscaled_digits++;
         d->unscaled_len--;
     }
+
     d->len = d->unscaled_len;
     while (d->len && d->unscaled_digits[d->len - 1] == '0')
         d->len--;
@@ -99,10 +102,12 @@ static int to_text(struct base_slice value, struct base_buf *out)
 {
     struct decimal d;
     BASE_TRY(decimal_init(&d, value));
+
     int64_t adjusted = (int64_t)d.unscaled_len - 1 - d.scale, scale = d.scale;
     const char *sign = d.sign < 0 ? "-" : "";
     int len = (int)d.unscaled_len;
     int rc = BASE_OK;
+
     if (scale == 0)
         rc = base_buf_printf(out, "%s%.*s", sign, len, d.unscaled_digits);
     else if (scale > 0 && scale < len)
@@ -115,6 +120,7 @@ static int to_text(struct base_slice value, struct base_buf *out)
         rc =
             base_buf_printf(out, "%s%c%s%.*sE%+lld", sign, d.unscaled_digits[0], len > 1 ? "." : "",
                             len - 1, d.unscaled_digits + 1, (long long)adjusted);
+
     decimal_fini(&d);
     return rc;
 }
@@ -131,15 +137,19 @@ static int compare(struct base_slice a, struct base_slice b)
 {
     struct decimal x, y;
     int c;
+
+    /* With equal scales, the unscaled integers decide. */
     if (a.len >= 5 && b.len >= 5 && memcmp(a.data, b.data, 4) == 0)
         return modeli_varint_compare(base_slice(a.data + 4, a.len - 4),
                                      base_slice(b.data + 4, b.len - 4));
+
     if (decimal_init(&x, a) != BASE_OK)
         return base_slice_compare(a, b); /* too large or out of memory: use byte order */
     if (decimal_init(&y, b) != BASE_OK) {
         decimal_fini(&x);
         return base_slice_compare(a, b);
     }
+
     if (x.sign != y.sign)
         c = x.sign < y.sign ? -1 : 1;
     else
@@ -169,6 +179,7 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
     struct decimal d;
     BASE_TRY(decimal_init(&d, value));
     *exact = is_canonical(&d, value);
+
     int rc = base_buf_reserve(out, 1 + 6 + d.len / 2 + 2);
     if (rc == BASE_OK) {
         uint8_t *p = out->data + out->len, flip = d.sign < 0 ? 0xFF : 0x00, exponent[8];
@@ -185,6 +196,7 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
             *p++ = flip;
         out->len = (size_t)(p - out->data);
     }
+
     decimal_fini(&d);
     return rc;
 }
@@ -210,21 +222,26 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
     if (!base_get_u8(in, &sign))
         return BASE_E_CORRUPT;
     sign ^= mask;
+
     if (sign == SIGN_ZERO)
         return base_buf_put(out, "\0\0\0\0\0", 5);
     if (sign == SIGN_NEGATIVE)
         mask ^= 0xFF;
     else if (sign != SIGN_POSITIVE)
         return BASE_E_CORRUPT;
+
     struct base_slice head;
     if (!base_get_raw(in, 6, &head))
         return BASE_E_CORRUPT;
     uint64_t biased = 0;
     for (int i = 0; i < 6; i++)
         biased = biased << 8 | (uint8_t)(head.data[i] ^ mask);
+
     const uint8_t *end = memchr(in->p, mask, base_reader_left(in));
     if (!end || end == in->p || (size_t)(end - in->p) > MODELI_DIGITS_MAX / 2 + 1)
         return BASE_E_CORRUPT;
+
+    /* Each byte holds two digits, plus one so that it differs from the terminator. */
     char small[SMALL_DIGITS], *digits = small;
     size_t pairs = (size_t)(end - in->p), len = 0;
     if (2 * pairs > sizeof small && !(digits = malloc(2 * pairs)))
@@ -237,11 +254,13 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
         digits[len++] = (char)('0' + pair % 10);
     }
     in->p++;
+
     len -= digits[len - 1] == '0';
     valid = valid && digits[0] != '0' && digits[len - 1] != '0';
     int rc = valid ? put_canonical(out, sign == SIGN_NEGATIVE, digits, len,
                                    (int64_t)biased - EXPONENT_BIAS)
                    : BASE_E_CORRUPT;
+
     if (digits != small)
         free(digits);
     return rc;

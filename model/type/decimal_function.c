@@ -70,6 +70,7 @@ static void compute_exp(struct work *w)
 static void compute_log(struct work *w)
 {
     unsigned long roots = 0;
+
     for (;; roots++) {
         mpf_sub_ui(w->t, w->x, 1);
         mpf_abs(w->u, w->t);
@@ -77,11 +78,13 @@ static void compute_log(struct work *w)
             break;
         mpf_sqrt(w->x, w->x);
     }
+
     mpf_add_ui(w->u, w->x, 1);
     mpf_div(w->t, w->t, w->u);
     mpf_mul(w->u, w->t, w->t);
     mpf_set(w->term, w->t);
     mpf_set(w->sum, w->t);
+
     for (unsigned long n = 3; !is_negligible(w, w->term, w->sum); n += 2) {
         mpf_mul(w->term, w->term, w->u);
         mpf_div_ui(w->t, w->term, n);
@@ -128,10 +131,12 @@ static int apply_function(enum model_decimal_function f, char *digits, size_t co
     const int precision = count < DIGITS_MIN ? DIGITS_MIN : (int)count;
     const int64_t magnitude = (int64_t)count - scale; /* the value is 0.digits * 10^magnitude */
     struct work w;
+
     if (f == MODEL_DECIMAL_EXP && magnitude > 6)
         return BASE_E_LIMIT;
     if (f == MODEL_DECIMAL_EXP && magnitude < -DIGITS_MAX)
         return base_buf_put(out, "\0\0\0\0\1", 5); /* the result rounds to 1 */
+
     /* A logarithm is computed only of the mantissa, in [1, 10); the exponent is added exactly. */
     /* Logarithms use twice the digits, because half of them are lost for arguments near 1. */
     work_init(&w, f == MODEL_DECIMAL_EXP ? precision + 10 : 2 * precision);
@@ -146,6 +151,7 @@ static int apply_function(enum model_decimal_function f, char *digits, size_t co
         mpf_set_ui(w.x, 10);
         compute_log(&w);
         mpf_set(ln10, w.y); /* holds ln 10 */
+
         set_digits(&w, digits, 1 - (long)count);
         compute_log(&w);
         if (f == MODEL_DECIMAL_LOG10)
@@ -156,6 +162,7 @@ static int apply_function(enum model_decimal_function f, char *digits, size_t co
         mpf_add(w.y, w.y, w.t);
         mpf_clear(ln10);
     }
+
     int rc = put_result(&w, precision, out);
     work_fini(&w);
     return rc;
@@ -167,10 +174,12 @@ int model_decimal_apply(enum model_decimal_function f, struct base_slice value,
     struct base_buf text;
     if (value.len < 5)
         return BASE_E_CORRUPT;
+
     base_buf_init(&text, MODELI_DIGITS_MAX + 16);
     int rc = modeli_varint_print(base_slice(value.data + 4, value.len - 4), &text);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, 0);
+
     if (rc == BASE_OK) {
         char *digits = (char *)text.data;
         const bool negative = digits[0] == '-', zero = digits[0] == '0';
@@ -185,6 +194,7 @@ int model_decimal_apply(enum model_decimal_function f, struct base_slice value,
             rc = apply_function(f, digits + negative, count, negative,
                                 (int32_t)base_get_be32(value.data), out);
     }
+
     base_buf_fini(&text);
     return rc;
 }

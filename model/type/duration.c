@@ -125,6 +125,7 @@ static bool parse_units(struct base_slice text, uint64_t *sum)
         size_t n = 0;
         if (!consume_number(&text, &count))
             return false;
+
         while (n < text.len && !modeli_is_digit(text.data[n]))
             n++;
         struct base_slice name = base_slice(text.data, n);
@@ -133,6 +134,7 @@ static bool parse_units(struct base_slice text, uint64_t *sum)
             next++;
         if (next == BASE_COUNT(units) || !add_unit(sum, &units[next], count))
             return false;
+
         do
             next++;
         while (next < BASE_COUNT(units) &&
@@ -152,6 +154,7 @@ static bool parse_iso(struct base_slice text, uint64_t *sum)
     const size_t t = 4;
     if (text.len == 0)
         return false;
+
     while (text.len) {
         uint64_t count = 0;
         if ((text.data[0] | 0x20) == 't') {
@@ -161,6 +164,7 @@ static bool parse_iso(struct base_slice text, uint64_t *sum)
             text.data++;
             text.len--;
         }
+
         if (!consume_number(&text, &count) || text.len == 0)
             return false;
         size_t end = next > t ? BASE_COUNT(iso) : t;
@@ -180,8 +184,10 @@ static bool parse_iso_alternative(struct base_slice text, uint64_t *sum)
     static const char shape[] = "dddd-dd-ddTdd:dd:dd";
     uint64_t v[6] = {0};
     size_t field = 0;
+
     if (text.len != sizeof shape - 1)
         return false;
+
     for (size_t i = 0; i < text.len; i++) {
         if (shape[i] != 'd') {
             if ((text.data[i] & (shape[i] == 'T' ? 0xDF : 0xFF)) != (uint8_t)shape[i])
@@ -193,6 +199,7 @@ static bool parse_iso_alternative(struct base_slice text, uint64_t *sum)
             v[field] = v[field] * 10 + (uint64_t)(text.data[i] - '0');
         }
     }
+
     sum[IN_MONTHS] = v[0] * 12 + v[1];
     sum[IN_DAYS] = v[2];
     sum[IN_NS] = (v[3] * 3600 + v[4] * 60 + v[5]) * 1000000000;
@@ -205,6 +212,7 @@ static bool parse(struct base_slice text, struct model_duration *out)
     uint64_t sum[COMPONENTS] = {0};
     bool ok;
     *out = (struct model_duration){0};
+
     bool negative = text.len && text.data[0] == '-';
     if (negative) {
         text.data++;
@@ -212,6 +220,7 @@ static bool parse(struct base_slice text, struct model_duration *out)
     }
     if (text.len == 0)
         return false;
+
     if ((text.data[0] | 0x20) == 'p') {
         struct base_slice rest = base_slice(text.data + 1, text.len - 1);
         ok = memchr(rest.data, '-', rest.len) ? parse_iso_alternative(rest, sum)
@@ -219,12 +228,14 @@ static bool parse(struct base_slice text, struct model_duration *out)
     } else {
         ok = parse_units(text, sum);
     }
+
     /* The minimum of each component is valid in serialized form and can be printed, so it must also
      * parse. Cassandra rejects it as text. */
     if (!ok || sum[IN_MONTHS] > (uint64_t)INT32_MAX + negative ||
         sum[IN_DAYS] > (uint64_t)INT32_MAX + negative ||
         sum[IN_NS] > (uint64_t)INT64_MAX + negative)
         return false;
+
     for (size_t i = 0; negative && i < COMPONENTS; i++)
         sum[i] = 0 - sum[i];
     *out = (struct model_duration){(int32_t)sum[IN_MONTHS], (int32_t)sum[IN_DAYS],
@@ -238,6 +249,7 @@ static int to_text(struct base_slice value, struct base_buf *out)
     struct model_duration d;
     if (!model_duration_decode(value, &d))
         return BASE_E_CORRUPT;
+
     uint64_t left[COMPONENTS] = {(uint64_t)llabs(d.months), (uint64_t)llabs(d.days),
                                  d.ns < 0 ? 0 - (uint64_t)d.ns : (uint64_t)d.ns};
     size_t start = out->len;
@@ -245,6 +257,7 @@ static int to_text(struct base_slice value, struct base_buf *out)
         base_buf_add_u8(out, '-');
     if (!d.months && !d.days && !d.ns)
         base_buf_add_str(out, "0s");
+
     for (size_t i = 0; i < BASE_COUNT(units); i++) {
         uint64_t *from = &left[units[i].component], count = *from / units[i].multiplier;
         if (units[i].component == IN_DAYS && units[i].multiplier != 1)

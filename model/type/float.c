@@ -61,6 +61,7 @@ static double widen(float f)
     const double v = (double)f;
     if (f == 0 || !isfinite(f))
         return v;
+
     /* Rounds to ever more decimal places, from at most six significant digits. The powers are
      * exact, so each candidate is correctly rounded. Other magnitudes go through text. */
     for (int places = 4 - (int)floor(ilogbf(f) * 0.30103); abs(places) < (int)BASE_COUNT(powers);
@@ -70,6 +71,7 @@ static double widen(float f)
         if ((float)candidate == f)
             return candidate;
     }
+
     char text[32];
     basei_float_print(f, text);
     const double parsed = strtod_l(text, NULL, basei_c_locale());
@@ -199,15 +201,18 @@ static int put_java_text(const char *printed, struct base_buf *out)
     size_t count = 0;
     long exponent = 0, point = -1;
     const char *p = printed + (*printed == '-');
+
     for (; *p && *p != 'e'; p++) {
         if (*p == '.')
             point = (long)count;
         else if (count < sizeof digits)
             digits[count++] = *p;
     }
+
     if (*p == 'e')
         exponent = strtol(p + 1, NULL, 10);
     exponent += (point < 0 ? (long)count : point) - 1; /* exponent of the first digit */
+
     size_t zeros = 0;
     while (zeros + 1 < count && digits[zeros] == '0')
         zeros++;
@@ -216,6 +221,7 @@ static int put_java_text(const char *printed, struct base_buf *out)
     const char *first = digits + zeros;
     int len = (int)(count - zeros);
     exponent = *first == '0' ? 0 : exponent - (long)zeros;
+
     if (*printed == '-')
         BASE_TRY(base_buf_put_u8(out, '-'));
     if (exponent >= 7 || exponent < -3)

@@ -42,6 +42,7 @@ static bool parse_legacy_ipv4(struct base_slice text, uint8_t address[4])
 {
     uint64_t parts[4];
     size_t count = 0;
+
     for (size_t i = 0; count < 4; i++) {
         size_t start = i;
         for (parts[count] = 0; i < text.len && modeli_is_digit(text.data[i]) && i - start < 10; i++)
@@ -54,9 +55,11 @@ static bool parse_legacy_ipv4(struct base_slice text, uint8_t address[4])
         if (text.data[i] != '.' || count == 4)
             return false;
     }
+
     uint64_t last = parts[count - 1];
     if (last >> (8 * (5 - count)))
         return false;
+
     base_put_be32(address, (uint32_t)last);
     for (size_t i = 0; i + 1 < count; i++) {
         if (parts[i] > 255)

@@ -65,16 +65,19 @@ int64_t model_token(struct base_slice pk)
     size_t left = pk.len;
     if (left == 0)
         return INT64_MIN; /* not a valid key, but token('') needs it */
+
     for (; left >= 16; p += 16, left -= 16) {
         h1 ^= mix1(base_get_le64(p));
         h1 = (rotl(h1, 27) + h2) * 5 + 0x52dce729;
         h2 ^= mix2(base_get_le64(p + 8));
         h2 = (rotl(h2, 31) + h1) * 5 + 0x38495ab5;
     }
+
     if (left > 8)
         h2 ^= mix2(load_signed_tail(p + 8, left - 8));
     if (left)
         h1 ^= mix1(load_signed_tail(p, left < 8 ? left : 8));
+
     h1 ^= pk.len;
     h2 ^= pk.len;
     h1 += h2;
@@ -117,12 +120,14 @@ int model_pk_compose(const struct base_slice *values, size_t n, struct base_buf 
                      struct base_err *err)
 {
     BASE_ASSERT(n > 0);
+
     size_t len = 0;
     for (size_t i = 0; i < n; i++)
         len += n > 1 ? values[i].len + 3 : values[i].len;
     if (len == 0)
         return base_err_set(err, BASE_E_INVALID, "Key may not be empty");
     BASE_TRY(model_key_check_length(len, err));
+
     BASE_TRY(base_err_explain(err, base_buf_reserve(out, len), "partition key"));
     uint8_t *p = out->data + out->len;
     for (size_t i = 0; i < n; i++) {
@@ -147,6 +152,7 @@ int model_pk_split(struct base_slice pk, struct base_slice *values, size_t n, st
         values[0] = pk;
         return BASE_OK;
     }
+
     struct base_reader r = base_reader(pk);
     for (size_t i = 0; i < n; i++) {
         struct base_slice len;
@@ -160,6 +166,7 @@ int model_pk_split(struct base_slice pk, struct base_slice *values, size_t n, st
                                 i + 1, n);
         }
     }
+
     if (base_reader_left(&r)) {
         memset(values, 0, n * sizeof *values);
         return base_err_set(err, BASE_E_CORRUPT,
@@ -232,6 +239,7 @@ static inline bool put_component_fast(enum model_type_kind kind, bool descending
         base_put_be64(out->data + out->len + 1, base_get_be64(value.data) ^ 1ULL << 63 ^ flip);
         out->len += 9;
         return true;
+
     case MODEL_TYPE_INT:
         if (value.len != 4 || base_buf_reserve(out, 5) != BASE_OK)
             return false;
@@ -240,6 +248,7 @@ static inline bool put_component_fast(enum model_type_kind kind, bool descending
                       base_get_be32(value.data) ^ 1U << 31 ^ (uint32_t)flip);
         out->len += 5;
         return true;
+
     case MODEL_TYPE_TEXT:
     case MODEL_TYPE_ASCII:
     case MODEL_TYPE_BLOB:
@@ -259,12 +268,14 @@ int model_ckey_put(const struct model_type *type, bool descending, struct base_s
 {
     if (BASE_LIKELY(put_component_fast(type->kind, descending, value, out)))
         return BASE_OK;
+
     size_t start = out->len;
     const bool is_empty = value.len == 0 && modeli_type_has_empty(type);
     const uint8_t empty_tag = descending ? MODEL_KEY_NEXT_EMPTY_DESC : MODEL_KEY_NEXT_EMPTY;
     int rc = base_buf_put_u8(out, is_empty ? empty_tag : MODEL_KEY_NEXT);
     if (rc != BASE_OK || is_empty)
         return base_err_explain(err, rc, "clustering key");
+
     bool own_exact;
     rc = model_order_encode(type, value, out, &own_exact, err);
     if (rc != BASE_OK) {
@@ -273,6 +284,7 @@ int model_ckey_put(const struct model_type *type, bool descending, struct base_s
     }
     if (!own_exact && exact)
         *exact = false;
+
     for (size_t i = start + 1; descending && i < out->len; i++)
         out->data[i] = (uint8_t)~out->data[i];
     return BASE_OK;
@@ -332,6 +344,7 @@ static inline bool get_component_fast(enum model_type_kind kind, bool descending
         out->len += 8;
         in->p += 8;
         return true;
+
     case MODEL_TYPE_INT:
         if (base_reader_left(in) < 4 || base_buf_reserve(out, 4) != BASE_OK)
             return false;
@@ -339,6 +352,7 @@ static inline bool get_component_fast(enum model_type_kind kind, bool descending
         out->len += 4;
         in->p += 4;
         return true;
+
     case MODEL_TYPE_TEXT:
     case MODEL_TYPE_ASCII:
     case MODEL_TYPE_BLOB:
@@ -356,6 +370,7 @@ int model_ckey_get(const struct model_type *type, bool descending, struct base_r
     *position = 0;
     if (!base_get_u8(in, &byte))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt clustering key: missing position byte");
+
     switch (byte) {
     case MODEL_KEY_NEXT:
         if (get_component_fast(type->kind, descending, in, out))
@@ -376,6 +391,7 @@ int model_ckey_get(const struct model_type *type, bool descending, struct base_r
     default:
         break;
     }
+
     base_reader_fail(in);
     return base_err_set(err, BASE_E_CORRUPT,
                         "corrupt clustering key: unexpected byte 0x%02x, expected a component or "

@@ -27,16 +27,19 @@ bool modeli_number_parse(struct base_slice text, struct modeli_number *number)
 {
     size_t at = 0;
     *number = (struct modeli_number){0};
+
     if (text.len && (text.data[0] == '-' || text.data[0] == '+'))
         number->negative = text.data[at++] == '-';
     number->integer_part = consume_digits(text, &at);
     number->is_integer_literal = at == text.len;
+
     if (at < text.len && text.data[at] == '.') {
         at++;
         number->fraction = consume_digits(text, &at);
     }
     if (number->integer_part.len + number->fraction.len == 0)
         return false;
+
     if (at < text.len && (text.data[at] | 0x20) == 'e') {
         bool negative = ++at < text.len && text.data[at] == '-';
         if (at < text.len && (text.data[at] == '-' || text.data[at] == '+'))
@@ -51,6 +54,7 @@ bool modeli_number_parse(struct base_slice text, struct modeli_number *number)
         if (negative)
             number->exponent = -number->exponent;
     }
+
     return at == text.len;
 }
 
@@ -94,12 +98,14 @@ void modeli_number_floor(const struct modeli_number *n, int64_t *out, int *overf
     *out = 0;
     *overflow = 0;
     *exact = true;
+
     if (first == count)
         return;
     if (integer_digit_count - (int64_t)first > 19) {
         *overflow = n->negative ? -1 : 1;
         return;
     }
+
     uint64_t v = 0;
     bool overflowed = false;
     for (int64_t i = (int64_t)first; i < integer_digit_count; i++) {
@@ -107,8 +113,11 @@ void modeli_number_floor(const struct modeli_number *n, int64_t *out, int *overf
         overflowed |= __builtin_mul_overflow(v, 10u, &v);
         overflowed |= __builtin_add_overflow(v, digit, &v);
     }
+
     *exact =
         rest_is_zero(n, integer_digit_count > (int64_t)first ? (size_t)integer_digit_count : first);
+
+    /* The floor of a negative number with a fraction is one further from zero. */
     uint64_t limit = n->negative ? 1ULL << 63 : INT64_MAX;
     if (n->negative && !*exact)
         overflowed |= ++v == 0;
@@ -153,11 +162,13 @@ int modeli_mpz_put(struct base_buf *out, mpz_t z)
 {
     bool negative = mpz_sgn(z) < 0;
     if (negative)
-        mpz_com(z, z);                         /* -z - 1; the bytes are complemented below */
+        mpz_com(z, z); /* -z - 1; the bytes are complemented below */
+
     size_t len = mpz_sizeinbase(z, 2) / 8 + 1; /* includes a sign bit */
     if (len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
     BASE_TRY(base_buf_reserve(out, len));
+
     uint8_t *p = out->data + out->len;
     size_t written = 0;
     memset(p, 0, len);
@@ -165,6 +176,7 @@ int modeli_mpz_put(struct base_buf *out, mpz_t z)
     BASE_ASSERT(used <= len);
     mpz_export(p + (len - used), &written, 1, 1, 1, 0, z);
     BASE_ASSERT(written == used);
+
     for (size_t i = 0; negative && i < len; i++)
         p[i] = (uint8_t)~p[i];
     out->len += len;
@@ -191,9 +203,11 @@ static int put_digits(struct base_buf *out, const struct modeli_number *n, size_
     char *text = malloc(count + 2);
     if (!text)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < count; i++)
         text[i] = (char)('0' + (i < digit_count(n) ? digit_at(n, i) : 0));
     text[count] = 0;
+
     mpz_t z;
     mpz_init(z);
     int bad = count ? mpz_set_str(z, text, 10) : 0;
@@ -202,6 +216,7 @@ static int put_digits(struct base_buf *out, const struct modeli_number *n, size_
         mpz_neg(z, z);
     if (borrow)
         mpz_sub_ui(z, z, 1);
+
     int rc = modeli_mpz_put(out, z);
     mpz_clear(z);
     free(text);
@@ -229,10 +244,12 @@ int modeli_varint_print(struct base_slice value, struct base_buf *out)
         value = modeli_varint_minimal(value);
     if (value.len == 0)
         return BASE_E_CORRUPT;
+
     if (value.len <= 8)
         return base_buf_printf(out, "%lld", (long long)model_varint_to_i64(value));
     if (value.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
+
     mpz_t z;
     mpz_init(z);
     modeli_mpz_get(value, z);
@@ -255,6 +272,7 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
     *exact = bytes.len == value.len;
     if (bytes.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
+
     BASE_TRY(base_buf_reserve(out, 5 + bytes.len));
     uint8_t *p = out->data + out->len, flip = bytes.data[0] >= 0x80 ? 0xFF : 0;
     uint8_t head[5] = {(uint8_t)(0x80 + bytes.len)};
@@ -264,6 +282,7 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
         base_put_be32(head + 1, (uint32_t)bytes.len);
         head_len = 5;
     }
+
     for (size_t i = 0; i < head_len; i++)
         *p++ = head[i] ^ flip;
     memcpy(p, bytes.data, bytes.len); /* for equal lengths, byte order is correct */
@@ -279,6 +298,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
     if (!base_get_u8(in, &head))
         return BASE_E_CORRUPT;
     head ^= mask;
+
     uint8_t flip = head < 0x80 ? 0xFF : 0;
     size_t len = (uint8_t)(head ^ flip) - 0x80u;
     if (len == 0x78) {
@@ -289,10 +309,12 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
     } else if (len > 0x78) {
         return BASE_E_CORRUPT;
     }
+
     if (len == 0 || len > MODELI_VARINT_LEN_MAX || !base_get_raw(in, len, &bytes))
         return BASE_E_CORRUPT;
     if (((bytes.data[0] ^ mask) >= 0x80) != (flip != 0))
         return BASE_E_CORRUPT;
+
     BASE_TRY(base_buf_reserve(out, len));
     for (size_t i = 0; i < len; i++)
         out->data[out->len + i] = bytes.data[i] ^ mask;

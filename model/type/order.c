@@ -56,13 +56,16 @@ static int scalar_get(const struct model_type *type, struct base_reader *in, boo
     const size_t size = kind->traits.size, start = out->len;
     struct base_slice bytes;
     uint8_t copy[16];
+
     if (kind->order_decode)
         return kind->order_decode(in, inverted, out);
+
     if (!size) {
         BASE_TRY(modeli_unescape(in, inverted, out));
         int rc = model_value_validate(type, base_slice(out->data + start, out->len - start), NULL);
         return rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc;
     }
+
     if (!base_get_raw(in, size, &bytes))
         return BASE_E_CORRUPT;
     BASE_TRY(base_buf_reserve(out, size));
@@ -71,6 +74,7 @@ static int scalar_get(const struct model_type *type, struct base_reader *in, boo
             copy[i] = (uint8_t)~bytes.data[i];
         bytes.data = copy;
     }
+
     uint8_t *p = out->data + start;
     if (kind->order_get) {
         if (!kind->order_get(bytes.data, p))
@@ -109,6 +113,7 @@ static int elements_put(const struct model_type *type, struct base_slice value,
     struct model_elements it;
     if (!model_elements_begin(&it, type, value))
         return modeli_report_error(type, BASE_E_CORRUPT, err);
+
     uint32_t nulls = 0, i = 0;
     for (; it.left; i++) {
         struct base_slice element;
@@ -119,11 +124,13 @@ static int elements_put(const struct model_type *type, struct base_slice value,
         if (is_null && base_get_be32(at) != UINT32_MAX) /* decoding always gives -1 */
             *exact = false;
         nulls += is_null;
+
         for (; !is_null && nulls; nulls--) /* write nulls only if a value follows */
             BASE_TRY(modeli_explain(type, base_buf_put_u8(out, MARK_NULL), err));
         if (!is_null)
             BASE_TRY(element_put(model_type_element(type, i), element, out, exact, err));
     }
+
     if (base_reader_left(&it.reader))
         return modeli_report_error(type, BASE_E_CORRUPT, err);
     if (is_tuple && i < type->param_count)
@@ -157,8 +164,10 @@ static int elements_get(const struct model_type *type, struct base_reader *in, b
                                             : UINT32_MAX;
     size_t count_at = out->len;
     uint8_t mark;
+
     if (!is_tuple && !is_vector)
         BASE_TRY(modeli_explain(type, base_buf_put(out, "\0\0\0\0", 4), err));
+
     for (;; i++) {
         if (!base_get_u8(in, &mark))
             return modeli_report_error(type, BASE_E_CORRUPT, err);
@@ -168,11 +177,13 @@ static int elements_get(const struct model_type *type, struct base_reader *in, b
         if (i >= count_max || mark > MARK_VALUE || mark < MARK_NULL ||
             (mark == MARK_NULL && !is_tuple))
             return modeli_report_error(type, BASE_E_CORRUPT, err);
+
         if (mark == MARK_NULL)
             BASE_TRY(modeli_explain(type, base_buf_put(out, "\xff\xff\xff\xff", 4), err));
         else
             BASE_TRY(element_get(model_type_element(type, i), type, mark, in, inverted, out, err));
     }
+
     if ((is_vector && i != count_max) || (is_map && i % 2))
         return modeli_report_error(type, BASE_E_CORRUPT, err);
     for (; is_tuple && i < count_max; i++)

@@ -66,6 +66,7 @@ int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
     const uint8_t mask = inverted ? 0xFF : 0;
     size_t start = out->len;
     int rc = BASE_E_CORRUPT;
+
     for (;;) {
         const uint8_t *zero = in->p < in->end ? memchr(in->p, mask, base_reader_left(in)) : NULL;
         if (!zero || zero + 1 >= in->end)
@@ -74,6 +75,7 @@ int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
         uint8_t next = zero[1] ^ mask;
         if (next != 0x01 && next != 0xFF)
             break;
+
         rc = base_buf_reserve(out, n + (next == 0xFF));
         if (rc != BASE_OK)
             break;
@@ -83,12 +85,14 @@ int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
         if (!inverted && n)
             memcpy(to, in->p, n);
         out->len += n;
+
         in->p = zero + 2;
         if (next == 0x01)
             return BASE_OK;
         out->data[out->len++] = 0x00;
         rc = BASE_E_CORRUPT;
     }
+
     out->len = start;
     base_reader_fail(in);
     return rc;
@@ -98,6 +102,7 @@ const char *modeli_format_bytes(struct base_slice bytes, char *text, size_t size
 {
     enum { SHOWN_MAX = 60 };
     BASE_ASSERT(size > 8);
+
     size_t n = bytes.len < SHOWN_MAX ? bytes.len : SHOWN_MAX;
     bool is_complete = n == bytes.len;
     while (!is_complete && n && (bytes.data[n] & 0xC0) == 0x80)
@@ -106,6 +111,7 @@ const char *modeli_format_bytes(struct base_slice bytes, char *text, size_t size
         n = size - 4;
         is_complete = false;
     }
+
     const bool utf8 = base_utf8_valid(base_slice(bytes.data, n));
     for (size_t i = 0; i < n; i++) {
         uint8_t c = bytes.data[i];

@@ -119,12 +119,14 @@ static int print(const struct model_type *type, bool in_schema, struct base_buf 
     size_t start = out->len;
     bool frozen = type->kind == MODEL_TYPE_TUPLE ? in_schema
                                                  : type->frozen && type->kind != MODEL_TYPE_VECTOR;
+
     if (frozen)
         base_buf_add_str(out, "frozen<");
     if (type->kind == MODEL_TYPE_UDT)
         base_buf_record(out, modeli_put_identifier(out, type->name));
     else
         base_buf_add_str(out, model_type_traits[type->kind]->name);
+
     if (type->kind != MODEL_TYPE_UDT && type->param_count) {
         for (uint32_t i = 0; i < type->param_count; i++) {
             base_buf_add_str(out, i ? ", " : "<");
@@ -134,6 +136,7 @@ static int print(const struct model_type *type, bool in_schema, struct base_buf 
             base_buf_addf(out, ", %u", type->dimension);
         base_buf_add_str(out, ">");
     }
+
     if (frozen)
         base_buf_add_str(out, ">");
     return base_buf_end_or_undo(out, start);
@@ -201,13 +204,16 @@ copy_with_params(struct base_arena *arena, const struct model_type *type, bool d
         base_arena_alloc(arena, (type->param_count + 1) * sizeof *params);
     if (!copy || !params)
         return NULL;
+
     *copy = *type;
     copy->params = params;
     for (uint32_t i = 0; i < type->param_count; i++)
         if (!(params[i] = each(arena, type->params[i])))
             return NULL;
+
     if (!deep || type->kind != MODEL_TYPE_UDT)
         return copy;
+
     struct base_slice *names = base_arena_alloc(arena, (type->param_count + 1) * sizeof *names);
     if (!names || base_arena_copy(arena, type->keyspace, &copy->keyspace) != BASE_OK ||
         base_arena_copy(arena, type->name, &copy->name) != BASE_OK)
@@ -308,6 +314,7 @@ static bool can_read(const struct model_type *new_type, const struct model_type 
         return false;
     if (new_type->kind == MODEL_TYPE_BLOB && r == MODELI_COMPATIBLE_AS_FIELD)
         return true;
+
     if (model_type_is_collection(new_type) || model_type_is_collection(old_type)) {
         if (new_type->kind != old_type->kind || new_type->frozen != old_type->frozen)
             return false;
@@ -316,6 +323,7 @@ static bool can_read(const struct model_type *new_type, const struct model_type 
                (new_type->kind != MODEL_TYPE_MAP ||
                 can_read(new_type->params[1], old_type->params[1], r));
     }
+
     if (new_type->kind == MODEL_TYPE_TUPLE && old_type->kind == MODEL_TYPE_TUPLE) {
         if (new_type->param_count < old_type->param_count)
             return false;
@@ -325,6 +333,7 @@ static bool can_read(const struct model_type *new_type, const struct model_type 
                 return false;
         return true;
     }
+
     if (r == MODELI_COMPATIBLE_ON_DISK &&
         !modeli_vector_element_size(new_type) != !modeli_vector_element_size(old_type))
         return false;

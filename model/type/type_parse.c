@@ -50,10 +50,12 @@ static int parse_identifier(struct parser *p, struct base_slice *out, bool *quot
     skip_whitespace(p);
     size_t start = p->at;
     *quoted = accept_char(p, '"');
+
     uint8_t *name = base_arena_alloc_aligned(p->arena, p->text.len - start + 1, 1);
     size_t len = 0;
     if (!name)
         return no_memory(p);
+
     if (*quoted) {
         for (;;) {
             if (p->at >= p->text.len)
@@ -70,6 +72,7 @@ static int parse_identifier(struct parser *p, struct base_slice *out, bool *quot
             name[len++] = c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c;
         }
     }
+
     if (len == 0)
         return report_syntax_error(p, "a type's name");
     *out = base_slice(name, len);
@@ -242,12 +245,14 @@ static int parse_one(struct parser *p, const struct model_type **out)
     if (accept_char(p, '\''))
         return base_err_set(p->err, BASE_E_INVALID,
                             "custom types (a Java class in quotes) are not supported");
+
     BASE_TRY(parse_identifier(p, &name, &quoted));
     if (accept_char(p, '.')) {
         keyspace = name;
         BASE_TRY(parse_identifier(p, &name, &quoted));
         return resolve_user_type(p, keyspace, name, out);
     }
+
     if (!quoted && accept_char(p, '<')) {
         if (base_slice_equal(name, BASE_SLICE_LIT("frozen")))
             return frozen(p, out);
@@ -262,6 +267,7 @@ static int parse_one(struct parser *p, const struct model_type **out)
         return base_err_set(p->err, BASE_E_SYNTAX, "type %.*s does not accept parameters",
                             BASE_SLICE_ARG(name));
     }
+
     *out = quoted ? NULL : scalar_by_name(name);
     return *out ? BASE_OK : resolve_user_type(p, keyspace, name, out);
 }

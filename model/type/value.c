@@ -13,6 +13,7 @@ bool model_elements_begin(struct model_elements *it, const struct model_type *ty
 {
     struct base_slice count;
     *it = (struct model_elements){.reader = base_reader(value), .kind = type->kind};
+
     switch (type->kind) {
     case MODEL_TYPE_LIST:
     case MODEL_TYPE_SET:
@@ -27,10 +28,12 @@ bool model_elements_begin(struct model_elements *it, const struct model_type *ty
         if (type->kind == MODEL_TYPE_MAP)
             it->left *= 2;
         return it->left <= value.len / 4;
+
     case MODEL_TYPE_TUPLE:
     case MODEL_TYPE_UDT:
         it->left = value.len ? type->param_count : 0;
         return true;
+
     case MODEL_TYPE_VECTOR:
         it->left = type->dimension;
         it->fixed_size = (uint32_t)modeli_vector_element_size(type->params[0]);
@@ -57,8 +60,10 @@ bool model_elements_next(struct model_elements *it, struct base_slice *element, 
     *is_null = false;
     if (it->left == 0)
         return false;
+
     if (it->kind == MODEL_TYPE_VECTOR)
         return next_vector_element(it, element);
+
     it->left--;
     if (!base_get_raw(&it->reader, 4, &len))
         return false;
@@ -66,6 +71,7 @@ bool model_elements_next(struct model_elements *it, struct base_slice *element, 
     bool is_field = it->kind == MODEL_TYPE_TUPLE || it->kind == MODEL_TYPE_UDT;
     if (size < -1 && !is_field) /* some drivers send -2 for an unset field */
         return false;
+
     *is_null = size < 0;
     if (size > 0 && !base_get_raw(&it->reader, (size_t)size, element))
         return false;
@@ -116,8 +122,10 @@ static int validate_elements(const struct model_type *type, struct base_slice va
 {
     struct model_elements it;
     const bool nulls = model_type_has_fields(type);
+
     if (!model_elements_begin(&it, type, value))
         return report_invalid(type, err, "length does not match the element count", 0);
+
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
@@ -126,6 +134,7 @@ static int validate_elements(const struct model_type *type, struct base_slice va
         if (is_null && !nulls)
             return report_invalid(type, err, "null is not allowed inside a collection: element ",
                                   i + 1);
+
         int rc =
             is_null ? BASE_OK : model_value_validate(model_type_element(type, i), element, err);
         if (rc != BASE_OK) {
@@ -134,6 +143,7 @@ static int validate_elements(const struct model_type *type, struct base_slice va
                                  modeli_format_type(type, text, sizeof text), i + 1);
         }
     }
+
     if (base_reader_left(&it.reader))
         return report_invalid(
             type, err, "unexpected bytes after the last element: ", base_reader_left(&it.reader));
@@ -228,9 +238,12 @@ int modeli_element_end(const struct model_type *parent, const struct model_type 
         base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
         return BASE_OK;
     }
+
+    /* In a vector, an element of variable size needs its length inserted before it. */
     size_t fixed = modeli_vector_element_size(type), size = out->len - at;
     if (fixed)
         return size == fixed ? BASE_OK : BASE_E_INVALID; /* rejects the empty value */
+
     uint8_t bytes[9];
     struct base_buf len = base_buf_fixed(bytes, sizeof bytes);
     int rc = modeli_uvint_put(&len, size);
@@ -282,8 +295,10 @@ static int split_entries(const struct model_type *type, struct base_slice value,
     struct base_slice ignored;
     bool is_null;
     *sorted = true;
+
     if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
+
     for (uint32_t i = 0; i < count; i++) {
         const uint8_t *from = it.reader.p;
         if (!model_elements_next(&it, &entries[i].key, &is_null) || is_null)
@@ -291,6 +306,7 @@ static int split_entries(const struct model_type *type, struct base_slice value,
         if (type->kind == MODEL_TYPE_MAP &&
             (!model_elements_next(&it, &ignored, &is_null) || is_null))
             return BASE_E_CORRUPT;
+
         entries[i].serialized = base_slice(from, (size_t)(it.reader.p - from));
         entries[i].index = i;
         if (i && model_value_compare(type->params[0], entries[i - 1].key, entries[i].key) >= 0)
@@ -304,11 +320,13 @@ int modeli_collection_sort(const struct model_type *type, struct base_buf *out, 
     BASE_ASSERT(type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP);
     if (out->len - start < 4)
         return BASE_E_CORRUPT;
+
     uint32_t count = base_get_be32(out->data + start), kept = 0;
     if (count < 2)
         return BASE_OK;
     if (count > (out->len - start) / 4)
         return BASE_E_CORRUPT;
+
     uint8_t *copy = NULL;
     bool sorted;
     struct entry *entries = malloc(count * sizeof *entries);
@@ -318,11 +336,13 @@ int modeli_collection_sort(const struct model_type *type, struct base_buf *out, 
                            &sorted);
     if (rc != BASE_OK || sorted)
         goto out;
+
     qsort_r(entries, count, sizeof *entries, compare_entries, (void *)(uintptr_t)type->params[0]);
     if (!(copy = malloc(out->len - start))) {
         rc = BASE_E_NOMEM;
         goto out;
     }
+
     uint8_t *p = copy + 4;
     for (uint32_t i = 0; i < count; i++) {
         /* Among duplicates, a set keeps the first and a map keeps the last. */
@@ -335,6 +355,7 @@ int modeli_collection_sort(const struct model_type *type, struct base_buf *out, 
         p += entries[i].serialized.len;
         kept++;
     }
+
     base_put_be32(copy, kept);
     memcpy(out->data + start, copy, (size_t)(p - copy));
     out->len = start + (size_t)(p - copy);
@@ -353,15 +374,18 @@ static int normalize(const struct model_type *type, struct base_slice value, str
     const bool counted = !fields && type->kind != MODEL_TYPE_VECTOR;
     size_t start = out->len;
     struct model_duration duration;
+
     if (type->kind == MODEL_TYPE_DURATION && value.len) /* its vints may not be minimal */
         return model_duration_decode(value, &duration) ? model_duration_encode(&duration, out)
                                                        : BASE_E_CORRUPT;
     if (modeli_is_scalar(type))
         return base_buf_put_slice(out, value);
+
     if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
     if (counted)
         BASE_TRY(base_buf_put(out, value.data, 4));
+
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
@@ -373,10 +397,12 @@ static int normalize(const struct model_type *type, struct base_slice value, str
             BASE_TRY(base_buf_put(out, "\xff\xff\xff\xff", 4));
             continue;
         }
+
         BASE_TRY(modeli_element_begin(type, out));
         BASE_TRY(normalize(inner, element, out));
         BASE_TRY(modeli_element_end(type, inner, out, at));
     }
+
     const bool is_sorted = type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP;
     return is_sorted ? modeli_collection_sort(type, out, start) : BASE_OK;
 }

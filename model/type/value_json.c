@@ -111,6 +111,7 @@ static int read_array(struct from_json *f, const struct model_type *type, uint32
         BASE_TRY(base_json_next(&f->reader, &token, f->err));
         if (token.kind == BASE_JSON_ARRAY_END)
             return BASE_OK;
+
         if (*count == count_max)
             return base_err_set(f->err, BASE_E_INVALID, "too many elements for %s: expected %u",
                                 model_type_traits[type->kind]->name, count_max);
@@ -118,6 +119,7 @@ static int read_array(struct from_json *f, const struct model_type *type, uint32
             BASE_TRY(modeli_explain(type, base_buf_put(out, "\xff\xff\xff\xff", 4), f->err));
             continue;
         }
+
         const int rc = read_element(f, type, type->params[is_tuple ? *count : 0], &token, out);
         if (rc != BASE_OK)
             return base_err_wrap(f->err, rc, "element %u", *count + 1);
@@ -238,16 +240,19 @@ static int read_fields(struct from_json *f, const struct model_type *type, struc
 {
     struct base_json_token token;
     char name[100];
+
     for (;;) {
         BASE_TRY(base_json_next(&f->reader, &token, f->err));
         if (token.kind == BASE_JSON_OBJECT_END)
             return BASE_OK;
+
         BASE_TRY(read_string(f, type, &token));
         modeli_format_bytes(base_buf_view(&f->text), name, sizeof name);
         uint32_t i = find_field(f, type, base_buf_view(&f->text));
         if (i == UINT32_MAX)
             return base_err_set(f->err, BASE_E_INVALID, "user type %.*s has no field '%s'",
                                 BASE_SLICE_ARG(type->name), name);
+
         fields[i] = (struct field){values->len, 0};
         int rc = base_json_next(&f->reader, &token, f->err);
         if (rc == BASE_OK && token.kind == BASE_JSON_NULL)
@@ -295,16 +300,19 @@ static int read_value(struct from_json *f, const struct model_type *type,
 {
     uint32_t count = 0,
              wanted = type->kind == MODEL_TYPE_TUPLE ? type->param_count : type->dimension;
+
     if (token->kind == BASE_JSON_STRING && f->rules == MODEL_JSON_OF_CQL && !f->is_embedded &&
         !modeli_is_scalar(type))
         return read_embedded_document(f, type, token, out);
     f->is_embedded = false;
+
     if (modeli_is_scalar(type))
         return read_scalar(f, type, token, out);
     if (model_type_is_collection(type))
         return read_collection(f, type, token, out);
     if (type->kind == MODEL_TYPE_UDT)
         return read_udt(f, type, token, out);
+
     if (token->kind != BASE_JSON_ARRAY)
         return report_invalid(f, type, token->text);
     BASE_TRY(read_array(f, type, wanted, out, &count));

@@ -122,8 +122,10 @@ static int vector_from_blob(const struct model_type *type, struct base_slice blo
             err, BASE_E_INVALID, "a vector of %u dimensions is a BLOB of %zu bytes, not %zu%s",
             (unsigned)type->dimension, len, blob.len,
             blob.len == 2 * len ? "; if it holds float64, convert it with astype('float32')" : "");
+
     BASE_TRY(base_err_explain(err, base_buf_reserve(out, len), "vector"));
     uint8_t *serialized = out->data + out->len;
+
     for (size_t at = 0; at < len; at += sizeof(float)) {
         const uint32_t bits = base_get_le32(blob.data + at);
         if ((bits & exponent) == exponent)
@@ -138,6 +140,7 @@ int model_value_from_sql(const struct model_type *type, const struct model_sql_v
                          struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
+
     if (!modeli_is_scalar(type)) {
         if (in->kind == MODEL_SQL_BLOB && type->kind == MODEL_TYPE_VECTOR &&
             type->params[0]->kind == MODEL_TYPE_FLOAT)
@@ -149,6 +152,7 @@ int model_value_from_sql(const struct model_type *type, const struct model_sql_v
     const int rc = convert(type, in, out);
     if (BASE_LIKELY(rc == BASE_OK))
         return BASE_OK;
+
     out->len = start;
     if (rc != BASE_E_INVALID)
         return modeli_report_error(type, rc, err);
@@ -227,6 +231,7 @@ int model_operand_from_sql(const struct model_type *type, const struct model_sql
     size_t start = out->len;
     int rc = BASE_OK;
     *operand = MODEL_OPERAND_EXACT;
+
     if (in->kind == MODEL_SQL_NULL || (in->kind == MODEL_SQL_REAL && isnan(in->real)))
         *operand = MODEL_OPERAND_NONE; /* SQLite treats NaN as NULL */
     else if (!modeli_is_scalar(type))
@@ -239,8 +244,10 @@ int model_operand_from_sql(const struct model_type *type, const struct model_sql
         rc = convert_text_operand(type, in->bytes, operand, out);
     else
         rc = from_blob(type, in->bytes, out);
+
     if (rc == BASE_OK)
         return BASE_OK;
+
     out->len = start;
     *operand = rc == BASE_E_INVALID ? MODEL_OPERAND_ABOVE_ALL : MODEL_OPERAND_NONE;
     return rc == BASE_E_INVALID ? BASE_OK : modeli_report_error(type, rc, err);
@@ -263,10 +270,12 @@ int model_value_to_sql(const struct model_type *type, struct base_slice value,
     const struct modeli_kind *kind = modeli_kind_of(type);
     const size_t size = kind->traits.size, start = scratch->len;
     *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
+
     if (size && value.len != size)
         return value.len == 0 && modeli_type_has_empty(type)
                    ? BASE_OK /* NULL is the closest to CQL's empty value */
                    : report_corrupt(type, value, err);
+
     switch (kind->traits.sql) {
     case MODEL_SQL_INTEGER:
         out->kind = MODEL_SQL_INTEGER;
@@ -285,6 +294,7 @@ int model_value_to_sql(const struct model_type *type, struct base_slice value,
     default:
         break;
     }
+
     if (kind->traits.textual) {
         if (BASE_UNLIKELY(!base_ascii_valid(value)) && kind->invalid_reason(value))
             return report_corrupt(type, value, err);
@@ -292,6 +302,8 @@ int model_value_to_sql(const struct model_type *type, struct base_slice value,
         out->bytes = value;
         return BASE_OK;
     }
+
+    /* All other values are printed: scalars as text, and the others as JSON. */
     if (value.len == 0 && modeli_type_has_empty(type))
         return BASE_OK;
     const bool scalar = modeli_is_scalar(type);

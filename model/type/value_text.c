@@ -52,6 +52,7 @@ static int read_field(const struct model_type *tuple, const struct model_type *t
         return model_element_put(tuple, type, (struct base_slice){0}, true, out);
     if (!modeli_is_scalar(type) && type->kind != MODEL_TYPE_TUPLE)
         return BASE_E_INVALID;
+
     base_buf_init(&plain, text.len + 2);
     base_buf_init(&value, out->len_max);
     if (modeli_is_blob(type))
@@ -63,11 +64,13 @@ static int read_field(const struct model_type *tuple, const struct model_type *t
         i += is_escape;
         base_buf_add_u8(&plain, text.data[i]);
     }
+
     int rc = base_buf_end(&plain);
     if (rc == BASE_OK)
         rc = read_text(type, base_buf_view(&plain), &value);
     if (rc == BASE_OK)
         rc = model_element_put(tuple, type, base_buf_view(&value), false, out);
+
     base_buf_fini(&plain);
     base_buf_fini(&value);
     return rc;
@@ -148,15 +151,18 @@ static int put_json_scalar(const struct model_type *type, struct base_slice valu
     const struct modeli_kind *kind = modeli_kind_of(type);
     if (model_value_validate(type, value, NULL) != BASE_OK)
         return BASE_E_CORRUPT;
+
     if (kind->traits.textual)
         return base_json_put_string(out, value);
     if (modeli_is_blob(type) && value.len == 0)
         return base_buf_put_str(out, "\"0x\"");
+
     quoted = quoted || value.len == 0 || !(kind->traits.number || type->kind == MODEL_TYPE_BOOLEAN);
     const double real = !quoted && kind->to_real ? kind->to_real(value) : 0;
     if (!isfinite(real) && (style == MODELI_JSON_SQL || style == MODELI_JSON_RESULT))
         return base_buf_put_str(out, isnan(real) ? "null" : real > 0 ? "9e999" : "-9e999");
     quoted = quoted || (!isfinite(real) && style == MODELI_JSON_LOSSLESS);
+
     if (quoted)
         BASE_TRY(base_buf_put_u8(out, '"'));
     if (value.len)
@@ -212,6 +218,7 @@ static int put_element(const struct model_type *type, uint32_t i, struct base_sl
 {
     const bool is_map = type->kind == MODEL_TYPE_MAP, is_key = is_map && i % 2 == 0;
     const struct model_type *inner = model_type_element(type, i);
+
     if (i != 0)
         BASE_TRY(base_buf_put_str(out, is_map && !is_key ? ": " : ", "));
     if (type->kind == MODEL_TYPE_UDT) {
@@ -219,6 +226,7 @@ static int put_element(const struct model_type *type, uint32_t i, struct base_sl
                                              : put_field_name(type->field_names[i], style, out));
         BASE_TRY(base_buf_put_str(out, ": "));
     }
+
     if (is_null)
         return may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     if (is_key && style != MODELI_CQL_LITERAL)
@@ -238,11 +246,13 @@ static int put_elements(const struct model_type *type, struct base_slice value,
         brackets = "{}";
     if (style == MODELI_CQL_LITERAL && type->kind == MODEL_TYPE_TUPLE)
         brackets = "()";
+
     const bool fields = model_type_has_fields(type);
     struct model_elements it;
     uint32_t i = 0;
     if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
+
     BASE_TRY(base_buf_put(out, brackets, 1));
     for (; it.left; i++) {
         struct base_slice element;
@@ -251,6 +261,7 @@ static int put_elements(const struct model_type *type, struct base_slice value,
             return BASE_E_CORRUPT;
         BASE_TRY(put_element(type, i, element, is_null, style, out));
     }
+
     for (; fields && i < type->param_count; i++)
         BASE_TRY(put_element(type, i, (struct base_slice){0}, true, style, out));
     if (base_reader_left(&it.reader))

@@ -20,6 +20,7 @@ int model_view_scan_prepare_read(struct model_view_scan *scan, int64_t after, in
 {
     cmd->now_s = MODELI_VIEW_READ_TIME_S;
     cmd->slices = model_slices_all;
+
     if (scan->ckey.len) { /* resume after the last row */
         scan->ckey.data[scan->ckey.len - 1] = MODEL_KEY_AFTER;
         scan->rest = (struct model_range){.lo = base_buf_view(&scan->ckey)};
@@ -27,10 +28,12 @@ int model_view_scan_prepare_read(struct model_view_scan *scan, int64_t after, in
         cmd->pkey = base_buf_view(&scan->pkey);
         return BASE_OK;
     }
+
     cmd->token_after = after;
     cmd->token_upto = upto;
     if (scan->pkey.len == 0)
         return BASE_OK;
+
     if (!scan->start.data)
         base_buf_init(&scan->start, MODEL_PKEY_LEN_MAX + 16);
     base_buf_reset(&scan->start);

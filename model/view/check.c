@@ -148,6 +148,7 @@ int model_view_check_row(struct model_view_check *check, const struct model_view
     struct comparison c = {.check = check, .base.deletion = MODEL_DELETION_NONE};
     struct base_arena arena;
     int rc = BASE_E_CORRUPT;
+
     base_arena_init(&arena);
     if (model_row_decode(found->row, &c.found) &&
         (!base->row.len || model_row_decode(base->row, &c.base))) {
@@ -156,9 +157,11 @@ int model_view_check_row(struct model_view_check *check, const struct model_view
             .pkey = base->pkey, .ckey = base->ckey, .after = base->row, .deletion = c.deletion};
         rc = modeli_view_locate_row(&check->writer, &change, &arena, &c.expected, err);
     }
+
     if (rc == BASE_OK)
         rc = compare_rows(check, &c, found, &arena);
     base_arena_fini(&arena);
+
     if (rc != BASE_OK)
         return base_err_set(err, rc, "check a row of materialized view %.*s.%.*s: %s",
                             BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),

@@ -71,9 +71,11 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
     const struct model_column *columns = table->columns + table->partition_key_count;
     struct model_row head;
     struct base_reader in = base_reader(c->input->ckey);
+
     if (row.len && !model_row_decode(row, &head))
         return report_corrupt(c);
     c->originals = row.len ? head.originals : (struct base_slice){0};
+
     if (row.len && head.originals.len) {
         in = base_reader(head.originals);
         for (size_t i = 0; i < table->clustering_count; i++)
@@ -81,6 +83,7 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
                 return report_corrupt(c);
         return BASE_OK;
     }
+
     for (size_t i = 0; i < table->clustering_count; i++) {
         struct base_buf value;
         uint8_t position = 0;
@@ -123,16 +126,20 @@ static int encode_key(struct change *c, const struct model_table *table,
     const size_t first = table->partition_key_count, end = first + table->clustering_count;
     struct base_buf pk, pkey, ckey, originals;
     bool exact = true;
+
     base_buf_init_in_arena(&pk, c->arena, MODEL_KEY_LEN_MAX);
     base_buf_init_in_arena(&pkey, c->arena, MODEL_PKEY_LEN_MAX);
     base_buf_init_in_arena(&ckey, c->arena, MODEL_CKEY_LEN_MAX);
     base_buf_init_in_arena(&originals, c->arena, MODEL_CKEY_LEN_MAX);
+
     BASE_TRY(model_pk_compose(values, first, &pk, c->err));
     for (size_t i = first; i < end; i++)
         BASE_TRY(model_ckey_put(table->columns[i].type, table->columns[i].descending, values[i],
                                 &ckey, &exact, c->err));
+
     for (size_t i = first; !exact && i < end; i++)
         base_buf_add_bytes(&originals, values[i]);
+
     if (base_buf_end(&originals) != BASE_OK || model_ckey_end(MODEL_KEY_AT, &ckey) != BASE_OK ||
         model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
         return report_no_memory(c);
@@ -345,18 +352,22 @@ static int put_view_row(struct change *c, const struct place *to, const struct m
     struct model_row_builder row;
     if (c->input->after.len && !model_row_decode(c->input->after, &head))
         return report_corrupt(c);
+
     struct written_cursor *written = open_written_cursors(c);
     if (!written)
         return report_no_memory(c);
+
     struct model_row header = head;
     header.row_ts = c->input->after.len ? head.row_ts : c->input->deletion.ts;
     if (place)
         header = (struct model_row){.row_ts = place->ts};
     header.deletion = c->input->deletion;
     header.originals = to->originals;
+
     int rc = model_row_begin_like(&row, out, &header);
     if (rc == BASE_OK && place)
         rc = model_row_put_cell(&row, place);
+
     struct model_cells it = model_cells_begin(&head);
     struct model_cell cell;
     int more = 0;
@@ -364,6 +375,7 @@ static int put_view_row(struct change *c, const struct place *to, const struct m
         if (select_cell(c, full_row, &cell) &&
             (full_row || !cell.path.len || was_element_written(c, written, &cell)))
             rc = model_row_put_cell(&row, &cell);
+
     if (rc == BASE_OK && more < 0)
         return report_corrupt(c);
     if (rc == BASE_OK)
@@ -414,6 +426,7 @@ static int encode_tie_breakers(struct change *c, const struct model_cell *cell,
     uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
     if (!p)
         return report_no_memory(c);
+
     if (!cell || !has_value(cell)) {
         *end++ = ORDER_DEAD;
     } else {
@@ -428,6 +441,7 @@ static int encode_tie_breakers(struct change *c, const struct model_cell *cell,
             memcpy(end, cell->value.data, cell->value.len);
         end += cell->value.len;
     }
+
     *out = base_slice(p, (size_t)(end - p));
     return BASE_OK;
 }
@@ -462,15 +476,18 @@ static int remove_stale_row(struct change *c, struct base_slice version,
     struct place old;
     struct model_row_builder row;
     struct base_buf out;
+
     BASE_TRY(find_version_view_key(c, version, cell->value, &old));
     if (!old.exists || (now->exists && base_slice_equal(old.pkey, now->pkey) &&
                         base_slice_equal(old.ckey, now->ckey)))
         return BASE_OK;
+
     const struct model_cell place = {.column = MODEL_COLUMN_VIEW_LIVENESS,
                                      .flags = MODEL_CELL_DEAD,
                                      .ts = ts,
                                      .path = order,
                                      .local_s = get_removal_time(c)};
+
     base_buf_init_in_arena(&out, c->arena, 256 + MODEL_CKEY_LEN_MAX);
     if (model_row_begin(&row, &out, ts) != BASE_OK || model_row_put_cell(&row, &place) != BASE_OK)
         return report_no_memory(c);
@@ -517,18 +534,21 @@ static int update_with_moving_column(struct change *c)
     struct place at;
     struct base_slice order;
     int64_t ts;
+
     BASE_TRY(find_current_view_key(c, &now, &at, &ts, &order));
     if (had_value && !input->full_row)
         BASE_TRY(remove_stale_row(c, input->before, &before, &at, ts, order));
     for (size_t i = 0; i < input->written_count; i++)
         if (find_moving_cell(c, input->written[i], &cell) && has_value(&cell))
             BASE_TRY(remove_stale_row(c, input->written[i], &cell, &at, ts, order));
+
     if (!at.exists)
         return BASE_OK;
     bool full_row =
         input->full_row || by_spelling || !had_value || model_cell_compare(&before, &now) != 0;
     if (!full_row && !input->deletes && !selects_written_column(c))
         return BASE_OK;
+
     const struct model_cell place = {.column = MODEL_COLUMN_VIEW_LIVENESS,
                                      .flags = now.flags & MODEL_CELL_EXPIRING,
                                      .ts = ts,
@@ -588,11 +608,13 @@ static int mark_written_columns(struct change *c)
     c->written = base_arena_zalloc(c->arena, c->writer->table->column_count / 8 + 1);
     if (!c->written)
         return report_no_memory(c);
+
     for (size_t i = 0; i < c->input->written_count; i++) {
         struct model_row head;
         struct model_cell cell;
         if (!model_row_decode(c->input->written[i], &head))
             return report_corrupt(c);
+
         struct model_cells it = model_cells_begin(&head);
         while (model_cells_next(&it, &cell) > 0) {
             const struct model_column *column =

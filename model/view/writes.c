@@ -129,6 +129,7 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
                               new_deletion, model_deletion_max(walk->old_range_deletion,
                                                                walk->partition.deletion));
     bool deletes = !model_deletion_is_none(new_deletion);
+
     size_t first, n = 1; /* versions[0] is the old row */
     walk->versions[0] = before;
     for (; walk->row_at < walk->written.row_count &&
@@ -138,8 +139,11 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
         deletes |= walk->versions[n].len && (walk->versions[n].data[0] & MODEL_ROW_DELETION);
         n++;
     }
+
     if (n == 1 && model_deletion_is_none(new_deletion))
         return BASE_OK; /* the row was read but the write does not affect it */
+
+    /* The merge takes the old row only if there is one. */
     first = before.len == 0;
     BASE_ASSERT(n <= walk->written.row_count + 1);
     base_buf_reset(&walk->after);
@@ -151,6 +155,7 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
     if (rc != BASE_OK)
         return base_err_set(walk->err, rc, "update materialized views for a row of table %.*s: %s",
                             BASE_SLICE_ARG(walk->writer->table->name), base_err_describe(rc));
+
     const struct modeli_view_change change = {.pkey = walk->pkey,
                                               .ckey = ckey,
                                               .before = before,
@@ -167,15 +172,18 @@ static int update_views_for_row(struct walk *walk, struct base_slice ckey, struc
 static int walk_rows(struct walk *walk)
 {
     const struct model_mutation_parts *w = &walk->written;
+
     BASE_TRY(walk->before->ops->partition(walk->before, &walk->partition, walk->err));
     if (walk->partition.pkey.len == 0)
         walk->partition.deletion = MODEL_DELETION_NONE;
     else
         BASE_TRY(walk->before->ops->next(walk->before, &walk->item, walk->err));
+
     for (;;) {
         bool old = walk->item.kind != MODEL_ITEM_END, more = walk->row_at < w->row_count;
         if (!old && !more)
             return BASE_OK;
+
         if (!old || (more && base_slice_compare(walk->item.ckey, w->rows[walk->row_at].ckey) > 0)) {
             BASE_TRY(
                 update_views_for_row(walk, w->rows[walk->row_at].ckey, (struct base_slice){0}));

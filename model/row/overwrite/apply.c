@@ -137,10 +137,12 @@ static int raise_cells(struct raiser *r, const struct model_row *row,
     struct model_cell cell;
     int64_t column = -1, floor_us = row_floor_us;
     int more;
+
     if (stored->cells.len) {
         cursor.it = model_cells_begin(stored);
         advance_cursor(&cursor);
     }
+
     while ((more = model_cells_next(&it, &cell)) > 0) {
         const enum kind kind = cell.flags & MODEL_CELL_COMPLEX_DELETION ? KIND_DELETION
                                : cell.flags & MODEL_CELL_DEAD           ? KIND_DEAD_CELL
@@ -149,12 +151,14 @@ static int raise_cells(struct raiser *r, const struct model_row *row,
             /* Omit the cell of a dropped column. If it were raised above the time of the DROP, it
              * would reappear when the column is added again. */
             continue;
+
         if (cell.column != column) {
             floor_us = max_time(row_floor_us, seek_column(&cursor, cell.column));
             floor_us =
                 max_time(floor_us, model_overwrite_find_drop_time(r->rule->table, cell.column));
         }
         column = cell.column;
+
         cell.ts =
             raise_time(r, kind, cell.ts, max_time(floor_us, find_replaced_time(&cursor, &cell)));
         if (kind == KIND_DELETION)
@@ -179,8 +183,10 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     struct model_row_builder builder;
     struct base_buf visible, raised;
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
+
     if (r->rule->time != MODEL_OVERWRITE_LATER_OF_BOTH)
         BASE_TRY(modeli_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena));
+
     const bool is_all_visible = model_deletion_is_none(own_deletion) &&
                                 encoded->len > MODEL_ROW_HEAD_LEN &&
                                 !(encoded->data[0] & ~MODEL_ROW_LIVENESS);
@@ -190,10 +196,13 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     }
     if (encoded->len == 0)
         return BASE_OK;
+
     if (!model_row_decode(*encoded, &row) ||
         (stored_row.len &&
          !(model_row_decode(stored_row, &stored) && model_row_stats(stored_row, &stats))))
         return BASE_E_CORRUPT;
+
+    /* The row's own deletion is raised first, because its data must end up above it. */
     struct model_row header = row;
     header.deletion = raise_deletion(r, row.deletion, max_time(floor_us, stats.ts_max));
     floor_us = max_time(floor_us, max_time(header.deletion.ts, stored.deletion.ts));
@@ -201,6 +210,7 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     header.row_ts = row.flags & MODEL_ROW_LIVENESS
                         ? raise_time(r, KIND_VALUE, row.row_ts, marker_floor_us)
                         : raise_time(r, KIND_DEAD_CELL, row.row_ts, floor_us);
+
     base_buf_init_in_arena(&raised, r->arena, SIZE_MAX / 2);
     BASE_TRY(model_row_begin_like(&builder, &raised, &header));
     BASE_TRY(raise_cells(r, &row, &stored, floor_us, &builder));
@@ -224,15 +234,19 @@ static int raise_mutation(struct raiser *r, const struct model_mutation *m, stru
     struct model_mutation_parts parts;
     BASE_TRY(model_mutation_list_parts(m, 1, r->arena, &parts));
     struct model_range_deletion *ranges = parts.ranges;
+
     const struct model_deletion deletion = raise_deletion(r, m->deletion, r->stored.deletion.ts);
     const int64_t partition_us = max_time(deletion.ts, r->stored.deletion.ts);
     struct base_slice static_row = m->static_row;
     size_t row_count = 0;
+
     if (static_row.len)
         BASE_TRY(raise_row(r, &static_row, r->stored.static_row, m->deletion, partition_us));
+
     for (struct model_range_deletion *range = ranges; range < ranges + m->range_count; range++)
         range->deletion =
             raise_deletion(r, range->deletion, find_deletion(&r->stored, range->lo, range->hi).ts);
+
     for (size_t i = 0; i < m->row_count; i++) {
         struct model_mutation_row_part *row = &parts.rows[row_count];
         *row = parts.rows[i];
@@ -242,10 +256,12 @@ static int raise_mutation(struct raiser *r, const struct model_mutation *m, stru
             if (base_slice_compare(ranges[k].lo, row->ckey) < 0 &&
                 base_slice_compare(row->ckey, ranges[k].hi) < 0)
                 floor_us = max_time(floor_us, ranges[k].deletion.ts);
+
         BASE_TRY(raise_row(r, &row->row, find_stored_row(r, row->ckey),
                            find_deletion(m, row->ckey, row->ckey), floor_us));
         row_count += row->row.len > 0;
     }
+
     return model_mutation_put(out, m->table_id, m->pkey, deletion, static_row, ranges,
                               m->range_count, parts.rows, row_count);
 }
@@ -282,13 +298,17 @@ int model_overwrite_apply(struct base_slice mutation, const struct model_overwri
     struct model_mutation m;
     struct base_buf raised;
     *out = mutation;
+
     int rc = decode_mutation(mutation, &m) ? merge_summaries(&r) : BASE_E_CORRUPT;
     if (rule->has_floor && rule->floor_us < INT64_MAX)
         r.stored.deletion.ts = max_time(r.stored.deletion.ts, rule->floor_us);
+
+    /* With nothing stored and no dropped column, no timestamp needs to be raised. */
     if (rc == BASE_OK && rule->time == MODEL_OVERWRITE_OWN_TIME &&
         model_mutation_is_empty(&r.stored) &&
         model_overwrite_find_drop_time(rule->table, 0) == MODEL_TS_NONE)
         return BASE_OK;
+
     base_buf_init_in_arena(&raised, arena, SIZE_MAX / 2);
     if (rc == BASE_OK)
         rc = raise_mutation(&r, &m, &raised);

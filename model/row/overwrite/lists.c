@@ -60,13 +60,16 @@ int modeli_make_footprint_row(const struct model_table *table, struct base_slice
     struct model_row_builder builder;
     struct base_buf bytes;
     uint32_t last_id = 0;
+
     for (size_t i = 0; table && i < table->column_count; i++)
         if (table->columns[i].id > last_id && find_list_type(table, table->columns[i].id))
             last_id = table->columns[i].id;
+
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
     BASE_TRY(model_row_begin(&builder, &bytes, 0));
     if (!is_static)
         BASE_TRY(model_row_put_liveness(&builder, 0, 0));
+
     for (uint32_t id = 1; id <= last_id; id++)
         if (extends_all ? find_list_type(table, id) != NULL
                         : modeli_extends_list(table, written, id))
@@ -158,13 +161,17 @@ int model_overwrite_renumber_lists(const struct model_table *table, struct model
         end = first + 1;
         if (!list || !cells[first].path.len) /* the deletion of the list is no element */
             continue;
+
         while (end < count && cells[end].column == cells[first].column)
             end++;
+
+        /* A list is left alone unless one of its positions lies in the future. */
         BASE_TRY(get_position(list, &cells[first], arena, &least));
         BASE_TRY(get_position(list, &cells[end - 1], arena, &greatest));
         if (model_list_position_ticks(greatest) / 10 <= now_us &&
             (2 * MODEL_LIST_MIDDLE_TICKS - model_list_position_ticks(least)) / 10 <= now_us)
             continue;
+
         *is_changed = true;
         for (size_t i = first; i < end; i++) {
             const int64_t ticks = MODEL_LIST_MIDDLE_TICKS + (int64_t)(i - first);
@@ -182,18 +189,21 @@ static int move_past_stored(const struct model_type *list, struct cells written,
 {
     struct base_uuid position;
     BASE_ASSERT(written.count > 0 && stored.count > 0);
+
     BASE_TRY(get_position(list, &stored.at[step > 0 ? stored.count - 1 : 0], arena, &position));
     int64_t end_ticks = model_list_position_ticks(position);
     for (size_t i = 0; i < written.count; i++) {
         struct model_cell *cell = &written.at[step > 0 ? i : written.count - 1 - i];
         if (bsearch(cell, stored.at, stored.count, sizeof *cell, compare_paths))
             continue;
+
         BASE_TRY(get_position(list, cell, arena, &position));
         const int64_t ticks = model_list_position_ticks(position);
         if ((ticks >= MODEL_LIST_MIDDLE_TICKS) != (step > 0))
             continue;
         if (step > 0 ? ticks > end_ticks : ticks < end_ticks)
             break; /* this element and the remaining ones already lie beyond the stored ones */
+
         end_ticks += step;
         BASE_TRY(set_position(list, cell, model_list_position(end_ticks, position.b + 8), arena));
     }
@@ -207,8 +217,10 @@ int modeli_reposition_list_elements(const struct model_table *table, struct base
     struct cells cells, stored_cells;
     if (!stored.len || !extends_any_list(table, *row))
         return BASE_OK;
+
     BASE_TRY(decode_cells(*row, arena, &head, &cells));
     BASE_TRY(decode_cells(stored, arena, &stored_head, &stored_cells));
+
     for (size_t i = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[i];
         if (!modeli_extends_list(table, *row, column->id))
@@ -221,6 +233,8 @@ int modeli_reposition_list_elements(const struct model_table *table, struct base
         BASE_TRY(move_past_stored(column->type, written, old, -1, arena));
         qsort(written.at, written.count, sizeof *written.at, compare_paths);
     }
+
+    /* The row is encoded again with the new positions. */
     struct model_row_builder builder;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);

@@ -28,16 +28,19 @@ static int shift_row(const struct shifted_source *s, struct base_slice *encoded,
     int more = 0;
     if (!model_row_decode(*encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "read buffered writes: a row is corrupt");
+
     base_buf_reset(copy);
     struct model_cells it = model_cells_begin(&row); /* with the unshifted `row_ts` */
     row.row_ts = shift_time(s, row.row_ts);
     row.deletion.ts = shift_time(s, row.deletion.ts);
+
     int rc = model_row_begin_like(&builder, copy, &row);
     while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
         cell.ts = shift_time(s, cell.ts);
         rc = model_row_put_cell(&builder, &cell);
     }
     BASE_TRY(base_err_explain(err, more < 0 ? BASE_E_CORRUPT : rc, "read buffered writes"));
+
     model_row_end(&builder);
     *encoded = base_buf_view(copy);
     return BASE_OK;

@@ -26,14 +26,17 @@ int model_overwrite_find_slices(const struct model_mutation *all, size_t count,
 {
     size_t n = 0;
     *out = model_slices_all;
+
     for (size_t i = 0; i < count; i++) {
         if (!model_deletion_is_none(all[i].deletion))
             return BASE_OK;
         n += all[i].row_count + all[i].range_count;
     }
+
     struct model_range *ranges = base_arena_alloc(arena, (n + 1) * sizeof *ranges), *next = ranges;
     if (!ranges)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < count; i++) {
         struct model_mutation m = all[i];
         struct model_range_deletion range;
@@ -49,6 +52,7 @@ int model_overwrite_find_slices(const struct model_mutation *all, size_t count,
             *next++ = (struct model_range){range.lo, range.hi};
         }
     }
+
     *out = (struct model_slices){ranges, join_ranges(ranges, n)};
     return BASE_OK;
 }
@@ -92,6 +96,7 @@ int model_overwrite_find_timestamp_range(struct model_source *source, int64_t *o
     struct model_partition partition;
     bool is_valid = true;
     int rc;
+
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         struct model_item item = {.kind = MODEL_ITEM_MARKER, .before = partition.deletion};
@@ -103,6 +108,7 @@ int model_overwrite_find_timestamp_range(struct model_source *source, int64_t *o
         if (rc != BASE_OK)
             break;
     }
+
     *oldest = stats.ts_min;
     *newest = stats.ts_max;
     return rc != BASE_OK || is_valid
@@ -154,12 +160,14 @@ static int strip_row_values(struct summary *s, struct base_slice encoded, struct
     int more = 0;
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+
     base_buf_init_in_arena(&bytes, s->arena, SUMMARY_LEN_MAX);
     int rc = model_row_begin(&builder, &bytes, row.row_ts);
     if (rc == BASE_OK && model_row_liveness_ts(&row) >= s->since_us)
         rc = model_row_put_liveness(&builder, 0, 0);
     if (rc == BASE_OK && row.deletion.ts >= s->since_us)
         rc = model_row_put_deletion(&builder, row.deletion);
+
     struct model_cells it = model_cells_begin(&row);
     while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
         const bool is_recent = cell.ts >= s->since_us;
@@ -173,6 +181,7 @@ static int strip_row_values(struct summary *s, struct base_slice encoded, struct
         if (is_recent || (is_extended && cell.path.len))
             rc = model_row_put_cell(&builder, &stripped);
     }
+
     if (rc == BASE_OK)
         model_row_end(&builder);
     *out = base_buf_view(&bytes);
@@ -232,6 +241,7 @@ static int add_item(struct summary *s, const struct model_item *item)
     struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     if (!add_timestamps(item, &stats))
         return BASE_E_CORRUPT;
+
     const bool has_positions = s->extends_list && item->kind == MODEL_ITEM_ROW;
     if (stats.ts_max >= s->since_us || has_positions) {
         if (s->deletes_partition)
@@ -243,6 +253,7 @@ static int add_item(struct summary *s, const struct model_item *item)
         else
             BASE_TRY(strip_row_values(s, item->row, s->written.static_row, &s->static_row));
     }
+
     if (item->kind != MODEL_ITEM_MARKER)
         return BASE_OK;
     base_buf_reset(&s->last_marker);
@@ -320,15 +331,18 @@ int model_overwrite_summarize(const struct model_table *table, const struct mode
                         .deleted_count = m->range_count,
                         .written = *m,
                         .deletion = MODEL_DELETION_NONE};
+
     *out = (struct base_slice){0};
     base_buf_init(&s.last_marker, SUMMARY_LEN_MAX);
     base_buf_init(&s.ranges, SIZE_MAX / 2);
     base_buf_init(&s.rows, SIZE_MAX / 2);
+
     int rc = describe_failure(list_deleted_ranges(&s), err);
     if (rc == BASE_OK)
         rc = scan_partition(&s, stored, err);
     if (rc == BASE_OK)
         rc = describe_failure(encode_summary(&s, out), err);
+
     base_buf_fini(&s.last_marker);
     base_buf_fini(&s.ranges);
     base_buf_fini(&s.rows);
