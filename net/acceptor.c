@@ -26,6 +26,7 @@ int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_
 {
     union neti_address address = {.v4 = {.sin_family = AF_INET, .sin_port = htons(*port)}};
     socklen_t len = sizeof address.v4;
+
     *out = -1;
     if (inet_pton(AF_INET, host, &address.v4.sin_addr) != 1) {
         address.v6 = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(*port)};
@@ -33,10 +34,12 @@ int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_
         if (inet_pton(AF_INET6, host, &address.v6.sin6_addr) != 1)
             return base_err_set(err, BASE_E_CONFIG, "listen on %s: not a numeric address", host);
     }
+
     int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK), on = 1;
     if (fd < 0)
         return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", host, *port, strerror(errno));
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+
     if (bind(fd, &address.any, len) != 0 || listen(fd, backlog) != 0 ||
         getsockname(fd, &address.any, &len) != 0) {
         bool taken = errno == EADDRINUSE, hint = taken && port_hint;
@@ -47,6 +50,7 @@ int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_
         close(fd);
         return rc;
     }
+
     *out = fd;
     *port = ntohs(address.any.sa_family == AF_INET ? address.v4.sin_port : address.v6.sin6_port);
     return BASE_OK;
@@ -69,15 +73,20 @@ bool neti_acceptor_accept(struct neti_acceptor *acceptor)
 {
     union neti_address from;
     socklen_t len = sizeof from;
+
     if (acceptor->is_full && acceptor->is_full(acceptor)) {
         pause_accepting(acceptor);
         return false;
     }
+
     int fd = net_accept(acceptor->watch.fd, &from.any, &len, SOCK_NONBLOCK);
     if (fd >= 0) {
         acceptor->accepted(acceptor, fd, &from, len);
         return true;
     }
+
+    /* A lack of descriptors or memory would persist, and the loop would spin on the readable
+     * socket. */
     const int errnum = errno;
     if (errnum == EMFILE || errnum == ENFILE || errnum == ENOBUFS || errnum == ENOMEM) {
         neti_loop_record_accept_error(acceptor->loop, errnum);

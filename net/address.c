@@ -8,6 +8,7 @@ int net_address_parse(const char *text, char host[64], uint16_t *port, struct ba
 {
     const char *host_end, *colon;
     const char *start = text;
+
     host[0] = 0;
     if (*text == '[') {
         start = text + 1;
@@ -23,9 +24,11 @@ int net_address_parse(const char *text, char host[64], uint16_t *port, struct ba
             colon = NULL; /* a bare IPv6 address */
         host_end = colon ? colon : text + strlen(text);
     }
+
     size_t len = (size_t)(host_end - start);
     if (len == 0 || len >= 64)
         goto bad;
+
     if (colon) {
         char *end;
         unsigned long value = strtoul(colon + 1, &end, 10);
@@ -33,9 +36,11 @@ int net_address_parse(const char *text, char host[64], uint16_t *port, struct ba
             goto bad;
         *port = (uint16_t)value;
     }
+
     memcpy(host, start, len);
     host[len] = 0;
     return BASE_OK;
+
 bad:
     return base_err_set(
         err, BASE_E_INVALID,

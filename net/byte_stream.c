@@ -87,10 +87,12 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
     struct net_stream_server *server = calloc(1, sizeof *server);
     if (!server)
         return base_err_no_memory(err, "listener");
+
     server->loop = loop;
     server->config = *config;
     server->acceptor.accepted = on_accepted;
     server->port = config->port;
+
     int rc = config->tls.certificate ? open_tls(server, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = net_stream_server_resume(server, err);
@@ -98,6 +100,7 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
         net_stream_server_close(server);
         return rc;
     }
+
     *out = server;
     return BASE_OK;
 }
@@ -159,16 +162,19 @@ static bool begin_tls(struct net_stream *stream)
     struct net_stream_tls *tls = calloc(1, sizeof *tls);
     if (!tls)
         return false;
+
     tls->stream = stream;
     tls->hook.run = on_buffered_data;
     if (gnutls_init(&tls->session, GNUTLS_SERVER | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL) != 0) {
         free(tls);
         return false;
     }
+
     stream->tls = tls;
     stream->handshaking = true;
     gnutls_session_set_ptr(tls->session, tls);
     gnutls_transport_set_int(tls->session, stream->watch.fd);
+
     tls->link = neti_tls_accept(server->tls, tls->session);
     return tls->link && gnutls_priority_set(tls->session, server->priorities) == 0 &&
            gnutls_credentials_set(tls->session, GNUTLS_CRD_CERTIFICATE, server->credentials) == 0;
@@ -217,6 +223,7 @@ static bool advance_handshake(struct net_stream *stream)
             return false;
         tls->broken = true;
     }
+
     bool requires_certificate = stream->server->config.tls.require_client_auth;
     bool refused =
         code >= 0 && requires_certificate && !neti_tls_is_client_trusted(tls->link, tls->session);
@@ -224,6 +231,7 @@ static bool advance_handshake(struct net_stream *stream)
         gnutls_alert_send(tls->session, GNUTLS_AL_FATAL, GNUTLS_A_BAD_CERTIFICATE);
     else if (code < 0)
         gnutls_alert_send_appropriate(tls->session, code);
+
     tls->broken = tls->broken || code < 0 || refused;
     stream->handshaking = false;
     return true;
@@ -269,19 +277,23 @@ static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti
     (void)len;
     struct net_stream_peer peer = {.port = 0};
     int on = 1;
+
     peer.port = neti_address_print(&from->any, peer.address);
     struct net_stream *stream = server->config.accepted(server->config.ctx, &peer);
     if (!stream) {
         close(fd);
         return;
     }
+
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+
     stream->server = server;
     stream->watch.fd = fd;
     stream->watch.ready = on_ready;
     stream->wanted = NET_READABLE;
     stream->undecided = server->tls && server->config.tls_optional;
+
     bool ok = !server->tls || stream->undecided || begin_tls(stream);
     if (!ok || update_watch(stream, NET_READABLE, NULL) != BASE_OK) {
         if (stream->tls)
@@ -298,12 +310,14 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
     struct net_stream_tls *tls = stream->tls;
     ssize_t n;
     BASE_ASSERT(size > 0);
+
     if (!tls) {
         do
             n = recv(stream->watch.fd, out, size, 0);
         while (n < 0 && errno == EINTR);
         return n > 0 ? n : n < 0 && errno == EAGAIN ? 0 : NET_STREAM_END;
     }
+
     if (tls->broken)
         return NET_STREAM_END;
     do
@@ -311,7 +325,10 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
     while (n == GNUTLS_E_INTERRUPTED);
     if (n == GNUTLS_E_AGAIN || (n < 0 && !gnutls_error_is_fatal((int)n)))
         return 0;
+
     tls->broken = n < 0;
+
+    /* GnuTLS may hold decrypted data for which the socket will not become readable again. */
     if (n > 0 && gnutls_record_check_pending(tls->session) > 0 && (stream->wanted & NET_READABLE))
         net_loop_schedule_hook(stream->server->loop, &tls->hook);
     return n > 0 ? n : NET_STREAM_END;

@@ -91,6 +91,7 @@ static bool write_output(struct neti_duplex_server *server)
 {
     const struct neti_duplex_server_config *config = &server->config;
     struct base_buf *out = &server->out;
+
     ssize_t n = 1;
     while (n > 0 && server->out_sent < out->len) {
         n = write_socket(server, out->data + server->out_sent, out->len - server->out_sent);
@@ -98,18 +99,22 @@ static bool write_output(struct neti_duplex_server *server)
             return false;
         server->out_sent += (size_t)n;
     }
+
     const bool is_blocked = n == 0, is_last = (server->flags & NETI_DUPLEX_LAST) != 0;
     const int events = is_blocked ? NET_READABLE | NET_WRITABLE : NET_READABLE;
     if (events != server->watched &&
         net_loop_watch(config->loop, &server->watch, events, NULL) != BASE_OK)
         return false;
     server->watched = events;
+
+    /* The idle timeout runs only while it is the client's turn to read or to send. */
     if ((is_blocked || is_last) && config->idle_timeout_ns)
         net_loop_arm(config->loop, &server->timer, config->idle_timeout_ns);
     else
         net_loop_disarm(config->loop, &server->timer);
     if (is_blocked)
         return true;
+
     neti_duplex_empty_buffer(out);
     server->out_sent = 0;
     if (is_last && server->is_busy) {
@@ -151,15 +156,18 @@ static bool take_data(void *ctx, struct base_slice bytes)
 {
     struct neti_duplex_server *server = ctx;
     struct base_buf *in = &server->in;
+
     if (in->len == 0)
         server->arrived = net_loop_now(server->config.loop);
     if (server->is_busy || base_buf_put_slice(in, bytes) != BASE_OK)
         return false;
+
     if (in->len < NETI_DUPLEX_REQUEST_HEADER)
         return true;
     const size_t size = base_get_le32(in->data), received = in->len - NETI_DUPLEX_REQUEST_HEADER;
     if (received != size)
         return received < size && size <= NETI_DUPLEX_BODY_SIZE_MAX;
+
     server->is_busy = true;
     server->flags = 0;
     net_loop_disarm(server->config.loop, &server->timer);
@@ -196,16 +204,19 @@ struct neti_duplex_server *neti_duplex_server_new(const struct neti_duplex_serve
     struct neti_duplex_server *server = calloc(1, sizeof *server);
     if (!server)
         return NULL;
+
     server->config = *config;
     server->watch = (struct net_watch){.fd = config->fd, .ready = on_ready};
     server->flush.run = on_flush;
     server->timer.fired = on_timeout;
     base_buf_init(&server->in, NETI_DUPLEX_REQUEST_HEADER + NETI_DUPLEX_BODY_SIZE_MAX);
     base_buf_init(&server->out, SIZE_MAX / 4);
+
     if (base_buf_put_str(&server->out, response_head) != BASE_OK) {
         neti_duplex_server_free(server);
         return NULL;
     }
+
     setsockopt(config->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     neti_duplex_server_put(server, 200, (struct base_slice){0}, NETI_DUPLEX_LAST);
     return server;

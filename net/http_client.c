@@ -89,6 +89,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
 {
     struct net_http_client *client = ctx;
     struct socket_watch *w = socket_ctx;
+
     if (what == CURL_POLL_REMOVE) {
         if (w) {
             net_loop_unwatch(client->loop, &w->watch);
@@ -97,6 +98,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
         }
         return 0;
     }
+
     if (!w && (w = calloc(1, sizeof *w))) {
         w->client = client;
         w->watch.fd = fd;
@@ -107,6 +109,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
         mark_unwatched(client, easy);
         return 0;
     }
+
     const int events =
         (what & CURL_POLL_IN ? NET_READABLE : 0) | (what & CURL_POLL_OUT ? NET_WRITABLE : 0);
     if (net_loop_watch(client->loop, &w->watch, events, NULL) != BASE_OK)
@@ -185,8 +188,10 @@ int neti_transfer_configure_tls(CURL *easy, const char *url, const struct net_tl
 {
     if (!is_https(url))
         return BASE_OK;
+
     curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, check_tls_files);
     curl_easy_setopt(easy, CURLOPT_SOCKOPTDATA, tls);
+
     CURLcode code = CURLE_OK;
     const char *ca = tls->ca ? tls->ca : net_tls_find_system_ca();
     /* Trust only this file. By default libcurl would also trust the system's CA directory and read
@@ -195,16 +200,19 @@ int neti_transfer_configure_tls(CURL *easy, const char *url, const struct net_tl
         code = curl_easy_setopt(easy, CURLOPT_CAINFO, ca);
         curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
     }
+
     if (code == CURLE_OK && tls->certificate)
         code = curl_easy_setopt(easy, CURLOPT_SSLCERT, tls->certificate);
     if (code == CURLE_OK && tls->certificate)
         code = curl_easy_setopt(easy, CURLOPT_SSLKEY, tls->key ? tls->key : tls->certificate);
+
     long versions =
         tls->protocols == NET_TLS_1_3 ? CURL_SSLVERSION_TLSv1_3 : CURL_SSLVERSION_TLSv1_2;
     if (tls->protocols == NET_TLS_1_2)
         versions |= CURL_SSLVERSION_MAX_TLSv1_2;
     if (code == CURLE_OK)
         code = curl_easy_setopt(easy, CURLOPT_SSLVERSION, versions);
+
     return code == CURLE_OK ? BASE_OK : BASE_E_NOMEM;
 }
 
@@ -296,6 +304,7 @@ static int translate_result(struct net_http_exchange *x, CURLcode code)
 {
     struct net_http_call *call = x->call;
     const char *why = x->message[0] ? x->message : curl_easy_strerror(code);
+
     if (x->too_large) {
         char text[64];
         snprintf(text, sizeof text, "the response is larger than %zu bytes", call->body_size_max);
@@ -303,6 +312,7 @@ static int translate_result(struct net_http_exchange *x, CURLcode code)
     }
     if (neti_transfer_explain_tls_files(code, call->url, &call->tls, &call->error))
         return BASE_E_CONFIG;
+
     switch (code) {
     case CURLE_OK:
         return BASE_OK;
@@ -342,6 +352,7 @@ static int set_options(struct net_http_exchange *x)
     const struct net_http_call *call = x->call;
     CURL *easy = x->transfer.easy;
     char line[NET_SECRET_LEN_MAX + 64];
+
     if (call->token) {
         snprintf(line, sizeof line, "Authorization: Bearer %s", call->token);
         x->headers = curl_slist_append(x->headers, line);
@@ -352,15 +363,21 @@ static int set_options(struct net_http_exchange *x)
     }
     if (call->header)
         x->headers = curl_slist_append(x->headers, call->header);
+
+    /* An empty Expect header keeps libcurl from waiting for "100 Continue" before it sends the
+     * body. */
     x->headers = curl_slist_append(x->headers, "Expect:");
+
     bool ok = x->headers && curl_easy_setopt(easy, CURLOPT_URL, call->url) == CURLE_OK;
     ok = ok && curl_easy_setopt(easy, CURLOPT_HTTPHEADER, x->headers) == CURLE_OK;
     ok = ok && neti_transfer_configure_tls(easy, call->url, &call->tls) == BASE_OK;
+
     neti_transfer_set_defaults(easy);
     curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)call->timeout_ms);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, x->message);
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_body);
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, x);
+
     if (strcmp(call->method, "POST") == 0) {
         curl_easy_setopt(easy, CURLOPT_POST, 1L);
         curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)call->body.len);
@@ -369,6 +386,7 @@ static int set_options(struct net_http_exchange *x)
     } else {
         ok = ok && curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, call->method) == CURLE_OK;
     }
+
     return ok ? BASE_OK : BASE_E_NOMEM;
 }
 
@@ -377,11 +395,13 @@ int net_http_client_start(struct net_http_client *client, struct net_http_call *
 {
     BASE_ASSERT(call->done);
     BASE_ASSERT(!call->exchange);
+
     struct net_http_exchange *x = calloc(1, sizeof *x);
     if (!x || !(x->transfer.easy = neti_transfer_new_handle())) {
         free(x);
         return fail_call(call, BASE_E_NOMEM, "out of memory", err);
     }
+
     x->transfer.done = on_exchange_done;
     x->client = client;
     x->call = call;
@@ -390,6 +410,7 @@ int net_http_client_start(struct net_http_client *client, struct net_http_call *
     call->exchange = x;
     base_buf_reset(&call->response_body);
     LIST_INSERT_HEAD(&client->exchanges, x, link);
+
     if (set_options(x) != BASE_OK || neti_transfer_start(client, &x->transfer) != BASE_OK) {
         exchange_free(x);
         return fail_call(call, BASE_E_INVALID, "libcurl rejected the request", err);
@@ -409,13 +430,16 @@ int net_http_client_new(struct net_loop *loop, struct net_http_client **out, str
         free(client);
         return base_err_no_memory(err, "HTTP client");
     }
+
     client->loop = loop;
     client->timer.fired = on_timer;
+
     curl_multi_setopt(client->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
     curl_multi_setopt(client->multi, CURLMOPT_SOCKETDATA, client);
     curl_multi_setopt(client->multi, CURLMOPT_TIMERFUNCTION, on_set_timeout);
     curl_multi_setopt(client->multi, CURLMOPT_TIMERDATA, client);
     curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_KEPT_MAX);
+
     *out = client;
     return BASE_OK;
 }
@@ -446,8 +470,10 @@ int net_http_fetch(struct net_http_call *call, struct base_err *err)
 {
     struct net_http_client *client = NULL;
     struct fetch fetch = {.call = *call};
+
     BASE_TRY(net_loop_new(&fetch.loop, err));
     fetch.call.done = on_fetched;
+
     int rc = net_http_client_new(fetch.loop, &client, err);
     if (rc == BASE_OK)
         rc = net_http_client_start(client, &fetch.call, err);
@@ -455,9 +481,11 @@ int net_http_fetch(struct net_http_call *call, struct base_err *err)
         rc = net_loop_run(fetch.loop, err);
     if (rc == BASE_OK && fetch.call.rc != BASE_OK)
         rc = base_err_set(err, fetch.call.rc, "%s", fetch.call.error.text);
+
     call->rc = rc;
     call->status = fetch.call.status;
     call->response_body = fetch.call.response_body;
+
     net_http_client_free(client);
     net_loop_free(fetch.loop);
     return rc;

@@ -138,6 +138,7 @@ static void on_connection(void *ctx, struct MHD_Connection *connection, void **s
 {
     struct net_http_server *server = ctx;
     struct neti_connection *tracked = *socket_context;
+
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
         const union MHD_ConnectionInfo *info =
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
@@ -238,6 +239,7 @@ static const char *find_rejection_reason(const struct net_http_request *request)
         MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_HOST);
     const char *origin =
         MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ORIGIN);
+
     const char *any = request->server->config.any_host_path_prefix;
     bool any_host = any && strncmp(request->path, any, strlen(any)) == 0;
     if (!any_host && !is_allowed_host(request, host))
@@ -246,6 +248,7 @@ static const char *find_rejection_reason(const struct net_http_request *request)
                      "a name in its certificate"
                    : "the Host header does not name this node: use its IP address and port, or "
                      "enable TLS with a certificate that lists the name";
+
     if (!is_allowed_origin(request, origin, host))
         return "requests from web pages of another origin are refused";
     if (request->server->config.tls.require_client_auth &&
@@ -368,13 +371,17 @@ static void append_body(struct net_http_request *request, const char *data, size
 {
     const struct net_http_server_config *config = &request->server->config;
     struct neti_connection *tracked = get_tracked_connection(request->connection);
+
     if (tracked)
         neti_connection_record_bytes(&request->server->connections, tracked, len);
     if (request->body_too_large || request->overloaded || request->rejection_reason)
         return;
+
     int rc = base_buf_put(&request->body, data, len);
     request->body_too_large = rc == BASE_E_LIMIT;
     request->overloaded = rc == BASE_E_NOMEM;
+
+    /* The owner chooses the final size limit once it can see the start of the body. */
     if (rc == BASE_OK && config->body_limit && !request->limit_queried &&
         request->body.len > NET_HTTP_PROBE_SIZE) {
         size_t limit = config->body_limit(config->ctx, request, base_buf_view(&request->body));
@@ -382,6 +389,7 @@ static void append_body(struct net_http_request *request, const char *data, size
         request->body_too_large = request->body.len > limit;
         request->body.len_max = limit < config->body_size_max ? limit : config->body_size_max;
     }
+
     account_body(request);
     request->overloaded |= must_shed_body(request, tracked && tracked->kind == NET_HTTP_PEER);
     if (request->body_too_large || request->overloaded)
@@ -417,19 +425,24 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
 {
     (void)version;
     struct net_http_request *request = *state;
+
     if (!request)
         return begin_request(ctx, connection, method, url, state);
     if (request->duplex)
         return MHD_NO;
+
     if (*len) {
         append_body(request, data, *len);
         *len = 0;
         return MHD_YES;
     }
+
     if (!request->dispatched)
         dispatch_request(request);
     if (request->status)
         return queue_response(request);
+
+    /* The handler responds later, so libmicrohttpd must leave the connection alone until then. */
     if (!request->suspended) {
         request->suspended = true;
         MHD_suspend_connection(connection);
@@ -446,12 +459,14 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     struct neti_connection *tracked = get_tracked_connection(connection);
     if (!request)
         return;
+
     if (tracked)
         tracked->request_started = false;
     if (how == MHD_REQUEST_TERMINATED_COMPLETED_OK)
         set_hurried(request, false);
     if (tracked && request->dispatched)
         neti_connection_set_busy(&server->connections, tracked, false);
+
     if (request->response)
         MHD_destroy_response(request->response);
     if (request->streaming && !request->stream_ended)
@@ -459,6 +474,7 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     if (request->duplex)
         LIST_REMOVE(request, duplex_link);
     neti_duplex_server_free(request->duplex);
+
     drop_body(request);
     account_response(request, 0);
     base_buf_fini(&request->stream);
@@ -514,6 +530,7 @@ static enum MHD_Result begin_duplex(struct net_http_request *request)
     struct neti_connection *tracked = get_tracked_connection(request->connection);
     if (!tracked || server->is_draining)
         return MHD_NO;
+
     const struct neti_duplex_server_config config = {
         .loop = server->loop,
         .fd = tracked->fd,
@@ -527,6 +544,7 @@ static enum MHD_Result begin_duplex(struct net_http_request *request)
     request->duplex = neti_duplex_server_new(&config);
     if (!request->duplex)
         return MHD_NO;
+
     LIST_INSERT_HEAD(&server->duplex_requests, request, duplex_link);
     tracked->request_started = false;
     request->suspended = true;
@@ -568,13 +586,16 @@ static int start_server(struct net_http_server *server, struct base_err *err)
 {
     const struct net_http_server_config *config = &server->config;
     int fd;
+
     if (config->tls.certificate)
         BASE_TRY(neti_tls_open(&config->tls, &server->tls, err));
     BASE_TRY(neti_listen(server->host, &server->port, BACKLOG,
                          "is another node running? Choose a port with --listen HOST:PORT", &fd,
                          err));
+
     neti_connections_init(&server->connections, server->loop, config->connections_max,
                           config->unauthenticated_timeout_s);
+
     const struct MHD_OptionItem tls_options[] = {
         {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)on_certificate},
         {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)neti_tls_priorities(&config->tls)},
@@ -594,6 +615,7 @@ static int start_server(struct net_http_server *server, struct base_err *err)
                             "cannot start the HTTP server on %s:%u: libmicrohttpd failed to start",
                             config->host, config->port);
     }
+
     server->watch.fd = MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     BASE_TRY(neti_acceptor_start(&server->acceptor, server->loop, fd, err));
     return net_loop_watch(server->loop, &server->watch, NET_READABLE, err);
@@ -606,6 +628,7 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
     struct net_http_server *server = calloc(1, sizeof *server);
     if (!server)
         return base_err_no_memory(err, "HTTP server");
+
     server->loop = loop;
     server->config = *config;
     snprintf(server->host, sizeof server->host, "%s", config->host);
@@ -616,6 +639,7 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
     server->hook.run = on_hook;
     server->acceptor = (struct neti_acceptor){.accepted = add_connection, .is_full = is_full};
     server->port = config->port;
+
     int rc = start_server(server, err);
     if (rc != BASE_OK) {
         neti_acceptor_stop(&server->acceptor);
@@ -625,6 +649,7 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
         free(server);
         return rc;
     }
+
     *out = server;
     return BASE_OK;
 }
@@ -794,11 +819,13 @@ void net_http_respond_file(struct net_http_request *request, const struct net_ht
                            "Accept-Encoding: gzip (curl --compressed).\n"));
         return;
     }
+
     bool is_not_modified =
         header_list_contains(net_http_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH), file->etag);
     size_t len = is_not_modified ? 0 : file->bytes.len;
     struct MHD_Response *response = MHD_create_response_from_buffer(
         len, (void *)(uintptr_t)file->bytes.data, MHD_RESPMEM_PERSISTENT);
+
     if (response) {
         MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, file->etag);
         MHD_add_response_header(response, MHD_HTTP_HEADER_VARY, MHD_HTTP_HEADER_ACCEPT_ENCODING);
@@ -807,6 +834,7 @@ void net_http_respond_file(struct net_http_request *request, const struct net_ht
         if (!is_not_modified)
             MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_ENCODING, "gzip");
     }
+
     set_response(request, is_not_modified ? 304 : 200, file->content_type, "no-cache", response);
 }
 
@@ -817,6 +845,7 @@ static ssize_t on_stream_read(void *ctx, uint64_t position, char *out, size_t si
     struct net_http_request *request = ctx;
     size_t left = request->stream.len - request->stream_sent;
     (void)position;
+
     if (left == 0 && request->stream_ended)
         return MHD_CONTENT_READER_END_OF_STREAM;
     if (left == 0) {
@@ -824,9 +853,11 @@ static ssize_t on_stream_read(void *ctx, uint64_t position, char *out, size_t si
         MHD_suspend_connection(request->connection);
         return 0;
     }
+
     size_t n = left < size ? left : size;
     memcpy(out, request->stream.data + request->stream_sent, n);
     request->stream_sent += n;
+
     if (request->stream_sent == request->stream.len) {
         base_buf_fini(&request->stream);
         request->stream_sent = 0;
@@ -846,10 +877,12 @@ int net_http_stream_begin(struct net_http_request *request, unsigned status,
         net_http_respond(request, 503, "text/plain", BASE_SLICE_LIT("out of memory\n"));
         return BASE_E_NOMEM;
     }
+
     base_buf_init(&request->stream, SIZE_MAX / 4);
     request->streaming = true;
     request->gone = gone;
     request->gone_ctx = ctx;
+
     if (request->duplex)
         put_duplex_response(request, status, (struct base_slice){0}, false);
     else

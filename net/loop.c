@@ -93,6 +93,7 @@ int net_loop_new(struct net_loop **out, struct base_err *err)
     struct net_loop *loop = calloc(1, sizeof *loop);
     if (!loop)
         return base_err_no_memory(err, "event loop");
+
     loop->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     loop->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     struct epoll_event event = {.events = EPOLLIN};
@@ -106,15 +107,18 @@ int net_loop_new(struct net_loop **out, struct base_err *err)
         free(loop);
         return rc;
     }
+
     pthread_condattr_t attr;
     pthread_condattr_init(&attr);
     pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
     pthread_cond_init(&loop->loan.changed, &attr);
     pthread_condattr_destroy(&attr);
     pthread_mutex_init(&loop->lock, NULL);
+
     loop->tasks_end = &loop->tasks;
     TAILQ_INIT(&loop->hooks);
     loop->now_ns = mono_now();
+
     *out = loop;
     return BASE_OK;
 }
@@ -276,12 +280,15 @@ static void run_hooks(struct net_loop *loop)
 static int wait_for_events(struct net_loop *loop, uint64_t until_ns)
 {
     const struct base_timer_entry *first = loop->timers.first;
+
     if (!TAILQ_EMPTY(&loop->hooks))
         until_ns = 0;
     else if (first && first->due_ns < until_ns)
         until_ns = first->due_ns;
     const uint64_t now = mono_now(), wait_ns = until_ns > now ? until_ns - now : 0;
     const bool has_no_timeout = until_ns == UINT64_MAX;
+
+    /* Fall back on epoll_wait() for good if the kernel lacks or forbids epoll_pwait2(). */
     if (!loop->has_ms_timeouts_only) {
         struct timespec ts = to_timespec(wait_ns);
         int n = epoll_pwait2(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
@@ -290,6 +297,7 @@ static int wait_for_events(struct net_loop *loop, uint64_t until_ns)
             return n;
         loop->has_ms_timeouts_only = true;
     }
+
     uint64_t ms = wait_ns / 1000000 + (wait_ns % 1000000 != 0);
     return epoll_wait(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
                       has_no_timeout  ? -1
@@ -460,18 +468,22 @@ bool net_loop_is_current(struct net_loop *loop)
 static bool borrow(struct net_loop *loop, uint64_t now_ns)
 {
     struct loan *loan = &loop->loan;
+
     if (loan->waiter_count > 1)
         loan->shared_until_ns = now_ns + SHARED_NS;
     if (now_ns < loan->shared_until_ns)
         recall(loan);
+
     if (now_ns < loan->shared_until_ns || loan->is_recalled || !loan->has_runner ||
         (loan->holder == HOLDER_RUNNER && now_ns > loan->last_wait_ns + LOAN_NS))
         return false;
+
     loan->borrower = pthread_self();
     if (loan->holder == HOLDER_NOBODY) {
         loan->holder = HOLDER_BORROWER;
         return true;
     }
+
     loan->is_requested = true;
     wake(loop);
     while (loan->is_requested)
@@ -538,12 +550,15 @@ static bool sleep_until(sem_t *done, uint64_t until_ns)
 bool net_loop_await(struct net_loop *loop, sem_t *done, uint64_t timeout_ns)
 {
     struct loan *loan = &loop->loan;
+
     if (sem_trywait(done) == 0)
         return true;
+
     const uint64_t now_ns = mono_now(),
                    until_ns = timeout_ns == UINT64_MAX ? UINT64_MAX : now_ns + timeout_ns;
     if (!loan->is_allowed)
         return sleep_until(done, until_ns);
+
     pthread_mutex_lock(&loop->lock);
     loan->waiter_count++;
     bool is_done = borrow(loop, now_ns) && run_borrowed(loop, done, until_ns);
@@ -552,6 +567,7 @@ bool net_loop_await(struct net_loop *loop, sem_t *done, uint64_t timeout_ns)
         is_done = sleep_until(done, until_ns);
         pthread_mutex_lock(&loop->lock);
     }
+
     loan->waiter_count--;
     loan->last_wait_ns = mono_now();
     pthread_mutex_unlock(&loop->lock);

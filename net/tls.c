@@ -80,8 +80,10 @@ static int read_whole_file(const char *path, gnutls_datum_t *out, struct base_er
     FILE *file;
     struct stat st;
     ssize_t len = 0;
+
     *out = (gnutls_datum_t){0};
     BASE_TRY(net_open_credential_file(path, &file, err));
+
     int rc = BASE_OK;
     if (fstat(fileno(file), &st) != 0 || st.st_size > FILE_SIZE_MAX)
         rc = base_err_set(err, BASE_E_CONFIG, "read %s: the file must not be larger than %d bytes",
@@ -91,10 +93,12 @@ static int read_whole_file(const char *path, gnutls_datum_t *out, struct base_er
     else if ((len = read(fileno(file), out->data, (size_t)st.st_size)) < 0)
         rc = base_err_set(err, BASE_E_CONFIG, "read %s: %s", path, strerror(errno));
     fclose(file);
+
     if (rc != BASE_OK) {
         gnutls_free(out->data);
         return rc;
     }
+
     out->data[len] = 0;
     out->size = (unsigned)len;
     return BASE_OK;
@@ -173,16 +177,19 @@ static int compute_validity(struct certificates *c, const char *chain_path, cons
     gnutls_x509_crt_t chain[CHAIN_LEN_MAX];
     unsigned len = 0;
     int code = 0;
+
     while (len < c->chain_len &&
            (code = gnutls_pcert_export_x509(&c->chain[len], &chain[len])) == 0)
         intersect_validity(&c->validity[NET_TLS_CERTIFICATE],
                            get_validity(chain[len++], chain_path));
+
     if (code == 0 && c->ca)
         code = compute_ca_validity(c->ca, ca_path, chain, len, &c->validity[NET_TLS_CA]);
     c->is_untrusted =
         code == 0 && c->ca &&
         !is_trusted(c->ca, chain, len,
                     GNUTLS_VERIFY_DISABLE_TIME_CHECKS | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS);
+
     while (len > 0)
         gnutls_x509_crt_deinit(chain[--len]);
     return code == 0 ? BASE_OK
@@ -211,6 +218,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     gnutls_datum_t pem;
     uint8_t ids[2][KEY_ID_LEN_MAX] = {{0}};
     size_t lens[2] = {KEY_ID_LEN_MAX, KEY_ID_LEN_MAX};
+
     BASE_TRY(read_whole_file(path, &pem, err));
     int code = gnutls_privkey_init(&c->key);
     if (code == 0)
@@ -220,6 +228,8 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     if (code != 0)
         return base_err_set(err, BASE_E_CONFIG, "%s: no PEM private key found: %s", path,
                             gnutls_strerror(code));
+
+    /* The key matches the certificate if their public keys have the same id. */
     gnutls_pubkey_t public_key;
     if (gnutls_pubkey_init(&public_key) != 0)
         return base_err_set(err, BASE_E_NOMEM, "%s: out of memory", path);
@@ -232,6 +242,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     gnutls_pubkey_deinit(public_key);
     if (code != 0)
         return base_err_set(err, BASE_E_CONFIG, "%s: %s", path, gnutls_strerror(code));
+
     if (lens[0] != lens[1] || memcmp(ids[0], ids[1], lens[0]) != 0)
         return base_err_set(err, BASE_E_CONFIG,
                             "private key %s does not match the certificate in %s", path,
@@ -322,23 +333,27 @@ int neti_tls_open(const struct net_tls_config *config, struct net_tls **out, str
     const char *const files[FILE_COUNT] = {
         config->certificate, config->key ? config->key : config->certificate, config->ca};
     int rc = BASE_OK;
+
     *out = NULL;
     if (config->require_client_auth && !config->ca)
         return base_err_set(
             err, BASE_E_CONFIG,
             "require_client_auth requires a CA file to verify the peers' certificates");
+
     struct net_tls *tls = calloc(1, sizeof *tls);
     if (!tls)
         return base_err_no_memory(err, "TLS");
     for (int i = 0; i < FILE_COUNT; i++)
         if (files[i] && !(tls->files[i] = strdup(files[i])))
             rc = base_err_no_memory(err, "TLS");
+
     if (rc == BASE_OK) {
         /* Stamp the files before reading them, so that the next connection detects a change in
          * between. */
         read_file_stamps(tls, tls->stamps);
         rc = read_files(tls, &tls->current, err);
     }
+
     if (rc != BASE_OK) {
         neti_tls_close(tls);
         return rc;

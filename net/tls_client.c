@@ -75,6 +75,7 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
         free(c);
         return base_err_no_memory(err, "TLS");
     }
+
     int rc = net_tls_check_files(config, err);
     if (rc == BASE_OK)
         rc = load_credentials(c, config, err);
@@ -87,6 +88,7 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
         net_tls_client_close(c);
         return rc;
     }
+
     if (!net_address_is_numeric(host))
         gnutls_server_name_set(c->session, GNUTLS_NAME_DNS, host, strlen(host));
     /* GnuTLS keeps the pointer, so `host` must outlive the session. */
@@ -94,6 +96,7 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
     gnutls_transport_set_int(c->session, fd);
     /* The caller enforces the timeout. */
     gnutls_handshake_set_timeout(c->session, GNUTLS_INDEFINITE_TIMEOUT);
+
     *out = c;
     return BASE_OK;
 }
@@ -125,6 +128,7 @@ int net_tls_client_handshake(struct net_tls_client *c, struct base_err *err)
     while (code < 0 && code != GNUTLS_E_AGAIN && code != GNUTLS_E_INTERRUPTED &&
            !gnutls_error_is_fatal(code))
         code = gnutls_handshake(c->session); /* continue after a warning */
+
     if (code == GNUTLS_E_SUCCESS)
         return BASE_OK;
     if (code == GNUTLS_E_AGAIN || code == GNUTLS_E_INTERRUPTED)
@@ -134,6 +138,7 @@ int net_tls_client_handshake(struct net_tls_client *c, struct base_err *err)
                             "TLS: the server requires a trusted client certificate");
     if (code != GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR && code != GNUTLS_E_CERTIFICATE_ERROR)
         return base_err_set(err, BASE_E_IO, "TLS: %s", gnutls_strerror(code));
+
     gnutls_datum_t why = {0};
     if (gnutls_certificate_verification_status_print(
             gnutls_session_get_verify_cert_status(c->session), GNUTLS_CRT_X509, &why, 0) != 0)

@@ -55,6 +55,7 @@ static int read_private_file(const char *path, char *text, size_t size, struct b
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
     if (fd < 0)
         return base_err_errno(err, "read", path);
+
     ssize_t n = -1;
     int rc = BASE_OK;
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || (st.st_mode & 077) != 0 ||
@@ -66,6 +67,7 @@ static int read_private_file(const char *path, char *text, size_t size, struct b
     else if ((n = read(fd, text, size - 1)) < 0)
         rc = base_err_set(err, BASE_E_IO, "read %s: %s", path, strerror(errno));
     close(fd);
+
     if (rc != BASE_OK)
         n = 0;
     text[n] = 0;
@@ -92,6 +94,7 @@ static int add_secret(const char *path, const char *line, size_t len, struct net
                       struct base_err *err)
 {
     size_t at = 0;
+
     for (size_t i = 0; i < len; i++)
         if ((unsigned char)line[i] < 0x20)
             return base_err_set(err, BASE_E_CONFIG,
@@ -102,11 +105,13 @@ static int add_secret(const char *path, const char *line, size_t len, struct net
                             "%s: a secret must be %d to %d bytes long (generate one with: head -c "
                             "32 /dev/urandom | base64)",
                             path, NET_SECRET_LEN_MIN, NET_SECRET_LEN_MAX);
+
     while (at < NET_SECRETS && out->len[at])
         at++;
     if (at == NET_SECRETS)
         return base_err_set(err, BASE_E_CONFIG, "%s: too many secrets (limit %d)", path,
                             NET_SECRETS);
+
     memcpy(out->text[at], line, len);
     out->len[at] = len;
     return BASE_OK;
@@ -199,6 +204,7 @@ static int build_record_path(const char *host, uint16_t port, bool make, char pa
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
     int n;
+
     if (state && state[0] == '/')
         n = snprintf(path, PATH_LEN_MAX, "%s", state);
     else if (home && home[0] == '/')
@@ -207,8 +213,11 @@ static int build_record_path(const char *host, uint16_t port, bool make, char pa
         return base_err_set(err, BASE_E_NOTFOUND, "neither XDG_STATE_HOME nor HOME is set");
     if (n < 0 || n > PATH_LEN_MAX - 200)
         return base_err_set(err, BASE_E_LIMIT, "the path of the state directory is too long");
+
     size_t root = (size_t)n;
     snprintf(path + root, PATH_LEN_MAX - root, "/ringlet/nodes");
+
+    /* Create the missing parent directories. Only the last mkdir() reports an error. */
     for (char *slash = path + 1; make && *slash; slash++) {
         if (*slash == '/') {
             *slash = 0;
@@ -218,6 +227,7 @@ static int build_record_path(const char *host, uint16_t port, bool make, char pa
     }
     if (make && mkdir(path, 0700) != 0 && errno != EEXIST)
         return base_err_errno(err, "create", path);
+
     size_t used = strlen(path);
     /* A node configured to listen on localhost listens on 127.0.0.1. */
     snprintf(path + used, PATH_LEN_MAX - used, "/%s:%u",

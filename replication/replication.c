@@ -50,6 +50,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     repli_event_begin(repl);
     struct repli_call *call = repli_call_find(repl, message->id);
     repl->stats.messages_received++;
+
     /* The reply contains a mandatory item that this version cannot decode. The peer may have
      * executed the request, so the call ends as if it had timed out. */
     if (call && message->unknown) {
@@ -57,13 +58,16 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         call = NULL;
     }
+
     if (call && !base_uuid_equal(call->to, message->sender) && !model_uuid_is_zero(call->to))
         call = NULL;
+
     bool diverged = call && repli_divergence_check(repl, message);
     if (diverged)
         /* Look the call up again. On detecting divergence, this node may have given up and
          * cancelled its calls, which may have freed this one. */
         call = repli_call_find(repl, message->id);
+
     if (call && diverged && !is_allowed_after_divergence(call->verb)) {
         if (repli_divergence_is_rejection(message))
             repl_on_undelivered(repl, message->id);
@@ -73,6 +77,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
         note_epoch(repl, message->sender, message->epoch);
         repli_call_on_reply(repl, call, message);
     }
+
     repli_event_end(repl);
 }
 
@@ -145,10 +150,12 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
 {
     uint8_t verb = in->message.verb;
     char text[100];
+
     if (repli_divergence_check(repl, &in->message) && !is_allowed_after_divergence(verb)) {
         repli_divergence_reject(repl, in);
         return;
     }
+
     note_epoch(repl, in->message.sender, in->message.epoch);
     if (in->message.unknown) {
         snprintf(text, sizeof text, unsupported_item_format, in->message.unknown);
@@ -159,6 +166,7 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
         verbs[verb].subsystem->handle(repl, in);
         return;
     }
+
     repli_refuse(repl, in, BASE_E_VERSION, text);
 }
 
@@ -249,11 +257,13 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repli_event_begin(repl);
     repl->stats.messages_received++;
     in->next = NULL;
+
     if (BASE_UNLIKELY(in->message.verb == REPL_VERB_PIECE) && !repl->closing &&
         !in->message.unknown && !repli_pieces_handle(repl, in)) {
         repli_event_end(repl);
         return;
     }
+
     bool must_defer = !repl->closing && must_wait(repl, in);
     if (repl->closing || repli_is_coordinator_only(repl)) {
         repli_drop(repl, in);
@@ -270,6 +280,7 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     } else {
         dispatch(repl, in);
     }
+
     repli_event_end(repl);
 }
 
@@ -384,9 +395,11 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     BASE_ASSERT(config->coordinator_only == (ports->store == NULL) &&
                 config->coordinator_only == (ports->meta == NULL));
     BASE_ASSERT(initial->schema->epoch == initial->ring->epoch);
+
     struct repl *repl = calloc(1, sizeof *repl);
     if (!repl)
         return base_err_no_memory(err, "cluster");
+
     base_arena_init(&repl->arena);
     repl->subsystems = subsystems;
     repl->ports = *ports;
@@ -398,16 +411,19 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     repl->deferred_timer.fired = deferred_timer_fired;
     repl->next_id = 1;
     repl->alarm_ns = UINT64_MAX;
+
     repli_event_begin(repl);
     int rc = base_err_explain(err, copy_config(repl, config), "cluster");
     if (rc == BASE_OK)
         rc = repli_check_cluster_version(repl, err);
+
     repl->initial = initial;
     REPLI_EACH_SUBSYSTEM (repl, subsystem, open)
         if (rc == BASE_OK)
             rc = subsystem->open(repl, err);
     repl->initial = NULL;
     repli_event_end(repl);
+
     if (rc == BASE_OK)
         *out = repl;
     else
@@ -430,27 +446,33 @@ void repl_close(struct repl *repl)
 {
     if (!repl)
         return;
+
     repli_event_begin(repl);
     repl->closing = true;
     repli_reservations_close(repl);
+
     /* Close in reverse order. The subsystems that serve client requests come first, because they
      * need the others while they terminate those requests. */
     for (size_t i = BASE_COUNT(subsystems) - 1; i > 0; i--)
         if (subsystems[i - 1]->close)
             subsystems[i - 1]->close(repl);
+
     while (repl->deferred) {
         struct repl_inbound *in = repl->deferred;
         repl->deferred = in->next;
         repli_drop(repl, in);
     }
+
     repli_timer_disarm(repl, &repl->deferred_timer);
     repli_pieces_close(repl);
     repli_timer_disarm(repl, &repl->fences_timer);
     repli_timer_disarm(repl, &repl->read_pools_timer);
+
     BASE_ASSERT(repl->stats.read_reserved_bytes == 0 && repl->stats.reads_waiting == 0);
     BASE_ASSERT(repl->calls.count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
     BASE_ASSERT(!repl->timers.first);
     repli_event_end(repl);
+
     repli_placements_clear(repl);
     base_hash_fini(&repl->calls);
     free(repl->fences);

@@ -204,8 +204,10 @@ static struct candidate score_range(struct allocator *a, size_t entry)
     range_score.cost = 0;
     struct list list;
     uint16_t new_member = (uint16_t)(a->member_count - 1), primary = a->primaries[entry];
+
     score_preceding_ranges(a, entry, &range_score);
     find_replicas(a, entry, entry, &list);
+
     /* Let x be the token's distance from the start of the range. The first x units of the range
      * change replicas, so each member that gains or loses them has its deviation d changed to d ±
      * x, which adds x² ± 2dx to the cost. The same holds for primary ownership. The sum of these
@@ -221,18 +223,23 @@ static struct candidate score_range(struct allocator *a, size_t entry)
             square++;
             slope -= excess_load(a, a->replica_lists[entry].members[i]);
         }
+
     if (primary != new_member) {
         square += 2;
         slope += excess_ownership(a, new_member) - excess_ownership(a, primary);
     }
+
     int64_t range_units = to_load_units(range_width(a, entry));
     square += 2; /* the two parts of the split range: x² + (`range_units` - x)² */
     slope -= range_units;
+
+    /* Keep the token a margin away from both ends of the range. */
     int64_t x = (int64_t)(-slope / square);
     x = x < range_units / MARGIN_DIVISOR ? range_units / MARGIN_DIVISOR
         : x > range_units - range_units / MARGIN_DIVISOR
             ? range_units - range_units / MARGIN_DIVISOR
             : x;
+
     range_score.cost += square * x * x + 2 * slope * x;
     for (size_t i = 0; i < range_score.touched_count; i++)
         a->delta[range_score.touched[i]] = 0;
@@ -259,6 +266,7 @@ static void insert_token(struct allocator *a, size_t at, int64_t token)
     uint16_t new_member = (uint16_t)(a->member_count - 1);
     struct list list = a->replica_lists[at < a->entry_count ? at : 0];
     size_t tail_count = a->entry_count - at;
+
     memmove(a->tokens + at + 1, a->tokens + at, tail_count * sizeof *a->tokens);
     memmove(a->primaries + at + 1, a->primaries + at, tail_count * sizeof *a->primaries);
     memmove(a->replica_lists + at + 1, a->replica_lists + at,
@@ -268,9 +276,12 @@ static void insert_token(struct allocator *a, size_t at, int64_t token)
     a->replica_lists[at] = list; /* start with the replicas of the range that was split */
     a->entry_count++;
     a->has_new_token = true;
+
     int64_t w = to_load_units(range_width(a, at));
     a->owned[a->primaries[at + 1 < a->entry_count ? at + 1 : 0]] -= w;
     a->owned[new_member] += w;
+
+    /* Walk backwards until a range's replicas are unaffected by the new token. */
     for (size_t step = 0; step < a->entry_count; step++) {
         find_replicas(a, at, SIZE_MAX, &list);
         if (step > 0 && lists_equal(&list, &a->replica_lists[at]))
@@ -333,6 +344,7 @@ static void choose_token(struct allocator *a, const struct ring_state *state, si
     size_t entries = a->entry_count, step = coprime_stride(entries), scored = 0,
            k = index % entries;
     uint64_t begin = a->work, width_min = UINT64_MAX / entries / 2;
+
     for (size_t i = 0; i < entries; i++, k = (k + step) % entries) {
         /* Skip ranges narrower than half the mean. A token in a narrow range moves little load, so
          * it often has the lowest cost without improving the balance, and the same narrow ranges
@@ -345,9 +357,12 @@ static void choose_token(struct allocator *a, const struct ring_state *state, si
         if (scored == SCORED_MAX || a->work - begin > work_max)
             break;
     }
+
     BASE_ASSERT(scored > 0); /* at least one range is as wide as the mean */
     uint64_t from = (uint64_t)a->tokens[best.entry ? best.entry - 1 : entries - 1],
              at = from + best.offset;
+
+    /* Move on to the next token for as long as the chosen one is taken. */
     size_t before = lower_bound(a, (int64_t)at);
     while ((before < entries && a->tokens[before] == (int64_t)at) ||
            !is_token_free(state, (int64_t)at))
@@ -396,8 +411,10 @@ static int number_racks(struct allocator *a, const struct ring_state *state, str
     struct rack_member *all = base_arena_alloc(&a->arena, a->member_count * sizeof *all);
     uint16_t member = 0;
     unsigned same_rack_count = 0;
+
     if (!all)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < state->member_count; i++) {
         if (!has_tokens_in_dc(&state->members[i], dc))
             continue;
@@ -407,11 +424,13 @@ static int number_racks(struct allocator *a, const struct ring_state *state, str
     }
     all[member] = (struct rack_member){rack, member};
     BASE_ASSERT((size_t)member + 1 == a->member_count);
+
     qsort(all, a->member_count, sizeof *all, compare_racks);
     for (size_t i = 0; i < a->member_count; i++) {
         a->rack_count += i == 0 || compare_racks(&all[i - 1], &all[i]) != 0;
         a->racks[all[i].member] = (uint16_t)(a->rack_count - 1);
     }
+
     unsigned members = (unsigned)a->member_count,
              others_racks = a->rack_count - (same_rack_count == 0);
     unsigned repeats = a->rf > a->rack_count ? a->rf - a->rack_count : 0;
@@ -427,20 +446,24 @@ static int build_dc_ring(struct allocator *a, const struct ring_state *state, st
 {
     uint16_t member = 0;
     uint16_t *numbers = base_arena_alloc(&a->arena, state->member_count * sizeof *numbers);
+
     if (!numbers)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < state->member_count; i++) {
         numbers[i] = has_tokens_in_dc(&state->members[i], dc) ? member : UINT16_MAX;
         if (numbers[i] != UINT16_MAX)
             a->weights[member++] = state->members[i].token_count;
     }
     BASE_ASSERT((size_t)member + 1 == a->member_count);
+
     for (size_t i = 0; i < state->ring_count; i++) {
         if (numbers[state->ring_members[i]] == UINT16_MAX)
             continue;
         a->tokens[a->entry_count] = state->ring[i].token;
         a->primaries[a->entry_count++] = numbers[state->ring_members[i]];
     }
+
     for (size_t i = 0; i < a->entry_count; i++) {
         struct list list;
         find_replicas(a, i, SIZE_MAX, &list);
@@ -473,6 +496,7 @@ static int allocate_balanced(const struct ring_state *state, struct base_slice d
                              unsigned rf, int64_t *tokens)
 {
     struct allocator a;
+
     int rc = allocator_init(&a, entries + count, members + 1);
     a.rf = rf < RF_MAX ? rf : RF_MAX;
     if (rc == BASE_OK)
@@ -481,15 +505,18 @@ static int allocate_balanced(const struct ring_state *state, struct base_slice d
         rc = build_dc_ring(&a, state, dc);
     if (rc != BASE_OK)
         goto out;
+
     BASE_ASSERT(a.entry_count == entries);
     a.weight = entries + count;
     for (size_t i = 0; i < count; i++) {
         a.new_token_count = (uint32_t)(i + 1);
         choose_token(&a, state, i, WORK_MAX / count);
     }
+
     for (size_t i = 0, k = 0; i < a.entry_count; i++)
         if (a.primaries[i] == members)
             tokens[k++] = a.tokens[i];
+
 out:
     base_arena_fini(&a.arena);
     return rc;
@@ -499,6 +526,7 @@ int ring_allocate(const struct ring_state *state, struct base_slice dc, struct b
                   size_t count, unsigned rf, int64_t *tokens, struct base_err *err)
 {
     size_t members = 0, entries = 0;
+
     if (count == 0 || count > RING_TOKENS_MAX || rf == 0 || !ringi_name_valid(dc) ||
         !ringi_name_valid(rack))
         return base_err_set(
@@ -510,11 +538,13 @@ int ring_allocate(const struct ring_state *state, struct base_slice dc, struct b
             err, BASE_E_LIMIT,
             "cannot allocate tokens: the cluster already has the maximum of %d members",
             RING_MEMBERS_MAX);
+
     for (size_t i = 0; i < state->member_count; i++)
         if (has_tokens_in_dc(&state->members[i], dc)) {
             members++;
             entries += state->members[i].token_count;
         }
+
     int rc = BASE_OK;
     if (members == 0)
         allocate_first_in_dc(state, count, tokens);

@@ -67,6 +67,7 @@ static bool spans_valid(const struct ring_change *c)
 static const char *validate_change(const struct ring_change *c)
 {
     unsigned field_mask = fields_by_kind[c->kind];
+
     if (model_uuid_is_zero(c->host_id))
         return "the host id is zero";
     if (field_mask & HAS_LOCATION && !ring_address_is_valid(c->address))
@@ -106,10 +107,12 @@ int ring_change_encode(const struct ring_change *c, struct base_buf *out)
 {
     size_t before = out->len;
     BASE_ASSERT(is_valid_kind(c->kind));
+
     unsigned field_mask = fields_by_kind[c->kind];
     base_buf_add_u8(out, FORMAT_VERSION);
     base_buf_add_u8(out, (uint8_t)c->kind);
     base_buf_add(out, c->host_id.b, sizeof c->host_id.b);
+
     if (field_mask & HAS_CLUSTER) {
         base_buf_add(out, c->cluster_id.b, sizeof c->cluster_id.b);
         base_buf_add_bytes(out, c->cluster_name);
@@ -134,6 +137,7 @@ int ring_change_encode(const struct ring_change *c, struct base_buf *out)
         base_buf_add_varint(out, c->since);
     if (field_mask & HAS_SPANS)
         put_spans(c, out);
+
     return base_buf_end_or_undo(out, before);
 }
 
@@ -142,9 +146,11 @@ static int get_spans(struct base_reader *in, struct base_arena *arena, struct ri
     enum { SIZE_MIN = 1 + 8 + 8 };
     uint64_t count;
     struct base_slice name = {0}, s;
+
     if (!base_get_varint(in, &count) || count > RING_SPANS_MAX ||
         base_reader_left(in) < count * SIZE_MIN)
         return BASE_E_CORRUPT;
+
     struct ring_span *spans = base_arena_alloc(arena, (size_t)(count + 1) * sizeof *spans);
     int rc = spans ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
@@ -155,6 +161,7 @@ static int get_spans(struct base_reader *in, struct base_arena *arena, struct ri
             rc = base_arena_copy(arena, s, &name);
         spans[i] = (struct ring_span){name, (int64_t)after, (int64_t)upto};
     }
+
     c->spans = spans;
     c->span_count = (size_t)count;
     return rc;
@@ -164,6 +171,7 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
 {
     uint8_t version, kind;
     uint64_t repaired = 0;
+
     if (!base_get_u8(in, &version) || version < FORMAT_WITHOUT_HOST_VERSION ||
         !base_get_u8(in, &kind))
         return BASE_E_CORRUPT;
@@ -171,8 +179,10 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
         return BASE_E_VERSION;
     if (!is_valid_kind(kind) || !base_get_uuid(in, &c->host_id))
         return BASE_E_CORRUPT;
+
     unsigned field_mask = fields_by_kind[kind];
     c->kind = (enum ring_change_kind)kind;
+
     if (field_mask & HAS_CLUSTER) {
         if (!base_get_uuid(in, &c->cluster_id))
             return BASE_E_CORRUPT;
@@ -197,6 +207,7 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
         BASE_TRY(ringi_get_recovery(in, arena, c));
     if (field_mask & HAS_SPANS)
         BASE_TRY(get_spans(in, arena, c));
+
     if (kind == RING_CHANGE_REMOVE && base_reader_left(in) &&
         (!base_get_varint(in, &c->since) || !c->since))
         return BASE_E_CORRUPT;
@@ -299,12 +310,15 @@ static int check_join(const struct ring_state *state, const struct ring_change *
 {
     char text[37];
     int other = -1;
+
     if (state->member_count == 0)
         return base_err_set(err, BASE_E_INVALID, "there is no cluster to join");
+
     base_uuid_print(c->host_id, text);
     if (ring_member_find(state, c->host_id) >= 0)
         return base_err_set(err, BASE_E_EXISTS, "host %s is already a member", text);
     BASE_TRY(check_cluster_version(state, c, err));
+
     if (c->kind == RING_CHANGE_REPLACE)
         BASE_TRY(find_member(state, c->other, &other, err));
     BASE_TRY(check_address_free(state, c->address, other, err));
@@ -316,9 +330,11 @@ static int check_join(const struct ring_state *state, const struct ring_change *
             state->members[other].state == RING_MEMBER_JOINING ? "joining" : "leaving");
     if (other >= 0)
         BASE_TRY(check_not_last_member(state, other, err));
+
     if (state->member_count >= RING_MEMBERS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the cluster already has the maximum of %d members",
                             RING_MEMBERS_MAX);
+
     for (size_t i = 0; i < c->token_count; i++)
         if (state->ring_count &&
             ring_lookup(state->ring, state->ring_count, c->tokens[i])->token == c->tokens[i])
@@ -420,6 +436,7 @@ static int check_preconditions(const struct ring_state *state, const struct ring
     const char *problem = is_valid_kind(c->kind) ? validate_change(c) : "unknown change type";
     if (problem)
         return base_err_set(err, BASE_E_INVALID, "topology change: %s", problem);
+
     switch (c->kind) {
     case RING_CHANGE_FORM:
         return check_form(state, err);
@@ -505,6 +522,7 @@ static void apply_member_change(struct ring_state *next, const struct ring_chang
     int at = ring_member_find(next, c->kind == RING_CHANGE_REPLACE ? c->other : c->host_id);
     struct ring_member *m = &mutable_members(next)[at];
     BASE_ASSERT(at >= 0);
+
     if (c->kind == RING_CHANGE_LEAVE || c->kind == RING_CHANGE_REMOVE ||
         c->kind == RING_CHANGE_REPLACE) {
         m->gone = c->kind != RING_CHANGE_LEAVE || m->state == RING_MEMBER_JOINING;
@@ -586,17 +604,21 @@ static void drop_members(struct ring_state *next, const bool *involved, uint16_t
 {
     struct ring_member *members = mutable_members(next);
     size_t count = 0;
+
     for (size_t i = 0; i < next->member_count; i++) {
         map[i] = (uint16_t)count;
         if (!members[i].gone || involved[i])
             members[count++] = members[i];
     }
+
     if (count == next->member_count)
         return;
+
     next->member_count = count;
     uint16_t *primaries = (uint16_t *)next->ring_members;
     for (size_t i = 0; i < next->ring_count; i++)
         primaries[i] = map[primaries[i]];
+
     for (size_t g = 0; g < next->moves_count; g++)
         for (size_t i = 0; i < next->moves[g].count; i++) {
             const struct ring_move *move = &next->moves[g].moves[i];
@@ -611,6 +633,7 @@ static void drop_members(struct ring_state *next, const bool *involved, uint16_t
 static void choose_voters(struct ring_state *next)
 {
     struct ring_member *members = mutable_members(next);
+
     for (size_t voters = ring_voter_count(next); voters < RING_VOTERS_MAX; voters++) {
         struct ring_member *best = NULL;
         unsigned best_score = UINT_MAX;
@@ -628,6 +651,7 @@ static void choose_voters(struct ring_state *next)
                 best = &members[i];
             }
         }
+
         if (!best)
             return;
         best->voter = true;
@@ -642,8 +666,10 @@ static int update_member_states(struct ring_state *next, struct base_arena *scra
     bool *involved = base_arena_zalloc(scratch, count * sizeof *involved);
     bool *lacks = base_arena_zalloc(scratch, count * sizeof *lacks);
     uint16_t *map = base_arena_alloc(scratch, count * sizeof *map);
+
     if (!involved || !lacks || !map)
         return BASE_E_NOMEM;
+
     for (size_t g = 0; g < next->moves_count; g++)
         for (size_t i = 0; i < next->moves[g].count; i++) {
             const struct ring_move *move = &next->moves[g].moves[i];
@@ -651,9 +677,11 @@ static int update_member_states(struct ring_state *next, struct base_arena *scra
             mark_members(&move->to, involved);
             mark_members(&move->lacking, lacks);
         }
+
     for (size_t i = 0; i < count; i++)
         if (members[i].state == RING_MEMBER_JOINING && !lacks[i])
             set_member_normal(next, &members[i]);
+
     drop_members(next, involved, map);
     choose_voters(next);
     return BASE_OK;
@@ -669,6 +697,7 @@ static int fill_snapshot(struct ringi_transition *step, const struct ring_member
     struct base_slice name =
         c && c->kind == RING_CHANGE_FORM ? c->cluster_name : state->cluster_name;
     bool distinct = true;
+
     BASE_TRY(copy_members(state, new_member, next, step->map));
     if (c && (!new_member || c->kind == RING_CHANGE_REPLACE))
         apply_member_change(next, c);
@@ -676,11 +705,14 @@ static int fill_snapshot(struct ringi_transition *step, const struct ring_member
         BASE_TRY(
             base_arena_copy(&next->arena, c->address,
                             &mutable_members(next)[ring_member_find(next, c->host_id)].address));
+
     BASE_TRY(step->may_change_placement ? ringi_build_ring(next, &distinct)
                                         : copy_ring(state, step->map, next));
     if (name.len)
         BASE_TRY(base_arena_copy(&next->arena, name, &next->cluster_name));
+
     BASE_ASSERT(distinct); /* checked by check_join() */
+
     BASE_TRY(ringi_compute_moves(step));
     reset_repair_times(step);
     return update_member_states(next, &step->scratch);
@@ -708,9 +740,11 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
 {
     const struct ring_change *c = step->change;
     struct ring_state *next = ring_state_new();
+
     base_arena_init(&step->scratch);
     step->map = base_arena_alloc(&step->scratch, step->before->member_count * sizeof *step->map);
     int rc = next && step->map ? BASE_OK : BASE_E_NOMEM;
+
     if (rc == BASE_OK) {
         next->epoch = epoch;
         next->cluster_id =
@@ -720,11 +754,13 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
         step->next = next;
         rc = fill_snapshot(step, new_member);
     }
+
     base_arena_fini(&step->scratch);
     if (rc != BASE_OK) {
         ring_state_release(next);
         return base_err_explain(err, rc, "topology change");
     }
+
     *out = next;
     return BASE_OK;
 }
@@ -735,8 +771,10 @@ int ring_state_apply(const struct ring_state *state, const struct ring_change *c
 {
     *out = NULL;
     BASE_TRY(check_preconditions(state, c, err));
+
     if (c->kind == RING_CHANGE_RECOVER)
         return ringi_apply_recovery(state, c, schema, out, err);
+
     unsigned field_mask = fields_by_kind[c->kind];
     bool adds_member = field_mask & HAS_LOCATION && c->kind != RING_CHANGE_ADDRESS;
     struct ring_member new_member = {
@@ -749,11 +787,13 @@ int ring_state_apply(const struct ring_state *state, const struct ring_change *c
         .token_count = (uint32_t)c->token_count,
         .version = host_version(c),
     };
+
     if (c->kind == RING_CHANGE_REPLACE) {
         const struct ring_member *other = &state->members[ring_member_find(state, c->other)];
         new_member.tokens = other->tokens;
         new_member.token_count = other->token_count;
     }
+
     struct ringi_transition step = {
         .before = state,
         .change = c,

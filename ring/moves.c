@@ -227,12 +227,14 @@ static int move_builder_init(struct move_builder *m, struct ringi_transition *st
     const size_t cap = 2 * step->next->member_count + 1;
     uint16_t *memory =
         base_arena_alloc(&step->scratch, BASE_COUNT(builders) * cap * sizeof *memory);
+
     *m = (struct move_builder){
         .step = step, .change_host = UINT16_MAX, .removed = UINT16_MAX, .excluded = UINT16_MAX};
     if (!memory)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < BASE_COUNT(builders); i++)
         builders[i]->members = memory + i * cap;
+
     if (step->change) {
         int at = ring_member_find(step->next, step->change->host_id);
         m->change_host = at < 0 ? UINT16_MAX : (uint16_t)at;
@@ -310,15 +312,18 @@ static void find_lacking(struct move_builder *m, const struct ring_set *target, 
 {
     const struct ring_state *state = m->step->next;
     unsigned only_in_from = 0, only_in_to = 0;
+
     set_assign(&m->previous_to, &m->to.set);
     for (uint16_t i = 0; i < m->lacking.set.count; i++)
         set_remove(&m->to, m->lacking.members[i]);
+
     for (uint16_t i = 0; i < target->count; i++) {
         bool before = ring_set_has(&m->from.set, target->members[i]),
              after = ring_set_has(&m->to.set, target->members[i]);
         only_in_from += retargets && before && !after;
         only_in_to += !before && after;
     }
+
     bool trusts_from = only_in_to < only_in_from,
          all_must_stream = has_unreplaced_departures(m, target);
     set_clear(&m->lacking);
@@ -359,6 +364,7 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
                                const struct ring_set *target, enum ring_change_kind kind)
 {
     const struct ring_move *move = old->move;
+
     set_assign_mapped(m, &m->from, move ? &move->from : &old->read);
     set_clear(&m->to);
     set_clear(&m->lacking);
@@ -366,10 +372,12 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         set_assign_mapped(m, &m->to, &move->to);
         set_assign_mapped(m, &m->lacking, &move->lacking);
     }
+
     if (m->excluded != UINT16_MAX)
         exclude_member(m);
     if (kind == RING_CHANGE_READY)
         set_remove(&m->lacking, m->change_host);
+
     bool is_streamed = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
                        (move->lacking.count == 0 || kind == RING_CHANGE_READY),
          is_finalized = is_streamed && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
@@ -377,10 +385,12 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         /* All data is streamed, but the old replicas must receive writes until FINALIZED. There is
          * no such wait if none of them remain, or if they are the same as the new ones. */
         return true;
+
     if (is_streamed) {
         set_assign(&m->from, &m->to.set);
         move = NULL;
     }
+
     if (m->from.set.count == 0)
         return false;         /* invariant 2 */
     if (target->count == 0) { /* invariant 3 */
@@ -388,6 +398,7 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         set_clear(&m->lacking);
         return true;
     }
+
     if (move && same_set(&m->to.set, target))
         return true;
     find_lacking(m, target, move != NULL);
@@ -441,6 +452,7 @@ static int append_move(struct move_builder *m, int64_t after, int64_t upto, uint
     struct ring_move *last =
         keyspace_moves->count ? &keyspace_moves->moves[keyspace_moves->count - 1] : NULL;
     struct base_arena *arena = &m->step->next->arena;
+
     BASE_ASSERT(after < upto && (!last || last->upto <= after));
     if (last && last->upto == after && last->since == since &&
         same_order(&last->from, &m->from.set) && same_order(&last->to, &m->to.set) &&
@@ -448,11 +460,13 @@ static int append_move(struct move_builder *m, int64_t after, int64_t upto, uint
         last->upto = upto;
         return BASE_OK;
     }
+
     BASE_TRY(base_arena_array_reserve(&m->step->scratch, (void **)&keyspace_moves->moves,
                                       &keyspace_moves->cap, keyspace_moves->count + 1,
                                       sizeof *keyspace_moves->moves));
     struct ring_move *move = &keyspace_moves->moves[keyspace_moves->count++];
     *move = (struct ring_move){.after = after, .upto = upto, .since = since};
+
     BASE_TRY(copy_set(arena, &m->from.set, &move->from));
     BASE_TRY(copy_set(arena, &m->to.set, &move->to));
     return copy_set(arena, &m->lacking.set, &move->lacking);
@@ -465,10 +479,12 @@ static int compute_moves(struct move_builder *m, const struct ring_placement *ol
                          size_t span_count)
 {
     int64_t after = INT64_MIN;
+
     m->per_dc = old->per_dc || new->per_dc;
     for (size_t i = 0, k = 0, s = 0; i < old->range_count;) {
         const struct ring_range *was = &old->ranges[i], *is = &new->ranges[k];
         int64_t upto = was->upto < is->upto ? was->upto : is->upto;
+
         while (s < span_count && spans[s].upto <= after)
             s++;
         bool in_span = s < span_count && spans[s].after <= after;
@@ -476,6 +492,7 @@ static int compute_moves(struct move_builder *m, const struct ring_placement *ol
             upto = spans[s].upto;
         else if (!in_span && s < span_count && spans[s].after < upto)
             upto = spans[s].after;
+
         bool moves = compute_range_move(m, was, &is->read, in_span ? m->step->change->kind : 0);
         bool changes_replicas = changes_replica_sets(m, was, &is->read, moves);
         m->keyspace_moves->changes_replicas |= changes_replicas;
@@ -483,6 +500,7 @@ static int compute_moves(struct move_builder *m, const struct ring_placement *ol
             BASE_TRY(append_move(m, after, upto,
                                  changes_replicas || !was->move ? m->step->next->epoch
                                                                 : was->move->since));
+
         after = upto;
         i += was->upto == upto;
         k += is->upto == upto;
@@ -564,10 +582,13 @@ static struct move_inputs get_move_inputs(const struct ringi_transition *step,
 {
     struct move_inputs c = {.after = after};
     const struct ring_change *change = step->change;
+
     if (uses_local_strategy(after) || !step->schema_before)
         return c;
+
     c.before = model_schema_keyspace(step->schema_before, after->name);
     c.old = ring_find_keyspace_moves(step->before, after->name);
+
     for (size_t i = 0; change && i < change->span_count; i++) {
         if (!base_slice_equal(change->spans[i].keyspace, after->name))
             continue;
@@ -575,6 +596,7 @@ static struct move_inputs get_move_inputs(const struct ringi_transition *step,
             c.spans = &change->spans[i];
         c.span_count++;
     }
+
     c.needs_recompute =
         c.before && (step->may_change_placement || c.span_count ||
                      !model_options_equal(&c.before->replication, &after->replication));
@@ -600,17 +622,23 @@ static int compute_all_moves(struct move_builder *m, struct move_inputs *inputs,
     for (size_t i = 0; i < count; i++) {
         struct move_inputs *c = &inputs[i];
         size_t same = 0;
+
+        /* A keyspace with the same inputs as an earlier one shares its moves without computing
+         * them. */
         *c = get_move_inputs(m->step, &m->step->schema_after->keyspaces[i]);
         while (same < i && !are_inputs_equal(&inputs[same], c))
             same++;
         all[i].same_as = same < i ? all[same].same_as : i;
         if (same < i)
             continue;
+
         m->keyspace_moves = &all[i];
         if (c->needs_recompute)
             BASE_TRY(compute_keyspace_moves(m, c->before, c->after, c->spans, c->span_count));
         else if (c->before)
             BASE_TRY(copy_moves(m, c->old));
+
+        /* Different inputs may still have produced equal moves. */
         for (size_t k = 0; k < i && all[i].same_as == i; k++)
             if (all[k].same_as == k && same_moves(&all[k], &all[i]))
                 all[i].same_as = k;

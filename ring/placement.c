@@ -87,6 +87,7 @@ static int walk_init(struct walk *w, struct base_arena *scratch, const struct ri
                      bool by_dc)
 {
     size_t count = state->member_count, holder_count = 0, racks = 0;
+
     *w = (struct walk){.state = state};
     struct rack *all = base_arena_zalloc(scratch, count * sizeof *all);
     w->dcs = base_arena_zalloc(scratch, count * sizeof *w->dcs);
@@ -96,12 +97,14 @@ static int walk_init(struct walk *w, struct base_arena *scratch, const struct ri
     w->rack_seen = base_arena_zalloc(scratch, count * sizeof *w->rack_seen);
     if (!all || !w->dcs || !w->member_dc || !w->member_rack || !w->member_seen || !w->rack_seen)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < count; i++)
         if (state->members[i].token_count)
             all[holder_count++] =
                 by_dc ? (struct rack){state->members[i].dc, state->members[i].rack, i}
                       : (struct rack){.member = i};
     qsort(all, holder_count, sizeof *all, compare_racks);
+
     for (size_t i = 0; i < holder_count; i++) {
         bool new_dc = i == 0 || !base_slice_equal(all[i].dc, all[i - 1].dc);
         bool new_rack = !by_dc || new_dc || !base_slice_equal(all[i].name, all[i - 1].name);
@@ -125,6 +128,7 @@ static uint16_t find_replicas(struct walk *w, size_t at, uint16_t *out)
     const struct ring_state *state = w->state;
     unsigned left = 0;
     uint16_t count = 0;
+
     w->walk_number++;
     for (size_t d = 0; d < w->dc_count; d++) {
         struct walk_dc *dc = &w->dcs[d];
@@ -132,23 +136,29 @@ static uint16_t find_replicas(struct walk *w, size_t at, uint16_t *out)
         dc->repeats_left = (int)dc->rf - (int)dc->racks;
         left += dc->left;
     }
+
     for (size_t step = 0; step < state->ring_count && left; step++) {
         uint16_t member = state->ring_members[at];
         struct walk_dc *dc = &w->dcs[w->member_dc[member]];
         at = at + 1 < state->ring_count ? at + 1 : 0;
         if (dc->left == 0 || w->member_seen[member] == w->walk_number)
             continue;
+
+        /* A rack may hold a second replica only as often as the factor exceeds the number of
+         * racks. */
         uint32_t *rack_seen = &w->rack_seen[w->member_rack[member]];
         if (*rack_seen == w->walk_number) {
             if (dc->repeats_left <= 0)
                 continue;
             dc->repeats_left--;
         }
+
         *rack_seen = w->member_seen[member] = w->walk_number;
         dc->left--;
         left--;
         out[count++] = member;
     }
+
     BASE_ASSERT(left == 0);
     return count;
 }
@@ -159,25 +169,30 @@ static int build_ranges(struct ring_placement *p, struct walk *w)
 {
     const struct ring_state *state = p->state;
     size_t count = state->ring_count, replicas = 0;
+
     /* Unless the last token is INT64_MAX, the first token's range wraps around the end of the ring.
      * Ranges in a placement do not wrap, so the part above the last token becomes an extra range
      * with the same replicas. */
     bool wraps = count == 0 || state->ring[count - 1].token != INT64_MAX;
     for (size_t d = 0; d < w->dc_count; d++)
         replicas += w->dcs[d].rf < w->dcs[d].members ? w->dcs[d].rf : w->dcs[d].members;
+
     struct ring_range *ranges = base_arena_alloc(&p->arena, (count + 1) * sizeof *ranges);
     uint16_t *members = base_arena_alloc(&p->arena, (count * replicas + 1) * sizeof *members);
     if (!ranges || !members)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < count; i++) {
         struct ring_set set = {members, find_replicas(w, i, members)};
         members += set.count;
         ranges[i] = (struct ring_range){.upto = state->ring[i].token, .read = set, .write = set};
     }
+
     if (wraps) {
         struct ring_set set = count ? ranges[0].read : (struct ring_set){members, 0};
         ranges[count] = (struct ring_range){.upto = INT64_MAX, .read = set, .write = set};
     }
+
     p->ranges = ranges;
     p->range_count = count + wraps;
     return BASE_OK;
@@ -348,12 +363,14 @@ static int overlay_moves(struct ring_placement *p, const struct ring_moves *move
     int64_t after = INT64_MIN;
     size_t count = 0, k = 0;
     int rc = ranges ? BASE_OK : BASE_E_NOMEM;
+
     for (size_t i = 0; rc == BASE_OK && i < p->range_count;) {
         const struct ring_move *move = k < moves->count ? &moves->moves[k] : NULL;
         bool in = move && move->after <= after;
         int64_t upto = in ? move->upto : p->ranges[i].upto;
         if (!in && move && move->after < upto)
             upto = move->after;
+
         struct ring_range *range = &ranges[count++];
         *range = p->ranges[i];
         range->upto = after = upto;
@@ -362,10 +379,12 @@ static int overlay_moves(struct ring_placement *p, const struct ring_moves *move
             range->read = move->lacking.count ? move->from : move->to;
             rc = make_write_set(&p->arena, move, &range->write);
         }
+
         k += in;
         while (i < p->range_count && p->ranges[i].upto <= upto)
             i++;
     }
+
     p->ranges = ranges;
     p->range_count = count;
     return rc;
@@ -381,6 +400,7 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
         keyspace.len ? ring_find_keyspace_moves(state, keyspace) : NULL;
     struct base_slice class = model_options_get(replication, "class");
     size_t k = 0;
+
     *out = NULL;
     while (k < BASE_COUNT(strategies) &&
            !base_slice_equal(class, base_slice_str(strategies[k].name)))
@@ -388,12 +408,15 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
     if (k == BASE_COUNT(strategies))
         return base_err_set(err, BASE_E_INVALID, "replication: unknown strategy \"%.*s\"",
                             BASE_SLICE_ARG(class));
+
     struct ring_placement *p = calloc(1, sizeof *p);
     if (!p)
         return base_err_no_memory(err, "replication");
+
     base_arena_init(&p->arena);
     p->refs = 1;
     p->state = ring_state_acquire(state);
+
     struct strategy_args args = {.options = replication, .local = local, .err = err};
     int rc = strategies[k].make(p, &args);
     base_arena_fini(&args.scratch);
@@ -401,10 +424,12 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
         rc = overlay_moves(p, moves);
     if (rc == BASE_E_NOMEM)
         base_err_set(err, rc, "replication: out of memory");
+
     /* `repaired_s` limits the purging of tombstones to those that a repair has brought to all
      * replicas. A keyspace with one replica needs no limit, unless ranges are moving: a moving
      * range has an old and a new replica even at factor 1, and one of them may lack a tombstone. */
     p->repaired_s = p->rf_total > 1 || moves ? ring_repaired_s(state) : INT64_MAX;
+
     if (rc == BASE_OK)
         *out = p;
     else

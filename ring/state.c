@@ -269,9 +269,11 @@ static int validate_membership(const struct ring_state *state, const char **prob
     size_t count = state->member_count, address_count = 0, normal = 0,
            voters = ring_voter_count(state);
     struct base_slice *addresses = malloc((count + 1) * sizeof *addresses);
+
     *problem = NULL;
     if (!addresses)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < count; i++) {
         const struct ring_member *m = &state->members[i];
         if (m->state != RING_MEMBER_LEAVING)
@@ -280,11 +282,13 @@ static int validate_membership(const struct ring_state *state, const char **prob
         if (i && memcmp(m[-1].host_id.b, m->host_id.b, sizeof m->host_id.b) >= 0)
             *problem = "members are not sorted by host id";
     }
+
     qsort(addresses, address_count, sizeof *addresses, base_compare_slices);
     for (size_t i = 1; i < address_count; i++)
         if (base_slice_equal(addresses[i - 1], addresses[i]))
             *problem = "two members have the same address";
     free(addresses);
+
     if (count && (normal == 0 || voters == 0))
         *problem = "the cluster has no voters";
     else if (voters > RING_VOTERS_MAX)
@@ -327,23 +331,28 @@ static int compare_tokens(const void *a, const void *b)
 int ringi_build_ring(struct ring_state *state, bool *distinct)
 {
     size_t count = 0, at = 0;
+
     for (size_t i = 0; i < state->member_count; i++)
         count += state->members[i].token_count;
+
     struct ring_token_entry *ring = base_arena_alloc(&state->arena, (count + 1) * sizeof *ring);
     uint16_t *members = base_arena_alloc(&state->arena, (count + 1) * sizeof *members);
     struct member_token *all = ring && members ? malloc((count + 1) * sizeof *all) : NULL;
     *distinct = true;
     if (!all)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < state->member_count; i++)
         for (size_t k = 0; k < state->members[i].token_count; k++)
             all[at++] = (struct member_token){state->members[i].tokens[k], (uint16_t)i};
     qsort(all, count, sizeof *all, compare_tokens);
+
     for (size_t i = 0; i < count; i++) {
         *distinct &= i == 0 || all[i].token != all[i - 1].token;
         ring[i] = (struct ring_token_entry){all[i].token, state->members[all[i].member].host_id};
         members[i] = all[i].member;
     }
+
     state->ring = ring;
     state->ring_members = members;
     state->ring_count = count;
@@ -434,20 +443,26 @@ static void put_history(struct base_buf *out, const struct ring_state *state)
 int ring_state_encode(const struct ring_state *state, struct base_buf *out)
 {
     size_t before = out->len;
+
+    /* Use the oldest format that can represent the state. */
     const uint8_t version = !state->history_is_shared    ? VERSION_WITHOUT_HISTORY
                             : state->former_member_count ? VERSION
                                                          : VERSION_WITHOUT_LOSSES;
+
     base_buf_add_u8(out, version);
     base_buf_add_varint(out, state->epoch);
     base_buf_add(out, state->cluster_id.b, sizeof state->cluster_id.b);
     base_buf_add_bytes(out, state->cluster_name);
+
     base_buf_add_varint(out, state->member_count);
     for (size_t i = 0; i < state->member_count; i++)
         put_member(out, &state->members[i]);
+
     base_buf_add_varint(out, state->placement_epoch);
     base_buf_add_varint(out, state->moves_count);
     for (size_t i = 0; i < state->moves_count; i++)
         put_move_group(out, &state->moves[i]);
+
     if (state->history_is_shared)
         put_history(out, state);
     if (version > VERSION_WITHOUT_LOSSES)
@@ -461,6 +476,7 @@ static int get_member(struct base_reader *in, uint8_t version, struct base_arena
     uint8_t member_state, flags;
     uint64_t repaired = 0;
     size_t token_count;
+
     if (!base_get_uuid(in, &out->host_id) || !base_get_u8(in, &member_state) ||
         !base_get_u8(in, &flags) || (flags & ~(FLAG_VOTER | FLAG_GONE | FLAG_EXCLUDED)))
         return BASE_E_CORRUPT;
@@ -468,11 +484,13 @@ static int get_member(struct base_reader *in, uint8_t version, struct base_arena
     out->voter = flags & FLAG_VOTER;
     out->gone = flags & FLAG_GONE;
     out->excluded = flags & FLAG_EXCLUDED;
+
     BASE_TRY(ringi_get_text(in, arena, &out->address));
     BASE_TRY(ringi_get_text(in, arena, &out->dc));
     BASE_TRY(ringi_get_text(in, arena, &out->rack));
     BASE_TRY(ringi_get_tokens(in, arena, &out->tokens, &token_count));
     out->token_count = (uint32_t)token_count;
+
     out->version = 1;
     if ((version > VERSION_WITHOUT_REPAIRS && !base_get_u64le(in, &repaired)) ||
         (version > VERSION_WITHOUT_MEMBER_VERSION && !base_get_u8(in, &out->version)))
@@ -486,15 +504,18 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
                        struct base_err *err)
 {
     uint64_t count;
+
     if (!base_get_varint(in, &count))
         return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
     if (count > RING_MEMBERS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "ring: %llu members exceed the limit of %d",
                             (unsigned long long)count, RING_MEMBERS_MAX);
+
     struct ring_member *members =
         base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *members);
     if (!members)
         return base_err_no_memory(err, "ring");
+
     for (size_t i = 0; i < count; i++) {
         int rc = get_member(in, version, &state->arena, &members[i]);
         const char *problem = rc == BASE_OK ? validate_member(&members[i]) : "malformed record";
@@ -503,6 +524,7 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
         if (problem)
             return base_err_set(err, BASE_E_CORRUPT, "ring: member %zu: %s", i, problem);
     }
+
     state->members = members;
     state->member_count = (size_t)count;
     return BASE_OK;
@@ -545,6 +567,7 @@ static int get_move_group(struct base_reader *in, struct ring_state *state, stru
 {
     enum { MOVE_SIZE_MIN = 2 * 8 + 4 };
     uint64_t names, count;
+
     if (!base_get_varint(in, &names) || names > base_reader_left(in))
         return BASE_E_CORRUPT;
     struct base_slice *keyspaces =
@@ -553,6 +576,7 @@ static int get_move_group(struct base_reader *in, struct ring_state *state, stru
         return BASE_E_NOMEM;
     for (size_t i = 0; i < names; i++)
         BASE_TRY(ringi_get_text(in, &state->arena, &keyspaces[i]));
+
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / MOVE_SIZE_MIN)
         return BASE_E_CORRUPT;
     struct ring_move *moves = base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *moves);
@@ -560,6 +584,7 @@ static int get_move_group(struct base_reader *in, struct ring_state *state, stru
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++)
         BASE_TRY(get_move(in, state, &moves[i]));
+
     *out = (struct ring_moves){keyspaces, (size_t)names, moves, (size_t)count};
     return BASE_OK;
 }
@@ -580,11 +605,13 @@ static bool moves_valid(const struct ring_state *state)
         const struct ring_moves *group = &state->moves[g];
         if (group->keyspace_count == 0 || group->count == 0)
             return false;
+
         for (size_t i = 0; i < group->keyspace_count; i++)
             if (group->keyspaces[i].len == 0 ||
                 ring_find_keyspace_moves(state, group->keyspaces[i]) != group ||
                 (i && base_slice_compare(group->keyspaces[i - 1], group->keyspaces[i]) >= 0))
                 return false;
+
         for (size_t i = 0; i < group->count; i++) {
             const struct ring_move *move = &group->moves[i];
             if (move->after >= move->upto || (i && move[-1].upto > move->after) ||
@@ -643,6 +670,7 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
     uint8_t version;
     const char *problem = NULL;
     bool distinct;
+
     if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_MOVES || version > VERSION)
         return base_err_set(err, version > VERSION ? BASE_E_VERSION : BASE_E_CORRUPT,
                             "ring: unsupported version %u (this program supports %d to %d)",
@@ -650,6 +678,7 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
     if (!base_get_varint(&in, &state->epoch) || !base_get_uuid(&in, &state->cluster_id) ||
         !base_get_bytes(&in, &name))
         return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
+
     BASE_TRY(get_members(&in, version, state, err));
     if (version > VERSION_WITHOUT_MOVES)
         BASE_TRY(base_err_explain(err, get_all_moves(&in, state), "ring: pending ranges"));
@@ -658,10 +687,12 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
     if (version > VERSION_WITHOUT_LOSSES &&
         (!base_get_varint(&in, &state->former_member_count) || !state->former_member_count))
         return base_err_set(err, BASE_E_CORRUPT, "ring: the number of former members is malformed");
+
     if ((name.len && base_arena_copy(&state->arena, name, &state->cluster_name) != BASE_OK) ||
         validate_membership(state, &problem) != BASE_OK ||
         ringi_build_ring(state, &distinct) != BASE_OK)
         return base_err_no_memory(err, "ring");
+
     if (!problem && !distinct)
         problem = "two members have the same token";
     if (!problem && base_reader_left(&in))

@@ -27,13 +27,16 @@ static int compress_payload(struct base_buf *buf, size_t head, bool *is_compress
 {
     struct base_buf smaller;
     *is_compressed = false;
+
     if (buf->len - head < COMPRESS_SIZE_MIN)
         return BASE_OK;
+
     base_buf_init(&smaller, buf->len_max);
     int rc = base_buf_put(&smaller, buf->data, head);
     if (rc == BASE_OK)
         rc = base_compress(BASE_COMPRESS_LZ4, 0, base_slice(buf->data + head, buf->len - head),
                            &smaller);
+
     if (rc == BASE_OK && smaller.len < buf->len) {
         base_buf_reset(buf);
         rc = base_buf_put_slice(buf, base_buf_view(&smaller));
@@ -41,6 +44,7 @@ static int compress_payload(struct base_buf *buf, size_t head, bool *is_compress
     } else if (rc == BASE_E_LIMIT) {
         rc = BASE_OK; /* incompressible */
     }
+
     base_buf_fini(&smaller);
     return rc;
 }
@@ -55,6 +59,7 @@ int neti_payload_decompress(struct base_slice payload, bool lz4, size_t raw_size
                    : base_err_set(err, BASE_E_CORRUPT,
                                   "body: size is %zu bytes, but the header declares %zu",
                                   payload.len, raw_size);
+
     base_buf_init(raw, raw_size);
     int rc = base_buf_reserve(raw, raw_size);
     if (rc == BASE_OK)
@@ -66,6 +71,7 @@ int neti_payload_decompress(struct base_slice payload, bool lz4, size_t raw_size
                             rc == BASE_E_NOMEM ? "out of memory"
                                                : "data does not decompress to the declared size");
     }
+
     raw->len = raw_size;
     *frames = base_buf_view(raw);
     return BASE_OK;
@@ -103,10 +109,12 @@ int neti_body_seal(struct base_buf *body, struct neti_session *session, int lane
 {
     BASE_ASSERT(body->len >= NETI_BODY_HEADER);
     BASE_ASSERT(body->len - NETI_BODY_HEADER <= UINT32_MAX);
+
     size_t raw_size = body->len - NETI_BODY_HEADER;
     bool is_compressed = false;
     if (compress)
         BASE_TRY(compress_payload(body, NETI_BODY_HEADER, &is_compressed));
+
     uint8_t *p = body->data;
     p[0] = NETI_VERSION;
     p[1] = (uint8_t)((is_compressed ? NETI_BODY_LZ4 : 0) | (compress ? NETI_BODY_WANTS_LZ4 : 0));
@@ -115,6 +123,7 @@ int neti_body_seal(struct base_buf *body, struct neti_session *session, int lane
     base_put_le32(p + 4, (uint32_t)raw_size);
     memcpy(p + 8, session->id, NETI_SESSION_ID_LEN);
     base_put_le64(p + 24, sequence);
+
     compute_mac(session->mac_to_server, lane, sequence, 0, false, p, 32,
                 base_slice(p + NETI_BODY_HEADER, body->len - NETI_BODY_HEADER), p + 32);
     return BASE_OK;
@@ -125,6 +134,7 @@ int neti_body_parse(struct base_slice bytes, size_t raw_size_max, struct neti_bo
 {
     const uint8_t *p = bytes.data;
     memset(out, 0, sizeof *out);
+
     if (bytes.len > 0 && p[0] != NETI_VERSION)
         return base_err_set(
             err, BASE_E_VERSION,
@@ -132,6 +142,7 @@ int neti_body_parse(struct base_slice bytes, size_t raw_size_max, struct neti_bo
             NETI_VERSION);
     if (bytes.len < NETI_BODY_HEADER)
         return base_err_set(err, BASE_E_CORRUPT, "body: truncated header (%zu bytes)", bytes.len);
+
     if ((p[1] & ~(NETI_BODY_LZ4 | NETI_BODY_WANTS_LZ4)) != 0 || p[2] >= NET_INTERNODE_LANES ||
         p[3] != 0)
         return base_err_set(err, BASE_E_CORRUPT, "body: unknown flags %#x or connection type %u",
@@ -139,6 +150,7 @@ int neti_body_parse(struct base_slice bytes, size_t raw_size_max, struct neti_bo
     if (base_get_le32(p + 4) > raw_size_max)
         return base_err_set(err, BASE_E_LIMIT, "body: %u bytes of messages exceed the limit of %zu",
                             base_get_le32(p + 4), raw_size_max);
+
     out->flags = p[1];
     out->lane = p[2];
     out->raw_size = base_get_le32(p + 4);
@@ -198,6 +210,7 @@ int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int 
     memset(out, 0, sizeof *out);
     if (base_reader_left(in) < NETI_CHUNK_HEADER)
         return base_err_set(err, BASE_E_BUSY, "response: truncated chunk header");
+
     const uint8_t *p = in->p;
     size_t size = base_get_le32(p), raw_size = base_get_le32(p + 4);
     unsigned flags = base_get_le32(p + 12);
@@ -210,6 +223,7 @@ int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int 
         return base_err_set(err, BASE_E_CORRUPT,
                             "response: received chunk %u with flags %#x, expected chunk %u",
                             base_get_le32(p + 8), flags, number);
+
     if (base_reader_left(in) - NETI_CHUNK_HEADER < size)
         return base_err_set(err, BASE_E_BUSY, "response: truncated chunk");
     out->payload = base_slice(p + NETI_CHUNK_HEADER, size);
@@ -221,6 +235,7 @@ int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int 
             return base_err_set(err, BASE_E_CORRUPT, "response: invalid chunk MAC");
         }
     }
+
     out->flags = flags;
     out->raw_size = raw_size;
     in->p += NETI_CHUNK_HEADER + size;

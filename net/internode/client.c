@@ -196,6 +196,7 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     struct base_err err = {0};
     long status = 0;
     int rc;
+
     curl_easy_getinfo(transfer->easy, CURLINFO_RESPONSE_CODE, &status);
     peer->rejected = code == CURLE_OK && (status == 401 || status == 403);
     if (neti_transfer_explain_tls_files(code, peer->hello_url, &internode->config.tls, &err))
@@ -210,13 +211,16 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
         rc = neti_hello_end(&peer->hello, &internode->config, base_buf_view(&peer->response_body),
                             &session, &err);
     base_buf_fini(&peer->response_body);
+
     if (rc != BASE_OK) {
         fail_handshake(peer, &err);
         return;
     }
+
     if (peer->failed)
         base_logf(internode->config.log, BASE_LOG_INFO, "internode: %s: connected", peer->address);
     base_trace(internode->config.log, "%s: session established", peer->address);
+
     peer->failed = false;
     BASE_ASSERT(!peer->session);
     peer->session = session;
@@ -232,6 +236,7 @@ static int start_handshake(struct neti_peer *peer, struct base_err *err)
     const struct net_internode_config *config = &internode->config;
     struct neti_credential *credential = &peer->hello.credential;
     bool is_secret = false;
+
     BASE_ASSERT(!peer->transfer.active && !peer->session);
     BASE_TRY(config->credential(config->ctx, peer->host, peer->port, credential->bytes,
                                 &credential->len, &is_secret, err));
@@ -242,7 +247,9 @@ static int start_handshake(struct neti_peer *peer, struct base_err *err)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "cannot authenticate the handshake: no cluster secret, token or "
                             "certificate is configured");
+
     BASE_TRY(neti_hello_begin(&peer->hello, config, err));
+
     if (!peer->transfer.easy) {
         peer->transfer.easy = neti_transfer_new_handle();
         if (!peer->transfer.easy ||
@@ -254,11 +261,13 @@ static int start_handshake(struct neti_peer *peer, struct base_err *err)
         curl_easy_setopt(peer->transfer.easy, CURLOPT_TIMEOUT_MS,
                          (long)(2 * config->connect_timeout_ns / 1000000u));
     }
+
     curl_easy_setopt(peer->transfer.easy, CURLOPT_POSTFIELDSIZE, (long)peer->hello.request_len);
     curl_easy_setopt(peer->transfer.easy, CURLOPT_POSTFIELDS, peer->hello.request);
     peer->message[0] = 0;
     base_buf_reset(&peer->response_body);
     internode->stats.hellos++;
+
     int rc = neti_transfer_start(internode->http, &peer->transfer);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
@@ -305,6 +314,7 @@ static bool flush_peer(struct neti_peer *peer, uint64_t now_ns, uint64_t *wait_n
         waiting = waiting || peer->lanes[i].queue.first;
     if (!waiting || peer->transfer.active)
         return false;
+
     if (!peer->session) {
         struct base_err err = {0};
         if (start_handshake(peer, &err) != BASE_OK) {
@@ -313,8 +323,10 @@ static bool flush_peer(struct neti_peer *peer, uint64_t now_ns, uint64_t *wait_n
         }
         return true;
     }
+
     for (int i = 0; i < NET_INTERNODE_LANES && peer->session; i++)
         sent |= flush_lane(&peer->lanes[i], now_ns, wait_ns);
+
     /* A request was addressed to a host id other than the one that the peer gave in the handshake.
      * Another node may have taken over the address since then, so drop the session: the next
      * handshake identifies the node that is there now. The session is kept for at least
@@ -344,7 +356,9 @@ void neti_peers_flush(struct net_internode *internode)
     uint64_t wait_ns = UINT64_MAX, now_ns = neti_now(internode);
     bool sent = false;
     struct neti_peer *peers = internode->pending, *waiting = NULL;
+
     internode->pending = NULL;
+
     for (struct neti_peer *peer = peers, *next; peer; peer = next) {
         uint64_t wait = UINT64_MAX;
         next = peer->next_pending;
@@ -357,18 +371,23 @@ void neti_peers_flush(struct net_internode *internode)
         peer->next_pending = waiting;
         waiting = peer;
     }
+
+    /* Put the peers that wait for the timer back on the list, which callbacks may have refilled. */
     while (waiting) {
         struct neti_peer *next = waiting->next_pending;
         waiting->next_pending = internode->pending;
         internode->pending = waiting;
         waiting = next;
     }
+
     if (wait_ns != UINT64_MAX)
         net_loop_arm(internode->config.loop, &internode->batch_timer, wait_ns);
     else
         net_loop_disarm(internode->config.loop, &internode->batch_timer);
+
     if (sent)
         neti_client_run_transfers(internode->http);
+
     if (internode->has_new_peer && internode->peers_by_address.count > NETI_PEER_EVICTION_THRESHOLD)
         neti_peers_evict_idle(internode, now_ns);
     internode->has_new_peer = false;
@@ -380,6 +399,7 @@ static void peer_free(struct neti_peer *peer)
 {
     struct net_internode *internode = peer->internode;
     neti_transfer_cancel(internode->http, &peer->transfer);
+
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         struct neti_lane *lane = &peer->lanes[i];
         while (!LIST_EMPTY(&lane->in_flight)) {
@@ -396,6 +416,7 @@ static void peer_free(struct neti_peer *peer)
             neti_post_free(post);
         }
     }
+
     curl_easy_cleanup(peer->transfer.easy);
     neti_hello_erase_credential(&peer->hello);
     neti_session_release(peer->session);
@@ -497,6 +518,7 @@ static int get_or_create_peer(struct net_internode *internode, struct base_slice
     *out = look_up_peer(internode, address);
     if (*out)
         return BASE_OK;
+
     struct neti_peer *peer = calloc(1, sizeof *peer);
     if (!peer)
         return BASE_E_NOMEM;
@@ -505,6 +527,7 @@ static int get_or_create_peer(struct net_internode *internode, struct base_slice
         peer_free(peer);
         return rc;
     }
+
     peer->next = internode->peers;
     internode->peers = peer;
     base_hash_insert(&internode->peers_by_address, &peer->by_address,
@@ -520,11 +543,13 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
 {
     const struct net_internode_config *config = &internode->config;
     struct neti_peer *peer;
+
     BASE_ASSERT(lane_number >= 0 && lane_number < NET_INTERNODE_LANES);
     BASE_ASSERT((message->flags & BASE_MESSAGE_REPLY) == 0);
     if (message->body.len > config->frame_size_max)
         return BASE_E_LIMIT;
     BASE_TRY(get_or_create_peer(internode, address, &peer));
+
     struct neti_lane *lane = &peer->lanes[lane_number];
     uint64_t now_ns = neti_now(internode);
     struct neti_outbound_request *q = outbound_request_new(message);
@@ -534,6 +559,9 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
     q->deadline_ns =
         now_ns +
         (message->timeout_ms ? message->timeout_ms : NETI_DEFAULT_TIMEOUT_MS) * UINT64_C(1000000);
+
+    /* A full queue first drops its expired requests. An empty queue accepts a request of any
+     * size. */
     if (lane->queue_bytes + queued_size(q) > config->queue_bytes_max && lane->queue.first &&
         lane->queue.first->deadline_ns <= now_ns)
         drop_expired(lane, now_ns);
@@ -543,6 +571,7 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
         neti_outbound_request_free(q);
         return BASE_E_OVERLOADED;
     }
+
     peer->compress = compress;
     peer->used_ns = now_ns;
     neti_lane_enqueue(lane, q);

@@ -45,10 +45,12 @@ static bool get_items(struct base_slice items, struct base_message *out)
     struct base_reader in = base_reader(items);
     uint8_t number, len;
     struct base_slice bytes;
+
     while (base_reader_left(&in) > 0) {
         if (!base_get_u8(&in, &number) || !base_get_u8(&in, &len) ||
             !base_get_raw(&in, len, &bytes))
             return false;
+
         if (number == ITEM_TIMES && len >= TIMES_LEN) {
             out->received_us = (int64_t)base_get_le64(bytes.data);
             out->sent_us = (int64_t)base_get_le64(bytes.data + 8);
@@ -65,10 +67,12 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
 {
     BASE_ASSERT((message->flags & ~FLAGS_ALL) == 0);
     BASE_ASSERT(message->body.len <= UINT32_MAX);
+
     size_t times = has_timestamps(message) ? 2 + TIMES_LEN : 0,
            items = times + (message->entry_hash ? 2 + ENTRY_HASH_LEN : 0),
            len = items + message->body.len;
     BASE_TRY(base_buf_reserve(out, NETI_FRAME_HEADER + len));
+
     uint8_t *p = out->data + out->len;
     p[0] = NET_FRAME_VERSION;
     p[1] = message->flags;
@@ -81,6 +85,7 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
     base_put_le32(p + 36, message->timeout_ms);
     base_put_le64(p + 40, message->epoch);
     base_put_le64(p + 48, message->trace_id);
+
     if (times) {
         uint8_t *item = p + NETI_FRAME_HEADER;
         item[0] = ITEM_TIMES;
@@ -88,12 +93,14 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
         base_put_le64(item + 2, (uint64_t)message->received_us);
         base_put_le64(item + 10, (uint64_t)message->sent_us);
     }
+
     if (message->entry_hash) {
         uint8_t *item = p + NETI_FRAME_HEADER + times;
         item[0] = ITEM_ENTRY_HASH;
         item[1] = ENTRY_HASH_LEN;
         base_put_le32(item + 2, message->entry_hash);
     }
+
     if (message->body.len)
         memcpy(p + NETI_FRAME_HEADER + items, message->body.data, message->body.len);
     base_put_le64(p + 56, frame_checksum(p, len));
@@ -111,6 +118,7 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
                             in->p[0], NET_FRAME_VERSION);
     if (left < NETI_FRAME_HEADER)
         return base_err_set(err, BASE_E_BUSY, "frame: truncated header");
+
     const uint8_t *p = in->p;
     size_t size = base_get_le32(p + 4);
     if (size > frame_size_max)
@@ -119,6 +127,7 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
     size_t items = p[3];
     if (left - NETI_FRAME_HEADER < items + size)
         return base_err_set(err, BASE_E_BUSY, "frame: truncated body");
+
     if (frame_checksum(p, items + size) != base_get_le64(p + 56))
         return base_err_set(err, BASE_E_CORRUPT, "frame: checksum mismatch");
     if ((p[1] & ~FLAGS_ALL) != 0)
@@ -127,6 +136,7 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
         memset(out, 0, sizeof *out);
         return base_err_set(err, BASE_E_CORRUPT, "frame: truncated items");
     }
+
     out->flags = p[1];
     out->verb = p[2];
     out->id = base_get_le64(p + 8);
@@ -136,6 +146,7 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
     out->epoch = base_get_le64(p + 40);
     out->trace_id = base_get_le64(p + 48);
     out->body = base_slice(p + NETI_FRAME_HEADER + items, size);
+
     in->p += NETI_FRAME_HEADER + items + size;
     return BASE_OK;
 }

@@ -95,17 +95,21 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
 {
     *out = NULL;
     BASE_TRY(check_config(config, err));
+
     struct net_internode *internode = calloc(1, sizeof *internode);
     if (!internode)
         return base_err_no_memory(err, "internode");
+
     struct net_internode_config *own = &internode->config;
     *own = *config;
     if (own->token.len)
         own->token.data = memcpy(internode->token, own->token.data, own->token.len);
+
     neti_sessions_init(&internode->sessions);
     internode->flush.run = on_flush;
     internode->batch_timer.fired = on_batch_timer;
     internode->reply_timer.fired = on_reply_timer;
+
     int rc = BASE_OK;
     const char **strings[] = {&own->cluster_name, &own->tls.certificate, &own->tls.key,
                               &own->tls.ca};
@@ -113,12 +117,14 @@ int net_internode_open(const struct net_internode_config *config, struct net_int
                    "a place for each string");
     for (size_t i = 0; i < BASE_COUNT(strings) && rc == BASE_OK; i++)
         rc = copy_string(strings[i], &internode->strings[i]);
+
     if (rc == BASE_OK)
         rc = net_http_client_new(own->loop, &internode->http, err);
     if (rc != BASE_OK) {
         net_internode_close(internode);
         return base_err_set(err, rc, "internode: out of memory");
     }
+
     *out = internode;
     return BASE_OK;
 }

@@ -112,11 +112,13 @@ static bool derive_session_keys(struct neti_session *session,
 {
     uint8_t transcript[2 * KEY_LEN], salt[2 * NETI_NONCE_LEN], key[KEY_LEN];
     gnutls_hmac_hd_t handle = NULL;
+
     memcpy(salt, hello.data + 24, NETI_NONCE_LEN);
     memcpy(salt + NETI_NONCE_LEN, response_body.data + 40, NETI_NONCE_LEN);
     bool ok = gnutls_hash_fast(GNUTLS_DIG_SHA256, hello.data, hello.len, transcript) == 0 &&
               gnutls_hash_fast(GNUTLS_DIG_SHA256, response_body.data, response_body.len,
                                transcript + KEY_LEN) == 0;
+
     for (int i = 0; ok && i < 2; i++) {
         ok = derive_key(credential, base_slice(salt, sizeof salt),
                         i == 0 ? "to server" : "to client",
@@ -127,6 +129,7 @@ static bool derive_session_keys(struct neti_session *session,
         else if (ok)
             session->mac_to_client = handle;
     }
+
     gnutls_memset(key, 0, sizeof key);
     return ok;
 }
@@ -206,9 +209,11 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
 {
     size_t name_len = strlen(config->cluster_name), len = HELLO_HEADER_LEN + name_len;
     uint8_t *p = hello->request;
+
     BASE_ASSERT(name_len <= CLUSTER_NAME_LEN_MAX);
     if (hello->credential.kind == NETI_KIND_CERTIFICATE)
         set_credential(&hello->credential, NETI_KIND_CERTIFICATE, (struct base_slice){0});
+
     memset(p, 0, 8);
     p[0] = NETI_VERSION;
     p[1] = (uint8_t)hello->credential.kind;
@@ -219,6 +224,7 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
     config->random->ops->fill(config->random, p + 24, NETI_NONCE_LEN);
     p[56] = (uint8_t)name_len;
     memcpy(p + HELLO_HEADER_LEN, config->cluster_name, name_len);
+
     if (!hello_mac(&hello->credential, "client", base_slice(p, len), (struct base_slice){0},
                    p + len))
         return base_err_no_memory(err, "handshake");
@@ -233,6 +239,7 @@ static int accept_response(struct neti_hello *hello, const struct net_internode_
     uint8_t mac[NETI_MAC_LEN];
     struct base_slice request = base_slice(hello->request, hello->request_len);
     uint8_t version;
+
     *out = NULL;
     if (response_body.len > 0 && response_body.data[0] != NETI_VERSION)
         return base_err_set(err, BASE_E_VERSION,
@@ -241,6 +248,7 @@ static int accept_response(struct neti_hello *hello, const struct net_internode_
     if (response_body.len < RESPONSE_LEN)
         return base_err_set(err, BASE_E_CORRUPT, "handshake: truncated response (%zu bytes)",
                             response_body.len);
+
     if (!hello_mac(&hello->credential, "server", request,
                    base_slice(response_body.data, response_body.len - NETI_MAC_LEN), mac) ||
         gnutls_memcmp(mac, response_body.data + response_body.len - NETI_MAC_LEN, NETI_MAC_LEN) !=
@@ -249,6 +257,7 @@ static int accept_response(struct neti_hello *hello, const struct net_internode_
                             "handshake: the response does not prove that the peer has the %s",
                             hello->credential.kind == NETI_KIND_SECRET ? "cluster secret"
                                                                        : "token");
+
     BASE_TRY(negotiate_version(config, response_body.data, &version, err));
     *out = session_new(&hello->credential, request, response_body, response_body.data, version);
     if (!*out)
@@ -369,6 +378,7 @@ static int find_credential(const struct net_internode_config *config, bool certi
     const enum neti_credential_kind kind = request.data[1];
     const struct base_slice transcript = base_slice(request.data, request.len - NETI_MAC_LEN);
     bool has_any = false;
+
     for (size_t i = 0; i < (kind == NETI_KIND_SECRET ? NET_SECRETS : 1); i++) {
         uint8_t mac[NETI_MAC_LEN];
         struct base_slice bytes = {0};
@@ -377,6 +387,7 @@ static int find_credential(const struct net_internode_config *config, bool certi
         else if (kind == NETI_KIND_TOKEN)
             bytes = config->token;
         set_credential(credential, kind, bytes);
+
         if (credential->len == 0 || (kind == NETI_KIND_CERTIFICATE && !certified))
             continue;
         has_any = true;
@@ -385,6 +396,7 @@ static int find_credential(const struct net_internode_config *config, bool certi
         if (gnutls_memcmp(mac, request.data + transcript.len, NETI_MAC_LEN) == 0)
             return BASE_OK;
     }
+
     if (has_any)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "handshake: the %s does not match this node's", names[kind]);
@@ -408,11 +420,14 @@ static int check_hello(const struct net_internode_config *config, bool certified
         request.len < (size_t)HELLO_HEADER_LEN + request.data[56] + NETI_MAC_LEN)
         return base_err_set(err, BASE_E_CORRUPT, "handshake: truncated request (%zu bytes)",
                             request.len);
+
     if (request.data[1] < NETI_KIND_SECRET || request.data[1] > NETI_KIND_CERTIFICATE)
         return base_err_set(err, BASE_E_CORRUPT, "handshake: unknown credential type %u",
                             request.data[1]);
+
     BASE_TRY(find_credential(config, certified, request, credential, err));
     struct base_slice cluster = base_slice(request.data + HELLO_HEADER_LEN, request.data[56]);
+
     /* A hello that names a cluster comes from a node that is or wants to become a member. If this
      * node has a cluster secret, such a node must authenticate with it. The token, a file in the
      * data directory that only the same user can read, then admits only coordinator-only nodes
@@ -422,6 +437,7 @@ static int check_hello(const struct net_internode_config *config, bool certified
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "handshake: a joining node requires the cluster secret; start it with "
                             "the same cluster_secret_file as the members");
+
     if (cluster.len && !base_slice_equal(cluster, base_slice_str(config->cluster_name))) {
         char shown[CLUSTER_NAME_LEN_MAX + 1];
         for (size_t i = 0; i < cluster.len; i++) /* sanitize it for the log */
@@ -445,14 +461,17 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
                                    config->versions.greatest, [FEATURES_AT] = FEATURE_DUPLEX};
     const size_t signed_len = FEATURES_AT + (config->accepts_duplex ? 1 : 0);
     uint8_t version = 0;
+
     int rc = check_hello(config, certified, request, &credential, err);
     if (rc == BASE_OK)
         rc = negotiate_version(config, request.data, &version, err);
     if (rc != BASE_OK)
         goto out;
+
     base_put_le32(p + 4, config->generation);
     memcpy(p + 8, config->host_id.b, 16);
     config->random->ops->fill(config->random, p + 24, NETI_SESSION_ID_LEN + NETI_NONCE_LEN);
+
     rc = base_buf_put(response_body, p, signed_len + NETI_MAC_LEN);
     if (rc == BASE_OK && hello_mac(&credential, "server", request, base_slice(p, signed_len),
                                    response_body->data + signed_len))
@@ -463,11 +482,13 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
         rc = base_err_set(err, rc == BASE_OK ? BASE_E_NOMEM : rc, "handshake: out of memory");
         goto out;
     }
+
     session->used_ns = now_ns;
     session->table = sessions;
     base_hash_insert(&sessions->by_id, &session->by_id, base_get_le64(session->id));
     list_append(&sessions->unproven, session);
     expire_sessions(sessions, &sessions->unproven, NETI_SESSIONS_UNPROVEN_MAX, now_ns);
+
 out:
     gnutls_memset(&credential, 0, sizeof credential);
     return rc;

@@ -35,9 +35,11 @@ static int deliver_replies(struct neti_post *post, const struct neti_chunk *chun
     struct net_internode *internode = post->lane->peer->internode;
     struct base_buf raw;
     struct base_slice frames;
+
     base_buf_init(&raw, 0);
     int rc = neti_payload_decompress(chunk->payload, (chunk->flags & NETI_CHUNK_LZ4) != 0,
                                      chunk->raw_size, &raw, &frames, err);
+
     struct base_reader in = base_reader(frames);
     while (rc == BASE_OK && base_reader_left(&in) > 0) {
         struct base_message message;
@@ -50,11 +52,13 @@ static int deliver_replies(struct neti_post *post, const struct neti_chunk *chun
                               "response: message is not a reply from this peer");
             break;
         }
+
         internode->stats.frames_received++;
         post->lane->completed++;
         post->pending_replies -= post->pending_replies > 0;
         internode->config.on_reply(internode->config.ctx, &message);
     }
+
     base_buf_fini(&raw);
     return rc;
 }
@@ -66,19 +70,23 @@ static int process_chunks(struct neti_post *post, struct base_err *err)
     struct net_internode *internode = post->lane->peer->internode;
     struct base_reader in = base_reader(base_buf_view(&post->in));
     int rc = BASE_OK;
+
     while (rc == BASE_OK && !post->ended) {
         struct neti_chunk chunk;
         rc = neti_chunk_decode(&in, post->session, post->lane->number, post->sequence,
                                post->chunk_number, internode->config.body_size_max, &chunk, err);
         if (rc != BASE_OK)
             break;
+
         post->chunk_number++;
         post->ended = (chunk.flags & NETI_CHUNK_END) != 0;
         post->refused = (chunk.flags & NETI_CHUNK_REFUSED) != 0;
         rc = deliver_replies(post, &chunk, err);
     }
+
     if (rc == BASE_OK && base_reader_left(&in) > 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "response: unexpected data after the last chunk");
+
     size_t left = base_reader_left(&in);
     if (left && in.p != post->in.data) /* avoid moving a large chunk for each piece that arrives */
         memmove(post->in.data, in.p, left);
@@ -92,9 +100,11 @@ static bool receive_body(struct neti_post *post, long status, struct base_slice 
 {
     struct net_internode *internode = post->lane->peer->internode;
     struct base_err err = {0};
+
     internode->stats.bytes_received += bytes.len;
     if (status != 200 && status != 503)
         return true; /* only the status matters */
+
     int rc = base_buf_put_slice(&post->in, bytes);
     if (rc == BASE_OK)
         rc = process_chunks(post, &err);
@@ -102,6 +112,7 @@ static bool receive_body(struct neti_post *post, long status, struct base_slice 
         base_err_set(&err, rc, "response: too large, or out of memory");
     if (rc == BASE_OK)
         return true;
+
     post->is_invalid = true;
     if (status == 200) {
         internode->stats.refused++;
@@ -139,10 +150,12 @@ static struct neti_post *post_new(struct neti_lane *lane)
     struct neti_post *post = calloc(1, sizeof *post);
     if (!post)
         return NULL;
+
     post->lane = lane;
     neti_queue_init(&post->frames);
     base_buf_init(&post->body, config->body_size_max + NETI_BODY_HEADER);
     base_buf_init(&post->in, config->body_size_max + 2 * NETI_CHUNK_HEADER + CURL_MAX_WRITE_SIZE);
+
     post->transfer.done = on_post_done;
     post->transfer.easy = neti_transfer_new_handle();
     if (!post->transfer.easy ||
@@ -151,6 +164,7 @@ static struct neti_post *post_new(struct neti_lane *lane)
         neti_post_free(post);
         return NULL;
     }
+
     curl_easy_setopt(post->transfer.easy, CURLOPT_WRITEFUNCTION, on_body);
     curl_easy_setopt(post->transfer.easy, CURLOPT_WRITEDATA, post);
     return post;
@@ -184,8 +198,10 @@ static void requeue_for_new_session(struct neti_post *post)
 {
     struct neti_lane *lane = post->lane;
     struct neti_queue was_requeued = post->frames;
+
     base_trace(lane->peer->internode->config.log,
                "%s no longer has this session: repeating the handshake", lane->peer->address);
+
     neti_queue_init(&post->frames);
     struct neti_queue old = lane->queue;
     neti_queue_init(&lane->queue);
@@ -198,11 +214,13 @@ static void requeue_for_new_session(struct neti_post *post)
         q->was_requeued = true;
         neti_lane_enqueue(lane, q);
     }
+
     /* Append the requests that were already queued. Message order is not guaranteed. */
     if (old.first) {
         *lane->queue.end = old.first;
         lane->queue.end = old.end;
     }
+
     if (lane->peer->session == post->session) {
         neti_session_release(lane->peer->session);
         lane->peer->session = NULL;
@@ -216,6 +234,7 @@ static void finish_post(struct neti_post *post, long status, CURLcode code, bool
     struct neti_lane *lane = post->lane;
     struct net_internode *internode = lane->peer->internode;
     bool refused = status == 503 && post->refused && !post->is_invalid && !post->is_resent;
+
     if (not_sent || (code == CURLE_OK && status != 200) ||
         (code != CURLE_OK && !post->is_invalid && !post->ended))
         base_logf(internode->config.log, BASE_LOG_DEBUG, "internode: POST to %s: status %ld: %s",
@@ -225,12 +244,16 @@ static void finish_post(struct neti_post *post, long status, CURLcode code, bool
                                      : curl_easy_strerror(code));
     if (status == 503)
         internode->stats.overloaded++;
+
     if (code == CURLE_OK && status == 401 && !post->is_resent)
         requeue_for_new_session(post);
+
+    /* Take the requests out of the POST, so that it is recycled before their callbacks run. */
     struct neti_queue frames = post->frames;
     bool responded = post->pending_replies == 0;
     neti_queue_init(&post->frames);
     neti_post_recycle(post);
+
     for (struct neti_outbound_request *q = frames.first, *next; q; q = next) {
         next = q->next;
         if (not_sent || refused)
@@ -240,6 +263,7 @@ static void finish_post(struct neti_post *post, long status, CURLcode code, bool
         else
             neti_outbound_request_free(q);
     }
+
     neti_peer_schedule_flush(lane->peer);
 }
 
@@ -329,14 +353,17 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
     static const uint8_t header_space[NETI_BODY_HEADER];
     size_t count = 0;
     uint64_t left = lane->queue_count; /* requests sent by on_undelivered wait for the next POST */
+
     base_buf_reset(&post->body);
     post->pending_replies = 0;
     int rc = base_buf_put(&post->body, header_space, sizeof header_space);
+
     for (; rc == BASE_OK && left > 0 && lane->queue.first && count < FRAMES_PER_POST_MAX; left--) {
         struct neti_outbound_request *q = lane->queue.first;
         if (count > 0 && post->body.len + NETI_FRAME_HEADER + q->message.body.len >
                              internode->config.gather_bytes + NETI_BODY_HEADER)
             break;
+
         neti_lane_dequeue(lane);
         if (q->deadline_ns <= now_ns) {
             internode->stats.expired++;
@@ -344,6 +371,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
             neti_outbound_request_free(q);
             continue;
         }
+
         static const struct base_uuid any_host;
         if (!base_uuid_equal(q->to, any_host) &&
             !base_uuid_equal(q->to, lane->peer->session->peer)) {
@@ -353,18 +381,22 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
             neti_lane_report_undelivered(lane, q);
             continue;
         }
+
+        /* The peer is told only the time that is left, rounded up to a millisecond. */
         q->message.timeout_ms = (uint32_t)((q->deadline_ns - now_ns + 999999) / 1000000u);
         rc = net_frame_put(&q->message, &post->body);
         if (rc != BASE_OK) {
             neti_lane_report_undelivered(lane, q);
             break;
         }
+
         if (q->deadline_ns > *deadline_ns)
             *deadline_ns = q->deadline_ns;
         neti_queue_append(&post->frames, q);
         post->pending_replies += !(q->message.flags & BASE_MESSAGE_ONE_WAY);
         count++;
     }
+
     internode->stats.frames_sent += count;
     return count ? BASE_OK : rc;
 }
@@ -404,6 +436,7 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     struct net_internode *internode = peer->internode;
     struct neti_post *post = take_post(lane);
     uint64_t deadline_ns = 0;
+
     if (!post)
         return false; /* out of memory; retried later unless the requests expire */
 
@@ -414,18 +447,22 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
         fail_unsent_post(post);
         return false;
     }
+
     peer->session->sequence[lane->number] = post->sequence = sequence;
     post->deadline_ns = deadline_ns;
     post->message[0] = 0;
     post->chunk_number = 0;
     post->ended = post->refused = post->is_invalid = post->is_resent = false;
+
     if (!start_on_duplex(post, now_ns) && !start_request(post, now_ns)) {
         fail_unsent_post(post);
         return false;
     }
+
     post->session = peer->session;
     post->session->refs++;
     open_duplex_if_busy(post, now_ns);
+
     post->started_ns = now_ns;
     LIST_INSERT_HEAD(&lane->in_flight, post, link);
     lane->in_flight_count++;

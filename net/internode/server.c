@@ -130,17 +130,21 @@ static void abort_response(struct neti_inbound_post *post)
 static void send_chunk(struct neti_inbound_post *post, bool end)
 {
     struct net_http_request *request = post->request;
+
     if (post->chunk.len == 0 && begin_chunk(&post->chunk) != BASE_OK)
         goto nomem;
     if (neti_chunk_seal(&post->chunk, post->session, post->lane, post->sequence,
                         post->chunk_number++, end ? NETI_CHUNK_END : 0, post->lz4) != BASE_OK)
         goto nomem;
     post->internode->stats.bytes_sent += post->chunk.len;
+
     if (end && !post->streaming) { /* common case: one write, no chunked encoding */
         post->request = NULL;
         net_http_respond(request, 200, content_type, base_buf_view(&post->chunk));
         return;
     }
+
+    /* More chunks follow or have been sent, so the response must be streamed. */
     if (!post->streaming) {
         post->streaming = true;
         if (net_http_stream_begin(request, 200, content_type, on_connection_lost, post) !=
@@ -149,16 +153,19 @@ static void send_chunk(struct neti_inbound_post *post, bool end)
             return;
         }
     }
+
     if (net_http_stream_put(request, base_buf_view(&post->chunk)) != BASE_OK)
         goto nomem;
     base_buf_reset(&post->chunk);
     if (post->chunk.cap > 2 * CHUNK_TARGET_SIZE)
         base_buf_fini(&post->chunk);
+
     if (end) {
         post->request = NULL;
         net_http_stream_end(request);
     }
     return;
+
 nomem:
     abort_response(post);
 }
@@ -231,6 +238,7 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
     BASE_ASSERT(post->internode == internode);
     BASE_ASSERT(reply->flags & BASE_MESSAGE_REPLY);
     BASE_ASSERT(reply->id == in->message.id);
+
     if (post->request && !own->one_way) {
         size_t before = post->chunk.len;
         int rc = reply->body.len <= internode->config.frame_size_max ? BASE_OK : BASE_E_LIMIT;
@@ -249,6 +257,7 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
             post->chunk.len = before;
         }
     }
+
     release_inbound(own);
     if (post->request && post->unanswered > 0 && post->chunk.len >= CHUNK_TARGET_SIZE) {
         post->sent_ns = neti_now(internode);
@@ -265,21 +274,25 @@ static int decode_frames(struct neti_inbound_post *post, struct base_slice frame
     struct net_internode *internode = post->internode;
     size_t space = frames.len / NETI_FRAME_HEADER;
     struct base_reader in = base_reader(frames);
+
     post->inbound = calloc(space ? space : 1, sizeof *post->inbound);
     if (!post->inbound)
         return base_err_no_memory(err, NULL);
+
     while (base_reader_left(&in) > 0) {
         BASE_ASSERT(post->count < space || base_reader_left(&in) < NETI_FRAME_HEADER);
         struct base_message message;
         int rc = net_frame_get(&in, internode->config.frame_size_max, &message, err);
         if (rc != BASE_OK)
             return rc == BASE_E_BUSY ? base_err_set(err, BASE_E_CORRUPT, "truncated frame") : rc;
+
         if (message.flags & BASE_MESSAGE_REPLY)
             return base_err_set(err, BASE_E_CORRUPT,
                                 "received a reply where a request was expected");
         if (!base_uuid_equal(message.sender, post->session->peer))
             return base_err_set(err, BASE_E_UNAUTHORIZED,
                                 "message sender does not match the authenticated peer");
+
         struct inbound *own = &post->inbound[post->count++];
         own->public.message = message;
         own->public.lane = post->lane;
@@ -295,6 +308,7 @@ static void dispatch_messages(struct neti_inbound_post *post, uint64_t took_ms)
 {
     struct net_internode *internode = post->internode;
     internode->stats.frames_received += post->count;
+
     for (size_t i = 0; i < post->count; i++) {
         struct inbound *own = &post->inbound[i];
         uint32_t *timeout_ms = &own->public.message.timeout_ms;
@@ -307,6 +321,9 @@ static void dispatch_messages(struct neti_inbound_post *post, uint64_t took_ms)
         post->unreleased++;
         post->unanswered += own->one_way ? 0 : 1;
     }
+
+    /* All messages are counted before the first is dispatched, because a handler may reply at
+     * once. */
     schedule_flush(post); /* if no reply is expected, the response ends in this iteration */
     for (size_t i = 0; i < post->count; i++)
         if (post->inbound[i].is_dispatched)
@@ -386,11 +403,13 @@ static void handle_hello(struct net_internode *internode, struct net_http_reques
 {
     struct base_buf response_body;
     struct base_err err = {0};
+
     base_buf_init(&response_body, NETI_HELLO_SIZE_MAX);
     internode->stats.hellos++;
     int rc = neti_hello_respond(&internode->sessions, &internode->config,
                                 net_http_has_trusted_certificate(request), net_http_body(request),
                                 neti_now(internode), &response_body, &err);
+
     if (rc == BASE_OK) {
         net_http_respond(request, 200, content_type, base_buf_view(&response_body));
     } else {
@@ -400,6 +419,7 @@ static void handle_hello(struct net_internode *internode, struct net_http_reques
             err.code = BASE_E_INVALID; /* a client error, not a server error */
         net_http_respond_error(request, &err);
     }
+
     base_buf_fini(&response_body);
 }
 
@@ -412,27 +432,32 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     struct neti_body body;
     struct base_err err = {0};
     uint64_t now_ns = neti_now(internode);
+
     int rc = neti_body_parse(bytes, config->body_size_max, &body, &err);
     if (rc != BASE_OK) {
         refuse(internode, request, rc == BASE_E_LIMIT ? 413 : 400, err.text);
         return;
     }
+
     struct neti_session *session =
         neti_sessions_find(&internode->sessions, body.session_id, now_ns);
     if (!session) {
         refuse(internode, request, 401, "no session\n"); /* the peer repeats the handshake */
         return;
     }
+
     rc = neti_body_verify(bytes, session) ? accept_sequence(session, &body) : BASE_E_UNAUTHORIZED;
     if (rc == BASE_E_UNAUTHORIZED) {
         log_refusal(internode, request, "invalid MAC or replayed request");
         refuse(internode, request, 403, "invalid MAC or replayed request\n");
         return;
     }
+
     neti_session_mark_used(session, now_ns);
     bool is_peer = !config->is_peer || config->is_peer(config->ctx, session->peer);
     net_http_set_connection_kind(request, is_peer ? NET_HTTP_PEER : NET_HTTP_AUTHENTICATED);
     internode->stats.bytes_received += bytes.len;
+
     bool is_overloaded =
         internode->rejects_inbound || rc == BASE_E_NOMEM ||
         internode->stats.inbound_bytes + get_body_cost(internode, bytes.len + body.raw_size) >=
@@ -443,6 +468,7 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
         refuse_overload(internode, request, session, &body);
         return;
     }
+
     net_http_take_body(request, &post->body);
     rc = neti_payload_decompress(body.payload, (body.flags & NETI_BODY_LZ4) != 0, body.raw_size,
                                  &post->raw, &frames, &err);
@@ -450,6 +476,7 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     account_bytes(post, 0);
     if (rc == BASE_OK)
         rc = decode_frames(post, frames, &err);
+
     if (rc != BASE_OK) {
         log_refusal(internode, request, err.text);
         if (rc == BASE_E_NOMEM)
@@ -459,6 +486,7 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
         inbound_post_free(post);
         return;
     }
+
     post->request = request;
     dispatch_messages(post, (now_ns - net_http_get_arrival_time(request).ns) / 1000000u);
 }

@@ -114,11 +114,13 @@ static int send_call(struct repl *repl, struct repl_log_call *call,
         return base_err_set(&call->err, BASE_E_UNAVAILABLE, "the node has left the cluster");
     if (!repl_is_alive(repl, call->host_id))
         return base_err_set(&call->err, BASE_E_UNAVAILABLE, "the node is down");
+
     struct repli_cdc_call *c = find_probe(repl, call->host_id);
     if (c) {
         send_probe(repl, c, request->table_id);
         return base_err_set(&call->err, BASE_E_UNAVAILABLE, "the node has stopped responding");
     }
+
     if (!(c = calloc(1, sizeof *c)))
         return base_err_no_memory(&call->err, NULL);
     repli_admit_unconditionally(repl, CALL_COST);
@@ -126,6 +128,7 @@ static int send_call(struct repl *repl, struct repl_log_call *call,
     c->table_id = request->table_id;
     c->rpc.done = on_call_done;
     LIST_INSERT_HEAD(&repl->cdc->calls, c, link);
+
     repli_call_start(repl, &c->rpc, repli_member_peer(repl, (size_t)member), REPL_LANE_BULK,
                      REPL_VERB_CHANGES, call->request,
                      request->verb == REPL_LOG_LIST ? repl->config.read_timeout_ns

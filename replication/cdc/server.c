@@ -100,9 +100,11 @@ static void on_value_decided(struct repl *repl, struct repli_paxos_waiter *wait)
 static bool start_waiting(struct repl *repl, struct repli_cdc_request *r)
 {
     struct repli_cdc *cdc = repl->cdc;
+
     if (r->decoded.verb != REPL_LOG_LIST || !repl->undecided ||
         cdc->paxos_waiter_count >= PAXOS_WAITERS_MAX)
         return false;
+
     struct paxos_waiter *waiter = malloc(sizeof *waiter);
     if (!waiter)
         return false;
@@ -111,6 +113,7 @@ static bool start_waiting(struct repl *repl, struct repli_cdc_request *r)
         free(waiter);
         return false;
     }
+
     cdc->paxos_waiter_count++;
     r->waiter = waiter;
     repli_timer_start(repl, &r->timer, on_wait_expired, PAXOS_WAIT_NS);
@@ -125,6 +128,7 @@ static void serve(struct repl *repl, struct base_slice bytes, struct repl_inboun
 {
     static const struct base_slice none;
     struct repl_log_request decoded;
+
     if (!repl_log_request_get(bytes, &decoded) || decoded.verb == REPL_LOG_MEMBERS) {
         respond(repl, in, call, BASE_E_CORRUPT, "the change log request is malformed", none);
         return;
@@ -133,6 +137,7 @@ static void serve(struct repl *repl, struct base_slice bytes, struct repl_inboun
         respond(repl, in, call, BASE_E_BUSY, "the node is leaving the cluster", none);
         return;
     }
+
     const size_t cost = REQUEST_COST + bytes.len + (size_t)decoded.size_max;
     if (!repli_admit(repl, cost)) {
         respond(repl, in, call, BASE_E_OVERLOADED, "too many requests are in flight", none);
@@ -144,17 +149,20 @@ static void serve(struct repl *repl, struct base_slice bytes, struct repl_inboun
         respond(repl, in, call, BASE_E_NOMEM, "out of memory", none);
         return;
     }
+
     r->in = in;
     r->call = call;
     r->decoded = decoded;
     r->admitted = cost;
     r->arrived_ns = repli_now(repl);
     base_buf_init(&r->response, SIZE_MAX / 2);
+
     r->op.kind = REPL_STORE_CHANGES;
     r->op.done = finish_request;
     r->op.group = bytes;
     r->op.response = call ? call->response : &r->response;
     repl->cdc->adoption_count += decoded.verb == REPL_LOG_ADOPT;
+
     if (!start_waiting(repl, r))
         submit_request(repl, r);
 }

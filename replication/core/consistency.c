@@ -40,6 +40,7 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
         *out = (struct repli_requirement){0};
         return base_err_set(err, BASE_E_INVALID, "invalid consistency level %d", consistency);
     }
+
     switch ((enum base_consistency)consistency) {
     case BASE_CL_ANY:
         if (is_write)
@@ -47,6 +48,7 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
         *out = (struct repli_requirement){0};
         return base_err_set(err, BASE_E_INVALID,
                             "ANY ConsistencyLevel is only supported for writes");
+
     case BASE_CL_ONE:
         return BASE_OK;
     case BASE_CL_TWO:
@@ -55,12 +57,14 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
     case BASE_CL_THREE:
         out->required = 3;
         return BASE_OK;
+
     case BASE_CL_QUORUM:
         out->required = quorum_of(placement->rf_total);
         return BASE_OK;
     case BASE_CL_ALL:
         out->required = placement->rf_total;
         return BASE_OK;
+
     case BASE_CL_LOCAL_ONE:
         out->local_only = true;
         return BASE_OK;
@@ -68,11 +72,13 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
         out->local_only = true;
         out->required = quorum_of(ring_placement_rf(placement, repl->config.dc));
         return BASE_OK;
+
     case BASE_CL_EACH_QUORUM: /* equals QUORUM if the strategy has no data centres */
         out->each_dc = placement->per_dc;
         out->required =
             placement->per_dc ? each_quorum_of(placement) : quorum_of(placement->rf_total);
         return BASE_OK;
+
     case BASE_CL_SERIAL:
     case BASE_CL_LOCAL_SERIAL:
         if (is_write)
@@ -85,6 +91,7 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
                                                   : placement->rf_total);
         return BASE_OK;
     }
+
     *out = (struct repli_requirement){0};
     return base_err_set(err, BASE_E_INVALID,
                         "You must use conditional updates for serializable writes: %s is not a "
@@ -154,8 +161,12 @@ unsigned repli_count_required(const struct repl *repl, const struct repli_requir
 {
     if (!range->move)
         return dc ? quorum_of(ring_placement_rf(placement, *dc)) : need->required;
+
+    /* While the range moves, the level refers to the size of `set` instead of the replication
+     * factor. */
     unsigned n = count_replicas(
         repl, placement, set, dc ? dc : get_required_dc(repl, need, placement, range, set), false);
+
     switch ((enum base_consistency)need->consistency) {
     case BASE_CL_TWO:
     case BASE_CL_THREE:
@@ -197,6 +208,7 @@ static int check_set_alive(const struct repl *repl, const struct repli_requireme
                            const struct ring_set *set, struct repl_outcome *outcome)
 {
     const char *name = base_consistency_name(need->consistency);
+
     outcome->required = need->each_dc
                             ? need->required
                             : repli_count_required(repl, need, placement, range, set, NULL);
@@ -204,6 +216,7 @@ static int check_set_alive(const struct repl *repl, const struct repli_requireme
                                     get_required_dc(repl, need, placement, range, set), true);
     if (need->consistency == BASE_CL_ANY)
         return BASE_OK; /* a hint is sufficient */
+
     for (size_t i = 0; need->each_dc && i < placement->dc_count; i++) {
         struct base_slice dc = placement->dcs[i].dc;
         unsigned required = repli_count_required(repl, need, placement, range, set, &dc),
@@ -216,6 +229,7 @@ static int check_set_alive(const struct repl *repl, const struct repli_requireme
                             "Cannot achieve consistency level %s in DC %.*s: %u required, %u alive",
                             name, BASE_SLICE_ARG(dc), required, alive);
     }
+
     if (need->each_dc || outcome->alive >= outcome->required)
         return BASE_OK;
     return base_err_set(&outcome->err, BASE_E_UNAVAILABLE,

@@ -104,6 +104,7 @@ static enum repl_feature required_feature(const struct model_change *change)
         return REPL_FEATURE_VECTOR_INDEXES;
     if (model_change_has_attributes(change))
         return REPL_FEATURE_SCHEMA_ATTRIBUTES;
+
     const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
     for (size_t i = 0; extensions && i < extensions->count; i++)

@@ -58,8 +58,10 @@ static bool reload_fences(struct repl *repl)
 {
     struct repl_fence *listed = NULL;
     size_t count = 0;
+
     if (!repl->ports.list_fences || repl->closing)
         return false;
+
     int rc = repl->ports.list_fences(repl->ports.ctx, &listed, &count);
     struct repli_fence *fences = count ? calloc(count, sizeof *fences) : NULL;
     if (rc != BASE_OK || (count && !fences)) {
@@ -68,6 +70,7 @@ static bool reload_fences(struct repl *repl)
         repli_fences_notify_later(repl);
         return false;
     }
+
     bool changed = count != repl->fence_count;
     for (size_t i = 0; i < count; i++) {
         const struct repli_fence *known = repli_fence_find(repl, listed[i].id);
@@ -78,6 +81,7 @@ static bool reload_fences(struct repl *repl)
         fences[i].is_new = !known;
         changed |= !known;
     }
+
     free(listed);
     free(repl->fences);
     repl->fences = fences;

@@ -26,6 +26,7 @@ int repli_internal_row_put(struct base_buf *out, struct base_uuid table_id, stru
     struct base_buf row;
     struct model_row_builder builder;
     struct model_cell cell = {.column = 1, .ts = ts_us, .value = value};
+
     if (ttl > 0) {
         cell.flags = MODEL_CELL_EXPIRING;
         cell.ttl = ttl < MODEL_TTL_MAX ? ttl : MODEL_TTL_MAX;
@@ -33,6 +34,7 @@ int repli_internal_row_put(struct base_buf *out, struct base_uuid table_id, stru
         if (cell.local_s > MODEL_EXPIRES_MAX)
             cell.local_s = MODEL_EXPIRES_MAX;
     }
+
     base_buf_init(&row, SIZE_MAX);
     int rc = model_row_begin(&builder, &row, ts_us);
     if (rc == BASE_OK)

@@ -192,11 +192,15 @@ static bool add_piece(struct repl *repl, struct repl_inbound *in, struct repli_t
         repli_refuse(repl, in, BASE_E_TIMEOUT, no_room_text);
         return false;
     }
+
     if (t->body.len < t->body.len_max) {
         await_next_piece(repl, t, in);
         repli_reply(repl, in, (struct base_slice){0});
         return false;
     }
+
+    /* The request is complete, so `in` now stands for the whole message instead of its last
+     * piece. */
     repli_timer_disarm(repl, &t->timer);
     t->in = in;
     t->last = in->message;
@@ -209,14 +213,17 @@ static bool add_piece(struct repl *repl, struct repl_inbound *in, struct repli_t
 bool repli_pieces_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_piece piece;
+
     if (!repli_piece_decode(in->message.body, &piece) || !piece.verb != !piece.bytes.len) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "the PIECE request is malformed");
         return false;
     }
+
     struct repli_transfer *t = find_transfer(repl, in, &piece);
     const bool is_first = !t && piece.verb && piece.offset == 0;
     if (is_first)
         t = transfer_new(repl, in, &piece);
+
     if (!t && is_first)
         repli_refuse(repl, in, BASE_E_OVERLOADED, no_room_text);
     else if (!t)

@@ -161,15 +161,19 @@ static void send_piece(struct repl *repl, struct repli_call *call)
     struct repli_piece piece = {
         .number = pieces->number, .total = pieces->body.len_max, .offset = pieces->body.len};
     struct base_buf body;
+
     if (!pieces->is_reply) {
         piece.verb = call->verb;
         piece.offset = pieces->sent;
         piece.bytes = repli_piece_cut(repl, base_buf_view(&pieces->body), pieces->sent);
         pieces->sent += piece.bytes.len;
     }
+
+    /* Each piece has an id of its own, so that a late reply to an earlier piece is ignored. */
     base_hash_remove(&repl->calls, &call->by_id);
     call->id = repl->next_id++;
     base_hash_insert(&repl->calls, &call->by_id, call->id);
+
     const int rc = repli_piece_encode(&piece, &body);
     struct base_message message =
         new_message(repl, REPL_VERB_PIECE, call->id, base_buf_view(&body));
@@ -240,6 +244,7 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
 {
     BASE_ASSERT(call->done && !call->pending);
     BASE_ASSERT(repl->depth > 0);
+
     call->to = to.host_id;
     call->id = repl->next_id++;
     call->sent_ns = repl->now_ns;
@@ -250,10 +255,13 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     call->pending = true;
     call->verb = (uint8_t)verb;
     call->observer = repl->observer;
+
     if (BASE_UNLIKELY(call->observer))
         repli_trace_request(repl, call->observer, repli_verb_name(verb), call->to);
+
     BASE_ASSERT(!repli_call_find(repl, call->id));
     base_hash_insert(&repl->calls, &call->by_id, call->id);
+
     struct base_message message = new_message(repl, verb, call->id, body);
     message.shared = call->bytes;
     if (BASE_LIKELY(!repli_needs_pieces(repl, verb, body)))

@@ -88,16 +88,19 @@ const struct ring_placement *repli_placement(struct repl *repl, struct base_slic
     const struct model_keyspace *own = model_schema_keyspace(repl->schema, keyspace);
     if (!own)
         return NULL;
+
     const struct ring_moves *moves = ring_find_keyspace_moves(repl->ring, own->name);
     for (size_t i = 0; i < repl->placement_count; i++)
         if (repl->placements[i].moves == moves &&
             (repl->placements[i].replication.items == own->replication.items ||
              model_options_equal(&repl->placements[i].replication, &own->replication)))
             return repl->placements[i].placement;
+
     struct ring_placement *placement;
     if (ring_placement_new(repl->ring, own->name, &own->replication, repl->config.host_id,
                            &placement, NULL) != BASE_OK)
         return NULL;
+
     if (repl->placement_count == REPLI_PLACEMENTS_MAX) /* evict one; it is recomputed on demand */
         ring_placement_release(repl->placements[--repl->placement_count].placement);
     repl->placements[repl->placement_count++] =
@@ -120,8 +123,10 @@ void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring)
 {
     BASE_ASSERT(schema->epoch == ring->epoch && ring->epoch >= repl->ring->epoch);
+
     struct model_schema *old_schema = repl->schema;
     struct ring_state *old_ring = repl->ring;
+
     repli_placements_clear(repl);
     if (ring->placement_epoch > old_ring->placement_epoch)
         repl->writes_before_move = repl->store_writes;
@@ -129,13 +134,16 @@ void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
         repl->horizon_epoch = ring->epoch;
     if (ring->epoch > old_ring->epoch)
         repl->writes_before_epoch = repl->store_writes;
+
     repl->write_fence_bound = model_schema_get_fence_bound(schema);
     repl->schema = schema;
     repl->ring = ring;
     repl->version = ring_cluster_version(ring);
     repli_routes_prune(repl);
+
     model_schema_release(old_schema);
     ring_state_release(old_ring);
+
     REPLI_EACH_SUBSYSTEM (repl, subsystem, on_epoch)
         subsystem->on_epoch(repl);
     if (repl->ports.changed)

@@ -128,17 +128,20 @@ static int choose_leader(struct repl *repl, const struct ring_placement *placeme
     uint16_t candidates[CANDIDATES_MAX];
     size_t count = 0;
     int avoided = -1, avoided_position = INT_MAX;
+
     for (uint16_t i = 0; i < range->read.count && count < CANDIDATES_MAX; i++) {
         const uint16_t member = range->read.members[i];
         const struct base_uuid host_id = repl->ring->members[member].host_id;
         const int position = find_failed(failed, host_id);
         const bool self = repli_is_self(repl, host_id);
+
         if (self && position < 0)
             return member;
         if (!self &&
             (!repl_is_alive(repl, host_id) ||
              !repli_counts_toward_level(repl, need, placement, range, &range->read, member)))
             continue;
+
         if (position < 0) {
             candidates[count++] = member;
         } else if (position < avoided_position) {
@@ -146,6 +149,7 @@ static int choose_leader(struct repl *repl, const struct ring_placement *placeme
             avoided_position = position;
         }
     }
+
     repli_snitch_sort(repl, candidates, count);
     return count ? candidates[0] : avoided;
 }
@@ -156,9 +160,11 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
 {
     struct base_reader in = base_reader(mutation);
     struct repli_requirement need;
+
     *leader = -1;
     if (!model_mutation_decode(&in, m) || !model_mutation_check(m))
         return set_error(outcome, BASE_E_INVALID, "write: malformed mutations");
+
     const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
     if (!table)
         return set_error(outcome, BASE_E_NOTFOUND, "the table was dropped");
@@ -169,15 +175,18 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
         return base_err_set(&outcome->err, BASE_E_INVALID,
                             "Consistency level ANY is not yet supported for counter table %.*s",
                             BASE_SLICE_ARG(table->name));
+
     const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(&outcome->err, "write");
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
     BASE_TRY(repli_get_requirement(repl, placement, consistency, true, &need, &outcome->err));
     BASE_TRY(repli_check_alive(repl, &need, placement, range, true, outcome));
+
     *leader = choose_leader(repl, placement, range, &need, failed);
     if (*leader >= 0)
         return BASE_OK;
+
     outcome->required = 1;
     outcome->alive = 0;
     return set_error(outcome, BASE_E_UNAVAILABLE,
@@ -207,6 +216,7 @@ static void note_failure(struct counter_request *c, const struct repli_counter_r
     c->maybe_applied |= result->maybe_applied;
     if (c->failed)
         return;
+
     c->failed = true;
     outcome->rc = result->rc;
     outcome->required = result->required;
@@ -214,12 +224,14 @@ static void note_failure(struct counter_request *c, const struct repli_counter_r
     outcome->alive = result->alive;
     outcome->failures = result->failures;
     memset(outcome->failed, 0, sizeof outcome->failed);
+
     /* Record NOTFOUND as a replica failure too. set_final_error() may replace the error code by
      * UNKNOWN, and the caller could then not know that the table was dropped. */
     if (result->rc == BASE_E_NOTFOUND) {
         outcome->failures = 1;
         outcome->failed[0] = (struct repl_replica_failure){.rc = result->rc};
     }
+
     (void)base_err_set(&outcome->err, result->rc, "%.*s", BASE_SLICE_ARG(result->text));
 }
 
@@ -229,6 +241,7 @@ static void set_final_error(const struct counter_request *c)
 {
     struct repl_outcome *outcome = &c->write->outcome;
     const struct base_err cause = outcome->err;
+
     if (!c->maybe_applied && c->applied_count == 0) {
         if (cause.text[0] == 0)
             (void)base_err_set(&outcome->err, outcome->rc,
@@ -236,6 +249,7 @@ static void set_final_error(const struct counter_request *c)
                                base_err_describe(outcome->rc));
         return;
     }
+
     const bool timed_out = outcome->rc == BASE_E_TIMEOUT || outcome->rc == BASE_E_UNAVAILABLE ||
                            outcome->rc == BASE_E_STALE;
     outcome->rc = timed_out ? BASE_E_TIMEOUT : BASE_E_UNKNOWN;
@@ -324,22 +338,26 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         .rc = rc, .required = 1, .alive = 1, .received = rc == BASE_OK};
     const uint32_t before = get_cached_generation(repl, task->leader);
     const uint64_t elapsed_us = (repli_now(repl) - call->sent_ns) / 1000;
+
     *known = (struct peer_generation){task->leader, reply ? reply->generation : 0};
     if (reply && rc != BASE_OK)
         decode_failure(reply, &result);
     else if (rc != BASE_OK)
         result.maybe_applied = rc != BASE_E_UNAVAILABLE && rc != BASE_E_OVERLOADED;
+
     /* The leader rejected the request because it has restarted, and cannot know whether its
      * previous process applied it. If it has been up for longer than the request has existed, that
      * process never received it. */
     if (result.uptime_us > elapsed_us + CLOCK_DRIFT_US)
         result.maybe_applied = false;
+
     if (rc == BASE_E_STALE && !result.maybe_applied && reply && before != reply->generation) {
         /* The leader rejected the request only because it did not name the leader's current
          * generation. The reply has supplied that, so retry at once. */
         start_task(repl, task);
         return;
     }
+
     repli_counter_end_task(repl, task, &result);
 }
 
@@ -385,6 +403,7 @@ static void start_task(struct repl *repl, struct repli_counter_task *task)
     struct repl_outcome outcome = {0};
     struct model_mutation m;
     int leader;
+
     int rc = repli_counter_find_leader(repl, task->mutation, task->request->consistency,
                                        &task->failed, &m, &leader, &outcome);
     if (rc == BASE_OK)
@@ -400,6 +419,7 @@ static void start_task(struct repl *repl, struct repli_counter_task *task)
         repli_counter_end_task(repl, task, &result);
         return;
     }
+
     task->pkey = m.pkey;
     task->leader = repl->ring->members[leader].host_id;
     if (repli_is_self(repl, task->leader))
@@ -442,6 +462,7 @@ static void advance_request(struct repl *repl, struct counter_request *c)
 {
     if (c->running) /* after a synchronous completion, the active loop continues */
         return;
+
     c->running = true;
     while (c->remaining_count && !c->failed && !repl->closing) {
         struct base_reader in = c->remaining;
@@ -451,6 +472,7 @@ static void advance_request(struct repl *repl, struct counter_request *c)
         struct repli_counter_task *task = find_idle_task(c, m.pkey);
         if (!task)
             break;
+
         *task = (struct repli_counter_task){
             .request = c,
             .timer.fired = task_timer_fired,
@@ -463,6 +485,7 @@ static void advance_request(struct repl *repl, struct counter_request *c)
         c->in_flight++;
         start_task(repl, task);
     }
+
     c->running = false;
     if (c->in_flight > 0 || (c->remaining_count && !c->failed))
         return;
@@ -485,10 +508,12 @@ static int validate_request(struct repl *repl, struct repl_write *write)
 {
     struct base_reader in = base_reader(write->spec.mutations);
     size_t n = 0;
+
     BASE_TRY(repli_write_check_allowed(repl, true, &write->outcome.err));
     if (write->spec.condition.len)
         return set_error(&write->outcome, BASE_E_INVALID,
                          "Conditional updates are not supported on counter tables");
+
     for (; base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
         struct model_mutation m;
@@ -499,6 +524,7 @@ static int validate_request(struct repl *repl, struct repl_write *write)
                                            write->spec.consistency, NULL, &m, &leader,
                                            &write->outcome));
     }
+
     if (n != write->spec.mutation_count)
         return set_error(&write->outcome, BASE_E_INVALID,
                          "write: the number of mutations does not match the declared count");
@@ -512,11 +538,13 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
         write->spec.mutation_count < TASKS_MAX ? write->spec.mutation_count : TASKS_MAX;
     struct counter_request *c = calloc(1, sizeof *c + tasks * sizeof c->tasks[0]);
     struct base_slice mutations = write->spec.mutations;
+
     /* The local leader may still read the mutations after the client has received a timeout. */
     if (!c || !(c->bytes = repli_retain_bytes(write->spec.bytes, &mutations))) {
         free(c);
         return NULL;
     }
+
     c->remaining = base_reader(mutations);
     c->write = write;
     c->remaining_count = write->spec.mutation_count;
@@ -524,6 +552,7 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
     c->timeout_ns = write->timeout_ns ? write->timeout_ns : repl->config.counter_timeout_ns;
     c->consistency = write->spec.consistency;
     c->task_count = tasks;
+
     LIST_INSERT_HEAD(&counters->requests, c, link);
     return c;
 }
@@ -531,14 +560,17 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
 void repli_counter_start(struct repl *repl, struct repl_write *write)
 {
     const size_t cost = write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
+
     repli_write_reset_outcome(write);
     write->outcome.write_type = REPL_WRITE_COUNTER;
+
     int rc = validate_request(repl, write);
     if (rc == BASE_OK && !repli_admit(repl, cost))
         rc = set_error(
             &write->outcome, BASE_E_OVERLOADED,
             "write: too many requests are in flight on this node; no counter was updated; "
             "retry later");
+
     struct counter_request *c = rc == BASE_OK ? new_request(repl, write) : NULL;
     if (!c) {
         if (rc == BASE_OK)
@@ -546,6 +578,7 @@ void repli_counter_start(struct repl *repl, struct repl_write *write)
         repli_write_refuse(repl, write, rc == BASE_OK ? BASE_E_NOMEM : rc);
         return;
     }
+
     c->admitted = cost;
     repl->client_requests++;
     repl->stats.writes++;
@@ -566,6 +599,7 @@ static void coordinator_close(struct repl *repl)
     struct repli_counters *counters = repl->counters;
     if (!counters)
         return;
+
     for (struct counter_request *c; (c = LIST_FIRST(&counters->requests)) != NULL;) {
         for (size_t i = 0; i < c->task_count; i++) {
             repli_call_cancel(repl, &c->tasks[i].call);
@@ -573,12 +607,14 @@ static void coordinator_close(struct repl *repl)
             if (c->tasks[i].local_update)
                 c->tasks[i].local_update->task = NULL;
         }
+
         c->in_flight = 0;
         c->write->outcome.rc = base_err_set(
             &c->write->outcome.err, BASE_E_CLOSED,
             "counter write: this node is shutting down; the update may have been applied");
         complete_request(repl, c);
     }
+
     free(counters);
     repl->counters = NULL;
 }

@@ -172,6 +172,7 @@ static void replication_done(struct repl_write *write)
     struct round *r = BASE_CONTAINER(write, struct round, write);
     const struct repl_outcome *o = &write->outcome;
     const struct model_table *table = model_schema_table_by_id(r->repl->schema, r->cmd.table_id);
+
     if (table && r->epoch < table->truncated_epoch) {
         /* The table was truncated after the epoch at which the round read it. The shard is stamped
          * with that epoch, so every replica discards it. The client may nevertheless have sent the
@@ -180,6 +181,7 @@ static void replication_done(struct repl_write *write)
         fail_round(r->repl, r, BASE_E_STALE, false, "the table was truncated; try again");
         return;
     }
+
     /* The local store has the update, so it is part of the counter even if replication failed, and
      * will eventually reach the other replicas. It must not be retried. */
     const struct repli_counter_result result = {.rc = o->rc,
@@ -312,6 +314,7 @@ static enum repl_progress advance_round(struct repl *repl, struct round *r)
 {
     struct repl_outcome outcome = {0};
     int rc = r->store_op.rc;
+
     switch (r->stage) {
     case STAGE_BEGIN:
         rc = check_round(repl, r, &outcome);
@@ -319,6 +322,7 @@ static enum repl_progress advance_round(struct repl *repl, struct round *r)
             return submit_read(repl, r);
         fail_round(repl, r, rc, false, outcome.err.text);
         return REPL_DONE;
+
     case STAGE_READING:
         /* CORRUPT means that the row may be lost here; the coordinator picks another leader. */
         if (rc != BASE_OK) {
@@ -326,18 +330,22 @@ static enum repl_progress advance_round(struct repl *repl, struct round *r)
                        r->store_op.err.text);
             return REPL_DONE;
         }
+
         for (const struct repli_counter_update *u = r->updates; u; u = u->next)
             if (repli_fences_check_epoch(repl, u->mutation, u->epoch, &outcome.err) != BASE_OK) {
                 fail_round(repl, r, BASE_E_STALE, false, outcome.err.text);
                 return REPL_DONE;
             }
+
         if (!is_outdated(repl, r))
             return submit_write(repl, r);
         r->stage = STAGE_BEGIN;
         return REPL_DONE;
+
     case STAGE_WRITING:
         break;
     }
+
     if (rc == BASE_OK)
         replicate(repl, r);
     else /* only IO and INTERNAL may leave the write applied (lsm/lsm.h) */
@@ -382,16 +390,20 @@ static int merge_updates(struct round *r)
         base_arena_alloc(&r->arena, r->count * sizeof *mutations_to_merge);
     struct base_buf merged;
     size_t n = 0;
+
     if (!mutations_to_merge)
         return BASE_E_NOMEM;
+
     for (const struct repli_counter_update *update = r->updates; update; update = update->next) {
         struct base_reader in = base_reader(update->mutation);
         if (!model_mutation_decode(&in, &mutations_to_merge[n++]))
             return BASE_E_CORRUPT;
     }
+
     r->mutation = mutations_to_merge[0];
     if (n == 1)
         return BASE_OK;
+
     base_buf_init_in_arena(&merged, &r->arena, SIZE_MAX / 4);
     int rc = model_mutation_put_merged(&merged, mutations_to_merge, n, &r->scratch);
     struct base_reader in = base_reader(base_buf_view(&merged));
@@ -418,6 +430,7 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
         expire_update(repl, dequeue_update(queue, &queue->head));
     if (!queue->head)
         return NULL;
+
     struct repli_counter_leader *leader = repl->counter_leader;
     struct round *r = calloc(1, sizeof *r);
     if (!r) {
@@ -425,6 +438,7 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
         end_update(repl, dequeue_update(queue, &queue->head), &repli_counter_no_memory);
         return NULL;
     }
+
     r->repl = repl;
     r->queue = queue;
     base_arena_init(&r->arena);
@@ -432,6 +446,9 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
     base_buf_init_shared(&r->shards, SIZE_MAX / 4);
     r->updates = dequeue_update(queue, &queue->head);
     r->count = 1;
+
+    /* Take the queued updates that can be merged, up to the first one of the same partition that
+     * cannot. */
     struct repli_counter_update **end = &r->updates->next;
     for (struct repli_counter_update **at = &queue->head; *at && r->count < ROUND_UPDATES_MAX;) {
         if (can_merge(*at, r->updates)) {
@@ -482,6 +499,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     const size_t cost = update->mutation.len + UPDATE_OVERHEAD_BYTES;
     struct model_mutation m;
     struct repli_counter_result result = {.required = 1};
+
     update->epoch = update->in ? update->in->message.epoch : repl_epoch(repl);
     if (!model_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !model_mutation_check(&m)) {
         result.rc = BASE_E_CORRUPT;
@@ -494,16 +512,19 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
         end_update(repl, update, &result);
         return;
     }
+
     update->admitted = cost;
     update->table_id = m.table_id;
     update->pkey = m.pkey;
     update->has_only_increments = model_counters_has_only_increments(&m);
     update->next = NULL;
+
     struct queue *queue = &leader->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
     bool idle = !queue->head && !queue->round && !queue->running;
     *queue->end = update;
     queue->end = &update->next;
     leader->count++;
+
     if (idle)
         run_queue(repl, queue);
 }
@@ -530,6 +551,7 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
     struct repli_counter_result result = {.rc = BASE_E_STALE, .required = 1};
     uint64_t generation;
     uint8_t level;
+
     if (!base_get_varint(&body, &generation) || !base_get_u8(&body, &level) ||
         !base_consistency_name(level)) {
         result.rc = BASE_E_CORRUPT;

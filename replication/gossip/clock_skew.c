@@ -56,15 +56,20 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sampl
 {
     uint64_t now_ns = repli_now(repl);
     int64_t requested_us = (int64_t)(requested_ns / 1000), now_us = (int64_t)(now_ns / 1000);
+
     if (reply->received_us <= 0 || reply->sent_us < reply->received_us ||
         reply->sent_us > TIME_US_MAX || reply->sent_us - reply->received_us > HELD_US_MAX)
         return;
+
+    /* As in NTP, the round trip excludes the time for which the peer held the request. */
     int64_t round_trip_us = now_us - requested_us - (reply->sent_us - reply->received_us);
     if (round_trip_us < 0) /* the peer's clock was stepped during the request */
         return;
+
     uint64_t age_us = (now_ns - clock->at_ns) / 1000;
     const int64_t wall_us = ((reply->received_us - requested_us) + (reply->sent_us - now_us)) / 2;
     clock->checked_ns = requested_ns;
+
     /* Keep the old sample if the new one has a longer round trip, and thus a larger error. The
      * exception is a new sample that differs by more than that error, which proves that the peer's
      * clock was stepped. */
@@ -72,6 +77,7 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sampl
         (uint64_t)round_trip_us > clock->round_trip_us + age_us / AGE_PENALTY_DIVISOR &&
         !base_times_disagree(wall_us, clock->wall_us, (uint64_t)round_trip_us))
         return;
+
     *clock = (struct repli_clock_sample){
         .known = true,
         .at_ns = now_ns,
@@ -90,8 +96,10 @@ static void log_skew(struct repl *repl, struct repli_clock_sample *clock,
 {
     uint64_t skew_us = magnitude(ahead_us), warn_us = repl->config.clock_warn_ns / 1000,
              now = repli_now(repl);
+
     if (warn_us == 0)
         return;
+
     if (skew_us >= warn_us &&
         (clock->warned_ns == 0 || now - clock->warned_ns > WARN_INTERVAL_NS)) {
         clock->warned_ns = now ? now : 1;
@@ -157,6 +165,7 @@ static struct median compute_median(const struct repl *repl, int64_t own)
     const struct repli_gossip *gossip = repl->gossip;
     int64_t offsets[RING_MEMBERS_MAX + 1];
     size_t count = 0;
+
     offsets[count++] = own;
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_clock_sample *clock = &gossip->peers[i]->clock;
@@ -164,6 +173,7 @@ static struct median compute_median(const struct repl *repl, int64_t own)
             offsets[count++] =
                 clock->checked_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
     }
+
     /* A tie between two clocks is normally won by the local one. During a dispute the reference
      * decides instead, but only if at most two members of a larger cluster have a usable clock. If
      * it did so with more clocks, each of the two middle nodes could choose the other's time. Both
@@ -171,11 +181,13 @@ static struct median compute_median(const struct repl *repl, int64_t own)
     const bool prefers_reference = repl->disputed_ns && gossip->count > 2 && count <= 2;
     if (prefers_reference && count == 1)
         return (struct median){repl->reference_us, true};
+
     qsort(offsets, count, sizeof offsets[0], compare_offsets);
     const int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
     const int64_t tie_breaker = prefers_reference ? repl->reference_us : own;
     const int64_t median =
         magnitude(low - tie_breaker) < magnitude(high - tie_breaker) ? low : high;
+
     const bool is_split =
         do_offsets_disagree(repl, low, high) && !do_offsets_disagree(repl, own, median);
     return (struct median){median, prefers_reference || (count > 1 && !is_split)};
@@ -270,6 +282,7 @@ int repli_clocks_check_writable(const struct repl *repl, struct base_err *err)
 {
     if (!base_reference_is_known(repl->reference_us))
         return BASE_OK;
+
     /* A coordinator-only node measures the cluster time only when it is used, so it may notice a
      * jump of that time only after a write has been given its timestamp. It therefore refuses
      * writes for JUMP_BACKOFF_NS after a jump, because their timestamps may come from the old
@@ -279,6 +292,7 @@ int repli_clocks_check_writable(const struct repl *repl, struct base_err *err)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "write: the cluster's clocks were just adjusted, or this machine was "
                             "suspended; nothing was written; retry in a second");
+
     const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
     const int64_t ahead_us = get_own_offset_us(repl) - repl->reference_us;
     if (magnitude(ahead_us) <= fail_us)

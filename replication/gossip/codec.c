@@ -143,15 +143,18 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
 {
     const struct repli_gossip_state *state = repli_gossip_state_at(gossip, at);
     BASE_ASSERT(state->generation > 0 && state->detail_version <= state->version);
+
     bool native = state->native.address_len > 0;
     bool detail = known->generation != state->generation || known->version < state->detail_version;
     unsigned flags = (detail ? REPLI_GOSSIP_DETAIL : 0u) |
                      (detail && native ? REPLI_GOSSIP_NATIVE : 0u) |
                      (detail && state->degraded ? REPLI_GOSSIP_DEGRADED : 0u) |
                      (state->shutdown ? REPLI_GOSSIP_SHUTDOWN : 0u);
+
     put_member_ref(gossip, body, cursor, at);
     base_buf_add_u8(body, (uint8_t)flags);
     put_version(body, state);
+
     if (detail) {
         base_buf_add_varint(body, state->version - state->detail_version);
         base_buf_add_varint(body, state->epoch);
@@ -161,6 +164,7 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
         base_buf_add_varint(body, state->degraded);
     if (detail && native)
         put_native(body, &state->native);
+
     return base_buf_end(body);
 }
 
@@ -178,6 +182,7 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
 {
     uint8_t flags;
     size_t at;
+
     *out = (struct repli_gossip_entry){0};
     if (!get_member_ref(gossip, in, cursor, &at) || !base_get_u8(in, &flags) ||
         !get_version(in, &out->state) ||
@@ -185,16 +190,19 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
                    REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) ||
         ((flags & (REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) && !(flags & REPLI_GOSSIP_DETAIL)))
         return false;
+
     out->peer = at < gossip->count ? gossip->peers[at] : NULL;
     out->wanted = flags & REPLI_GOSSIP_WANTED;
     out->has_detail = flags & REPLI_GOSSIP_DETAIL;
     out->state.shutdown = flags & REPLI_GOSSIP_SHUTDOWN;
+
     if (out->wanted)
         return flags == REPLI_GOSSIP_WANTED;
     if (out->state.generation == 0)
         return false;
     if (!out->has_detail)
         return true;
+
     uint64_t age, degraded = 0;
     if (!base_get_varint(in, &age) || age > out->state.version ||
         !base_get_varint(in, &out->state.epoch) || !base_get_varint(in, &out->state.load_bytes))
@@ -202,6 +210,7 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
     if ((flags & REPLI_GOSSIP_DEGRADED) &&
         (!base_get_varint(in, &degraded) || degraded > UINT32_MAX))
         return false;
+
     out->state.degraded = (uint32_t)degraded;
     out->state.detail_version = out->state.version - (uint32_t)age;
     return !(flags & REPLI_GOSSIP_NATIVE) || get_native(in, &out->state.native);

@@ -164,17 +164,21 @@ static void send_echo(struct repl *repl, struct repli_gossip_peer *peer)
 static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool restarted)
 {
     struct repli_gossip *gossip = repl->gossip;
+
     if (peer->alive || peer->state.shutdown || peer->queued || peer == gossip->ack_sender)
         return;
+
     uint64_t wait_limit_ns = (repl->config.gossip_interval_ns / 2) << peer->echo_attempts;
     bool old = repli_now(repl) - peer->call.sent_ns >= wait_limit_ns;
     if (!old && !restarted && peer->call.sent_ns >= peer->down_since_ns)
         return;
+
     cancel_peer_call(repl, peer);
     peer->echo_attempts = restarted ? 0
                           : peer->echo_attempts < ECHO_BACKOFF_MAX
                               ? (uint8_t)(peer->echo_attempts + 1)
                               : ECHO_BACKOFF_MAX;
+
     if (gossip->echo_count < ECHOES_MAX) {
         send_echo(repl, peer);
         return;
@@ -229,32 +233,39 @@ static void apply_state(struct repl *repl, struct repli_gossip_peer *peer,
                         const struct repli_gossip_entry *entry)
 {
     struct repli_gossip_state *stored = &peer->state;
+
     if (peer->self)
         adopt_newer_own_state(repl, &entry->state);
     if (peer->self || !repli_gossip_is_newer(&entry->state, stored))
         return;
+
     bool restarted = stored->generation != entry->state.generation;
     if (restarted && !entry->has_detail)
         /* A state of a new generation is useless without its details (epoch, load and so on). The
          * sender omitted them because it assumed that this node has them. */
         return;
+
     stored->generation = entry->state.generation;
     stored->version = entry->state.version;
     stored->shutdown = entry->state.shutdown;
     base_trace(repl->ports.log, "%.*s: generation %u, heartbeat %llu%s",
                BASE_SLICE_ARG(peer_address(repl, peer).address), (unsigned)stored->generation,
                (unsigned long long)stored->version, stored->shutdown ? ", shut down" : "");
+
     bool moved = entry->has_detail && is_different_endpoint(&stored->native, &entry->state.native);
     if (entry->has_detail)
         *stored = entry->state;
+
     if (restarted)
         repli_phi_reset(&peer->phi);
     repli_phi_record_heartbeat(&peer->phi, repli_now(repl));
+
     if (peer->alive && stored->shutdown)
         set_liveness(repl, peer, false, "it shut down");
     else if (peer->alive && restarted && stored->generation != peer->alive_generation)
         set_liveness(repl, peer, false, "it restarted");
     request_echo(repl, peer, restarted);
+
     if (moved && repl->ports.changed) /* so that clients are notified */
         repl->ports.changed(repl->ports.ctx);
 }
@@ -286,6 +297,7 @@ static bool process_entries(struct repl *repl, struct base_reader *in,
             return false;
         if (!entry.peer)
             continue;
+
         size_t at = repli_gossip_find(gossip, entry.peer->host_id);
         if (!entry.wanted) {
             apply_state(repl, entry.peer, &entry);
@@ -307,12 +319,15 @@ static void send_syn(struct repl *repl, struct repli_gossip_peer *peer)
     struct repli_gossip_cursor cursor;
     static const struct repli_gossip_state no_state;
     size_t self = repli_gossip_find(gossip, repl->config.host_id);
+
     if (repli_gossip_is_reply_awaited(repl, peer))
         return;
+
     base_trace(repl->ports.log, "starting exchange with %.*s",
                BASE_SLICE_ARG(peer_address(repl, peer).address));
     cancel_peer_call(repl, peer);
     peer->syn_ns = repli_now(repl);
+
     int rc = repli_gossip_put_header(
         gossip, peer->by_id ? REPLI_GOSSIP_BY_ID : REPLI_GOSSIP_BY_INDEX, &cursor);
     if (rc == BASE_OK)
@@ -334,8 +349,10 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
     struct base_reader in = base_reader(reply->body);
     struct repli_gossip_cursor cursor, response_cursor;
     bool is_decodable;
+
     if (!repli_gossip_get_header(gossip, &in, &cursor, &is_decodable))
         return;
+
     if (cursor.form == REPLI_GOSSIP_MISMATCH && !peer->by_id) {
         peer->by_id = true;
         note_reply(repl, peer, reply->generation);
@@ -344,6 +361,7 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
     }
     if (cursor.form == REPLI_GOSSIP_BY_INDEX)
         peer->by_id = false;
+
     if (repli_gossip_put_header(gossip, cursor.form, &response_cursor) != BASE_OK)
         return;
     size_t head_len = gossip->body.len;
@@ -352,8 +370,10 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
         !is_decodable || process_entries(repl, &in, &cursor, &gossip->body, &response_cursor);
     gossip->ack_sender = NULL;
     note_reply(repl, peer, reply->generation);
+
     if (!readable)
         base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: received a malformed response");
+
     if (gossip->body.len == head_len)
         return;
     repl->stats.gossip_bytes += gossip->body.len;
@@ -428,6 +448,7 @@ static int compare_digests(struct repl *repl, struct base_reader *in,
             return BASE_E_CORRUPT;
         if (at == gossip->count || at < ack_cursor->next)
             continue;
+
         const struct repli_gossip_state *local = repli_gossip_state_at(gossip, at);
         if (gossip->peers[at]->self)
             adopt_newer_own_state(repl, &remote);
@@ -449,16 +470,19 @@ static int build_ack(struct repl *repl, struct base_reader syn)
     struct repli_gossip_entry entry;
     bool is_decodable;
     uint8_t has_self;
+
     if (!repli_gossip_get_header(gossip, &syn, &cursor, &is_decodable))
         return BASE_E_CORRUPT;
     if (!is_decodable)
         return repli_gossip_put_header(gossip, REPLI_GOSSIP_MISMATCH, &ack_cursor);
+
     struct repli_gossip_cursor digests = cursor;
     if (!base_get_u8(&syn, &has_self) || has_self > 1 ||
         (has_self && !repli_gossip_get_entry(gossip, &syn, &cursor, &entry)))
         return BASE_E_CORRUPT;
     if (has_self && entry.peer && !entry.wanted)
         apply_state(repl, entry.peer, &entry);
+
     BASE_TRY(repli_gossip_put_header(
         gossip, cursor.same_list ? REPLI_GOSSIP_BY_INDEX : REPLI_GOSSIP_BY_ID, &ack_cursor));
     return compare_digests(repl, &syn, &digests, &gossip->body, &ack_cursor);
@@ -494,6 +518,7 @@ static void gossip_handle(struct repl *repl, struct repl_inbound *in)
     if (sender < repl->gossip->count &&
         (in->message.verb == REPL_VERB_GOSSIP || in->message.verb == REPL_VERB_ECHO))
         repl->gossip->peers[sender]->is_startup_wait_over = true;
+
     switch ((enum repl_verb)in->message.verb) {
     case REPL_VERB_GOSSIP:
         handle_syn(repl, in);
@@ -544,6 +569,7 @@ static void update_liveness(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
     uint64_t now = repli_now(repl), interval = repl->config.gossip_interval_ns;
+
     if (gossip->round_ns && now - gossip->round_ns > interval * PAUSE_INTERVALS) {
         base_logf(
             repl->ports.log, BASE_LOG_WARN,
@@ -551,6 +577,7 @@ static void update_liveness(struct repl *repl)
             (double)(now - gossip->round_ns) / 1e9);
         gossip->no_conviction_until_ns = now + interval * PAUSE_INTERVALS;
     }
+
     for (size_t i = 0; i < gossip->count; i++) {
         struct repli_gossip_peer *peer = gossip->peers[i];
         bool silent = repli_phi_value(&peer->phi, now) > repl->config.phi_convict_threshold;
@@ -603,11 +630,13 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_gossip *gossip = repl->gossip;
     uint64_t now = repli_now(repl), interval = repl->config.gossip_interval_ns;
+
     /* The timer also fires for fast rounds, the extra rounds that contact new members
      * (contact_new_peers()). The heartbeat and the regular exchange still happen only once per
      * interval. */
     bool is_heartbeat_due =
         gossip->heartbeat_ns == 0 || now - gossip->heartbeat_ns >= interval - interval / 8;
+
     if (gossip->stale)
         (void)rebuild_peers(repl);
     if (is_heartbeat_due) {
@@ -616,8 +645,10 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
         gossip->heartbeat_ns = now;
         repl->stats.gossip_rounds++;
     }
+
     update_liveness(repl);
     bool needs_fast_round = contact_new_peers(repl);
+
     if (is_heartbeat_due) {
         send_round_syns(repl);
         report_highest_epoch(repl);
@@ -625,6 +656,7 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
         if (repl->disputed_ns)
             measure_clocks(repl);
     }
+
     gossip->round_ns = now;
     repli_timer_arm_after(repl, timer,
                           needs_fast_round ? interval / FAST_ROUNDS_PER_INTERVAL : interval);
@@ -693,6 +725,8 @@ static bool rebuild_peers(struct repl *repl)
         calloc(ring->member_count + 1, sizeof(struct repli_gossip_peer *));
     size_t count = gossip->count, made = 0;
     bool ok = peers != NULL;
+
+    /* Build the new list completely first, so that a failure leaves the old one intact. */
     for (; ok && made < ring->member_count; made += ok) {
         size_t at = repli_gossip_find(gossip, ring->members[made].host_id);
         peers[made] = at < count ? before[at] : peer_new(repl, ring->members[made].host_id);
@@ -701,6 +735,7 @@ static bool rebuild_peers(struct repl *repl)
             peers[made]->presumed_alive_until_ns =
                 repli_now(repl) + PRESUMED_ALIVE_INTERVALS * repl->config.gossip_interval_ns;
     }
+
     gossip->stale = !ok;
     if (!ok) {
         for (size_t i = 0; i < made; i++)
@@ -709,6 +744,7 @@ static bool rebuild_peers(struct repl *repl)
         free(peers);
         return false;
     }
+
     gossip->peers = peers;
     gossip->count = made;
     gossip->common_epoch = 0;
@@ -716,6 +752,7 @@ static bool rebuild_peers(struct repl *repl)
         if (!is_member(gossip, before[i]))
             peer_free(repl, before[i]);
     free(before);
+
     for (size_t i = 0; i < made; i++) {
         peers[i]->seed = is_seed(repl, &ring->members[i]);
         peers[i]->by_id = false;
@@ -816,18 +853,22 @@ static void announce_shutdown(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl) || repl->is_refused)
         return;
+
     struct repli_gossip *gossip = repl->gossip;
     struct repli_gossip_cursor cursor;
     static const struct repli_gossip_state no_state;
     size_t self = repli_gossip_find(gossip, repl->config.host_id);
     if (gossip->own.shutdown || self == gossip->count)
         return;
+
     gossip->own.shutdown = true;
     repli_gossip_bump_own_version(repl);
     repli_timer_disarm(repl, &gossip->round);
+
     if (repli_gossip_put_header(gossip, REPLI_GOSSIP_BY_ID, &cursor) != BASE_OK ||
         repli_gossip_put_state(gossip, &gossip->body, &cursor, self, &no_state) != BASE_OK)
         return; /* out of memory; the peers' failure detectors will notice */
+
     size_t notified = 0, first = (size_t)(base_random_u64(repl->ports.random) % gossip->count);
     for (size_t i = 0; i < gossip->count && notified < SHUTDOWN_NOTICES_MAX; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[(first + i) % gossip->count];

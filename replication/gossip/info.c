@@ -44,8 +44,10 @@ bool repli_gossip_allows_writes(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
     bool has_contact = false;
+
     if (!gossip || BASE_LIKELY(!gossip->is_catching_up))
         return true;
+
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
         if (!peer->self && known_epoch(peer) > repl_epoch(repl) &&
@@ -53,10 +55,12 @@ bool repli_gossip_allows_writes(struct repl *repl)
             return false;
         has_contact |= peer->alive;
     }
+
     /* No peer has responded yet. An isolated node must still serve, so the wait ends after half the
      * write timeout, which leaves a delayed write enough time to complete. */
     if (!has_contact)
         return repli_now(repl) - gossip->started_ns >= repl->config.write_timeout_ns / 2;
+
     /* This node has caught up with the peers that have responded, but those may have been down too
      * and have missed the same entries. Wait for the others, for at most STARTUP_WAIT_NS after the
      * start. */
@@ -88,8 +92,10 @@ void repli_gossip_get(const struct repl *repl, struct base_uuid host_id, struct 
     size_t at = repli_gossip_find(gossip, host_id);
     if (at == gossip->count)
         return;
+
     const struct repli_gossip_peer *peer = gossip->peers[at];
     const struct repli_gossip_state *state = repli_gossip_state_at(gossip, at);
+
     out->alive = peer->self || peer->alive;
     out->phi = peer->self ? 0 : repli_phi_value(&peer->phi, repli_now(repl));
     out->generation = state->generation;
@@ -98,6 +104,7 @@ void repli_gossip_get(const struct repl *repl, struct base_uuid host_id, struct 
     out->load_bytes = state->load_bytes;
     out->degraded = state->degraded;
     out->native = state->native;
+
     out->clock_known = peer->self || peer->clock.known;
     if (out->clock_known)
         out->clock_ahead_us = peer->self              ? repl->clock_ahead_us

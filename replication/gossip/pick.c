@@ -33,6 +33,9 @@ struct repli_gossip_peer *repli_gossip_pick_live(struct repl *repl)
     struct repli_gossip *gossip = repl->gossip;
     bool small = gossip->count <= REPLI_SMALL_CLUSTER_MAX;
     uint64_t oldest_ns = UINT64_MAX, n = 0;
+
+    /* Count the candidates. In a small cluster, these are only the peers that have waited longest
+     * for a syn. */
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
         if (!is_peer_of_kind(peer, REPLI_GOSSIP_LIVE) || repli_gossip_is_reply_awaited(repl, peer))
@@ -43,6 +46,7 @@ struct repli_gossip_peer *repli_gossip_pick_live(struct repl *repl)
         }
         n += !small || peer->syn_ns == oldest_ns;
     }
+
     uint64_t chosen = n ? base_random_u64(repl->ports.random) % n : 0;
     for (size_t i = 0; n && i < gossip->count; i++) {
         struct repli_gossip_peer *peer = gossip->peers[i];

@@ -65,6 +65,8 @@ static bool rebuild_entries(struct repl *repl, struct repli_snitch *snitch)
     struct entry *entries = calloc(ring->member_count + 1, sizeof *entries);
     if (!entries)
         return false;
+
+    /* Both lists are sorted by host id. */
     for (size_t i = 0, old = 0; i < ring->member_count; i++) {
         struct base_uuid host_id = ring->members[i].host_id;
         while (old < snitch->count &&
@@ -75,6 +77,7 @@ static bool rebuild_entries(struct repl *repl, struct repli_snitch *snitch)
         entries[i].host_id = host_id;
         entries[i].class = class_of(repl, &ring->members[i]);
     }
+
     free(snitch->entries);
     snitch->entries = entries;
     snitch->count = ring->member_count;
@@ -252,15 +255,20 @@ static void sort_by_score(uint64_t *scores, uint16_t *members, size_t count)
 void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count)
 {
     uint64_t scores[LATENCY_SORT_MAX], sorted[LATENCY_SORT_MAX];
+
     if (count < 2)
         return;
     BASE_ASSERT(count <= repl->ring->member_count);
     for (size_t i = 0; i < count; i++)
         if (!entry_at(repl, members[i]))
             return;
+
     sort_by_class(repl, members, count);
     if (count > LATENCY_SORT_MAX)
         return;
+
+    /* Keep the order by location unless a member scores much worse than the one that an order by
+     * latency would put in its place. */
     for (size_t i = 0; i < count; i++)
         sorted[i] = scores[i] = score_ns(repl, &repl->snitch->entries[members[i]]);
     sort_by_score(sorted, NULL, count);
@@ -268,6 +276,7 @@ void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count)
     bool exceeds_threshold = false;
     for (size_t i = 0; i < count && !exceeds_threshold; i++)
         exceeds_threshold = (double)scores[i] > (double)sorted[i] * threshold;
+
     if (exceeds_threshold)
         sort_by_score(scores, members, count);
 }

@@ -121,15 +121,18 @@ static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row
     struct base_buf live;
     struct base_slice key;
     bool is_live, is_changed;
+
     BASE_TRY(base_arena_copy(&r->evaluation->arena, ckey, &key));
     BASE_TRY(base_arena_copy(&r->evaluation->arena, row, stored));
     if (!model_row_stats(row, &r->stats))
         return BASE_E_CORRUPT;
+
     base_buf_init_in_arena(&live, &r->evaluation->arena, SIZE_MAX / 4);
     BASE_TRY(model_row_purge(*stored, &purge, &live, &is_changed, &is_live));
     if (is_live && (live.len || !is_changed))
         BASE_TRY(model_condition_rows_append(&r->live, &r->evaluation->arena, key,
                                              is_changed ? base_buf_view(&live) : *stored));
+
     if (key.len)
         BASE_TRY(model_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored));
     return BASE_OK;
@@ -142,15 +145,18 @@ static int collect_rows(struct rows *r, struct model_source *source,
 {
     struct model_item item = {.kind = MODEL_ITEM_ROW};
     struct base_slice copy;
+
     BASE_TRY(source->ops->partition(source, partition, err));
     if (partition->pkey.len == 0)
         return BASE_OK;
+
     r->evaluation->newest_us = partition->deletion.ts;
     int rc = BASE_OK;
     if (partition->static_row.len) {
         rc = add_row(r, (struct base_slice){0}, partition->static_row, &copy);
         partition->static_row = copy;
     }
+
     while (rc == BASE_OK) {
         rc = source->ops->next(source, &item, err);
         if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
@@ -160,6 +166,7 @@ static int collect_rows(struct rows *r, struct model_source *source,
         else if (item.before.ts > r->evaluation->newest_us)
             r->evaluation->newest_us = item.before.ts;
     }
+
     return rc == BASE_E_CORRUPT ? base_err_set(err, rc, "evaluate condition: corrupt row")
                                 : base_err_no_memory(err, "condition");
 }

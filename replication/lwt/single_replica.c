@@ -366,14 +366,17 @@ static enum repl_progress submit_write_or_finish(struct repl *repl, struct reque
 static enum repl_progress advance_request(struct repl *repl, struct request *request)
 {
     int rc = request->store_op.rc;
+
     switch (request->stage) {
     case STAGE_WAITING:
         return start_request(repl, request);
+
     case STAGE_READING:
         if (rc == BASE_OK && request->is_read_only) {
             finish_request(repl, request, rc, request->evaluation.holds, false);
             return REPL_DONE;
         }
+
         if (rc != BASE_OK || !request->evaluation.holds ||
             !repli_lwt_may_conflict(request->evaluation.table, &request->decoded,
                                     request->evaluation.newest_us, &request->since_us))
@@ -382,11 +385,13 @@ static enum repl_progress advance_request(struct repl *repl, struct request *req
                                          &request->cmd.slices);
         return rc == BASE_OK ? submit_read(repl, request, STAGE_RAISING_TIMESTAMPS)
                              : submit_write_or_finish(repl, request, rc);
+
     case STAGE_RAISING_TIMESTAMPS:
         return submit_write_or_finish(repl, request, rc);
     case STAGE_WRITING:
         break;
     }
+
     /* Only these store errors may leave the write applied (lsm/lsm.h). */
     finish_request(repl, request, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
     return REPL_DONE;
@@ -410,25 +415,30 @@ static int prepare_request(struct repl *repl, struct request *request, struct ba
 {
     struct base_reader reader = base_reader(request->mutation);
     struct model_mutation m;
+
     if (!model_mutation_decode(&reader, &m) || base_reader_left(&reader) > 0 ||
         !model_mutation_check(&m))
         return base_err_set(err, BASE_E_CORRUPT,
                             "a conditional write must consist of exactly one valid mutation");
+
     const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
+
     if (request->in && request->in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
     if (request->in && request->in->message.epoch < repl_epoch(repl) &&
         !repli_owns(repl, keyspace, model_token_get(m.pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node is no longer a replica of the partition");
+
     const struct base_slice conditions = request->evaluation.conditions;
     BASE_TRY(model_conditions_check(conditions, table, err));
     request->cmd = MODEL_READ_INIT;
     BASE_TRY(model_conditions_compute_slices(&request->arena, conditions, request->mutation,
                                              &request->cmd.slices, err));
+
     request->durability = get_durability(keyspace);
     request->is_read_only = model_mutation_is_empty(&m);
     request->decoded = m;
@@ -497,10 +507,12 @@ static int accept_write_if(struct repl *repl, struct repl_inbound *in, struct ba
     struct base_reader reader = base_reader(in->message.body);
     struct base_slice conditions;
     struct request *request = NULL;
+
     BASE_TRY(repli_write_check_allowed(repl, false, err));
     if (repl->lwt->count >= REQUESTS_MAX || !repli_admit(repl, cost))
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many conditional writes are queued on this node");
+
     const int rc = base_get_bytes(&reader, &conditions)
                        ? new_request(repl, in, conditions,
                                      base_slice(reader.p, base_reader_left(&reader)), &request, err)
@@ -509,6 +521,7 @@ static int accept_write_if(struct repl *repl, struct repl_inbound *in, struct ba
         repli_release_admission(repl, cost);
         return rc;
     }
+
     request->admitted = cost;
     request->deadline_ns = in->deadline_ns;
     enqueue(repl, request);
@@ -590,6 +603,7 @@ static void replan_client(struct repl *repl, struct repli_timer *timer)
     struct client *client = BASE_CONTAINER(timer, struct client, timer);
     struct repl_write *write = client->write;
     const uint64_t deadline_ns = client->deadline_ns;
+
     if (repli_now(repl) >= deadline_ns) {
         (void)base_err_set(&write->outcome.err, BASE_E_TIMEOUT,
                            "conditional write timed out while range ownership was changing; "
@@ -598,6 +612,7 @@ static void replan_client(struct repl *repl, struct repli_timer *timer)
         client_free(repl, client);
         return;
     }
+
     client->write = NULL;
     BASE_ASSERT(repl->client_requests > 0);
     repl->client_requests--;
@@ -700,11 +715,13 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *replic
     struct model_mutation m;
     struct base_err *err = &write->outcome.err;
     struct repli_requirement need;
+
     if (write->spec.mutation_count != 1 || !model_mutation_decode(&reader, &m) ||
         base_reader_left(&reader) > 0 || !model_mutation_check(&m))
         return base_err_set(
             err, BASE_E_INVALID,
             "a conditional write must consist of one valid mutation of a single partition");
+
     const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
     if (!table)
         return base_err_set(
@@ -713,20 +730,24 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *replic
     const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(err, "write");
+
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m.pkey.data));
     if (placement->rf_total > 1 || range->move || table->options.transactional)
         return BASE_OK;
+
     BASE_TRY(model_conditions_check(write->spec.condition, table, err));
     /* A hint cannot evaluate a condition, so ANY is treated as ONE. */
     int level = write->spec.consistency == BASE_CL_ANY ? BASE_CL_ONE : write->spec.consistency;
     BASE_TRY(repli_get_requirement(repl, placement, level, true, &need, err));
     BASE_TRY(repli_check_alive(repl, &need, placement, range, true, &write->outcome));
+
     if (range->write.count != 1 ||
         !repl_is_alive(repl, repl->ring->members[range->write.members[0]].host_id)) {
         write->outcome.required = 1;
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the partition's only replica is down; nothing was written");
     }
+
     *replica = range->write.members[0];
     return BASE_OK;
 }
@@ -793,6 +814,7 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
     size_t cost = write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
     const uint64_t timeout_ns = deadline_ns - repli_now(repl);
     int replica = -1, rc = repli_write_check_allowed(repl, true, err);
+
     write->outcome.write_type = REPL_WRITE_CAS;
     if (rc == BASE_OK)
         rc = repli_fences_recheck(repl, write->spec.mutations, &write->admission, err);
@@ -802,8 +824,10 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
         repl->paxos_hooks->start(repl, write, deadline_ns);
         return;
     }
+
     if (rc == BASE_OK && (repl->lwt->count >= REQUESTS_MAX || !repli_admit(repl, cost)))
         rc = base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
+
     struct client *client = rc == BASE_OK ? new_client(repl, write) : NULL;
     if (!client) {
         if (rc == BASE_OK)
@@ -811,11 +835,13 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
         repli_write_refuse(repl, write, rc == BASE_OK ? BASE_E_NOMEM : rc);
         return;
     }
+
     client->admitted = cost;
     client->deadline_ns = deadline_ns;
     client->replica = repl->ring->members[replica].host_id;
     repl->client_requests++;
     repl->stats.conditional_writes++;
+
     if (repli_is_self(repl, client->replica)) {
         start_local(repl, client, timeout_ns);
     } else if (start_remote(repl, client, replica, timeout_ns) != BASE_OK) {

@@ -158,6 +158,7 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
                          const char **text)
 {
     const struct repli_acceptor *a = acceptor_of(repl);
+
     *text = "this node's metadata log has stopped";
     if (request->kind == REPLI_ACCEPTOR_RETIRE)
         return BASE_OK;
@@ -165,15 +166,18 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
         return BASE_E_STOPPED;
     if (request->kind == REPLI_ACCEPTOR_FOLLOW)
         return BASE_OK;
+
     *text = request->epoch <= repl_epoch(repl) ? "the entry is already decided"
                                                : "this node has not applied the previous entry";
     if (request->epoch != repl_epoch(repl) + 1)
         return BASE_E_STALE;
+
     /* Any member may vote, even one that the ring does not list as a voter. A quorum recovery needs
      * such members if no voter has survived. */
     *text = "this node is not a member";
     if (repli_self_index(repl) < 0)
         return BASE_E_INVALID;
+
     *text = "already promised a higher ballot";
     if (repli_ballot_compare(&request->ballot, &a->now.promised) < 0)
         return BASE_E_BUSY;
@@ -229,11 +233,13 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
     struct repli_acceptor *a = acceptor_of(repl);
     struct repli_acceptor_record *to = &a->written;
     BASE_ASSERT(a->now.epoch == 0 || a->now.epoch == repl_epoch(repl) + 1);
+
     bool accepts = request->kind == REPLI_ACCEPTOR_ACCEPT;
     to->cluster_id = a->now.cluster_id;
     to->epoch = request->epoch;
     to->promised = request->ballot;
     to->accepted = accepts ? request->ballot : a->now.accepted;
+
     if (request->kind == REPLI_ACCEPTOR_FOLLOW) {
         to->cluster_id = request->cluster_id;
         to->epoch = a->now.epoch;
@@ -242,6 +248,7 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
         to->epoch = repl_epoch(repl) + 1;
         to->promised = (struct repli_ballot){.round = REPLI_ROUND_NEVER};
     }
+
     base_buf_reset(&to->value);
     BASE_TRY(
         base_buf_put_slice(&to->value, base_buf_view(accepts ? &request->value : &a->now.value)));
@@ -253,9 +260,11 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
 static void finish_put(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
+
     BASE_ASSERT(a->is_writing && a->waiting > 0);
     a->is_writing = false;
     repl->meta_ops--;
+
     if (a->put.rc != BASE_OK) {
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "metadata: cannot persist a vote, rejecting the request: %s",
@@ -263,10 +272,13 @@ static void finish_put(struct repl *repl)
         refuse(repl, dequeue(a), BASE_E_STOPPED, "cannot persist the vote");
         return;
     }
+
+    /* Swap the two records, so that the next write reuses the old one's buffer. */
     struct repli_acceptor_record old = a->now;
     a->now = a->written;
     a->written = old;
     record_clear_if_stale(repl);
+
     const struct repli_acceptor_request *first = STAILQ_FIRST(&a->queue);
     bool votes = first->kind == REPLI_ACCEPTOR_PREPARE || first->kind == REPLI_ACCEPTOR_ACCEPT;
     if (votes && (first->epoch <= repl_epoch(repl) || repl->metadata->learner.current))
@@ -290,16 +302,19 @@ static bool process_first(struct repl *repl)
     struct repli_acceptor *a = acceptor_of(repl);
     struct repli_acceptor_request *request = STAILQ_FIRST(&a->queue);
     const char *text;
+
     if (request->in && repli_is_expired(repl, request->in)) {
         refuse(repl, dequeue(a), BASE_E_TIMEOUT, "the request has expired");
         return true;
     }
+
     record_clear_if_stale(repl); /* an earlier response may have advanced the epoch */
     int rc = check_request(repl, request, &text);
     if (rc == BASE_OK && is_already_granted(a, request)) {
         grant_first(repl);
         return true;
     }
+
     if (rc == BASE_OK && request->kind == REPLI_ACCEPTOR_ACCEPT)
         rc = check_value(repl, request, &text);
     if (rc == BASE_OK)
@@ -308,6 +323,7 @@ static bool process_first(struct repl *repl)
         refuse(repl, dequeue(a), rc, rc == BASE_E_NOMEM ? "out of memory" : text);
         return true;
     }
+
     a->put = (struct repl_meta_op){.kind = REPL_META_PUT,
                                    .done = put_done,
                                    .key = REPL_ACCEPTOR_KEY,
@@ -315,6 +331,7 @@ static bool process_first(struct repl *repl)
                                    .ctx = repl};
     a->is_writing = true;
     repl->meta_ops++;
+
     if (repl->ports.meta->ops->submit(repl->ports.meta, &a->put) == REPL_PENDING)
         return false;
     finish_put(repl);
@@ -398,6 +415,7 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
     struct base_uuid cluster_id;
     struct base_slice value = {0};
     bool accepts = in->message.verb == REPL_VERB_META_ACCEPT;
+
     struct repli_acceptor_request *request =
         repli_acceptor_request_new(accepts ? REPLI_ACCEPTOR_ACCEPT : REPLI_ACCEPTOR_PREPARE);
     if (!request) {
@@ -406,6 +424,7 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
     }
     request->in = in;
     request->responded = respond_to_peer;
+
     int rc = BASE_E_CORRUPT;
     if (base_get_uuid(&reader, &cluster_id) && base_get_varint(&reader, &request->epoch) &&
         repli_ballot_get(&reader, &request->ballot) &&
@@ -413,6 +432,7 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
         request->ballot.round > 0 && (value.len > 0) == accepts)
         rc = repli_cluster_is_ours(repl, cluster_id) ? base_buf_put_slice(&request->value, value)
                                                      : BASE_E_INVALID;
+
     if (rc == BASE_OK)
         repli_acceptor_submit(repl, request);
     else

@@ -36,19 +36,23 @@ int repli_entry_apply(const struct model_schema *schema, const struct ring_state
                       struct base_slice entry, struct repli_applied *out, struct base_err *err)
 {
     BASE_ASSERT(schema->epoch == ring->epoch);
+
     *out = (struct repli_applied){0};
     base_arena_init(&out->arena);
+
     uint64_t epoch = ring->epoch + 1;
     int rc = model_change_decode(&out->arena, entry, &out->change, err);
     repl_change_set_features(&out->change, ring);
     if (rc == BASE_OK) /* returns STALE if the entry was built for another epoch */
         rc = model_schema_apply(schema, &out->change, &out->schema, err);
+
     if (rc == BASE_OK && out->change.kind == MODEL_CHANGE_TOPOLOGY)
         rc = apply_topology(schema, ring, out, epoch, err);
     else if (rc == BASE_OK)
         rc = ring_state_advance(ring, epoch, schema, out->schema, &out->ring, err);
     if (rc == BASE_OK && repl_entry_record(ring, entry, out->ring) != BASE_OK)
         rc = base_err_no_memory(err, "metadata");
+
     if (rc != BASE_OK)
         repli_applied_fini(out);
     else

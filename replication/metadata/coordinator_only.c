@@ -225,8 +225,10 @@ static void update_readiness(struct repl *repl)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_err err = {0};
+
     if (node->ready || !node->has_liveness || repl->ring->member_count == 0)
         return;
+
     int rc = repli_check_cluster_version(repl, &err);
     if (rc == BASE_OK)
         rc = repli_check_oldest_member(repl, &err);
@@ -243,12 +245,14 @@ static void update_readiness(struct repl *repl)
             repl->ports.changed(repl->ports.ctx);
         return;
     }
+
     if (repl->config.clock_fail_ns && !repl->own_clock.known) {
         set_status_text(repl, "waiting for the contact point to measure the cluster's time");
         node->liveness_wanted = true;
         repli_timer_arm_after(repl, &node->timer, CLOCK_POLL_NS);
         return;
     }
+
     node->ready = true;
     set_status_text(repl, "ready");
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: coordinator-only node of \"%.*s\" %s",
@@ -284,14 +288,17 @@ static bool receive_piece(struct repl *repl, struct base_reader *in, bool *more)
     struct repli_coordinator_only *node = repl->coordinator_only;
     struct model_schema *schema;
     struct ring_state *ring;
+
     enum repli_piece_result piece = repli_incoming_add_piece(&node->incoming, in);
     *more = piece == REPLI_PIECE_MORE;
     if (piece != REPLI_PIECE_COMPLETE)
         return *more;
+
     bool ok = node->incoming.epoch >= repl_epoch(repl) &&
               repli_incoming_decode(&node->incoming, repl->ring->cluster_id, &schema, &ring,
                                     NULL) == BASE_OK;
     repli_incoming_reset(&node->incoming);
+
     if (ok && ring->epoch > repl_epoch(repl)) {
         publish(repl, schema, ring);
     } else if (ok) {
@@ -355,6 +362,7 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
     struct repli_coordinator_only *node = repl->coordinator_only;
     uint64_t before = repl_epoch(repl);
     bool ok = false, more = false;
+
     if (rc == BASE_OK) {
         struct base_reader in = base_reader(reply->body);
         uint8_t format = UINT8_MAX;
@@ -369,11 +377,13 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
         if (repli_failure_get(reply, &detail, &text) == BASE_E_INVALID)
             repli_coordinator_only_record_other_cluster(repl);
     }
+
     /* If the entries could not be applied, fetch a metadata snapshot instead. */
     node->snapshot_wanted = more || (rc == BASE_OK && !ok && before > 0);
     if (ok && reply->epoch > node->target_epoch)
         node->target_epoch = reply->epoch;
     ok &= more || repl_epoch(repl) > before || repl_epoch(repl) >= node->target_epoch;
+
     record_attempt(repl, ok, reply);
     update_readiness(repl);
     complete_reached_changes(repl);
@@ -464,10 +474,12 @@ static void on_liveness_response(struct repl *repl, struct repli_call *call, int
     struct base_reader in;
     struct repli_liveness report;
     size_t count = 0;
+
     if (rc == BASE_OK && lists_only_unknown_members(repl, reply->body)) {
         reject_liveness_report(repl, reply);
         return;
     }
+
     bool ok = rc == BASE_OK && repli_liveness_begin(reply->body, &in, &count);
     for (size_t i = 0; ok && i < count; i++) {
         ok = repli_liveness_next(&in, &report);
@@ -477,6 +489,7 @@ static void on_liveness_response(struct repl *repl, struct repli_call *call, int
         node->alive[member] = report.alive;
         repli_liveness_changed(repl, (size_t)member, report.alive);
     }
+
     if (ok) {
         repli_clocks_adopt_cluster_time(repl, call->sent_ns, reply);
         record_lease(repl, call->sent_ns, reply->epoch);
@@ -491,6 +504,7 @@ static void on_liveness_response(struct repl *repl, struct repli_call *call, int
         else
             repli_timer_arm_after(repl, &node->poll, POLL_NS);
     }
+
     record_attempt(repl, ok, reply);
     update_readiness(repl);
     schedule_request(repl);
@@ -616,6 +630,7 @@ bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, b
     const bool pending =
         ((force || !is_leased) && repli_coordinator_only_await_liveness(repl, since_ns)) ||
         is_behind_report(repl);
+
     if (!is_leased) {
         /* If this check has already taken more than half a lease, the contacts are slow or not
          * responding. The statement may check again at its next step and would then suffer the same
@@ -725,8 +740,10 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
     struct forwarded_change *forwarded = BASE_CONTAINER(call, struct forwarded_change, call);
     struct base_slice detail, text = {0};
     uint64_t epoch = 0;
+
     if (reply && rc != BASE_OK)
         rc = repli_failure_get(reply, &detail, &text);
+
     bool nothing_done =
         rc == BASE_E_CLOSED || (!reply && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED));
     if (nothing_done && forwarded->tries < 2 * contact_count(repl) &&
@@ -740,6 +757,7 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
         send_change(forwarded);
         return;
     }
+
     if (rc == BASE_OK) {
         struct base_reader in = base_reader(reply->body);
         if (!base_get_varint(&in, &epoch))
@@ -767,8 +785,10 @@ static void send_change(struct forwarded_change *forwarded)
     struct repl *repl = forwarded->repl;
     uint64_t now = repli_now(repl);
     struct base_buf body;
+
     forwarded->tries++;
     forwarded->call.done = on_propose_response;
+
     base_buf_init(&body, REPLI_PROPOSAL_SIZE_MAX + 64);
     int rc = base_buf_put_varint(&body, repl->coordinator_only->contact_generation);
     if (rc == BASE_OK)
@@ -782,6 +802,7 @@ static void send_change(struct forwarded_change *forwarded)
         set_outcome(forwarded->change, rc, base_slice_str(base_err_describe(rc)));
         finish_change(forwarded);
     }
+
     base_buf_fini(&body);
 }
 
@@ -789,6 +810,7 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_err err = {0};
+
     struct forwarded_change *forwarded = calloc(1, sizeof *forwarded);
     int rc = forwarded ? BASE_OK : base_err_no_memory(&err, NULL);
     if (rc == BASE_OK && !node->ready)
@@ -797,6 +819,7 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
         base_buf_init(&forwarded->entry, REPLI_PROPOSAL_SIZE_MAX);
         rc = repli_change_encode(repl, change->change, &forwarded->entry, &err);
     }
+
     if (rc != BASE_OK) {
         if (forwarded)
             base_buf_fini(&forwarded->entry);
@@ -805,6 +828,7 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
         change->done(change);
         return;
     }
+
     forwarded->repl = repl;
     forwarded->change = change;
     forwarded->deadline_ns =
@@ -814,6 +838,7 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
     change->state = forwarded;
     change->epoch = 0;
     repl->client_requests++;
+
     send_change(forwarded);
 }
 
@@ -845,6 +870,7 @@ static void coordinator_only_close(struct repl *repl)
     struct repli_coordinator_only *node = repl->coordinator_only;
     if (!node)
         return;
+
     while (!LIST_EMPTY(&node->changes)) {
         struct forwarded_change *forwarded = LIST_FIRST(&node->changes);
         if (!repli_timer_is_armed(&forwarded->timer))
@@ -853,10 +879,12 @@ static void coordinator_only_close(struct repl *repl)
                 base_slice_str("this node is shutting down; the change may still take effect"));
         finish_change(forwarded);
     }
+
     repli_call_cancel(repl, &node->fetch_call);
     repli_call_cancel(repl, &node->liveness_call);
     repli_timer_disarm(repl, &node->timer);
     repli_timer_disarm(repl, &node->poll);
+
     base_buf_fini(&node->incoming.bytes);
     free(node);
     repl->coordinator_only = NULL;

@@ -132,8 +132,10 @@ static void yield_to_founder(struct repl *repl, struct base_uuid peer_id,
                              const struct repli_seed_card *card)
 {
     struct repli_discovery *discovery = get_discovery(repl);
+
     if (!may_form(repl) || repl->join->phase != REPLI_JOIN_DISCOVERING)
         return;
+
     if (card->may_form && base_slice_equal(card->cluster_name, repl->config.cluster_name) &&
         memcmp(peer_id.b, repl->config.host_id.b, sizeof peer_id.b) < 0 &&
         ring_address_is_valid(card->address)) {
@@ -156,11 +158,13 @@ void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_seed_card card, own = repli_seed_card_get_own(repl);
     struct base_buf body;
+
     if (!repli_seed_card_get(in->message.body, &card)) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
                             base_err_describe(BASE_E_CORRUPT));
         return;
     }
+
     if (repli_is_self(repl, in->message.sender) &&
         !base_slice_equal(card.address, repl->own_address))
         base_logf(repl->ports.log, BASE_LOG_WARN,
@@ -169,6 +173,7 @@ void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
                   BASE_SLICE_ARG(card.address));
     if (model_uuid_is_zero(card.cluster_id))
         yield_to_founder(repl, in->message.sender, &card);
+
     base_buf_init(&body, 1024);
     if (repli_seed_card_put(&body, &own) == BASE_OK)
         repli_reply(repl, in, base_buf_view(&body));
@@ -204,8 +209,10 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
 {
     struct repli_discovery *discovery = get_discovery(repl);
     struct base_uuid before = repli_acceptor_get_followed_cluster(repl);
+
     if (discovery->following || reply->epoch == 0)
         return;
+
     memcpy(discovery->peer_address, card->address.data, card->address.len);
     discovery->peer =
         (struct repli_peer){reply->sender, base_slice(discovery->peer_address, card->address.len)};
@@ -214,6 +221,7 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
         fetch_log(repl);
         return;
     }
+
     if (!model_uuid_is_zero(before)) {
         repli_join_refuse(repl,
                           "this data directory contains part of the metadata log of a cluster that "
@@ -229,6 +237,7 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
             BASE_SLICE_ARG(card->address));
         return;
     }
+
     struct repli_acceptor_request *request = repli_acceptor_request_new(REPLI_ACCEPTOR_FOLLOW);
     if (!request)
         return; /* the next round retries */
@@ -317,6 +326,7 @@ static void form_if_allowed(struct repl *repl)
     struct repli_discovery *discovery = get_discovery(repl);
     uint64_t now = repli_now(repl);
     bool waited = now - discovery->began_ns >= SILENCE_NS;
+
     if (repl->join->phase != REPLI_JOIN_DISCOVERING || discovery->following)
         return;
     if (repl->config.replace.len && now - discovery->began_ns >= CONTACT_NS &&
@@ -325,8 +335,10 @@ static void form_if_allowed(struct repl *repl)
                           "cannot replace %.*s: this node has no seed other than itself, and no "
                           "member has contacted it; specify a live member in --seeds",
                           BASE_SLICE_ARG(repl->config.replace));
+
     if (!may_form(repl) || now < discovery->yield_until_ns)
         return;
+
     for (size_t i = 0; i < repli_seed_count(repl); i++) {
         const struct repli_seed *seed = &discovery->seeds[i];
         if (seed->state == REPLI_SEED_REJECTS)
@@ -336,6 +348,7 @@ static void form_if_allowed(struct repl *repl)
         if (seed->state != REPLI_SEED_SELF && !reports_empty && !waited)
             return;
     }
+
     repli_join_form_cluster(repl);
 }
 
@@ -362,9 +375,11 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
 {
     struct repli_seed *seed = BASE_CONTAINER(call, struct repli_seed, call);
     struct repli_seed_card card;
+
     note_rejection(repl, seed);
     if (rc != BASE_OK || !repli_seed_card_get(reply->body, &card) || !is_searching(repl))
         return;
+
     seed->responded_ns = repli_now(repl);
     if (repli_is_self(repl, reply->sender)) {
         /* Only a configured seed is marked as SELF. The slot of a resolved address may later be
@@ -424,13 +439,16 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
 void repli_discovery_begin(struct repl *repl)
 {
     struct repli_discovery *discovery = get_discovery(repl);
+
     discovery->began_ns = repli_now(repl);
     discovery->rounds = 0;
+
     if (repl->config.replace.len && !has_other_seeds(repl))
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "cluster: this node is configured to replace %.*s but has no seed other than "
                   "itself; waiting for a member to contact it",
                   BASE_SLICE_ARG(repl->config.replace));
+
     if (discovery->count == 0 && repl->config.replace.len)
         repli_join_set_phase(repl, REPLI_JOIN_DISCOVERING,
                              "waiting for a member to contact this node");
@@ -442,6 +460,7 @@ void repli_discovery_begin(struct repl *repl)
                              BASE_SLICE_ARG(repl->config.cluster_name),
                              BASE_SLICE_ARG(repl->config.seeds[0]),
                              discovery->count > 1 ? ", …" : "");
+
     discovery->timer.fired = round_fired;
     repli_timer_arm_after(repl, &discovery->timer, 0);
     form_if_allowed(repl);

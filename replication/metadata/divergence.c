@@ -98,6 +98,7 @@ static void stop_serving(struct repl *repl)
 {
     struct repli_divergence *d = repl->divergence;
     char id[37];
+
     if (repli_is_coordinator_only(repl)) {
         snprintf(d->refusal_reason, sizeof d->refusal_reason,
                  "this connection's schema has diverged from the cluster's, probably because the "
@@ -107,6 +108,7 @@ static void stop_serving(struct repl *repl)
             repl->ports.changed(repl->ports.ctx);
         return;
     }
+
     base_uuid_print(repl->config.host_id, id);
     snprintf(d->refusal_reason, sizeof d->refusal_reason,
              "this node's metadata log has diverged from that of the majority, probably because "
@@ -114,6 +116,7 @@ static void stop_serving(struct repl *repl)
              "directory aside (keep it: it may hold tables or rows that no other node has) and "
              "start it with an empty one and --replace=%s",
              id);
+
     repli_join_refuse(repl, "%s", d->refusal_reason);
     repli_metadata_stop(repl, BASE_LOG_INFO, "the log has diverged");
 }
@@ -137,6 +140,7 @@ static void await_majority(struct repl *repl, struct base_slice peer)
 static void record_conflict(struct repl *repl, const struct ring_member *member)
 {
     struct repli_divergence *d = repl->divergence;
+
     size_t at = find_conflict(d, member->host_id);
     if (at == CONFLICTS_MAX) { /* evict a non-voter; there are fewer voters than slots */
         for (at = 0; at < CONFLICTS_MAX - 1; at++) {
@@ -151,10 +155,12 @@ static void record_conflict(struct repl *repl, const struct ring_member *member)
             "data, and the one in the minority will stop and log recovery instructions",
             BASE_SLICE_ARG(member->address));
     }
+
     d->count += at == d->count;
     d->conflicts[at] = (struct conflict){member->host_id, repli_now(repl)};
     if (repl->is_refused || repl->closing)
         return;
+
     update_confirmation(repl);
     if (is_voter_majority(repl, repli_divergence_involves))
         stop_serving(repl);
@@ -197,17 +203,21 @@ bool repli_divergence_check(struct repl *repl, const struct base_message *messag
 {
     struct repli_divergence *d = repl->divergence;
     uint32_t own = ring_history_get_hash(repl->ring, message->epoch);
+
     if (!message->entry_hash)
         return false;
+
     if (BASE_LIKELY(own == message->entry_hash) && !repli_divergence_is_rejection(message)) {
         size_t at = find_conflict(d, message->sender);
         if (at < d->count && message->epoch == repl_epoch(repl))
             d->conflicts[at] = d->conflicts[--d->count];
         return false;
     }
+
     if (!own && !repli_divergence_is_rejection(message) &&
         !are_rival_groups(message->epoch, repl_epoch(repl)))
         return false;
+
     int member = ring_member_find(repl->ring, message->sender);
     if (member >= 0 && !repli_is_self(repl, message->sender))
         record_conflict(repl, &repl->ring->members[member]);

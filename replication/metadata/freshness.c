@@ -68,8 +68,10 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
 {
     const struct repli_metadata *m = repl->metadata;
     const struct repli_freshness *f = &m->freshness;
+
     if (repli_acceptor_is_retired(repl) || repli_self_index(repl) < 0)
         return; /* the stage already shows that this node is not a member */
+
     if (!f->has_contact && has_peers(repl))
         base_degraded_add(report, BASE_DEGRADED_ISOLATED,
                           "no other member has responded since this node started, so its schema "
@@ -80,6 +82,7 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
     if (repli_learner_get_failure(repl))
         base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "%s",
                           repli_learner_get_failure(repl));
+
     if (f->wanted_epoch <= repl_epoch(repl) ||
         (f->was_current && repli_now(repl) - f->wanted_since_ns < LAG_GRACE_NS))
         return;

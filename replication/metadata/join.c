@@ -127,6 +127,7 @@ enum repl_stage repl_stage(const struct repl *repl)
     if (repli_is_coordinator_only(repl))
         return repli_divergence_get_refusal_reason(repl) ? REPL_REFUSED
                                                          : repli_coordinator_only_stage(repl);
+
     switch (repl->join->phase) {
     case REPLI_JOIN_DISCOVERING:
     case REPLI_JOIN_FORMING:
@@ -235,15 +236,18 @@ static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *
 {
     struct repli_join *j = repl->join;
     (void)topology;
+
     switch (outcome->rc) {
     case BASE_OK:
     case BASE_E_CLOSED:
         repli_join_step_after(repl, 0);
         return;
+
     case BASE_E_STALE: /* another change won; jitter separates the competing retries */
         poll_member_epoch(repl);
         repli_join_step_after(repl, add_jitter(repl, RETRY_NS / 20));
         return;
+
     case BASE_E_UNAVAILABLE:
     case BASE_E_UNKNOWN:
     case BASE_E_TIMEOUT:
@@ -254,6 +258,7 @@ static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *
                                  BASE_SLICE_ARG(repl->config.cluster_name), outcome->err.text);
         repli_join_step_after(repl, add_jitter(repl, RETRY_NS));
         return;
+
     default:
         if (j->is_for_other_member)
             repli_join_step_after(repl, add_jitter(repl, RETRY_NS));
@@ -285,12 +290,14 @@ static void propose_own_change(struct repl *repl, enum ring_change_kind kind)
     struct repli_join *j = repl->join;
     struct ring_change change = describe_self(repl, kind);
     struct base_err err = {0};
+
     if (kind == RING_CHANGE_FORM) {
         repl->ports.random->ops->fill(repl->ports.random, change.cluster_id.b,
                                       sizeof change.cluster_id.b);
         change.cluster_id.b[0] |= 1; /* never zero */
         change.cluster_name = repl->config.cluster_name;
     }
+
     if (kind == RING_CHANGE_FORM || kind == RING_CHANGE_JOIN) {
         int rc = ring_allocate(repl->ring, repl->config.dc, repl->config.rack,
                                repl->config.num_tokens, JOIN_RF, j->tokens, &err);
@@ -301,6 +308,7 @@ static void propose_own_change(struct repl *repl, enum ring_change_kind kind)
         change.tokens = j->tokens;
         change.token_count = repl->config.num_tokens;
     }
+
     repli_join_propose(repl, &change);
 }
 
@@ -322,14 +330,17 @@ static bool claim_address(struct repl *repl, int replaced_member)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];
     int holder = ring_member_find_address(repl->ring, repl->own_address);
+
     if (!repli_reachability_confirm(repl, &repl->join->timer)) {
         if (repli_self_index(repl) < 0)
             poll_seed_epoch(repl);
         return false;
     }
+
     repl->join->unconfirmed_attempts = 0;
     if (holder < 0 || holder == replaced_member)
         return true;
+
     const struct ring_member *m = &repl->ring->members[holder];
     unsigned version = m->gone ? ring_cluster_version(repl->ring) : m->version;
     repli_join_propose(
@@ -417,10 +428,12 @@ static void replace(struct repl *repl)
     struct repli_join *j = repl->join;
     const struct ring_state *ring = repl->ring;
     char name[128];
+
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(repl->config.replace));
     int other = ring_member_find_by_name(ring, name);
     if (!j->replace_since_ns)
         j->replace_since_ns = repli_now(repl);
+
     if (other < 0) {
         repli_join_refuse(repl, "cannot replace %s: it is not a member of the cluster", name);
     } else if (!repl_is_alive(repl, ring->members[other].host_id)) {
@@ -446,11 +459,13 @@ static void wait_for_address(struct repl *repl, const struct ring_member *other)
 {
     char text[37];
     base_uuid_print(other->host_id, text);
+
     if (other->state == RING_MEMBER_NORMAL && repli_route_find(repl, other->host_id)) {
         repli_join_step_after(repl, RETRY_NS); /* it has moved, and is about to record that */
         poll_member_epoch(repl);
         return;
     }
+
     if (other->state == RING_MEMBER_NORMAL) {
         repli_join_refuse(repl,
                           "address %.*s belongs to member %s; start this node with that member's "
@@ -458,6 +473,7 @@ static void wait_for_address(struct repl *repl, const struct ring_member *other)
                           BASE_SLICE_ARG(other->address), text, BASE_SLICE_ARG(other->address));
         return;
     }
+
     repli_join_set_phase(
         repl, REPLI_JOIN_PROPOSING,
         "joining cluster \"%.*s\": waiting for the removal of member %s, which had "
@@ -473,6 +489,7 @@ static void step_as_non_member(struct repl *repl)
     struct repli_join *j = repl->join;
     int other = ring_member_find_address(repl->ring, repl->own_address);
     struct base_err err = {0};
+
     if (j->phase == REPLI_JOIN_LEAVING) {
         repli_join_set_phase(repl, REPLI_JOIN_LEFT, "this node has left cluster \"%.*s\"",
                              BASE_SLICE_ARG(repl->ring->cluster_name));
@@ -627,18 +644,22 @@ static bool advance_catch_up(struct repl *repl)
 {
     struct repli_join *j = repl->join;
     bool waits = repl->metadata->learner.target > repl_epoch(repl);
+
     if (j->has_caught_up || (j->phase != REPLI_JOIN_DISCOVERING && j->phase != REPLI_JOIN_CHECKING))
         return true;
+
     if (!j->catch_up_until_ns) {
         j->catch_up_until_ns = repli_now(repl) + CATCH_UP_NS;
         repli_join_set_phase(repl, REPLI_JOIN_CHECKING, "catching up with the other members");
         query_member_epochs(repl);
     }
+
     for (size_t i = 0; i < REPLI_CATCH_UP_CALLS_MAX; i++)
         waits |= j->catch_up_calls[i].pending;
     /* A checked old address means that this node has moved. The other members may have moved too,
      * so wait until one of them has been found. */
     waits |= j->checked_address[0] && !has_live_peer(repl);
+
     j->has_caught_up = !waits || repli_now(repl) >= j->catch_up_until_ns;
     if (!j->has_caught_up)
         repli_join_step_after(repl, CATCH_UP_POLL_NS);
@@ -650,6 +671,7 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
 {
     struct repli_join *j = repl->join;
     const char *objection = repli_divergence_get_refusal_reason(repl);
+
     if (!repli_join_owns_host_id(repl)) {
         if (j->phase != REPLI_JOIN_CHECKING)
             repli_join_set_phase(
@@ -659,15 +681,18 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
         check_old_address(repl, self->address);
         return;
     }
+
     if (objection) {
         if (strcmp(j->text, objection) != 0 && j->phase == REPLI_JOIN_CHECKING)
             base_logf(repl->ports.log, BASE_LOG_WARN, "cluster: %s", objection);
         repli_join_set_phase(repl, REPLI_JOIN_CHECKING, "%s", objection);
         return;
     }
+
     if (repl->ring->member_count > 1 && self->state == RING_MEMBER_NORMAL &&
         !advance_catch_up(repl))
         return;
+
     if (self->state == RING_MEMBER_LEAVING && j->phase != REPLI_JOIN_LEAVING)
         repli_join_set_phase(repl, REPLI_JOIN_LEAVING,
                              "leaving cluster \"%.*s\": streaming rows to other nodes",
@@ -675,6 +700,7 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
     else if (self->state == RING_MEMBER_NORMAL && j->phase != REPLI_JOIN_MEMBER)
         repli_join_set_phase(repl, REPLI_JOIN_MEMBER, "member of cluster \"%.*s\"",
                              BASE_SLICE_ARG(repl->ring->cluster_name));
+
     query_seeds_as_sole_member(repl);
     if (!has_pending_seed_queries(repl))
         update_member(repl, self);
@@ -724,9 +750,11 @@ static void run_step(struct repl *repl, struct repli_timer *timer)
     struct ring_state *ring = repl->ring;
     int self = repli_self_index(repl);
     struct base_uuid followed = repli_acceptor_get_followed_cluster(repl);
+
     if (j->phase == REPLI_JOIN_REFUSED || j->phase == REPLI_JOIN_LEFT || j->topology.pending ||
         repl->closing || ring->member_count == 0)
         return;
+
     repli_discovery_stop(repl);
     if (!base_slice_equal(ring->cluster_name, repl->config.cluster_name))
         repli_join_refuse(repl,

@@ -76,14 +76,17 @@ static void queue_insert(struct repl *repl, uint64_t epoch, uint32_t parent,
 {
     struct repli_learner *l = learner_of(repl);
     struct repli_chosen_entry **at = &l->queue;
+
     while (*at && (*at)->epoch < epoch)
         at = &(*at)->next;
     if (*at && (*at)->epoch == epoch)
         return;
+
     bool is_next = epoch == repl_epoch(repl) + 1; /* exempt from the limits, to ensure progress */
     if (!is_next &&
         (l->queue_count >= QUEUE_COUNT_MAX || l->queue_bytes + entry.len > QUEUE_BYTES_MAX))
         return;
+
     struct repli_chosen_entry *learned = calloc(1, sizeof *learned);
     if (!learned)
         return;
@@ -92,6 +95,7 @@ static void queue_insert(struct repl *repl, uint64_t epoch, uint32_t parent,
         chosen_entry_free(learned);
         return;
     }
+
     learned->epoch = epoch;
     learned->parent = parent;
     learned->next = *at;
@@ -151,27 +155,33 @@ static void finish_append(struct repl *repl)
     struct repli_learner *l = learner_of(repl);
     struct repli_chosen_entry *current = l->current;
     bool installs = l->append.kind == REPL_META_INSTALL;
+
     BASE_ASSERT(current && (installs ? current->epoch > repl_epoch(repl)
                                      : current->epoch == repl_epoch(repl) + 1));
     l->is_appending = false;
     repl->meta_ops--;
+
     if (l->append.rc != BASE_OK) {
         schedule_retry(repl);
         return;
     }
+
     if (l->failures)
         base_logf(repl->ports.log, BASE_LOG_INFO, "metadata: the log has resumed at epoch %llu",
                   (unsigned long long)current->epoch);
     l->failures = 0;
     l->current = NULL;
+
     struct model_schema *schema = model_schema_acquire(l->applied.schema);
     struct ring_state *ring = ring_state_acquire(l->applied.ring);
     repli_applied_fini(&l->applied);
     base_trace(repl->ports.log, "entry %llu: applied", (unsigned long long)current->epoch);
+
     if (!current->entry.len)
         repli_metadata_publish_snapshot(repl, schema, ring);
     else
         repli_metadata_publish_entry(repl, base_buf_view(&current->entry), schema, ring);
+
     repli_acceptor_process_queue(repl);
     chosen_entry_free(current);
 }
@@ -277,10 +287,12 @@ static bool apply_first(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     struct base_err err = {0};
+
     if (!matches_last_entry(repl, l->queue->parent)) {
         chosen_entry_free(queue_pop(l));
         return false;
     }
+
     int rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(&l->queue->entry),
                                &l->applied, &err);
     if (rc == BASE_E_NOMEM) {
@@ -291,6 +303,7 @@ static bool apply_first(struct repl *repl)
         failed_to_apply(repl, rc, err.text);
         return false;
     }
+
     if (defer_to_recovery(repl, l->applied.ring->epoch)) {
         repli_applied_fini(&l->applied);
         return false;
@@ -300,9 +313,11 @@ static bool apply_first(struct repl *repl)
         repli_join_handle_exclusion(repl);
         return false;
     }
+
     l->current = queue_pop(l);
     bool begins_group = l->applied.ring->epoch != l->current->epoch;
     l->current->epoch = l->applied.ring->epoch;
+
     l->append = (struct repl_meta_op){
         .kind = begins_group ? REPL_META_INSTALL : REPL_META_APPEND,
         .done = append_done,
@@ -334,27 +349,32 @@ static bool begin_install(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     uint64_t epoch = l->ring->epoch;
+
     if (epoch <= repl_epoch(repl) ||
         !matches_last_entry(repl, ring_history_get_hash(l->ring, repl_epoch(repl))) ||
         defer_to_recovery(repl, epoch)) {
         discard_snapshot(l);
         return false;
     }
+
     l->current = calloc(1, sizeof *l->current);
     if (!l->current) {
         repli_timer_arm_after(repl, &l->retry, NOMEM_WAIT_NS);
         return false;
     }
+
     base_logf(repl->ports.log, BASE_LOG_INFO,
               "metadata: log entries after %llu are no longer available; installing the checkpoint "
               "at epoch %llu",
               (unsigned long long)repl_epoch(repl), (unsigned long long)epoch);
+
     base_buf_init(&l->current->entry, 0);
     l->current->epoch = epoch;
     base_arena_init(&l->applied.arena);
     l->applied.schema = model_schema_acquire(l->schema);
     l->applied.ring = ring_state_acquire(l->ring);
     discard_snapshot(l);
+
     l->append = (struct repl_meta_op){
         .kind = REPL_META_INSTALL,
         .done = append_done,
@@ -477,6 +497,7 @@ static int receive_piece(struct repl *repl, struct base_reader *in)
 {
     struct repli_learner *l = learner_of(repl);
     struct base_err err = {0};
+
     enum repli_piece_result piece =
         l->needs_snapshot ? repli_incoming_add_piece(&l->incoming, in) : REPLI_PIECE_BAD;
     if (piece == REPLI_PIECE_MORE)
@@ -485,10 +506,12 @@ static int receive_piece(struct repl *repl, struct base_reader *in)
         repli_incoming_reset(&l->incoming);
         return -1;
     }
+
     if (l->incoming.epoch <= repl_epoch(repl)) {
         discard_snapshot(l);
         return 0;
     }
+
     int rc = repli_incoming_decode(&l->incoming, get_cluster_id(repl), &l->schema, &l->ring, &err);
     if (rc == BASE_E_VERSION)
         stop_for_newer_version(repl, err.text);
@@ -496,11 +519,13 @@ static int receive_piece(struct repl *repl, struct base_reader *in)
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "metadata: cannot load the checkpoint at epoch %llu: %s",
                   (unsigned long long)l->incoming.epoch, err.text);
+
     if (rc == BASE_OK && is_excluded_by_recovery(repl, l->ring)) {
         discard_snapshot(l);
         repli_join_handle_exclusion(repl);
         return 0;
     }
+
     repli_incoming_reset(&l->incoming);
     if (rc != BASE_OK)
         return -1; /* another peer's copy may be intact */
@@ -547,6 +572,7 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
     (void)call;
     struct repli_learner *l = learner_of(repl);
     int count = rc == BASE_OK ? process_fetch_response(repl, reply) : -1;
+
     if (count > 0) {
         l->attempts = 0;
         l->prefer_source = true; /* keep using this source */
@@ -556,11 +582,13 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
         if (l->attempts >= RECOVER_ATTEMPTS)
             start_recovery_round(repl);
     }
+
     /* No peer has the target, so give up. Fetching resumes when a peer reports that epoch
      * again. */
     if (count == 0 && reply->epoch <= last_contiguous_epoch(repl) &&
         l->target > last_contiguous_epoch(repl) && l->attempts >= 3)
         l->target = last_contiguous_epoch(repl);
+
     apply_pending(repl);
 }
 
@@ -575,11 +603,13 @@ static void send_fetch(struct repl *repl, struct repli_timer *timer)
     if (l->call.pending || l->target <= last_contiguous_epoch(repl) ||
         last_contiguous_epoch(repl) > repl_epoch(repl))
         return;
+
     if (!choose_source(repl)) {
         start_recovery_round(repl);
         l->target = last_contiguous_epoch(repl);
         return;
     }
+
     struct base_buf body;
     base_buf_init(&body, 128);
     if (repli_fetch_request_put(&body, get_cluster_id(repl), last_contiguous_epoch(repl),
@@ -600,18 +630,21 @@ static void send_fetch(struct repl *repl, struct repli_timer *timer)
 static void schedule_fetch(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
+
     if (l->call.pending || repli_timer_is_armed(&l->wait) || repl->metadata->stopped ||
         repl->closing || !repl->started)
         return;
     if (l->ring || l->target <= last_contiguous_epoch(repl) ||
         l->queue_bytes > QUEUE_BYTES_MAX / 2 || l->queue_count > QUEUE_COUNT_MAX / 2)
         return;
+
     if (l->attempts >= ATTEMPTS_MAX) {
         discard_snapshot(l);
         l->attempts = 0;
         l->target = last_contiguous_epoch(repl);
         return;
     }
+
     uint64_t wait = l->attempts == 0 ? 0 : WAIT_MIN_NS << (l->attempts - 1);
     base_trace(repl->ports.log, "fetching entries after %llu, up to %llu",
                (unsigned long long)last_contiguous_epoch(repl), (unsigned long long)l->target);
@@ -703,6 +736,7 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
 {
     struct repli_learner *l = learner_of(repl);
     static const struct base_slice none;
+
     struct repli_fetch_request *request =
         l->serving_count < SERVING_MAX ? calloc(1, sizeof *request) : NULL;
     if (!request) {
@@ -710,10 +744,12 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
                             "too many concurrent reads of the metadata log on this node");
         return;
     }
+
     request->repl = repl;
     request->in = in;
     l->serving_count++;
     repl->meta_ops++;
+
     base_buf_init(&request->body, PAGE_BYTES + 2 * REPLI_PROPOSAL_SIZE_MAX - ((size_t)1 << 20));
     request->op = (struct repl_meta_op){
         .kind = REPL_META_READ_LOG,
@@ -723,6 +759,7 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
         .buf = &request->body,
         .ctx = request,
     };
+
     request->op.rc = base_buf_put_u8(&request->body, REPLI_FETCH_ENTRIES);
     if (request->op.rc == BASE_OK && after < repl_epoch(repl) &&
         repl->ports.meta->ops->submit(repl->ports.meta, &request->op) == REPL_PENDING)
@@ -736,6 +773,7 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
     struct base_uuid cluster_id;
     uint64_t after, bytes_max, epoch = 0, offset = 0;
     uint8_t flags;
+
     if (!base_get_uuid(&reader, &cluster_id) || !base_get_varint(&reader, &after) ||
         !base_get_varint(&reader, &bytes_max) || !base_get_u8(&reader, &flags) ||
         ((flags & REPLI_FETCH_PIECE) &&
@@ -745,6 +783,7 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
                             base_err_describe(BASE_E_CORRUPT));
         return;
     }
+
     if (!model_uuid_is_zero(cluster_id) && !repli_cluster_is_ours(repl, cluster_id))
         repli_reply_failure(repl, in, BASE_E_INVALID, (struct base_slice){0},
                             "this node belongs to another cluster");

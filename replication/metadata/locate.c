@@ -113,18 +113,22 @@ static void learn_route(struct repl *repl, const struct ring_member *member, uin
 {
     const struct repli_route *route = repli_route_find(repl, member->host_id);
     struct repl_peer_info peer = get_peer(repl, member->host_id);
+
     if (peer.alive || (is_second_hand && (generation < peer.generation ||
                                           (route && generation <= route->generation))))
         return;
+
     if (base_slice_equal(address, route ? base_slice_str(route->address) : member->address)) {
         if (route)
             repli_route_set(repl, member, generation, address);
         return;
     }
+
     char id[37];
     base_uuid_print(member->host_id, id);
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: node %s has moved to %.*s", id,
               BASE_SLICE_ARG(address));
+
     repli_route_set(repl, member, generation, address);
     repli_gossip_probe(repl, member->host_id);
     repl->locator->quick_rounds = QUICK_ROUNDS;
@@ -148,17 +152,21 @@ static bool process_body(struct repl *repl, const struct base_message *message)
     struct base_reader in = base_reader(message->body);
     struct base_slice bytes, address;
     struct repli_seed_card card;
+
     if (!base_get_bytes(&in, &bytes) || !repli_seed_card_get(bytes, &card) ||
         !ring_address_is_valid(card.address))
         return false;
+
     if (!repli_cluster_is_ours(repl, card.cluster_id)) {
         repli_discovery_on_foreign_contact(repl, message, &card);
         return true;
     }
+
     /* The sender may be the only member that this node can reach, so fetch the log from it. */
     if (is_found_only_by_log(repl, message, card.address) && !repli_divergence_check(repl, message))
         repli_learner_fetch_from(repl, (struct repli_peer){message->sender, card.address},
                                  message->epoch);
+
     while (base_reader_left(&in)) {
         struct base_uuid host_id;
         uint64_t generation;
@@ -218,8 +226,10 @@ static void run_round(struct repl *repl, const struct base_buf *body)
     const struct ring_state *ring = repl->ring;
     size_t count = ring->member_count,
            first = (size_t)(base_random_u64(repl->ports.random) % count);
+
     for (size_t i = 0; i < repli_seed_count(repl); i++)
         send_locate(repl, (struct repli_peer){.address = repli_seed_address(repl, i)}, body);
+
     for (size_t i = 0; i < count; i++) {
         struct repli_peer peer = repli_member_peer(repl, (first + i) % count);
         if (!repli_is_self(repl, peer.host_id) && get_peer(repl, peer.host_id).alive) {
@@ -227,6 +237,7 @@ static void run_round(struct repl *repl, const struct base_buf *body)
             break;
         }
     }
+
     for (size_t i = 0, probes = 0; i < count && probes < PROBES_MAX; i++) {
         const struct ring_member *member = &ring->members[l->next_probe++ % count];
         if (!is_missing(repl, member))

@@ -116,6 +116,7 @@ static void spread_voters(struct repl *repl)
     const struct ring_state *ring = repl->ring;
     const struct ring_member *from = NULL, *to = NULL;
     unsigned gain = 0;
+
     for (size_t v = 0; v < ring->member_count; v++)
         for (size_t i = 0; ring->members[v].voter && i < ring->member_count; i++) {
             const struct ring_member *voter = &ring->members[v], *m = &ring->members[i];
@@ -129,8 +130,10 @@ static void spread_voters(struct repl *repl)
             from = voter;
             to = m;
         }
+
     if (!from || repl->join->topology.pending)
         return;
+
     base_logf(repl->ports.log, BASE_LOG_INFO,
               "cluster: %.*s replaces %.*s as a metadata voter to spread the voters more evenly",
               BASE_SLICE_ARG(to->address), BASE_SLICE_ARG(from->address));
@@ -175,11 +178,14 @@ void repli_join_schedule_monitor(struct repl *repl)
     bool joins = false,
          is_due_soon = repli_timer_is_armed(timer) &&
                        timer->entry.due_ns <= repli_now(repl) + 2 * JOIN_CHECK_INTERVAL_NS;
+
     for (size_t i = 0; i < ring->member_count; i++)
         joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].excluded;
+
     timer->fired = monitor_fired;
     if (!joins) /* a node that joins again gets a new grace period */
         repl->join->dead_joining_id = (struct base_uuid){{0}};
+
     if (self < 0 || ring->members[self].state != RING_MEMBER_NORMAL ||
         (!joins && ring_voter_count(ring) == ring->member_count)) {
         repli_timer_disarm(repl, timer);

@@ -119,11 +119,13 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
 {
     uint64_t epoch = ring->epoch;
     bool is_decided_locally = proposer_of(repl)->is_decided_locally;
+
     /* Detach the proposals first, because publishing may start new ones for the next entry. */
     struct repli_proposal *list = detach_proposals(repl);
     repli_publish_snapshots(repl, schema, ring);
     if (is_decided_locally)
         repli_proposer_announce(repl, epoch, entry);
+
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
         /* less if the entry is a quorum recovery, which skips epochs */
@@ -134,6 +136,7 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
                     "a concurrent schema or membership change was committed first");
         proposal_finish(repl, list);
     }
+
     repli_proposer_start_if_idle(repl);
 }
 
@@ -142,8 +145,10 @@ void repli_metadata_publish_snapshot(struct repl *repl, struct model_schema *sch
 {
     uint64_t epoch = ring->epoch;
     struct repli_proposal *list = detach_proposals(repl);
+
     repl->stats.metadata_checkpoints++;
     repli_publish_snapshots(repl, schema, ring);
+
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
         list->change->epoch = epoch;
@@ -156,6 +161,7 @@ void repli_metadata_publish_snapshot(struct repl *repl, struct model_schema *sch
                         "concurrent schema or membership changes were committed first");
         proposal_finish(repl, list);
     }
+
     repli_proposer_start_if_idle(repl);
 }
 
@@ -190,22 +196,27 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
 {
     struct repli_applied applied;
     struct model_change proposed = *change;
+
     if (change->expected_epoch != repl_epoch(repl))
         return base_err_set(
             err, BASE_E_STALE,
             "the schema changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)repl_epoch(repl));
     BASE_TRY(repli_check_change_supported(repl, change, err));
+
     if (model_uuid_is_zero(proposed.proposal)) {
         repl->ports.random->ops->fill(repl->ports.random, proposed.proposal.b,
                                       sizeof proposed.proposal.b);
         proposed.proposal.b[0] |= 1; /* never zero */
     }
+
     int rc = model_change_encode(&proposed, entry);
     if (rc == BASE_E_LIMIT)
         return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
     BASE_TRY(base_err_explain(err, rc, "cannot encode the schema change"));
+
+    /* Apply the entry to a copy, so that a change that cannot be applied never enters the log. */
     BASE_TRY(repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err));
     repli_applied_fini(&applied);
     return BASE_OK;
@@ -223,6 +234,7 @@ static int prepare_entry(struct repl *repl, const struct model_change *change,
                             "this node cannot change the schema or the ring now (%s); use another "
                             "node, or retry when the cause is removed",
                             repli_learner_get_failure(repl));
+
     /* Refuse schema changes if this node is the only member and has seen a rival, that is, another
      * cluster of the same name. The node has then probably lost its data directory and formed a new
      * cluster by mistake. As long as no table can be created in that cluster, clients cannot write
@@ -230,6 +242,7 @@ static int prepare_entry(struct repl *repl, const struct model_change *change,
     if (change->kind != MODEL_CHANGE_TOPOLOGY && repl->ring->member_count == 1 &&
         repli_discovery_check_no_rival(repl, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
+
     if (proposer_of(repl)->count >= PROPOSALS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many pending schema or membership changes (limit %d)",
@@ -243,6 +256,7 @@ static void proposal_begin(struct repl *repl, struct repli_proposal *proposal,
                            struct repl_change *change)
 {
     struct repli_proposer *p = proposer_of(repl);
+
     change->state = proposal;
     proposal->change = change;
     proposal->epoch = repl_epoch(repl) + 1;
@@ -250,14 +264,17 @@ static void proposal_begin(struct repl *repl, struct repli_proposal *proposal,
     proposal->deadline_ns =
         repli_now(repl) +
         (change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns);
+
     proposal->timer.fired = deadline_passed;
     repli_timer_arm(repl, &proposal->timer, proposal->deadline_ns);
+
     struct repli_proposal **at = &p->first;
     while (*at)
         at = &(*at)->next;
     *at = proposal;
     p->count++;
     repl->client_requests++;
+
     repli_proposer_start_if_idle(repl);
 }
 
@@ -265,10 +282,12 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
 {
     change->epoch = 0;
     change->state = NULL;
+
     if (repli_agreement_reject(repl, change)) {
         change->done(change);
         return;
     }
+
     struct repli_proposal *proposal = calloc(1, sizeof *proposal);
     struct base_err err = {0};
     int rc = proposal ? BASE_OK : base_err_no_memory(&err, NULL);
@@ -279,6 +298,7 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
     }
     if (rc == BASE_OK)
         rc = prepare_entry(repl, change->change, &proposal->entry, &err);
+
     if (rc != BASE_OK) {
         if (proposal)
             base_buf_fini(&proposal->entry);
@@ -391,11 +411,13 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     struct base_err err = {0};
     uint64_t generation;
     struct base_reader reader = base_reader(in->message.body);
+
     if (!base_get_varint(&reader, &generation) || !base_get_bytes(&reader, &entry) ||
         base_reader_left(&reader)) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, none, base_err_describe(BASE_E_CORRUPT));
         return;
     }
+
     if (generation != repl->config.generation) {
         repli_reply_failure(repl, in, BASE_E_CLOSED, none,
                             "this node has restarted: retry the request");
@@ -405,6 +427,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         repli_drop(repl, in);
         return;
     }
+
     struct repli_forwarded_proposal *forwarded =
         repl->metadata->serving_count < SERVING_MAX ? calloc(1, sizeof *forwarded) : NULL;
     if (!forwarded) {
@@ -412,9 +435,11 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
                             "too many changes are queued on this node");
         return;
     }
+
     forwarded->repl = repl;
     forwarded->in = in;
     repl->metadata->serving_count++;
+
     base_arena_init(&forwarded->arena);
     int rc = model_change_decode(&forwarded->arena, entry, &forwarded->decoded, &err);
     if (rc == BASE_OK && repl->draining)
@@ -424,6 +449,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
                           repl_stage_text(repl));
     if (rc == BASE_OK && forwarded->decoded.kind == MODEL_CHANGE_TOPOLOGY)
         rc = base_err_set(&err, BASE_E_INVALID, "only a member can propose a membership change");
+
     uint64_t now = repli_now(repl);
     forwarded->change = (struct repl_change){
         .change = &forwarded->decoded,
@@ -432,6 +458,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         .done = on_forwarded_change_done,
         .ctx = forwarded,
     };
+
     if (rc == BASE_OK)
         repli_change_submit(repl, &forwarded->change);
     else
@@ -546,6 +573,7 @@ static void metadata_close(struct repl *repl)
     struct repli_metadata *m = repl->metadata;
     if (!m)
         return;
+
     struct repli_proposal *list = detach_proposals(repl);
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
@@ -553,6 +581,7 @@ static void metadata_close(struct repl *repl)
                     "this node is shutting down");
         proposal_finish(repl, list);
     }
+
     repli_agreements_close(repl);
     repli_freshness_cancel_probes(repl);
     repli_quorum_recovery_close(repl);
@@ -560,6 +589,7 @@ static void metadata_close(struct repl *repl)
     repli_acceptor_close(repl);
     repli_proposer_close(repl);
     repli_learner_close(repl);
+
     free(m);
     repl->metadata = NULL;
 }

@@ -118,22 +118,27 @@ static void retry_round(struct repl *repl)
 {
     struct repli_proposer *p = proposer_of(repl);
     size_t majority = quorum_size(p);
+
     record_responses(repl);
     base_trace(repl->ports.log,
                "entry %llu: attempt %u did not reach a majority: %zu of %zu voters responded",
                (unsigned long long)repl_epoch(repl) + 1, (unsigned)p->attempts, p->responded,
                p->voter_count);
+
     cancel_calls(repl);
     p->round = REPLI_ROUND_WAIT;
     p->tag++;
     p->minority_rounds = p->responded < majority ? p->minority_rounds + 1 : 0;
     repl->stats.metadata_conflicts += p->responded >= majority;
+
     if (p->minority_rounds >= MINORITY_ROUNDS_MAX && !p->first->accept_sent &&
         repli_now(repl) - p->first->began_ns >= MINORITY_MIN_NS &&
         count_live_voters(repl) < majority) {
         repli_proposal_abandon(repl, p->first);
         return;
     }
+
+    /* A random, growing delay separates competing proposers. */
     uint64_t span = WAIT_MIN_NS << (p->attempts < WAIT_SHIFT_MAX ? p->attempts : WAIT_SHIFT_MAX);
     repli_timer_arm_after(repl, &p->timer,
                           WAIT_MIN_NS / 2 + base_random_u64(repl->ports.random) % span);
@@ -145,10 +150,12 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
     struct repli_proposer *p = proposer_of(repl);
     size_t voters = ring_voter_count(repl->ring), majority = majority_of(voters);
     bool is_first = proposal == p->first;
+
     if (is_first && p->attempts == 1 && p->voter_count)
         record_responses(repl);
     outcome->required = (unsigned)majority;
     outcome->received = outcome->alive = is_first ? (unsigned)p->responded : 0;
+
     if (proposal->accept_sent)
         outcome->rc = base_err_set(
             &outcome->err, BASE_E_UNKNOWN,
@@ -224,6 +231,7 @@ static void on_voter_response(struct repl *repl, struct repli_call *call, int rc
     struct repli_voter *voter = BASE_CONTAINER(call, struct repli_voter, call);
     struct base_slice detail = {0}, text, value = {0};
     struct repli_ballot accepted;
+
     if (rc != BASE_OK && reply)
         rc = repli_failure_get(reply, &detail, &text);
     if (rc != BASE_OK) {
@@ -237,6 +245,7 @@ static void on_voter_response(struct repl *repl, struct repli_call *call, int rc
     } else {
         voter->state = REPLI_VOTER_YES;
     }
+
     count_votes(repl);
 }
 
@@ -245,13 +254,16 @@ static void on_local_response(struct repl *repl, struct repli_acceptor_request *
                               const struct repli_acceptor_response *response)
 {
     struct repli_proposer *p = proposer_of(repl);
+
     if (request->tag != p->tag)
         return;
+
     struct repli_voter *voter = NULL;
     for (size_t i = 0; i < p->voter_count; i++)
         if (repli_is_self(repl, p->voters[i].host_id))
             voter = &p->voters[i];
     BASE_ASSERT(voter && voter->state == REPLI_VOTER_PENDING);
+
     if (response->rc != BASE_OK) {
         if (response->rc == BASE_E_BUSY && response->promised.round > p->greatest_round)
             p->greatest_round = response->promised.round;
@@ -264,6 +276,7 @@ static void on_local_response(struct repl *repl, struct repli_acceptor_request *
     } else {
         voter->state = REPLI_VOTER_YES;
     }
+
     count_votes(repl);
 }
 
@@ -275,6 +288,7 @@ static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
     bool accepts = p->round == REPLI_ROUND_ACCEPT;
     struct repli_acceptor_request *request =
         repli_acceptor_request_new(accepts ? REPLI_ACCEPTOR_ACCEPT : REPLI_ACCEPTOR_PREPARE);
+
     if (request && accepts &&
         base_buf_put_slice(&request->value, base_buf_view(&p->value)) != BASE_OK) {
         base_buf_fini(&request->value);
@@ -286,6 +300,7 @@ static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
         count_votes(repl);
         return;
     }
+
     request->epoch = repl_epoch(repl) + 1;
     request->ballot = p->ballot;
     request->tag = p->tag;
@@ -310,14 +325,17 @@ static void send_phase(struct repl *repl)
     struct repli_proposer *p = proposer_of(repl);
     struct repli_voter *self = NULL;
     struct base_buf body;
+
     cancel_calls(repl);
     p->tag++;
+
     base_buf_init(&body, REPLI_ACCEPTOR_RECORD_SIZE_MAX);
     if (put_phase_request(repl, &body) != BASE_OK) {
         base_buf_fini(&body);
         retry_round(repl);
         return;
     }
+
     uint64_t now = repli_now(repl), timeout = repl->config.metadata_timeout_ns / 8,
              left = p->first->deadline_ns;
     left = left > now ? left - now : 1;
@@ -337,6 +355,7 @@ static void send_phase(struct repl *repl)
             base_buf_view(&body), timeout < left ? timeout : left);
     }
     base_buf_fini(&body);
+
     if (self)
         send_phase_to_self(repl, self);
 }
@@ -347,6 +366,7 @@ static void advance_phase(struct repl *repl)
 {
     struct repli_proposer *p = proposer_of(repl);
     struct base_slice value = base_buf_view(&p->value);
+
     if (p->round == REPLI_ROUND_PREPARE &&
         !value.len) { /* a recovery round that found nothing to complete */
         repli_proposal_abandon(repl, p->first);
@@ -357,6 +377,7 @@ static void advance_phase(struct repl *repl)
         retry_round(repl);
         return;
     }
+
     if (p->round == REPLI_ROUND_PREPARE) {
         p->round = REPLI_ROUND_ACCEPT;
         for (struct repli_proposal *q = p->first; q; q = q->next)
@@ -364,12 +385,14 @@ static void advance_phase(struct repl *repl)
         send_phase(repl);
         return;
     }
+
     p->round = REPLI_ROUND_CHOSEN;
     p->tag++;
     cancel_calls(repl);
     uint64_t epoch = repl_epoch(repl) + 1;
     base_trace(repl->ports.log, "entry %llu: chosen in round %llu", (unsigned long long)epoch,
                (unsigned long long)p->ballot.round);
+
     repli_proposer_announce(repl, epoch, value);
     repli_metadata_learn(repl, epoch, 0, value);
 }
@@ -417,8 +440,10 @@ static void begin_round(struct repl *repl)
     struct repli_proposer *p = proposer_of(repl);
     uint64_t promised = repl->metadata->acceptor.now.promised.round;
     BASE_ASSERT(p->first && p->first->epoch == repl_epoch(repl) + 1);
+
     p->attempts++;
     repl->stats.metadata_proposals++;
+
     if (p->first->entry.len && is_sole_decider(repl)) {
         p->round = REPLI_ROUND_CHOSEN;
         p->is_decided_locally = true;
@@ -426,15 +451,19 @@ static void begin_round(struct repl *repl)
         repli_metadata_learn(repl, p->first->epoch, 0, base_buf_view(&p->first->entry));
         return;
     }
+
+    /* The new ballot exceeds every ballot that this node has seen or promised. */
     p->greatest_round = (promised > p->greatest_round ? promised : p->greatest_round) + 1;
     p->ballot =
         (struct repli_ballot){p->greatest_round, repl->config.generation, repl->config.host_id};
     p->highest_accepted = (struct repli_ballot){0};
     choose_voters(repl);
     p->round = REPLI_ROUND_PREPARE;
+
     base_trace(repl->ports.log, "entry %llu: proposed in round %llu to %zu voters",
                (unsigned long long)p->first->epoch, (unsigned long long)p->ballot.round,
                p->voter_count);
+
     base_buf_reset(&p->value);
     if (base_buf_put_slice(&p->value, base_buf_view(&p->first->entry)) != BASE_OK)
         retry_round(repl);

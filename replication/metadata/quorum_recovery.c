@@ -223,6 +223,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
     struct repl *repl = r->repl;
     char text[256];
     size_t voters = ring_voter_count(repl->ring), live = 0;
+
     r->lost = calloc(r->count + 1, sizeof *r->lost);
     if (!r->lost) {
         fail(r, BASE_E_NOMEM, "out of memory");
@@ -231,6 +232,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
     for (size_t i = 0; i < r->count; i++)
         if (!r->probes[i].is_alive)
             r->lost[r->lost_count++] = r->probes[i].host_id;
+
     for (size_t i = 0; i < repl->ring->member_count; i++)
         live += repl->ring->members[i].voter &&
                 !contains(r->lost, r->lost_count, repl->ring->members[i].host_id);
@@ -242,6 +244,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
         fail(r, BASE_E_INVALID, text);
         return;
     }
+
     for (size_t i = 0; i < r->lost_count; i++)
         if (!is_confirmed_lost(r, r->lost[i])) {
             base_uuid_print(r->lost[i], text);
@@ -250,10 +253,12 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
             fail(r, BASE_E_INVALID, text);
             return;
         }
+
     if (r->client->dry) {
         finish(r);
         return;
     }
+
     struct ring_change change = {
         .kind = RING_CHANGE_RECOVER,
         .host_id = repl->config.host_id,
@@ -332,6 +337,7 @@ static void on_probe_response(struct repl *repl, struct repli_call *call, int rc
 static void probe_all(struct repli_quorum_recovery *r)
 {
     struct repl *repl = r->repl;
+
     discard_probes(r);
     r->highest_epoch = repl_epoch(repl);
     r->probes = calloc(repl->ring->member_count + 1, sizeof *r->probes);
@@ -339,6 +345,7 @@ static void probe_all(struct repli_quorum_recovery *r)
         fail(r, BASE_E_NOMEM, "out of memory");
         return;
     }
+
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         struct repli_peer peer = repli_member_peer(repl, i);
         if (repli_is_self(repl, peer.host_id))
@@ -348,6 +355,7 @@ static void probe_all(struct repli_quorum_recovery *r)
         r->pending++;
         probe_member(repl, probe);
     }
+
     if (r->pending == 0)
         repli_timer_arm_after(repl, &r->timer, 0);
 }
@@ -363,9 +371,11 @@ static void refuse(struct repl_quorum_recovery *client, int rc, const char *text
 void repl_quorum_recovery_start(struct repl *repl, struct repl_quorum_recovery *client)
 {
     repli_event_begin(repl);
+
     client->outcome = (struct repl_outcome){.rc = BASE_OK};
     client->lost = NULL;
     client->lost_count = 0;
+
     struct repli_quorum_recovery *r = NULL;
     if (repli_is_coordinator_only(repl) || repl_stage(repl) != REPL_MEMBER) {
         refuse(client, BASE_E_INVALID,
@@ -384,6 +394,7 @@ void repl_quorum_recovery_start(struct repl *repl, struct repl_quorum_recovery *
         repl->client_requests++;
         probe_all(r);
     }
+
     repli_event_end(repl);
 }
 

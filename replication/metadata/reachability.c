@@ -64,6 +64,7 @@ static void conclude_if_confirmed(struct repl *repl)
 {
     struct repli_reachability *r = repl->reachability;
     bool connected = false;
+
     for (size_t i = 0; i < r->caller_count; i++) {
         const struct caller *c = &r->callers[i];
         if ((c->call.pending || c->state == CALLER_FAILED) && repl_is_alive(repl, c->host_id))
@@ -72,14 +73,17 @@ static void conclude_if_confirmed(struct repl *repl)
     }
     if (!connected)
         return;
+
     for (size_t i = 0; i < r->caller_count; i++)
         repli_call_cancel(repl, &r->callers[i].call);
     repli_timer_disarm(repl, &r->retry);
+
     if (r->failure[0])
         base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: the members can now reach this node");
     r->failure[0] = 0;
     r->caller_count = 0;
     r->next_report_ns = 0;
+
     r->valid_until_ns = repli_now(repl) + VALID_NS;
     wake_waiters(repl);
 }
@@ -153,18 +157,22 @@ static void retry_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_reachability *r = repl->reachability;
     bool in_progress = false;
+
     if (repl->is_refused)
         return;
     repli_timer_arm_after(repl, timer, RETRY_NS);
+
     for (size_t i = 0; i < r->caller_count; i++) {
         struct caller *c = &r->callers[i];
         if (!c->call.pending && c->state == CALLER_FAILED && repl_is_alive(repl, c->host_id))
             request_call_back(repl, c);
         in_progress |= c->call.pending;
     }
+
     conclude_if_confirmed(repl);
     if (in_progress || !repli_timer_is_armed(timer))
         return;
+
     /* No member has responded. The waiters start another check if they still need one. */
     repli_timer_disarm(repl, timer);
     wake_waiters(repl);

@@ -88,6 +88,7 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
     const struct model_keyspace *keyspace =
         table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+
     bool is_applied[RING_MEMBERS_MAX];
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         const struct ring_member *member = &repl->ring->members[i];
@@ -95,6 +96,7 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
         if (!is_applied[i] && !member->gone && is_sealing(change))
             return member;
     }
+
     for (size_t r = 0; is_truncate(change) && placement && r < placement->range_count; r++) {
         const struct ring_range *range = &placement->ranges[r];
         const struct ring_member *blocking = NULL;
@@ -114,6 +116,7 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
             return blocking;
         }
     }
+
     return NULL;
 }
 
@@ -140,14 +143,17 @@ static void check_confirmed(struct repl *repl, struct repl_change *change,
                             const struct repli_agreement *agreement)
 {
     struct base_slice name = BASE_SLICE_LIT("other replicas");
+
     if (!needs_confirmation(change))
         return;
+
     if (agreement && !repl->closing) {
         const struct ring_member *replica = find_blocking_replica(repl, change, agreement);
         if (!replica)
             return;
         name = repli_member_address(repl, replica->host_id);
     }
+
     change->outcome.rc = base_err_set(
         &change->outcome.err, BASE_E_TIMEOUT,
         is_sealing(change)
@@ -222,6 +228,7 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
         check_confirmed(repl, change, NULL);
         return false;
     }
+
     size_t count = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
         count += needs_probe(repl, i);
@@ -235,6 +242,7 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
                         count || is_sealing(change) ? NULL : &(struct repli_agreement){0});
         return false;
     }
+
     /* Such a change waits for only half of the timeout. If a coordinator-only node forwarded it,
      * the error that names the missing replica then arrives before that node's own request times
      * out. */
@@ -242,16 +250,19 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
         change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns;
     agreement->deadline_ns =
         repli_now(repl) + (needs_confirmation(change) ? timeout_ns / 2 + 1 : WAIT_NS);
+
     agreement->repl = repl;
     agreement->change = change;
     agreement->count = count;
     agreement->is_unsettled = is_sealing(change);
     agreement->pending = count + waits_locally;
     agreement->lease_timer.fired = leases_expired;
+
     if (waits_locally)
         repli_timer_arm(repl, &agreement->lease_timer, lease_end_ns);
     LIST_INSERT_HEAD(&repl->metadata->agreements, agreement, link);
     repl->client_requests++;
+
     for (size_t i = 0, n = 0; i < repl->ring->member_count; i++) {
         if (!needs_probe(repl, i))
             continue;

@@ -47,21 +47,26 @@ void repli_snapshot_close(struct repl *repl, struct repli_snapshot *snapshot)
 static int build_snapshot(struct repl *repl, struct repli_snapshot *snapshot)
 {
     struct base_buf part;
+
     discard_snapshot(snapshot);
     base_buf_init(&part, REPL_SNAPSHOT_SIZE_MAX);
+
     int rc = model_schema_encode(repl->schema, &part);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&snapshot->bytes, base_buf_view(&part));
     base_buf_reset(&part);
+
     if (rc == BASE_OK)
         rc = ring_state_encode(repl->ring, &part);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&snapshot->bytes, base_buf_view(&part));
     base_buf_fini(&part);
+
     if (rc != BASE_OK) {
         discard_snapshot(snapshot);
         return rc;
     }
+
     snapshot->epoch = repl_epoch(repl);
     snapshot->digest = base_checksum(snapshot->bytes.data, snapshot->bytes.len);
     return BASE_OK;
@@ -84,6 +89,7 @@ int repli_snapshot_put(struct repl *repl, struct repli_snapshot *snapshot, uint6
 {
     if (!can_serve(repl, snapshot, after, epoch))
         BASE_TRY(build_snapshot(repl, snapshot));
+
     size_t total = snapshot->bytes.len, from = 0;
     if (epoch == snapshot->epoch && offset < total)
         from = (size_t)offset;
@@ -93,6 +99,7 @@ int repli_snapshot_put(struct repl *repl, struct repli_snapshot *snapshot, uint6
     if (len > bytes_max)
         len = bytes_max ? (size_t)bytes_max : 1;
     repli_timer_arm_after(repl, &snapshot->expiry, EXPIRY_NS);
+
     base_buf_add_varint(body, snapshot->epoch);
     base_buf_add_varint(body, total);
     base_buf_add_le64(body, snapshot->digest);
@@ -120,23 +127,28 @@ enum repli_piece_result repli_incoming_add_piece(struct repli_incoming_snapshot 
 {
     uint64_t epoch, total, digest, offset;
     struct base_slice bytes;
+
     if (!base_get_varint(in, &epoch) || !base_get_varint(in, &total) ||
         !base_get_u64le(in, &digest) || !base_get_varint(in, &offset) ||
         !base_get_bytes(in, &bytes) || base_reader_left(in) || epoch == 0 || !bytes.len ||
         total > REPL_SNAPSHOT_SIZE_MAX || offset > total || bytes.len > total - offset)
         goto bad;
+
+    /* A piece of a different snapshot discards the pieces received so far. */
     if (epoch != incoming->epoch || total != incoming->total || digest != incoming->digest) {
         repli_incoming_reset(incoming);
         incoming->epoch = epoch;
         incoming->total = total;
         incoming->digest = digest;
     }
+
     if (offset != incoming->bytes.len || base_buf_put_slice(&incoming->bytes, bytes) != BASE_OK)
         goto bad;
     if (incoming->bytes.len < total)
         return REPLI_PIECE_MORE;
     if (base_checksum(incoming->bytes.data, incoming->bytes.len) == digest)
         return REPLI_PIECE_COMPLETE;
+
 bad:
     repli_incoming_reset(incoming);
     return REPLI_PIECE_BAD;
@@ -148,14 +160,17 @@ int repli_incoming_decode(const struct repli_incoming_snapshot *incoming,
 {
     struct base_reader in = base_reader(base_buf_view(&incoming->bytes));
     struct base_slice schema_bytes, ring_bytes;
+
     *schema = NULL;
     *ring = NULL;
+
     int rc = base_get_bytes(&in, &schema_bytes) && base_get_bytes(&in, &ring_bytes) &&
                      !base_reader_left(&in)
                  ? model_schema_decode(schema_bytes, schema, err)
                  : base_err_set(err, BASE_E_CORRUPT, "malformed checkpoint");
     if (rc == BASE_OK)
         rc = ring_state_decode(ring_bytes, ring, err);
+
     if (rc == BASE_OK && ((*schema)->epoch != incoming->epoch ||
                           (*ring)->epoch != incoming->epoch || (*ring)->member_count == 0))
         rc = base_err_set(err, BASE_E_CORRUPT, "checkpoint has an inconsistent schema or ring");
@@ -164,6 +179,7 @@ int repli_incoming_decode(const struct repli_incoming_snapshot *incoming,
         rc = base_err_set(err, BASE_E_INVALID, "checkpoint belongs to another cluster");
     if (rc == BASE_OK)
         return BASE_OK;
+
     model_schema_release(*schema);
     ring_state_release(*ring);
     *schema = NULL;

@@ -17,14 +17,17 @@ void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *t
     BASE_ASSERT(t->done && !t->pending);
     t->repl = repl;
     t->pending = true;
+
     if (!t->bytes.len_max)
         base_buf_init(&t->bytes, CHANGE_SIZE_MAX);
     base_buf_reset(&t->bytes);
     int rc = ring_change_encode(change_to_propose, &t->bytes);
+
     t->log_change = (struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
                                           .expected_epoch = repl_epoch(repl),
                                           .topology = base_buf_view(&t->bytes)};
     t->change = (struct repl_change){.change = &t->log_change, .done = on_change_done, .ctx = t};
+
     if (rc == BASE_OK) {
         repli_change_submit(repl, &t->change);
         return;

@@ -100,16 +100,19 @@ struct repli_paxos_request {
 static void request_free(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
+
     if (request->vote)
         request->vote->own = NULL;
     if (request->admitted_bytes)
         repli_release_admission(repl, request->admitted_bytes);
+
     base_shared_release(request->shared);
     model_schema_release(request->schema);
     base_buf_fini(&request->page);
     base_buf_fini(&request->group);
     base_arena_fini(&request->arena);
     free(request);
+
     if (!i)
         return;
     BASE_ASSERT(i->busy > 0);
@@ -191,6 +194,7 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
     struct model_page_end end;
     struct base_buf page;
     int64_t newest = MODEL_TS_NONE;
+
     if (request->reading_done_ballot)
         return repli_paxos_get_done_ballot(source, request->cmd.now_s, &request->stored_done_ballot,
                                            err);
@@ -198,6 +202,7 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
         return model_overwrite_summarize(request->table, &request->footprint, source,
                                          request->since_us, &request->arena,
                                          &request->promise.summary, err);
+
     base_buf_init(&page, REPLI_BODY_SIZE_MAX);
     int rc = model_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
                               &page, err);
@@ -207,6 +212,7 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
         rc = find_newest_timestamp(base_buf_view(&page), &newest, err);
     if (rc == BASE_OK && request->has_reads)
         rc = base_buf_put_bytes(&request->page, base_buf_view(&page));
+
     if (newest > request->promise.newest_us)
         request->promise.newest_us = newest;
     if (request->has_reads)
@@ -245,8 +251,10 @@ static int build_rows_read(struct repl *repl, struct repli_paxos_request *reques
     struct model_command command = {.cmd = MODEL_READ_INIT};
     struct base_slice bytes;
     int rc = BASE_OK;
+
     if (!table) /* dropped while the request waited */
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
+
     if (request->reading_summary) {
         rc = model_overwrite_find_slices(&request->footprint, 1, &request->arena,
                                          &command.cmd.slices);
@@ -259,6 +267,7 @@ static int build_rows_read(struct repl *repl, struct repli_paxos_request *reques
         rc = model_conditions_compute_slices(&request->arena, request->read_spec, request->mutation,
                                              &command.cmd.slices, err);
     }
+
     request->cmd = command.cmd;
     request->cmd.table_id = i->table_id;
     request->cmd.pkey = repli_instance_pkey(i);
@@ -276,6 +285,7 @@ static int build_next_read(struct repl *repl, struct repli_paxos_request *reques
     *any = true;
     if (base_reader_left(&request->read_spec_left) > 0)
         return build_rows_read(repl, request, err);
+
     /* A summary needs a read of its own. For a lightweight transaction, the page just read already
      * covers the rows that the mutation writes, so that read is skipped if the page's highest
      * timestamp rules out a conflict. */
@@ -287,6 +297,7 @@ static int build_next_read(struct repl *repl, struct repli_paxos_request *reques
     request->needs_summary = false;
     if (request->reading_summary)
         return build_rows_read(repl, request, err);
+
     *any = request->deep && !request->reading_done_ballot;
     request->reading_done_ballot = true;
     return *any ? repli_paxos_build_done_read(&request->arena, &request->instance->table_id,
@@ -344,6 +355,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
 {
     struct repli_instance *i = request->instance;
     int rc = BASE_OK;
+
     request->read_spec_left = base_reader(request->read_spec);
     if (without_promise) {
         request->promise = (struct repli_promise){
@@ -366,6 +378,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         if (i->accepted)
             rc = base_arena_copy(&request->arena, i->value_bytes, &request->promise.value);
     }
+
     if (rc == BASE_OK)
         continue_prepare(repl, request);
     else
@@ -420,12 +433,14 @@ static void finish_reservation(struct repl_store_op *op)
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_paxos_request *waiting_prepares = subsystem->awaiting_reservation;
     const int rc = r->store_op.rc;
+
     BASE_ASSERT(subsystem->reserving);
     subsystem->reserving = false;
     subsystem->awaiting_reservation = NULL;
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
     if (rc == BASE_OK && r->upto > subsystem->reserved)
         subsystem->reserved = r->upto;
+
     for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
         next = waiting_prepares->next;
         waiting_prepares->next = NULL;
@@ -434,6 +449,7 @@ static void finish_reservation(struct repl_store_op *op)
         else
             fail_request(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc, op->err.text);
     }
+
     base_buf_fini(&r->group);
     free(r);
 }
@@ -541,6 +557,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     struct repli_instance *i = request->instance;
     const uint64_t promised_ballot =
         i->promised > subsystem->floor ? i->promised : subsystem->floor;
+
     if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
         fail_request(repl, request, BASE_E_TIMEOUT, "");       /* expired or cancelled */
     } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */
@@ -580,7 +597,9 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
     for (const struct repli_paxos_request *request = i->waiting_prepares; request;
          request = request->next)
         left++;
+
     i->busy++; /* keeps the instance allocated */
+
     while (*at && left > 0 && i->lease_until_ns <= repli_now(repl)) {
         struct repli_paxos_request *request = *at;
         if (is_blocked_by_undecided(repl, i, request)) {
@@ -593,6 +612,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
         try_promise(repl, request);
         at = &i->waiting_prepares;
     }
+
     struct repli_paxos_request *others =
         changed && !is_undecided(repl, i) ? i->waiting_prepares : NULL;
     if (others)
@@ -603,6 +623,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
         others->waits &= others->deep || others->has_reads; /* these still need a promise */
         try_promise(repl, others);
     }
+
     i->busy--;
     repli_instance_arm_timer(repl, i);
     repli_instance_free_if_idle(repl, i);
@@ -679,16 +700,19 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
         send_promise(repl, request);
         return;
     }
+
     if (request->ballot < i->promised || request->ballot <= repl->paxos->floor) {
         reject_ballot(repl, request,
                       i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor);
         return;
     }
+
     int rc = repli_paxos_put_accepted(&request->group, &i->table_id, repli_instance_pkey(i),
                                       request->ballot, request->value_bytes);
     if (rc == BASE_OK && !repli_instance_accept(repl, i, request->ballot, request->shared,
                                                 request->value_bytes, &request->value))
         rc = BASE_E_NOMEM;
+
     request->store_op.rc = rc;
     request->store_op.accepted_epoch = request->epoch;
     request->accepted_ns = repli_now(repl);
@@ -747,12 +771,14 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
                           struct base_err *err)
 {
     struct base_reader in = base_reader(request->body);
+
     const bool has_ballot = base_get_u64le(&in, &request->ballot);
     request->value_bytes = base_slice(in.p, base_reader_left(&in));
     if (!has_ballot || request->ballot == 0 || request->ballot > BALLOT_MAX ||
         !(request->accept ? repli_value_get(request->value_bytes, &request->value)
                           : decode_prepare(request, &in)))
         return base_err_set(err, BASE_E_CORRUPT, "malformed message");
+
     const struct base_uuid table_id =
         request->accept ? request->value.table_id : request->footprint.table_id;
     const struct base_slice pkey = request->accept ? request->value.pkey : request->footprint.pkey;
@@ -760,6 +786,7 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
+
     request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
     if (request->epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
@@ -773,12 +800,14 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
         repl, request->accept ? request->value.mutation : request->mutation, request->epoch, err));
     if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
+
     if (request->read_spec.len && !request->has_reads)
         BASE_TRY(model_conditions_check(request->read_spec, table, err));
     if (request->needs_summary) {
         request->schema = model_schema_acquire(repl->schema);
         request->table = table;
     }
+
     request->instance = repli_instance_find_or_create(repl, &table_id, pkey);
     if (!request->instance)
         return base_err_set(err, BASE_E_OVERLOADED,
@@ -825,18 +854,21 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
 {
     struct base_err err = {0};
     int rc = BASE_OK;
+
     if (!repl->paxos->loaded || repl->is_too_old)
         rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is still starting");
     else if (!repli_admit(repl, request->body.len + REQUEST_OVERHEAD_BYTES))
         rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are in flight on this node");
     else
         request->admitted_bytes = request->body.len + REQUEST_OVERHEAD_BYTES;
+
     if (rc == BASE_OK)
         rc = decode_request(repl, request, &err);
     if (rc == BASE_OK && BASE_UNLIKELY(repl->is_abstaining) &&
         !repli_paxos_may_vote(repl, request->instance, request->accept || request->deep))
         rc =
             base_err_set(&err, BASE_E_BUSY, "this node has lost Paxos state and does not vote yet");
+
     if (rc != BASE_OK)
         fail_request(repl, request, rc, err.text);
     else if (request->accept)
@@ -935,17 +967,20 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m))
             return; /* the store's internal tables use other formats */
+
         struct repli_instance *i = repli_instance_find(repl, &m.table_id, m.pkey);
         if (!i || i->written || !i->accepted ||
             !base_slice_equal(base_slice(i->value_bytes.data, i->mutation_len),
                               base_slice(start, (size_t)(in.p - start))))
             continue;
+
         i->written = true;
         i->lease_until_ns = 0;
         /* DONE is expected soon, so postpone recovery. */
         repli_instance_schedule_recovery(
             repl, i, (repli_instance_is_part(i) ? 1 : 4) * REPLI_PAXOS_RECOVER_NS);
         i->recover_at_ns += i->allowance_ns;
+
         i->busy++;
         repli_instance_mark_decided(repl, i);
         i->busy--;

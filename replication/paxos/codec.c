@@ -52,13 +52,16 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
     struct repli_value value;
     uint64_t newest = 0;
     uint8_t flags;
+
     *out = (struct repli_promise){0};
     if (!base_get_u8(&in, &flags) ||
         (flags & ~(AGREED | ACCEPTED | WRITTEN | ROWS_ONLY | PAGES | SUMMARY | PARTIAL)))
         return false;
+
     out->agreed = flags & AGREED;
     out->rows_only = !out->agreed && (flags & ROWS_ONLY);
     out->has_pages = flags & PAGES;
+
     if (!out->agreed) {
         bool is_decoded =
             base_get_u64le(&in, &out->ballot) && (!out->rows_only || base_get_u64le(&in, &newest));
@@ -66,9 +69,11 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
         out->page = base_slice(in.p, base_reader_left(&in));
         return is_decoded && (out->rows_only ? has_valid_pages(out) : !out->page.len);
     }
+
     if (!base_get_u64le(&in, &out->done) || !base_get_u64le(&in, &newest))
         return false;
     out->newest_us = (int64_t)newest;
+
     if (flags & ACCEPTED) {
         if (!base_get_u64le(&in, &out->accepted) || !out->accepted ||
             !base_get_bytes(&in, &out->value) || !repli_value_get(out->value, &value))
@@ -77,6 +82,7 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
     if (flags & SUMMARY &&
         !(base_get_bytes(&in, &out->summary) && repli_value_get(out->summary, &value)))
         return false;
+
     out->written = flags & WRITTEN;
     out->is_partial = flags & PARTIAL;
     out->page = base_slice(in.p, base_reader_left(&in));

@@ -46,10 +46,12 @@ void repli_paxos_commit(struct repl *repl, const struct repli_round *r)
     struct repli_value value;
     const bool is_decoded = repli_value_get(r->value_bytes, &value);
     BASE_ASSERT(is_decoded); /* validated before it was proposed */
+
     if (!value.has_changes) {
         repli_round_notify_acceptors(repl, r, r->ballot, true);
         return;
     }
+
     struct commit_write *c = calloc(1, sizeof *c + r->vote_count * sizeof c->hosts[0]);
     if (!c)
         return; /* The acceptors will recover the round. */
@@ -57,9 +59,12 @@ void repli_paxos_commit(struct repl *repl, const struct repli_round *r)
     c->table_id = value.table_id;
     c->pkey = value.pkey;
     c->ballot = r->ballot;
+
+    /* The replicas that were asked to vote are notified once the value has been written. */
     for (size_t i = 0; i < r->vote_count; i++)
         if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
             c->hosts[c->host_count++] = r->votes[i].host_id;
+
     c->write.spec = (struct model_write){.mutations = value.mutation,
                                          .mutation_count = 1,
                                          .bytes = base_shared_acquire(r->value),

@@ -80,6 +80,7 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
     const struct base_slice body = in->message.body;
     const int64_t after = body.len == 16 ? (int64_t)base_get_le64(body.data) : 0,
                   upto = body.len == 16 ? (int64_t)base_get_le64(body.data + 8) : 0;
+
     if (after >= upto) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "invalid token range");
         return;
@@ -88,12 +89,14 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
         repli_refuse(repl, in, BASE_E_BUSY, "an earlier Paxos round is still open");
         return;
     }
+
     struct page_read *read = calloc(1, sizeof *read);
     if (!read || !repli_admit(repl, PAGE_BYTES)) {
         free(read);
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in progress");
         return;
     }
+
     read->in = in;
     base_buf_init(&read->reply, SIZE_MAX / 2);
     read->cmd = repli_internal_read(repl, repl_paxos_done_table_id);

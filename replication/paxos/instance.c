@@ -157,13 +157,16 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
                            const struct repli_value *value)
 {
     struct repli_paxos *subsystem = repl->paxos;
+
     struct base_shared *value_buffer = repli_retain_bytes(shared, &bytes);
     if (!value_buffer)
         return false;
+
     if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
         i->first_accepted_ns = repli_now(repl);
         i->epoch = repl_epoch(repl);
     }
+
     const bool is_already_written = i->written && base_slice_equal(i->value_bytes, bytes);
     base_shared_release(i->value);
     i->value = value_buffer;
@@ -174,6 +177,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
         i->promised = ballot;
     i->written = !value->has_changes || is_already_written;
     i->is_overdue = false;
+
     i->allowance_ns =
         value->partition_count ? repli_paxos_get_allowance_ns(value->partition_count) : 0;
     i->fresh_until_ns = repli_now(repl) + REPLI_PAXOS_RECOVER_NS + i->allowance_ns;
@@ -191,6 +195,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
         i->undecided_ns = repli_now(repl);
         repl->undecided++;
     }
+
     repli_instance_arm_timer(repl, i);
     return true;
 }

@@ -66,15 +66,18 @@ static int decode_rows(struct completion *c, size_t node)
         struct repli_paxos_row row;
         const bool is_framed = repli_paxos_row_get(&in, &row);
         BASE_ASSERT(is_framed);
+
         struct accepted a = {.ballot = row.ballot, .node = node};
         if (!(a.table = model_schema_table_by_id(c->cluster->schema, row.table_id)))
             continue;
         if (!repli_value_get(row.value, &a.value) ||
             !base_uuid_equal(a.value.table_id, row.table_id))
             return base_err_set(c->err, BASE_E_CORRUPT, "an accepted Paxos value is malformed");
+
         if (!c->cluster->is_replica(c->cluster->ctx, node, a.table,
                                     model_token_get(a.value.pkey.data)))
             continue;
+
         if (base_array_reserve((void **)&c->all, &c->capacity, c->count + 1, sizeof a) != BASE_OK)
             return base_err_no_memory(c->err, "read the accepted Paxos values");
         c->all[c->count++] = a;

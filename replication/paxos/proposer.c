@@ -203,14 +203,17 @@ static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_o
 {
     struct base_reader in = base_reader(p->mutation);
     struct model_mutation m;
+
     if (!model_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !model_mutation_check(&m))
         return base_err_set(
             &outcome->err, BASE_E_INVALID,
             "a conditional write must consist of one valid mutation of a single partition");
+
     int64_t newest_us;
     (void)model_mutation_get_timestamp_range(&m, &p->round.since_us, &newest_us);
     p->round.pkey = m.pkey;
     p->round.table_id = m.table_id;
+
     const int level = !p->write || p->write->spec.consistency == BASE_CL_ANY
                           ? BASE_CL_ONE
                           : p->write->spec.consistency;
@@ -419,6 +422,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     struct base_reader in = base_reader(p->mutation);
     struct model_mutation m;
     const bool is_empty = model_mutation_decode(&in, &m) && model_mutation_is_empty(&m);
+
     base_arena_init(&evaluation.arena);
     base_buf_init(&evaluation.current, SIZE_MAX / 2);
     int rc = repli_round_merge_rows(&p->round, &p->arena, 0, &options, &source, &err);
@@ -426,6 +430,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         rc = repli_lwt_evaluate(&evaluation, source, &err);
         source->ops->close(source);
     }
+
     const bool proposes = evaluation.holds && !is_empty,
                waits = proposes && !majority_promised && rc == BASE_OK;
     p->holds = evaluation.holds;
@@ -433,6 +438,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         rc = repli_fences_recheck(repl, p->mutation, &p->write->admission, &err);
     if (rc == BASE_OK && proposes && majority_promised && !p->may_be_accepted)
         rc = make_value(p, &mutation, &err);
+
     if (rc != BASE_OK) {
         release_promises(repl, p);
         fail_proposal(repl, p, rc, err.text[0] ? err.text : base_err_describe(rc));
@@ -451,6 +457,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     } else if (!proposes) {
         respond_with_result(repl, p, evaluation.holds, base_buf_view(&evaluation.current));
     }
+
     base_arena_fini(&evaluation.arena);
     base_buf_fini(&evaluation.current);
     return waits;
@@ -589,16 +596,19 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
 {
     struct repli_value value;
     struct level_write *w = calloc(1, sizeof *w);
+
     if (!w || !repli_value_get(p->round.value_bytes, &value)) {
         free(w);
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
         return;
     }
+
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
     repli_timer_disarm(repl, &p->retry_timer);
     p->phase = PHASE_WAITING;
     p->level_write = w;
+
     w->repl = repl;
     w->proposal = p;
     w->write.spec = (struct model_write){.mutations = value.mutation,
@@ -606,6 +616,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
                                          .bytes = base_shared_acquire(p->round.value),
                                          .consistency = p->round.level.consistency};
     w->write.done = on_level_write_done;
+
     repli_write_start_committed(repl, &w->write,
                                 repli_round_must_sync_first(&p->round) ? &w->sync : NULL);
 }
@@ -641,6 +652,7 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
     const bool has_competitor = repli_round_count_votes(&p->round, REPLI_VOTE_REFUSED) +
                                     repli_round_count_votes(&p->round, REPLI_VOTE_ROWS_ONLY) >
                                 0;
+
     p->waits = true;
     if (p->phase == PHASE_ACCEPT && p->own) {
         /* Our mutation is certainly not accepted anywhere only if this was its first ACCEPT and
@@ -652,6 +664,7 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
                                  0;
         p->deep |= p->may_be_accepted;
     }
+
     if (!p->write && !has_competitor && !p->round.outdated) {
         release_promises(repl, p);
         end_proposal(repl, p, BASE_E_UNAVAILABLE);
@@ -689,18 +702,23 @@ static void check_local_promise(struct repl *repl, struct repli_proposal *p)
 static void check_votes(struct repl *repl, struct repli_round *r)
 {
     struct repli_proposal *p = BASE_CONTAINER(r, struct repli_proposal, round);
+
     if (p->phase == PHASE_WAITING)
         return;
+
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
     if (p->phase == PHASE_PREPARE && met) {
         check_local_promise(repl, p);
         return;
     }
+
+    /* The rows of a majority suffice to report failed conditions, even without its promises. */
     if (p->phase == PHASE_PREPARE && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) &&
         !p->holds && !p->may_be_accepted &&
         repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&
         !evaluate_conditions(repl, p, false))
         return;
+
     if (met) {
         const bool level_met = !p->own || repli_round_is_met(repl, r, &r->level, repli_vote_agreed);
         if (level_met || !repli_round_is_met(repl, r, &r->level, repli_vote_may_agree))
@@ -734,6 +752,7 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t 
 {
     const size_t cost =
         write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
+
     const bool admitted = repli_admit(repl, cost);
     struct repli_proposal *p = admitted ? proposal_new(repl, PROPOSALS_MAX) : NULL;
     if (!p) {
@@ -743,10 +762,12 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t 
         repli_write_refuse(repl, write, BASE_E_OVERLOADED);
         return;
     }
+
     p->admitted = cost;
     p->write = write;
     p->conditions = write->spec.condition;
     p->mutation = write->spec.mutations;
+
     const int rc = plan_round(repl, p, &write->outcome);
     if (rc != BASE_OK) {
         const struct base_err why = write->outcome.err;
@@ -757,6 +778,7 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t 
         repli_write_refuse(repl, write, rc);
         return;
     }
+
     repl->client_requests++;
     repl->stats.conditional_writes++;
     p->round.deadline_ns = deadline_ns;
@@ -771,6 +793,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
     struct repli_proposal *p = proposal_new(repl, REPLI_PAXOS_RECOVERIES_MAX);
     if (!p)
         return false;
+
     int rc = make_empty_mutation(p, *table_id, pkey, &p->mutation);
     p->deep = true;
     p->is_for_local_client = for_local_client;
@@ -780,6 +803,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
         proposal_free(repl, p);
         return false;
     }
+
     p->is_recovery = true;
     p->round.deadline_ns = p->started_ns + repl->config.conditional_timeout_ns;
     repli_timer_arm(repl, &p->deadline, p->round.deadline_ns);

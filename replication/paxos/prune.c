@@ -61,6 +61,7 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
 {
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_paxos_done_batch *batches = subsystem->batches;
+
     while (batches && !base_uuid_equal(batches->host_id, host_id))
         batches = batches->next;
     if (!batches) {
@@ -72,6 +73,7 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
         batches->next = subsystem->batches;
         subsystem->batches = batches;
     }
+
     if (base_buf_reserve(&batches->entries, 8 + 1 + 16 + BASE_VARINT_LEN_MAX + pkey.len) ==
         BASE_OK) {
         uint8_t *p = batches->entries.data + batches->entries.len;
@@ -80,6 +82,7 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
         memcpy(p + 9, table_id->b, 16);
         batches->entries.len = (size_t)(base_put_bytes(p + 25, pkey) - batches->entries.data);
     }
+
     /* Other proposers may be waiting. Rounds end in groups anyway, when their sync completes. */
     repli_timer_start(repl, &subsystem->notify_done, send_all_batches, 0);
 }
@@ -169,6 +172,7 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
 {
     const bool written = end == END_WRITTEN;
     struct repli_instance *i = repli_instance_find_or_create(repl, table_id, pkey);
+
     if (end != END_RELEASED) {
         struct base_buf *group = &prune_write->group;
         BASE_TRY(repli_paxos_put_dropped(group, table_id, pkey, ballot, repli_now_s(repl)));
@@ -176,16 +180,20 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
             BASE_TRY(repli_paxos_put_done_record(group, table_id, pkey, ballot));
         prune_write->store_op.mutation_count += written ? 2 : 1;
     }
+
     if (!i)
         return BASE_OK;
+
     i->busy++;
     repli_instance_abandon_ballot(repl, i, ballot);
     if (written && i->done < ballot) {
         i->done = ballot;
         i->done_until_ns = (repli_now(repl) + DONE_CACHE_NS) | (DONE_CACHE_STEP_NS - 1);
     }
+
     if (written && i->accepted && i->accepted < ballot && !i->written)
         repli_instance_reject_waiters(repl, i);
+
     if (end != END_RELEASED && i->accepted && i->accepted <= ballot) {
         if (!prune_write->predates_ring_change && repli_instance_predates_ring_change(repl, i)) {
             prune_write->predates_ring_change = true;
@@ -198,6 +206,7 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
         i->accepted = 0;
         repli_instance_mark_decided(repl, i);
     }
+
     i->busy--;
     repli_instance_grant_next_lease(repl, i, false);
     return BASE_OK;
@@ -209,8 +218,10 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
     struct prune_write *prune_write = calloc(1, sizeof *prune_write);
     if (!prune_write)
         return;
+
     base_buf_init(&prune_write->group, SIZE_MAX);
     base_buf_init(&prune_write->deferred_entries, SIZE_MAX);
+
     while (base_reader_left(&in) > 0) {
         const uint8_t *start = in.p;
         struct base_slice id, pkey;
@@ -223,6 +234,7 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
                               model_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
         if (!is_valid)
             break;
+
         memcpy(table_id.b, id.data, 16);
         const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
         int rc = end == END_WRITTEN && !have_written && is_unwritten_here(repl, i, ballot)
@@ -231,6 +243,7 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
         if (rc != BASE_OK)
             break;
     }
+
     struct repl_store_op *op = &prune_write->store_op;
     if (op->mutation_count == 0)
         prune_write_free(repl, prune_write);

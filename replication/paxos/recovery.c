@@ -238,6 +238,7 @@ void repli_paxos_on_fences(struct repl *repl)
 {
     struct repli_paxos *subsystem = repl->paxos;
     bool is_new = false, lost_accepted = false;
+
     for (size_t i = 0; i < repl->fence_count; i++) {
         const struct repli_fence *fence = &repl->fences[i];
         if (!is_paxos_table(fence->range.table_id) || fence->is_released)
@@ -248,6 +249,7 @@ void repli_paxos_on_fences(struct repl *repl)
     }
     if (!is_new)
         return;
+
     if (!repl->is_abstaining)
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "Paxos: this node has lost acceptor state and abstains from lightweight "
@@ -255,6 +257,7 @@ void repli_paxos_on_fences(struct repl *repl)
     repl->is_abstaining = true;
     if (repli_timer_is_armed(&subsystem->load_retry_timer))
         repli_timer_arm_after(repl, &subsystem->load_retry_timer, 0);
+
     if (!subsystem->recovery) {
         subsystem->recovery = calloc(1, sizeof *subsystem->recovery);
         if (!subsystem->recovery) {
@@ -264,6 +267,7 @@ void repli_paxos_on_fences(struct repl *repl)
         subsystem->recovery->timer.fired = poll_members;
         base_buf_init(&subsystem->recovery->group, SIZE_MAX);
     }
+
     struct repli_paxos_recovery *r = subsystem->recovery;
     free_peers(repl, r);
     r->lost_accepted |= lost_accepted;
@@ -393,6 +397,7 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
     const struct ring_placement *placement = get_table_placement(repl, i->table_id);
     if (!placement)
         return false;
+
     const int64_t token = model_token_get(i->pkey);
     const struct ring_range *range = ring_placement_find(placement, token);
     /* This node is the only replica and may have lost the value that a committed multi-partition
@@ -400,11 +405,13 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
      * value missing and abort the transaction in its other partitions. */
     if (range->read.count == 1 && is_fenced(repl, i->table_id, token, token))
         return false;
+
     const enum progress progress = get_range_progress(repl, range);
     const bool holds_old_value =
         i->accepted && i->first_accepted_ns < repl->paxos->recovery->quiet_ns;
     if (progress == PROGRESS_RECOVERED && (completes || !holds_old_value))
         return true;
+
     const bool is_needed = range->move ? !has_intact_majority(repl, &range->move->from) ||
                                              !has_intact_majority(repl, &range->move->to)
                                        : !has_intact_majority(repl, &range->write);

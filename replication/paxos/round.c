@@ -80,6 +80,7 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
                      bool local, struct repl_outcome *outcome)
 {
     struct base_err *err = &outcome->err;
+
     r->epoch = repl_epoch(repl);
     r->outdated = false;
     r->schema = model_schema_acquire(repl->schema);
@@ -88,22 +89,26 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
         return base_err_set(
             err, BASE_E_STALE,
             "the target table is no longer in the schema; prepare the statement again");
+
     r->placement = (struct ring_placement *)repli_placement(repl, r->table->keyspace);
     if (!r->placement)
         return base_err_no_memory(err, "write");
     r->placement = ring_placement_acquire(r->placement);
     r->range = ring_placement_find(r->placement, model_token_get(r->pkey.data));
+
     local = local && !r->table->options.transactional;
     BASE_TRY(repli_get_requirement(
         repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false, &r->serial, err));
     BASE_TRY(repli_get_requirement(repl, r->placement, level, true, &r->level, err));
     BASE_TRY(repli_check_alive(repl, &r->level, r->placement, r->range, true, outcome));
     BASE_TRY(repli_check_alive(repl, &r->serial, r->placement, r->range, true, outcome));
+
     const struct ring_set *set = &r->range->write;
     r->votes = base_arena_zalloc(arena, set->count * sizeof *r->votes);
     if (!r->votes)
         return base_err_no_memory(err, "write");
     r->vote_count = set->count;
+
     for (uint16_t i = 0; i < set->count; i++) {
         struct repli_vote *vote = &r->votes[i];
         vote->of = r;
@@ -341,6 +346,7 @@ static bool should_contact(const struct repl *repl, const struct repli_round *r,
 void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
 {
     struct repli_round *r = vote->of;
+
     vote->promise = (struct repli_promise){0};
     base_buf_reset(&vote->response);
     if (rc == BASE_OK && r->has_rows && !repli_charge_response(repl, r->memory, body.len))
@@ -349,18 +355,22 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
         rc = base_buf_put_slice(&vote->response, body);
     if (rc == BASE_OK && !repli_promise_get(base_buf_view(&vote->response), &vote->promise))
         rc = BASE_E_CORRUPT;
+
     vote->state = rc != BASE_OK             ? REPLI_VOTE_FAILED
                   : vote->promise.agreed    ? REPLI_VOTE_AGREED
                   : vote->promise.rows_only ? REPLI_VOTE_ROWS_ONLY
                                             : REPLI_VOTE_REFUSED;
+
     if (r->has_rows && body.len > 0 && (rc != BASE_OK || repli_vote_has_rows(vote)))
         repli_note_response_size(
             repl, &(struct model_read){.table_id = r->table_id, .pkey = r->pkey}, body.len);
+
     if (vote->promise.ballot > r->highest_rejected)
         r->highest_rejected = vote->promise.ballot;
     r->outdated |= rc == BASE_E_STALE;
     r->exceeds_limit |= rc == BASE_E_LIMIT;
     r->has_full_replica |= rc == BASE_E_NOSPACE;
+
     if (!r->busy)
         r->on_response(repl, r);
 }
@@ -393,9 +403,11 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
 {
     const uint64_t now = repli_now(repl), left = r->deadline_ns > now ? r->deadline_ns - now : 1;
     struct repli_vote *self = NULL;
+
     r->busy++;
     r->exceeds_limit = false;
     repli_round_stop(repl, r);
+
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
         vote->state =
@@ -412,6 +424,7 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
                              REPL_LANE_POINT, verb, body, left);
         }
     }
+
     if (self) /* last, because the local disk may be slower than the network */
         repli_paxos_submit_local(repl, verb, body, shared, self);
     r->busy--;
@@ -422,8 +435,10 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
                         unsigned flags, struct base_slice read_spec, struct base_slice mutation)
 {
     struct base_buf body;
+
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     r->has_rows = read_spec.len > 0;
+
     base_buf_init_in_arena(&body, arena, SIZE_MAX / 2);
     base_buf_add_le64(&body, r->ballot);
     base_buf_add_le64(&body, r->previous_ballot);
@@ -437,6 +452,7 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
     base_buf_add_bytes(&body, read_spec);
     base_buf_add_slice(&body, mutation);
     BASE_TRY(base_buf_end(&body));
+
     send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
     return BASE_OK;
 }

@@ -175,6 +175,7 @@ static int restore_state(struct repl *repl, struct base_slice found)
     struct repli_paxos *subsystem = repl->paxos;
     struct base_reader in = base_reader(found);
     struct repli_value accepted;
+
     while (base_reader_left(&in) > 0) {
         struct repli_paxos_row row;
         if (!repli_paxos_row_get(&in, &row))
@@ -183,6 +184,7 @@ static int restore_state(struct repl *repl, struct base_slice found)
             subsystem->floor = subsystem->reserved = row.ballot;
             continue;
         }
+
         struct repli_instance *instance =
             repli_instance_find_or_create(repl, &row.table_id, row.pkey);
         if (!instance)
@@ -222,6 +224,7 @@ static void finish_load(struct repl_store_op *store_op)
     struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
     struct repl *repl = store_op->repl;
     struct repli_paxos *subsystem = repl->paxos;
+
     repli_fences_refresh(repl); /* The acceptor must not vote before it knows of a loss. */
     while (load->store_op.rc == BASE_OK && repli_paxos_find_unfenced_loss(repl, &load->loss)) {
         if (repl->closing)
@@ -230,6 +233,7 @@ static void finish_load(struct repl_store_op *store_op)
             return;
         repli_fences_refresh(repl);
     }
+
     int rc = load->store_op.rc;
     if (rc == BASE_OK)
         rc = restore_state(repl, base_buf_view(&load->found));
@@ -242,6 +246,7 @@ static void finish_load(struct repl_store_op *store_op)
                   rc == load->store_op.rc ? load->store_op.err.text : base_err_describe(rc));
         repli_timer_arm_after(repl, &subsystem->load_retry_timer, LOAD_RETRY_NS);
     }
+
     base_buf_fini(&load->found);
     free(load);
 }

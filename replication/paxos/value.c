@@ -23,9 +23,11 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     struct base_slice id;
     uint64_t count;
     uint8_t flags;
+
     *out = (struct repli_value){0};
     if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
         return false;
+
     out->mutation = base_slice(bytes.data, (size_t)(in.p - bytes.data));
     out->table_id = m.table_id;
     out->pkey = m.pkey;
@@ -33,19 +35,24 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     out->has_changes = !model_mutation_is_empty(&m);
     out->is_local = base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN &&
                     (base_get_le64(in.p) & REPLI_PROPOSAL_ID_LOCAL);
+
     if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
         return true;
+
+    /* Any other suffix makes the value a part of a multi-partition transaction. */
     out->transaction = base_slice(in.p, base_reader_left(&in));
     if (!base_get_raw(&in, sizeof out->id.b, &id) || !base_get_u8(&in, &flags) ||
         flags >= 2 * REPLI_PART_LINKED || !base_get_varint(&in, &count) || count == 0 ||
         count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return false;
+
     memcpy(out->id.b, id.data, id.len);
     out->aborted = flags & REPLI_PART_ABORTED;
     out->is_local = flags & REPLI_PART_LOCAL;
     out->is_linked = flags & REPLI_PART_LINKED;
     out->partitions = in;
     out->partition_count = (size_t)count;
+
     if (out->is_linked)
         return repli_value_next_partition(&in, &partition) &&
                base_uuid_equal(partition.table_id, m.table_id) && base_reader_left(&in) == 0;

@@ -76,27 +76,33 @@ int repli_select_replica_filters(struct repli_fetch *f)
 {
     struct model_command *r = &f->request;
     const struct model_read *cmd = &r->cmd;
+
     r->by_index = r->count = false;
     r->index_count = 0;
+
     if (r->rank.count) { /* a row must not count on a replica if the coordinator filters it out */
         r->by_index = cmd->filter_count > 0;
         r->index = cmd->filters;
         r->index_count = cmd->filter_count;
         return BASE_OK;
     }
+
     if (!count_lookups(f->repl, f->table, cmd))
         return BASE_OK;
     if (!reserve_filters(f))
         return BASE_E_NOMEM;
+
     const struct model_filter *index_filter = model_index_choose_filter(f->table, cmd);
     if (f->index_choice < cmd->filter_count &&
         model_index_can_narrow(f->table, cmd, &cmd->filters[f->index_choice]))
         index_filter = &cmd->filters[f->index_choice];
+
     for (size_t i = 0; i < cmd->filter_count; i++)
         if (can_push_with(f, index_filter, &cmd->filters[i]))
             f->filters[r->index_count++] = cmd->filters[i];
     r->by_index = true;
     r->index = f->filters;
+
     if (r->index_count < cmd->filter_count && r->limits.rows_max < REPLI_FILTERED_PAGE_ROWS)
         r->limits.rows_max = REPLI_FILTERED_PAGE_ROWS;
     return BASE_OK;
@@ -264,19 +270,23 @@ int repli_collect_row_keys(struct repli_fetch *f)
         by_row |= column &&
                   (column->kind == MODEL_COLUMN_REGULAR || column->kind == MODEL_COLUMN_CLUSTERING);
     }
+
     struct key_collector collector = {0};
     size_t n;
     struct model_page_end end = repli_find_smallest_page_end(f, &n);
     int rc = BASE_OK;
+
     base_buf_init(&collector.bytes, ROW_KEYS_BYTES_MAX);
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next)
         if (c->state == REPLI_CONTACT_RESPONDED && c->has_page)
             rc = add_page_keys(&collector, f, c, &end, by_row);
     if (rc == BASE_OK)
         rc = put_row_keys(&collector, &f->row_keys);
+
     f->row_keys_more = end.more;
     if (rc == BASE_OK)
         rc = repli_position_set(&f->row_keys_end, end.pkey, end.ckey);
+
     free(collector.row_keys);
     base_buf_fini(&collector.bytes);
     return rc;

@@ -17,12 +17,14 @@ bool repli_rank_can_send(const struct repl *repl, const struct model_read *cmd, 
 {
     const struct model_table *table = cmd->rank->table;
     const struct model_order *order = &cmd->rank->order;
+
     if (cmd->no_index || !repl_has_feature(repl, REPL_FEATURE_RANK_LIMITS))
         return false;
     if (!order->nearest)
         return !cmd->filter_count ||
                (repli_can_push_all_filters(repl, table, cmd, compares ? 2 : 1) &&
                 (!compares || cmd->filters[0].column == order->column));
+
     const bool needs_key_filters = compares && !model_order_is_approximate(order);
     for (size_t i = 0; needs_key_filters && i < cmd->filter_count; i++) {
         const struct model_column *filtered =
@@ -30,6 +32,7 @@ bool repli_rank_can_send(const struct repl *repl, const struct model_read *cmd, 
         if (!filtered || !model_column_is_key(filtered))
             return false;
     }
+
     const struct model_column *column = model_table_column_by_id(table, order->column);
     return column && column->kind == MODEL_COLUMN_REGULAR;
 }
@@ -52,8 +55,10 @@ static int add_ranks(struct model_rows *rows, const struct model_rank_limit *lim
     struct base_buf scratch, rank;
     struct model_live_row row;
     int rc = BASE_OK;
+
     base_buf_init(&scratch, REPLI_FRAME_SIZE_MAX);
     base_buf_init(&rank, REPLI_FRAME_SIZE_MAX);
+
     while (rc == BASE_OK && (rc = model_rows_next(rows, &row, NULL)) == BASE_OK && row.pkey.len) {
         bool is_null;
         base_buf_reset(&rank);
@@ -66,6 +71,7 @@ static int add_ranks(struct model_rows *rows, const struct model_rank_limit *lim
         if (rc == BASE_OK && !(is_null && limit->omits_nulls))
             rc = model_top_add(top, base_buf_view(&rank), NULL);
     }
+
     base_buf_fini(&scratch);
     base_buf_fini(&rank);
     return rc;
@@ -104,10 +110,12 @@ int repli_rank_find_horizon(struct repli_fetch *f)
 {
     const struct model_rank_limit *limit = &f->request.rank;
     const struct model_column *column = model_table_column_by_id(f->table, limit->order.column);
+
     /* A list of row keys cannot request the partitions that have only static values. */
     if (f->table->static_count &&
         !(limit->omits_nulls && column && column->kind == MODEL_COLUMN_REGULAR))
         return BASE_E_LIMIT;
+
     int rc = BASE_OK;
     for (const struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
         struct model_top top;
@@ -116,6 +124,7 @@ int repli_rank_find_horizon(struct repli_fetch *f)
             continue;
         if (c->end.more)
             return BASE_E_LIMIT;
+
         rc =
             find_rank(&f->request.cmd, base_buf_view(&c->page), f->request.rank.count, &top, &rank);
         if (rank.len &&

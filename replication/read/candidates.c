@@ -60,10 +60,12 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
 {
     const struct ring_set *set = &range->read;
     struct repl *repl = f->repl;
+
     f->member_count = 0;
     f->repaired_s = placement->repaired_s;
     f->each_dc = need->each_dc;
     f->skips_paxos_wait = repli_read_skips_paxos_wait(repl, read, placement, range);
+
     if (!repli_fetch_reserve_members(f, range->write.count)) /* leaves room for pending replicas */
         return BASE_E_NOMEM;
     for (size_t i = 0; i < set->count; i++) {
@@ -73,6 +75,7 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
              base_slice_equal(repl->ring->members[member].dc, repl->config.dc)))
             f->members[f->member_count++] = member;
     }
+
     repli_snitch_sort(repl, f->members, f->member_count);
     repli_fetch_plan_move(f, read, need, placement, range->move);
     if (need->each_dc)
@@ -132,10 +135,12 @@ int repli_check_departing(const struct repl *repl, const struct ring_placement *
         const struct ring_member *member = &repl->ring->members[move->from.members[i]];
         if (ring_set_has(&move->to, move->from.members[i]) || repl_is_alive(repl, member->host_id))
             continue;
+
         if (!is_long_down(repl, member))
             return base_err_set(err, BASE_E_UNAVAILABLE,
                                 "the departing replica %.*s has only just been marked down",
                                 BASE_SLICE_ARG(member->address));
+
         if (ring_placement_rf(placement, member->dc) == 0 &&
             !has_live_quorum(repl, &move->from, member->dc) && !is_dc_dead(repl, member->dc))
             return base_err_set(

@@ -103,6 +103,7 @@ static void page_end(struct read_state *s, int rc)
 {
     struct repl *repl = s->repl;
     struct repl_read *read = s->read;
+
     BASE_ASSERT(s->is_page_in_progress);
     s->is_page_in_progress = false;
     repl->client_requests--;
@@ -110,15 +111,18 @@ static void page_end(struct read_state *s, int rc)
     repli_release_reservation(repl, &s->memory);
     repli_timer_disarm(repl, &s->timer);
     s->waiting = false;
+
     if (is_client_read(read))
         record_outcome_stats(repl, s, rc);
     read->outcome.rc = rc;
     base_trace(repl->ports.log, "read: %s, %zu bytes%s", base_err_describe(rc), read->page.len,
                read->more ? ", more pages follow" : "");
+
     if (rc != BASE_OK) {
         read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
         read->more = false;
     }
+
     read->done(read); /* may close the read or request the next page */
 }
 
@@ -230,11 +234,13 @@ static int plan_partition_fetch(struct read_state *s)
     const struct ring_placement *placement;
     struct repli_requirement need;
     struct base_err *err = &read->outcome.err;
+
     BASE_TRY(repli_read_plan(repl, read->table, read->consistency, &placement, &need, err));
     const struct ring_range *range =
         ring_placement_find(placement, model_token_get(read->cmd->pkey.data));
     repli_limit_repair_need(repl, read, placement, range, &need);
     BASE_TRY(repli_check_alive(repl, &need, placement, range, false, &read->outcome));
+
     if (repli_fetch_select_candidates(f, read, &need, placement, range) != BASE_OK)
         return base_err_no_memory(err, "read");
     need.required = repli_count_required_for_read(repl, &need, placement, range);
@@ -242,6 +248,7 @@ static int plan_partition_fetch(struct read_state *s)
         return base_err_set(
             err, BASE_E_UNAVAILABLE, "Cannot achieve consistency level %s: %u required, %zu alive",
             base_consistency_name(read->consistency), need.required, f->member_count);
+
     f->required = need.required;
     return BASE_OK;
 }
@@ -253,11 +260,13 @@ static void start_partition_fetch(struct read_state *s)
     struct repl_read *read = s->read;
     const struct model_read *cmd = read->cmd;
     struct repli_fetch *f = s->fetch;
+
     int rc = plan_partition_fetch(s);
     if (rc != BASE_OK) {
         page_end(s, rc);
         return;
     }
+
     uint64_t bytes = s->repl->config.page_size_bytes, rows = rows_wanted(s);
     f->table = read->table;
     f->request = (struct model_command){
@@ -270,10 +279,12 @@ static void start_partition_fetch(struct read_state *s)
         .after_ckey = s->position.ckey,
         .rows_before = s->rows_before,
     };
+
     /* Pages of several replicas are merged, so they need their tombstones. */
     f->request.cmd.live_only &= !repli_fetch_compares(f);
     repli_rank_prepare_fetch(f, s->rank_count);
     repli_choose_page_form(f);
+
     f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;
     f->lane = REPL_LANE_POINT;
@@ -282,6 +293,7 @@ static void start_partition_fetch(struct read_state *s)
     f->memory = &s->memory;
     f->done = on_partition_fetched;
     f->ctx = s;
+
     repli_fetch_start(f);
 }
 
@@ -374,6 +386,7 @@ static void wait_for_healing(struct read_state *s)
 static void on_round_failed(struct read_state *s, int rc)
 {
     struct repl *repl = s->repl;
+
     if (rc == BASE_E_OVERLOADED && s->memory.is_short && repli_now(repl) < s->deadline_ns) {
         round_begin(s);
         return;
@@ -382,6 +395,7 @@ static void on_round_failed(struct read_state *s, int rc)
         wait_for_healing(s);
         return;
     }
+
     if (rc == BASE_E_STALE && repli_now(repl) >= s->deadline_ns) {
         end_stale_page(s);
         return;
@@ -391,13 +405,16 @@ static void on_round_failed(struct read_state *s, int rc)
         page_end(s, rc);
         return;
     }
+
     repl->stats.stale_epochs += rc == BASE_E_STALE;
     base_trace(repl->ports.log, "read: a replica is past epoch %llu: retrying",
                (unsigned long long)s->epoch);
+
     if (!await_liveness(s) && repl_epoch(repl) > s->epoch) {
         round_begin(s);
         return;
     }
+
     s->waiting = true;
     const uint64_t again_ns = repli_now(repl) + RETRY_NS;
     repli_timer_arm(repl, &s->timer, again_ns < s->deadline_ns ? again_ns : s->deadline_ns);
@@ -437,10 +454,12 @@ static void on_partition_fetched(struct repli_fetch *f)
 {
     struct read_state *s = f->ctx;
     struct repl_read *read = s->read;
+
     s->index_choice = f->index_choice;
     read->outcome.received = f->received;
     repli_outcome_set_failures(&read->outcome, f);
     read->outcome.data_present = f->data_present;
+
     if (f->rc != BASE_OK) {
         read->outcome.err = f->err;
         on_round_failed(s, f->rc);
@@ -450,6 +469,7 @@ static void on_partition_fetched(struct repli_fetch *f)
         round_begin(s);
         return;
     }
+
     s->has_merged = false;
     s->rows += f->end.rows;
     s->rows_min = repli_grow_row_limit(f, s->rows_min);
@@ -459,12 +479,14 @@ static void on_partition_fetched(struct repli_fetch *f)
         page_end(s, base_err_no_memory(&read->outcome.err, "read"));
         return;
     }
+
     /* An empty ckey marks the end of the partition, and thus of the read. */
     read->more = f->end.more && !has_reached_limits(s) && f->end.ckey.len > 0;
     if (needs_another_round(s, f->end.rows, read->more)) {
         round_begin(s);
         return;
     }
+
     read->page = base_buf_view(&f->page);
     read->block_rows = f->end.block_rows;
     read->end_pkey = read->more ? f->end.pkey : (struct base_slice){0};
@@ -476,6 +498,7 @@ static void on_range_page(void *ctx, const struct repli_range_page *page)
 {
     struct read_state *s = ctx;
     struct repl_read *read = s->read;
+
     read->outcome = page->outcome;
     read->outcome.consistency = read->consistency;
     if (page->rc != BASE_OK) {
@@ -483,12 +506,14 @@ static void on_range_page(void *ctx, const struct repli_range_page *page)
         on_round_failed(s, page->rc);
         return;
     }
+
     s->rows += page->rows;
     read->more = page->more && !has_reached_limits(s);
     if (needs_another_round(s, page->rows, read->more)) {
         round_begin(s);
         return;
     }
+
     read->page = page->bytes;
     read->block_rows = page->block_rows;
     read->end_pkey = read->more ? page->end_pkey : (struct base_slice){0};
@@ -522,6 +547,7 @@ static void round_begin(struct read_state *s)
     s->needs_step = true;
     if (s->is_stepping)
         return;
+
     s->is_stepping = true;
     struct repl *repl = s->repl;
     while (s->needs_step) {
@@ -537,6 +563,7 @@ static void round_begin(struct read_state *s)
         else
             start_partition_fetch(s);
     }
+
     s->is_stepping = false;
     if (!s->read) /* a callback closed the read */
         free(s);
@@ -554,10 +581,12 @@ static void state_free(struct read_state *s)
     repli_timer_disarm(s->repl, &s->timer);
     repli_release_reservation(s->repl, &s->memory);
     base_buf_fini(&s->position.keys);
+
     if (s->is_page_in_progress) {
         s->repl->client_requests--;
         repli_release_admission(s->repl, ADMIT_BYTES);
     }
+
     s->needs_step = s->is_page_in_progress = false;
     s->read->state = NULL;
     s->read = NULL;
@@ -570,6 +599,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     struct read_state *s = calloc(1, sizeof *s);
     if (!s)
         return NULL;
+
     *s = (struct read_state){.repl = repl,
                              .read = read,
                              .rows_min = 1,
@@ -580,6 +610,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     base_buf_init(&s->position.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     LIST_INSERT_HEAD(&repl->reads->states, s, link);
     read->state = s;
+
     if (is_range(s))
         s->range = repli_range_new(repl, read, &s->memory, on_range_page, s);
     else
@@ -588,6 +619,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
         s->survey = repli_survey_new(repl, read, on_survey_done, s);
     if (s->range || s->fetch)
         return s;
+
     state_free(s);
     return NULL;
 }
@@ -621,8 +653,10 @@ static void page_begin(struct repl *repl, struct repl_read *read)
 {
     struct read_state *s = read->state;
     const size_t previous_page_bytes = read->more ? read->page.len : 0;
+
     read->outcome = (struct repl_outcome){.consistency = read->consistency, .repeat_safe = true};
     read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
+
     if (repl->draining || repl->closing) {
         reject_page(read, BASE_E_CLOSED, "this node is shutting down");
         return;
@@ -631,11 +665,13 @@ static void page_begin(struct repl *repl, struct repl_read *read)
         reject_page(read, BASE_E_NOMEM, "read: out of memory");
         return;
     }
+
     BASE_ASSERT(!s->is_page_in_progress);
     if (!repli_admit(repl, ADMIT_BYTES)) {
         reject_page(read, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;
     }
+
     uint64_t configured =
         is_range(s) ? repl->config.range_timeout_ns : repl->config.read_timeout_ns;
     repl->client_requests++;
@@ -648,6 +684,7 @@ static void page_begin(struct repl *repl, struct repl_read *read)
         repl->stats.range_reads++;
     else if (is_client_read(read))
         repl->stats.reads++;
+
     keep_turn(repl, s, previous_page_bytes);
     round_begin(s);
 }

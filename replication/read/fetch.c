@@ -76,15 +76,18 @@ static enum failure_rank get_failure_rank(int rc)
 static void mark_contact_failed(struct repli_contact *c, int rc, const char *text)
 {
     struct repli_fetch *f = c->fetch;
+
     c->state = REPLI_CONTACT_FAILED;
     c->rc = rc;
     /* CORRUPT and BUSY mean that the replica has lost data in the range. At EACH_QUORUM only
      * another replica of the same data centre can take its place. */
     if (f->each_dc && (rc == BASE_E_CORRUPT || rc == BASE_E_BUSY))
         repli_fetch_restrict_to_dc(f, c->peer.host_id);
+
     if (rc != BASE_E_TIMEOUT && f->failures < REPL_FAILED_MAX)
         f->failed[f->failures] = (struct repl_replica_failure){c->peer.host_id, rc};
     f->failures += rc != BASE_E_TIMEOUT;
+
     int rank = (int)get_failure_rank(rc);
     if (rank <= f->failure_rank)
         return;
@@ -144,6 +147,7 @@ static int accept_page(struct repli_contact *c)
 static void on_contact_response(struct repli_contact *c, struct base_slice body)
 {
     struct repli_fetch *f = c->fetch;
+
     if (f->phase == REPLI_FETCH_CHOOSE_INDEX) {
         repli_index_choice_apply_counts(f, &body);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
@@ -174,6 +178,7 @@ static void on_contact_response(struct repli_contact *c, struct base_slice body)
         c->has_page = true;
         f->data_present = true;
     }
+
     c->state = REPLI_CONTACT_RESPONDED;
 }
 
@@ -234,12 +239,15 @@ static void send_request(struct repli_contact *c, bool digest)
     struct repl *repl = f->repl;
     struct base_slice body = base_buf_view(&f->body);
     uint64_t now = repli_now(repl);
+
+    /* All replicas get the same encoded request, except for the digest flag in its first byte. */
     f->body.data[0] = (uint8_t)(digest ? f->body.data[0] | MODEL_COMMAND_DIGEST
                                        : f->body.data[0] & ~MODEL_COMMAND_DIGEST);
     c->digest_requested = digest;
     c->state = REPLI_CONTACT_PENDING;
     c->sent_ns = now;
     c->has_page = c->has_digest = false;
+
     if (!c->self) {
         c->call.done = on_peer_read_done;
         repli_call_start(repl, &c->call, c->peer, f->lane,
@@ -249,6 +257,7 @@ static void send_request(struct repli_contact *c, bool digest)
                          body, f->deadline_ns > now ? f->deadline_ns - now : 0);
         return;
     }
+
     struct repli_replica_read *r;
     if (repli_replica_read_start(repl, body, c->salvage, on_local_read_done, c, &r) ==
         REPL_PENDING) {
@@ -275,12 +284,14 @@ static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_
 static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
 {
     struct repl *repl = f->repl;
+
     struct repli_contact *c = repli_contact_acquire(repl);
     if (!c) {
         f->failure_rank = RANK_ERROR;
         f->failure_rc = base_err_no_memory(&f->err, "read");
         return NULL;
     }
+
     const struct ring_member *m = &f->ring->members[f->members[at]];
     c->fetch = f;
     c->call.extended = on_call_extended;
@@ -291,6 +302,7 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     c->repair_count = 0;
     c->repair_failed = c->is_repair_target = c->has_page = c->has_digest = false;
     c->rc = BASE_OK;
+
     c->next = f->contacts;
     f->contacts = c;
     return c;
@@ -494,6 +506,7 @@ static void begin_read_by_keys(struct repli_fetch *f)
     int rc = repli_collect_row_keys(f);
     if (rc == BASE_OK && f->request.rank.count)
         rc = repli_rank_find_horizon(f);
+
     if (rc != BASE_OK) { /* too many keys, or they are not known to suffice */
         begin_unfiltered(f);
     } else if (f->row_keys.len == 0) {
@@ -548,13 +561,16 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
 {
     struct repl *repl = f->repl;
     uint64_t now = repli_now(repl);
+
     const struct model_table *table = model_schema_table_by_id(repl->schema, f->table->id);
     if (!table || table->truncated_us != f->request.truncated_us) {
         on_repair_response(c, BASE_OK, ""); /* do not resurrect dropped or truncated data */
         return;
     }
+
     repl->stats.read_repairs++;
     f->repaired += c->repair_count;
+
     if (!c->self) {
         c->call.done = on_peer_repair_done;
         repli_call_start(repl, &c->call, c->peer, f->lane, REPL_VERB_REPAIR,
@@ -562,12 +578,14 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
                          f->deadline_ns > now ? f->deadline_ns - now : 0);
         return;
     }
+
     BASE_ASSERT(f->is_stepping); /* a write that completes at once causes no recursion */
     struct repli_local_write *w = c->local_write = malloc(sizeof *w);
     if (!w) {
         on_repair_response(c, BASE_E_NOMEM, "read repair: out of memory");
         return;
     }
+
     *w = (struct repli_local_write){.op.is_repair = true, .group = c->repair, .contact = c};
     base_buf_init(&c->repair, c->repair.len_max);
     repli_store_write(repl, &w->op, &w->group, c->repair_count, REPL_DURABLE_LOG,
@@ -584,15 +602,18 @@ static void begin_repair(struct repli_fetch *f)
     bool blocking =
         f->repair_bytes || (!f->copies && !base_slice_equal_nocase(f->table->options.read_repair,
                                                                    BASE_SLICE_LIT("NONE")));
+
     int rc = repli_repair_merge(f, blocking, &f->err);
     if (rc != BASE_OK) {
         finish(f, rc);
         return;
     }
+
     f->phase = REPLI_FETCH_REPAIR;
     base_trace(f->repl->ports.log, "read: sending read repair to outdated replicas");
     f->failure_rank = 0;
     f->needs_step = true;
+
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         c->is_repair_target = c->state == REPLI_CONTACT_RESPONDED;
         if (c->is_repair_target && c->repair_count)
@@ -669,6 +690,7 @@ static void step_repair(struct repli_fetch *f)
     }
     if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && send_repairs_to_substitutes(f))
         return;
+
     /* The repair may have been written. A retry is safe, but the consistency level was not
      * reached. A repair that exceeds a limit would do so again. */
     if (f->failure_rank > 0) {
@@ -679,6 +701,7 @@ static void step_repair(struct repli_fetch *f)
         finish(f, f->failure_rc);
         return;
     }
+
     finish_with_page(f, &f->merged, f->end);
 }
 
@@ -687,10 +710,12 @@ static void step_repair(struct repli_fetch *f)
 static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
 {
     bool full = f->phase != REPLI_FETCH_FIRST;
+
     if (repli_now(f->repl) >= f->deadline_ns) {
         finish_with_timeout(f);
         return;
     }
+
     /* A replica has failed while the collected keys were being read. A
      * substitute did not contribute to the key list and may have further
      * matching rows, so all rows are read instead. */
@@ -698,6 +723,7 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         begin_unfiltered(f);
         return;
     }
+
     while (t->responded + t->pending < f->required || (!full && t->pages + t->page_pending == 0)) {
         /* Vector searches often differ, and cost more to repeat than their pages cost to send. */
         bool page = full || f->request.rank.order.nearest || t->pages + t->page_pending == 0;
@@ -709,6 +735,7 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         t->pending++;
         t->page_pending += page;
     }
+
     if (f->is_speculation_due) {
         f->is_speculation_due = false;
         if (send_to_next(f, !full && t->pages > 0))
@@ -758,6 +785,7 @@ static void step_requests(struct repli_fetch *f)
 {
     struct tally t = count_contacts(f);
     bool full = f->phase != REPLI_FETCH_FIRST;
+
     if ((full ? t.pages : t.responded) < f->required || t.pages == 0) {
         contact_more_replicas(f, &t);
         return;
@@ -766,6 +794,7 @@ static void step_requests(struct repli_fetch *f)
         contact_future_replicas(f);
         return;
     }
+
     if (full) {
         if (f->phase == REPLI_FETCH_ROW_KEYS)
             begin_read_by_keys(f);
@@ -775,6 +804,8 @@ static void step_requests(struct repli_fetch *f)
             begin_repair(f);
         return;
     }
+
+    /* In the first phase, one page is compared with the other replicas' responses. */
     struct repli_contact *page = f->contacts;
     while (page->state != REPLI_CONTACT_RESPONDED || !page->has_page)
         page = page->next;
@@ -782,6 +813,7 @@ static void step_requests(struct repli_fetch *f)
         finish_with_page(f, &page->page, page->end);
         return;
     }
+
     if (f->request.is_projected || f->request.has_content_digest)
         f->suspect_rows = page->end.rows;
     if (f->repair_bytes && repli_compare_begin(f, page))
@@ -794,13 +826,16 @@ static void step_requests(struct repli_fetch *f)
 static void begin_digest_read(struct repli_fetch *f)
 {
     uint64_t now = repli_now(f->repl), left = f->deadline_ns > now ? f->deadline_ns - now : 0;
+
     f->phase = REPLI_FETCH_FIRST;
     f->needs_step = true;
     f->failure_rank = 0;
     f->failures = 0;
     base_err_clear(&f->err);
+
     if (!encode_request(f))
         return;
+
     uint64_t after = UINT64_MAX;
     const bool has_spare = f->member_count > f->required;
     if (has_spare || f->is_splittable)
@@ -844,6 +879,7 @@ static void fetch_step(struct repli_fetch *f)
     f->needs_step = true;
     if (f->is_stepping)
         return; /* invariant 4 */
+
     f->is_stepping = true;
     while (f->needs_step && f->phase != REPLI_FETCH_FINISHED && f->phase != REPLI_FETCH_IDLE) {
         f->needs_step = false;
@@ -861,6 +897,7 @@ static void fetch_step(struct repli_fetch *f)
         else
             step_requests(f);
     }
+
     f->is_stepping = false;
     if (!f->done) { /* a callback released the fetch */
         f->next = f->repl->reads->fetches;
@@ -873,6 +910,7 @@ void repli_fetch_start(struct repli_fetch *f)
     struct repl *repl = f->repl;
     BASE_ASSERT(f->done && f->required > 0 && !f->contacts);
     uint64_t now = repli_now(repl), left = f->deadline_ns > now ? f->deadline_ns - now : 0;
+
     f->rc = BASE_OK;
     f->received = 0;
     f->repaired = f->equal_bytes = 0;
@@ -882,12 +920,14 @@ void repli_fetch_start(struct repli_fetch *f)
     f->next_member = 0;
     f->partition_rows_max = f->request.limits.partition_rows_max;
     f->ring = ring_state_acquire(repl->ring);
+
     const struct model_table *table = model_schema_table_by_id(repl->schema, f->table->id);
     f->request.truncated_us = table ? table->truncated_us : f->table->truncated_us;
     f->request.gc_before_s =
         ring_gc_before(model_gc_get_repair_limit_s(&f->table->options, f->repaired_s),
                        model_gc_get_grace_s(&f->table->options), f->request.cmd.now_s);
     f->is_speculation_due = false;
+
     repli_timer_arm(repl, &f->timer, f->deadline_ns);
     if (repli_needs_index_choice(f))
         begin_index_choice(f, left);

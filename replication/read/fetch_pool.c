@@ -78,9 +78,11 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
         f->suspect_rows = f->row_page_count = 0;
         return f;
     }
+
     f = calloc(1, sizeof *f);
     if (!f)
         return NULL;
+
     f->repl = repl;
     base_buf_init(&f->page, REPLI_BODY_SIZE_MAX);
     base_buf_init(&f->merged, REPLI_BODY_SIZE_MAX);
@@ -105,6 +107,7 @@ void repli_fetch_stop(struct repli_fetch *f)
 void repli_fetch_release(struct repli_fetch *f)
 {
     repli_fetch_stop(f);
+
     f->phase = REPLI_FETCH_IDLE;
     f->needs_step = false;
     f->done = NULL;
@@ -113,10 +116,12 @@ void repli_fetch_release(struct repli_fetch *f)
     f->move = NULL;
     f->salvage_count = 0;
     f->each_dc = f->is_splittable = false;
+
     reset_idle_buf(&f->page);
     reset_idle_buf(&f->merged);
     reset_idle_buf(&f->horizon);
     reset_idle_buf(&f->row_keys);
+
     if (f->is_stepping)
         return; /* fetch_step() adds it to the free list before returning */
     f->next = f->repl->reads->fetches;
@@ -126,6 +131,7 @@ void repli_fetch_release(struct repli_fetch *f)
 void repli_fetches_free(struct repl *repl)
 {
     struct repli_reads *reads = repl->reads;
+
     while (reads->fetches) {
         struct repli_fetch *f = reads->fetches;
         reads->fetches = f->next;
@@ -140,6 +146,7 @@ void repli_fetches_free(struct repl *repl)
         free(f->columns);
         free(f);
     }
+
     while (reads->contacts) {
         struct repli_contact *c = reads->contacts;
         reads->contacts = c->next;

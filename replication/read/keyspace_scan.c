@@ -108,8 +108,10 @@ void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const c
 {
     base_trace(scan->repl->ports.log, "scan of keyspace %.*s: %s: %s",
                BASE_SLICE_ARG(scan->keyspace), base_err_describe(rc), text);
+
     if (scan->skipped && evade_failure(scan, rc, text))
         return;
+
     end_read(scan);
     scan->failure = rc;
     /* BUSY does not count as an attempt, because a replica that is restoring lost data will
@@ -119,10 +121,12 @@ void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const c
         base_logf(scan->repl->ports.log, BASE_LOG_WARN,
                   "cannot fetch keyspace %.*s from its replicas, retrying: %s",
                   BASE_SLICE_ARG(scan->keyspace), text);
+
     if (rc != BASE_E_BUSY && scan->tries == scan->tries_max) {
         scan->ended(scan, rc);
         return;
     }
+
     uint64_t wait = scan->retry_ns ? scan->retry_ns : RETRY_NS;
     repli_timer_start(scan->repl, &scan->timer, on_retry_timer, wait);
     scan->retry_ns = wait * 2 < RETRY_MAX_NS ? wait * 2 : RETRY_MAX_NS;
@@ -167,6 +171,7 @@ void repli_keyspace_scan_run(struct repli_keyspace_scan *scan)
     struct repl *repl = scan->repl;
     const struct model_table *table =
         scan->in_table ? model_schema_table_by_id(repl->schema, scan->table_id) : NULL;
+
     if (!table) {
         table = next_table(scan);
         scan->table_after = scan->after;
@@ -177,9 +182,11 @@ void repli_keyspace_scan_run(struct repli_keyspace_scan *scan)
         scan->ended(scan, BASE_OK);
         return;
     }
+
     scan->schema = model_schema_acquire(repl->schema);
     scan->table = table;
     scan->table_id = table->id;
+
     scan->cmd = MODEL_READ_INIT;
     scan->cmd.table_id = table->id;
     scan->cmd.token_after = scan->table_after;
@@ -188,12 +195,14 @@ void repli_keyspace_scan_run(struct repli_keyspace_scan *scan)
         scan->cmd.token_upto = (int64_t)((uint64_t)scan->table_after + scan->span);
     scan->cmd.slices = model_slices_all;
     scan->cmd.now_s = repli_now_s(repl);
+
     scan->read =
         (struct repl_read){.cmd = &scan->cmd, .table = table, .done = on_page_done, .ctx = scan};
     if (scan->tries > 1 && scan->failure == BASE_E_TIMEOUT) /* a large row may need longer */
         scan->read.timeout_ns =
             repl->config.range_timeout_ns
             << (scan->tries <= TIMEOUT_DOUBLINGS_MAX ? scan->tries - 1 : TIMEOUT_DOUBLINGS_MAX);
+
     scan->prepare(scan);
     scan->is_open = true;
     repl_read_start(repl, &scan->read);
@@ -205,12 +214,15 @@ int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
 {
     size_t count = 0;
     struct model_page_end end;
+
     base_buf_reset(group);
     if (!model_page_check(scan->read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");
+
     /* The mutations are what read repair would send to a replica that has no rows. */
     BASE_TRY(
         repli_diff_page(scan->table->id, false, scan->read.page, NULL, NULL, group, &count, err));
+
     *op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
         .group = base_buf_view(group),

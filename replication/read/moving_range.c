@@ -72,13 +72,16 @@ static bool is_wanted(const struct repli_fetch *f, uint16_t member)
     const struct ring_set *to = &f->move->to;
     const struct base_slice dc = members[member].dc;
     unsigned count = 0, covered = 0;
+
     if (has_result(f, member) || members[member].excluded ||
         (f->is_local && !base_slice_equal(dc, f->repl->config.dc)))
         return false;
+
     /* An excluded member acknowledges writes, so it stands in for one that cannot respond. */
     const struct repli_contact *c = find_contact(f, member);
     const bool is_unavailable =
         c ? c->state == REPLI_CONTACT_FAILED : !repl_is_alive(f->repl, members[member].host_id);
+
     for (uint16_t i = 0; i < to->count; i++) {
         if (f->covers_by_dc && !base_slice_equal(members[to->members[i]].dc, dc))
             continue;
@@ -86,6 +89,7 @@ static bool is_wanted(const struct repli_fetch *f, uint16_t member)
         covered +=
             has_result(f, to->members[i]) || (is_unavailable && members[to->members[i]].excluded);
     }
+
     return 2 * covered < count;
 }
 

@@ -105,6 +105,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
     struct repli_range *range = calloc(1, sizeof *range);
     if (!range)
         return NULL;
+
     *range = (struct repli_range){
         .repl = repl,
         .read = read,
@@ -120,6 +121,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .index_choice = SIZE_MAX,
         .rows_min = 1,
     };
+
     base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
     base_buf_init(&range->end.keys, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     skip_unlisted_tokens(range);
@@ -340,11 +342,13 @@ static void on_slot_fetched(struct repli_fetch *f)
 {
     struct slot *slot = f->ctx;
     struct repli_range *range = slot->range;
+
     BASE_ASSERT(slot->state == SLOT_REQUESTED && range->in_flight > 0);
     range->index_choice = f->index_choice;
     range->in_flight--;
     slot->state =
         f->rc == BASE_OK && repli_rank_accept_page(f, &slot->rank_count) ? SLOT_READY : SLOT_IDLE;
+
     if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_uncombined) {
         /* A replica is slow, or has lost data in this subrange. A slot that combines several ranges
          * has as candidates only the replicas common to all of them, which may leave no substitute.
@@ -364,6 +368,7 @@ static void on_slot_fetched(struct repli_fetch *f)
             return;
         }
     }
+
     range_step(range);
 }
 
@@ -389,6 +394,7 @@ static int start_slot_fetch(struct slot *slot)
     struct repli_fetch *f = slot->fetch;
     uint64_t bytes = get_page_bytes(range);
     int64_t upto = slot->upto;
+
     int rc = plan_slot(slot);
     if (rc != BASE_OK) {
         range->result.err = range->result.outcome.err;
@@ -396,6 +402,7 @@ static int start_slot_fetch(struct slot *slot)
     }
     if (slot->upto < upto && !queue_remainder(slot, upto))
         return base_err_no_memory(&range->result.err, "read");
+
     f->table = range->table;
     f->request = (struct model_command){
         .cmd = *range->cmd,
@@ -405,6 +412,7 @@ static int start_slot_fetch(struct slot *slot)
                    model_page_counts_static_only(range->cmd)},
         .skip_paxos_wait = f->skips_paxos_wait,
     };
+
     f->request.cmd.token_after = slot->after;
     f->request.cmd.token_upto = slot->upto;
     repli_rank_prepare_fetch(f, slot->rank_count);
@@ -413,6 +421,7 @@ static int start_slot_fetch(struct slot *slot)
     f->request.after_pkey = slot->position.pkey;
     f->request.after_ckey = slot->position.ckey;
     f->request.rows_before = slot->rows_before;
+
     f->deadline_ns = range->deadline_ns;
     f->lane = REPL_LANE_BULK;
     f->copies = range->read->copies;
@@ -420,6 +429,7 @@ static int start_slot_fetch(struct slot *slot)
     f->memory = range->memory;
     f->done = on_slot_fetched;
     f->ctx = slot;
+
     slot->state = SLOT_REQUESTED;
     slot->is_uncombined = range->avoids_combining;
     range->in_flight++;
@@ -505,10 +515,12 @@ static void emit_head_slot(struct repli_range *range)
     struct model_page_end end = f->end;
     int rc = save_page_end_after_slot(range, slot, &end);
     bool ended_early = end.more;
+
     slot->rows += end.rows;
     slot->bytes += end.body_len;
     if (ended_early)
         range->rows_min = repli_grow_row_limit(f, range->rows_min);
+
     if (rc == BASE_OK && ended_early)
         rc = set_slot_position(slot, &end);
     if (rc == BASE_OK)
@@ -518,6 +530,7 @@ static void emit_head_slot(struct repli_range *range)
         page_end(range, rc, false);
         return;
     }
+
     range->result.rows += end.rows;
     range->result.block_rows += end.block_rows;
     if (!ended_early) {
@@ -526,6 +539,8 @@ static void emit_head_slot(struct repli_range *range)
         update_concurrency(range, slot);
         slot_free(slot);
     }
+
+    /* More slots are added to the page until it is full or half of its time has passed. */
     uint64_t now = repli_now(range->repl);
     bool late = now - range->began_ns >= (range->deadline_ns - range->began_ns) / 2;
     bool more = range->head || !range->is_fully_queued;
@@ -572,22 +587,27 @@ static void range_step(struct repli_range *range)
     range->needs_step = true;
     if (range->is_stepping)
         return;
+
     range->is_stepping = true;
     while (range->needs_step && range->is_page_in_progress) {
         range->needs_step = false;
         while (range->is_page_in_progress && range->head && range->head->state == SLOT_READY)
             emit_head_slot(range);
+
         if (range->needs_step || !range->is_page_in_progress)
             continue;
+
         if (!range->head && range->is_fully_queued) {
             /* The range is exhausted or was empty, so this is the last page. */
             page_finish(range, false, 0);
             continue;
         }
+
         int rc = start_more_fetches(range);
         if (rc != BASE_OK && range->is_page_in_progress)
             page_fail(range, rc);
     }
+
     range->is_stepping = false;
     if (range->is_free_deferred)
         repli_range_free(range);

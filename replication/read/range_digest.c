@@ -62,6 +62,7 @@ bool repli_compare_next(struct repli_fetch *f)
     struct model_read *cmd = &f->request.cmd;
     uint64_t after = (uint64_t)cmd->token_after, span = (uint64_t)cmd->token_upto - after,
              i = find_first_difference(f);
+
     f->request.subrange_digests = false;
     /* No subrange differs, so the mismatch cannot be narrowed down: the replicas have converged
      * since the first digests, or two partitions share a token. Restore the original request. */
@@ -71,14 +72,17 @@ bool repli_compare_next(struct repli_fetch *f)
         f->narrowed = false;
         return false;
     }
+
     f->narrowed = true;
     f->equal_bytes += f->compared_bytes * i / MODEL_PAGE_SUBRANGES;
     f->compared_bytes /= MODEL_PAGE_SUBRANGES;
     cmd->token_after = (int64_t)(after + model_page_subrange_offset(span, i));
+
     if (f->compared_bytes > f->repair_bytes &&
         request_subranges(f, cmd->token_after,
                           (int64_t)(after + model_page_subrange_offset(span, i + 1))))
         return true;
+
     f->request.limits.bytes_max = f->repair_bytes; /* the page may extend into later subranges */
     return false;
 }

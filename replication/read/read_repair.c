@@ -79,6 +79,7 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
 {
     struct model_row row, on_replica;
     size_t start = out->len;
+
     if (!merged.len || base_slice_equal(merged, replica_version))
         return BASE_OK;
     if (!replica_version.len)
@@ -87,9 +88,11 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
         return BASE_E_CORRUPT;
     if (!base_slice_equal(row.originals, on_replica.originals))
         return base_buf_put_slice(out, merged);
+
     struct model_row_builder b;
     bool any = false;
     BASE_TRY(model_row_begin(&b, out, row.row_ts));
+
     if ((row.flags & MODEL_ROW_LIVENESS) && !is_same_liveness(&row, &on_replica)) {
         any = true;
         BASE_TRY(model_row_put_liveness(&b, row.ttl, row.expires_s));
@@ -99,8 +102,11 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
         any = true;
         BASE_TRY(model_row_put_deletion(&b, row.deletion));
     }
+
     BASE_TRY(model_row_put_originals(&b, row.originals));
     BASE_TRY(put_lacking_cells(&b, &row, &on_replica, &any));
+
+    /* If nothing is lacking, or the row must be sent whole, the row that was begun is discarded. */
     if (any && !has_view_liveness_cell(&row)) {
         model_row_end(&b);
         return BASE_OK;
@@ -164,6 +170,7 @@ static int track_missing_tombstone(struct difference *d, struct base_slice at)
         supersedes(d->merged.open, on_replica) ? d->merged.open : MODEL_DELETION_NONE;
     if (model_deletion_equal(missing_tombstone, d->missing_tombstone))
         return BASE_OK;
+
     struct base_slice here;
     int rc = base_arena_copy(&d->arena, at, &here);
     if (rc == BASE_OK && !model_deletion_is_none(d->missing_tombstone)) {
@@ -172,6 +179,7 @@ static int track_missing_tombstone(struct difference *d, struct base_slice at)
                                              d->missing_tombstone};
         rc = base_buf_put(&d->ranges, &range, sizeof range);
     }
+
     d->missing_tombstone = missing_tombstone;
     d->missing_since = here;
     return rc;
@@ -247,8 +255,10 @@ static int put_partition(struct difference *d, struct model_deletion deletion,
     const struct model_range_deletion *ranges = (const void *)d->ranges.data;
     size_t n = d->missing_rows.len / sizeof *missing_rows,
            range_count = d->ranges.len / sizeof *ranges;
+
     if (model_deletion_is_none(deletion) && !static_row.len && !n && !range_count)
         return BASE_OK;
+
     struct model_mutation_row_part *rows = base_arena_alloc(&d->arena, (n + 1) * sizeof *rows);
     if (!rows)
         return BASE_E_NOMEM;
@@ -257,6 +267,7 @@ static int put_partition(struct difference *d, struct model_deletion deletion,
         rows[i] = (struct model_mutation_row_part){
             missing_row->ckey, base_slice(d->rows.data + missing_row->at, missing_row->len)};
     }
+
     ++*count;
     return model_mutation_put(out, d->table_id, d->merged.partition.pkey, deletion, static_row,
                               ranges, range_count, rows, n);
@@ -293,11 +304,13 @@ int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
                            .merged = {.source = merged},
                            .replica_version = {.source = replica_version},
                            .err = err};
+
     base_arena_init(&d.arena);
     base_buf_init(&d.ranges, REPLI_BODY_SIZE_MAX);
     base_buf_init(&d.missing_rows, REPLI_BODY_SIZE_MAX);
     base_buf_init(&d.rows, REPLI_BODY_SIZE_MAX);
     *count = 0;
+
     struct side *m = &d.merged, *t = &d.replica_version;
     int rc = t->source->ops->partition(t->source, &t->partition, err);
     while (rc == BASE_OK &&
@@ -311,6 +324,7 @@ int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
         if (rc == BASE_OK)
             rc = diff_partition(&d, out, count);
     }
+
     m->source->ops->close(m->source);
     t->source->ops->close(t->source);
     base_arena_fini(&d.arena);
@@ -372,6 +386,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
     struct model_source **sources = calloc(f->member_count, sizeof *sources);
     size_t opened = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read repair");
+
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
         if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_LOCAL)))
             continue;
@@ -379,6 +394,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
                                     err);
         opened += rc == BASE_OK;
     }
+
     struct model_merge_options options = {
         .reversed = cmd->reversed,
         .keep_tombstones = true,
@@ -392,6 +408,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
         for (size_t i = 0; i < opened; i++)
             sources[i]->ops->close(sources[i]);
     }
+
     free(sources);
     return rc;
 }
@@ -403,9 +420,11 @@ static int write_merged(struct repli_fetch *f, struct model_source *source,
     const struct model_read *cmd = &f->request.cmd;
     struct model_page_limits limits = MODEL_PAGE_LIMITS_NONE;
     struct model_page_writer w;
+
     limits.count_static_only = f->request.limits.count_static_only;
     /* The replicas' rows are merged now, so the per-partition limit can be applied. */
     limits.partition_rows_max = f->partition_rows_max;
+
     base_buf_reset(&f->merged);
     model_page_begin(&w, cmd->reversed, cmd->now_s, f->request.gc_before_s, &limits, &f->merged);
     int rc = model_page_add(&w, source, f->request.after_pkey, f->request.rows_before, err);
@@ -413,6 +432,7 @@ static int write_merged(struct repli_fetch *f, struct model_source *source,
         rc = model_page_finish(&w, end, err);
     else
         model_page_abandon(&w);
+
     if (rc == BASE_OK && !model_page_check(base_buf_view(&f->merged), cmd->reversed, &f->end))
         rc = base_err_set(err, BASE_E_CORRUPT,
                           "read repair: merging the replicas' pages produced an invalid page");

@@ -197,6 +197,7 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
     struct model_mutation m;
     struct base_buf row;
     int rc = BASE_OK;
+
     base_buf_init(&row, REPLI_BODY_SIZE_MAX);
     while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         struct base_slice ckey = {0}, encoded = m.static_row;
@@ -213,6 +214,7 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
         } while (rc == BASE_OK && m.row_count-- &&
                  model_mutation_next_row(&m.rows, &ckey, &encoded));
     }
+
     base_buf_fini(&row);
     return rc;
 }
@@ -262,11 +264,13 @@ static void on_page_written(struct repl_store_op *op)
     const struct model_page_end *end = &r->fetch->end;
     const uint64_t rate = r->repl->config.stream_bytes_s;
     const bool has_unfenced = r->fenced_count < r->source_count;
+
     if (op->rc != BASE_OK) {
         r->result.err = op->err;
         finish(r, op->rc);
         return;
     }
+
     if (!end->more) {
         r->is_fetched = true;
         if (has_unfenced)
@@ -275,10 +279,12 @@ static void on_page_written(struct repl_store_op *op)
             query_fences(r);
         return;
     }
+
     /* The partition at the end of the page may continue. */
     r->after = model_token_get(end->pkey.data) - 1;
     if (has_unfenced && r->after >= model_key_bound_get_token(&r->keys.first))
         record_progress(r, model_key_bound_end_token(r->after));
+
     if (repli_position_set(&r->position, end->pkey, end->ckey) != BASE_OK)
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
     else
@@ -304,6 +310,7 @@ static void write_page(struct repli_fetch *f)
 {
     struct repli_refetch *r = f->ctx;
     struct repl *repl = r->repl;
+
     if (f->rc != BASE_OK) {
         r->result.err = f->err;
         finish(r, f->rc);
@@ -313,6 +320,7 @@ static void write_page(struct repli_fetch *f)
         repli_timer_start(r->repl, &r->timer, fetch_page, repl->config.write_timeout_ns);
         return;
     }
+
     r->write = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
         .done = on_page_written,
@@ -325,6 +333,7 @@ static void write_page(struct repli_fetch *f)
         .timeout_ns = repl->config.range_timeout_ns,
         .ctx = r,
     };
+
     if (r->group.len == 0 || repli_store_submit(repl, &r->write) == REPL_DONE)
         on_page_written(&r->write);
 }
@@ -346,21 +355,26 @@ static bool set_members(struct repli_refetch *r, struct repli_fetch *f)
 static void fetch_page(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_refetch *r = BASE_CONTAINER(timer, struct repli_refetch, timer);
+
     if (!check_plan(r))
         return;
+
     struct repli_fetch *f = r->fetch ? r->fetch : (r->fetch = repli_fetch_acquire(repl));
     if (!f || !set_members(r, f)) {
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
         return;
     }
+
     base_buf_reset(&r->group);
     r->lacking_len = r->lacking_count = r->deletion_count = 0;
+
     f->table = r->table;
     f->request = (struct model_command){.cmd = MODEL_READ_INIT, .limits = MODEL_PAGE_LIMITS_NONE};
     f->request.cmd.table_id = r->table_id;
     f->request.cmd.token_after = r->after;
     f->request.cmd.token_upto = r->upto;
     f->request.cmd.slices = model_slices_all;
+
     /* Do not wait for values that Paxos has accepted but not yet written; their acceptors complete
      * those rounds anyway. Waiting could deadlock: the write of such a value may be refused until
      * this range is restored, and restoring it needs this read. */
@@ -370,6 +384,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
         repl->config.page_size_bytes < PAGE_BYTES ? repl->config.page_size_bytes : PAGE_BYTES;
     f->request.after_pkey = r->position.pkey;
     f->request.after_ckey = r->position.ckey;
+
     f->repaired_s = r->placement->repaired_s;
     f->deadline_ns = repli_now(repl) + repl->config.range_timeout_ns;
     f->lane = REPL_LANE_BULK;
@@ -379,6 +394,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     f->compare = compare_pages;
     f->done = write_page;
     f->ctx = r;
+
     repli_fetch_start(f);
 }
 
@@ -445,20 +461,24 @@ static void compare_losses(struct repli_refetch *r)
 static int decode_fences(struct repli_refetch *r, struct source *source, struct base_slice body)
 {
     struct model_key_bound same_upto;
+
     if (body.len != FENCES_REPLY_LEN)
         return BASE_E_CORRUPT;
     const int64_t last = (int64_t)base_get_le64(body.data + 1);
     const bool is_fenced = body.data[0], has_lost = body.data[9];
     memcpy(same_upto.bytes, body.data + 10, sizeof same_upto.bytes);
+
     if (last < model_key_bound_get_token(&r->keys.first) ||
         model_key_bound_compare(&same_upto, &r->keys.first) < 0)
         return BASE_E_CORRUPT;
+
     if (!r->is_fetched) {
         source->is_fenced = is_fenced;
         source->has_lost = has_lost;
         r->fenced_count += is_fenced;
         limit_segment(r, last);
     }
+
     if (!r->is_fetched || model_key_bound_compare(&same_upto, &source->same_upto) < 0)
         source->same_upto = same_upto;
     return has_lost == source->has_lost ? BASE_OK : BASE_E_STALE;
@@ -530,6 +550,7 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
         finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the table is not in the schema"));
         return;
     }
+
     const struct ring_placement *placement = repli_placement(repl, r->table->keyspace);
     if (placement) {
         r->placement = ring_placement_acquire((struct ring_placement *)placement);
@@ -537,6 +558,7 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
         limit_segment(r, r->range->upto);
         r->sources = calloc(r->range->read.count + 1u, sizeof *r->sources);
     }
+
     if (!r->sources)
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
     else if (!ring_set_has(&r->range->write, repli_self_index(repl)))

@@ -138,11 +138,13 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
 {
     const struct model_read *cmd = &r->request.cmd;
     const struct model_table *table = model_schema_table_by_id(repl->schema, cmd->table_id);
+
     if (r->in && r->in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(&r->err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
     if (r->in && repli_check_purge_horizon(repl, r->in->message.epoch, &r->err) != BASE_OK)
         return BASE_E_STALE;
+
     if (!table)
         return base_err_set(&r->err, BASE_E_STALE, "the table no longer exists");
     const struct ring_placement *placement = repli_placement(repl, table->keyspace);
@@ -150,6 +152,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return base_err_set(&r->err, BASE_E_NOMEM,
                             "compute the placement of keyspace %.*s: out of memory",
                             BASE_SLICE_ARG(table->keyspace));
+
     if (r->request.truncated_us != table->truncated_us)
         return base_err_set(&r->err, BASE_E_STALE, "table %.*s.%.*s was truncated",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
@@ -157,6 +160,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+
     r->placement_epoch = repl->ring->placement_epoch;
     r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);
     return r->request.by_index || r->request.rank.count ? admit_index(repl, r, table) : BASE_OK;
@@ -268,8 +272,10 @@ static void take_store_result(struct repli_replica_read *r)
 static bool continue_counting(struct repli_replica_read *r)
 {
     size_t count = r->request.index_count;
+
     if (r->rc != BASE_OK)
         return true;
+
     if (!r->op.cmd) {
         r->op = (struct repl_store_op){
             .kind = REPL_STORE_COUNT,
@@ -285,6 +291,7 @@ static bool continue_counting(struct repli_replica_read *r)
             return true;
         }
     }
+
     for (size_t i = 0; i < count && r->rc == BASE_OK; i++)
         r->rc = base_buf_put_varint(&r->page, r->counts[i]);
     if (r->rc != BASE_OK)
@@ -302,6 +309,7 @@ static bool continue_read(struct repli_replica_read *r)
         const struct model_read *last = r->op.cmd;
         if (r->rc != BASE_OK || !r->writing || (last == &r->range) || (last && !r->has_range))
             return true;
+
         r->op = (struct repl_store_op){
             .kind = REPL_STORE_READ,
             .done = on_store_done,
@@ -338,6 +346,7 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
      * this node no longer owns. */
     if (r->rc == BASE_OK && r->placement_epoch < repl->ring->placement_epoch)
         r->rc = base_err_set(&r->err, BASE_E_STALE, "range ownership changed during the request");
+
     if (repli_is_expired(repl, in)) {
         repli_drop_expired(repl, in);
     } else if (r->rc != BASE_OK) {
@@ -349,6 +358,7 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
                     r->request.digest ? base_slice(r->digest, sizeof r->digest)
                                       : base_buf_view(&r->page));
     }
+
     repli_release_admission(repl, ADMIT_BYTES);
     repli_replica_read_release(repl, r);
 }
@@ -535,12 +545,14 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         repli_drop_expired(repl, in);
         return;
     }
+
     if (in->message.verb == REPL_VERB_COPY &&
         (repl->writes_before_move > 0 || repl->paxos_hooks->has_unresolved_before_move(repl) ||
          is_copy_throttled(repl, in))) {
         defer_copy(repl, in);
         return;
     }
+
     if (!repli_admit(repl, ADMIT_BYTES)) {
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight");
         return;
@@ -551,6 +563,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         repli_refuse(repl, in, BASE_E_NOMEM, "read: out of memory");
         return;
     }
+
     r->in = in;
     r->salvage = in->message.verb == REPL_VERB_SALVAGE;
     r->rc = prepare_read(repl, r, in->message.body);

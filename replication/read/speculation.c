@@ -27,14 +27,18 @@ uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_sli
                                         uint64_t timeout_ns)
 {
     char text[64];
+
     if (option.len == 0)
         option = BASE_SLICE_LIT("99p");
     if (option.len >= sizeof text)
         return UINT64_MAX;
     memcpy(text, option.data, option.len);
     text[option.len] = 0;
+
     if (base_slice_equal_nocase(option, BASE_SLICE_LIT("ALWAYS")))
         return 0;
+
+    /* MIN(a,b) and MAX(a,b) combine two delays. */
     bool is_min =
         option.len > 4 && base_slice_equal_nocase(base_slice(text, 4), BASE_SLICE_LIT("MIN("));
     bool is_max =
@@ -42,6 +46,7 @@ uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_sli
     char *comma = strchr(text, ','), *close = strchr(text, ')');
     if (!(is_min || is_max) || !comma || !close || close < comma)
         return parse_delay(repl, text, timeout_ns); /* NONE, NEVER and unknown values mean never */
+
     *comma = *close = 0;
     uint64_t a = parse_delay(repl, text + 4, timeout_ns),
              b = parse_delay(repl, comma + 1, timeout_ns);

@@ -99,19 +99,23 @@ static int list_candidates(struct repli_survey *s)
 {
     struct model_top keys = {.count_max = UINT64_MAX, .bytes_max = SIZE_MAX};
     int rc = BASE_OK;
+
     model_top_sort(&s->candidates);
     for (size_t i = 0; rc == BASE_OK && i < s->candidates.count; i++) {
         const struct base_slice key = s->candidates.entries[i]->key;
         const struct base_slice rank = {key.data, MODEL_RANK_DISTANCE_LEN};
+
         if (i && base_slice_equal(key, s->candidates.entries[i - 1]->key))
             continue;
         if (s->horizon.len &&
             !(s->read->cmd->rank->keeps_ties && base_slice_equal(rank, s->horizon)))
             break;
+
         rc = model_top_add(&keys, base_slice(key.data + rank.len, key.len - rank.len), NULL);
         if (keys.count == s->count)
             s->horizon = rank;
     }
+
     if (rc == BASE_OK)
         rc = model_top_put_row_keys(&keys, &s->row_keys);
     model_top_clear(&keys);
@@ -134,6 +138,7 @@ static void read_candidates(struct repli_survey *s)
             .cmd = cmd, .table = s->read->table, .consistency = s->read->consistency};
         s->range = repli_range_new(s->repl, &s->read_by_key, NULL, on_candidates_read, s);
     }
+
     if (s->range)
         repli_range_page(s->range, UINT64_MAX, UINT64_MAX, s->deadline_ns);
     else
@@ -159,6 +164,7 @@ static void search_node(struct repli_survey *s, struct repli_fetch *f)
     const struct repl_read *read = s->read;
     const uint64_t now = repli_now(s->repl), left = s->deadline_ns > now ? s->deadline_ns - now : 0;
     const bool is_approximate = model_order_is_approximate(&read->cmd->rank->order);
+
     f->table = read->table;
     f->request = (struct model_command){
         .cmd = *read->cmd,
@@ -166,11 +172,13 @@ static void search_node(struct repli_survey *s, struct repli_fetch *f)
         .skip_paxos_wait = f->skips_paxos_wait,
         .is_survey = true,
     };
+
     f->request.cmd.columns = &read->cmd->rank->order.column;
     f->request.cmd.column_count = 1;
     f->required = 1;
     model_command_set_rank(&f->request, s->count);
     repli_choose_page_form(f);
+
     f->index_choice = SIZE_MAX;
     f->deadline_ns = now + left / (is_approximate ? APPROXIMATE_TIME_DIVISOR : EXACT_TIME_DIVISOR);
     f->lane = REPL_LANE_BULK;
@@ -178,6 +186,7 @@ static void search_node(struct repli_survey *s, struct repli_fetch *f)
     f->repair_bytes = 0;
     f->done = on_node_searched;
     f->ctx = s;
+
     repli_fetch_start(f);
 }
 
@@ -223,10 +232,12 @@ static bool choose_nodes(struct repli_survey *s, struct repli_fetch *plan)
     struct repli_requirement need;
     struct repl_outcome outcome = {0};
     bool is_split = false;
+
     if (s->count > MODEL_RANK_COUNT_MAX || cmd->token_after >= cmd->token_upto ||
         repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, NULL) !=
             BASE_OK)
         return false;
+
     for (const struct ring_range *at = ring_placement_find(placement, cmd->token_after + 1);;
          at++) {
         const unsigned required = repli_count_required_for_read(s->repl, &need, placement, at);
@@ -245,8 +256,10 @@ void repli_survey_start(struct repli_survey *s, uint64_t deadline_ns)
     BASE_ASSERT(s->pending == 0);
     reset(s);
     s->deadline_ns = deadline_ns;
+
     s->member_count = s->repl->ring->member_count;
     s->fetches = calloc(s->member_count, sizeof *s->fetches);
+
     struct repli_fetch *plan = s->fetches ? repli_fetch_acquire(s->repl) : NULL;
     const bool is_planned = plan && choose_nodes(s, plan);
     if (plan)
@@ -255,6 +268,7 @@ void repli_survey_start(struct repli_survey *s, uint64_t deadline_ns)
         s->done(s->ctx, NULL);
         return;
     }
+
     s->pending++; /* a fetch that completes at once must not end the survey within the loop */
     for (size_t i = 0; i < s->member_count; i++)
         if (s->fetches[i])

@@ -91,17 +91,21 @@ static void format_down_members(const struct repl *repl, char *out, size_t size)
 static void on_repair_done(struct repl_repair *repair)
 {
     struct repl *repl = repair->ctx;
+
     if (repair->outcome.rc == BASE_OK) {
         report_repair(repl);
         return;
     }
+
     repl->repairs->auto_repair_running = false;
     if (repl->closing)
         return;
+
     base_logf(repl->ports.log, BASE_LOG_INFO,
               "repair: repaired %llu of %llu ranges, the rest will be retried later: %s",
               (unsigned long long)repair->ranges_done, (unsigned long long)repair->ranges,
               repair->outcome.err.text);
+
     char absent[256];
     format_down_members(repl, absent, sizeof absent);
     if (*absent)
@@ -110,6 +114,7 @@ static void on_repair_done(struct repl_repair *repair)
                   "%s. For a long outage, use repair --without HOST; for a permanently lost node, "
                   "use removenode or --replace",
                   absent);
+
     schedule_run(repl);
 }
 
@@ -140,6 +145,7 @@ static void schedule_run(struct repl *repl)
     uint64_t interval = repl->config.repair_interval_ns,
              jitter = START_JITTER_NS < interval / 4 ? START_JITTER_NS : interval / 4;
     int self = repli_self_index(repl);
+
     if (subsystem->auto_repair_running || !interval || repl->closing || repl->draining ||
         !repl->started)
         return;
@@ -148,6 +154,8 @@ static void schedule_run(struct repl *repl)
         repli_timer_disarm(repl, &subsystem->auto_repair_timer);
         return;
     }
+
+    /* The next run is due one interval after the last repair, plus a random delay. */
     int64_t age_s = repli_now_s(repl) - LATE_DELETION_S - repl->ring->members[self].repaired_s;
     uint64_t age = age_s > 0 ? (uint64_t)age_s * NS_PER_S : 0,
              left = age < interval ? interval - age : 0;

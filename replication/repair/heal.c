@@ -78,9 +78,11 @@ static void postpone_fence(struct repl *repl, struct repli_fence *fence, bool is
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, fence->range.table_id);
     const uint64_t wait_ns = RETRY_NS << (fence->failures < 16 ? fence->failures : 16);
+
     fence->retry_ns = repli_now(repl) + (wait_ns < RETRY_MAX_NS ? wait_ns : RETRY_MAX_NS);
     fence->failures++;
     base_trace(repl->ports.log, "fence %" PRIu64 " is deferred: %s", fence->range.id, cause);
+
     if (!table || (!is_blocked && fence->failures < FAILURES_UNTIL_BLOCKED))
         return;
     /* Anybody can read a degraded state. The tokens of a fence are hashes of stored keys, and
@@ -89,6 +91,7 @@ static void postpone_fence(struct repl *repl, struct repli_fence *fence, bool is
                  "table %.*s.%.*s: cannot refetch a fenced range%s; the node's log has the cause",
                  BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
                  needs_scrub ? ", and retrying will not help" : " yet");
+
     if (!fence->is_blocked)
         base_logf(repl->ports.log, needs_scrub ? BASE_LOG_ERROR : BASE_LOG_WARN,
                   "table %.*s.%.*s: cannot refetch tokens [%" PRId64 ", %" PRId64 "]: %s; %s",
@@ -121,6 +124,7 @@ static void add_availability(struct repl *repl, const struct ring_placement *pla
             others += member != self;
             alive += member != self && repl_is_alive(repl, repl->ring->members[member].host_id);
         }
+
         if (ring_set_has(&range->write, self)) {
             availability->is_salvage_useful |=
                 alive > 0 || repli_can_move_inherit_fences(range->move);
@@ -213,11 +217,14 @@ static void end_refetch(struct repl *repl, const struct repli_refetch_result *re
 {
     struct repli_heal *heal = repl->heal;
     struct repli_fence *fence = repli_fence_find(repl, heal->current.id);
+
     heal->refetch = NULL;
     heal->is_busy = false;
     schedule_step(repl);
+
     if (!fence)
         return;
+
     if (result->has_advanced && !result->is_lost)
         mark_keys_restored(fence, &result->last);
     if (result->is_lost) {
@@ -255,6 +262,7 @@ static void end_clear(struct repl_store_op *op)
     const struct repl_fence *range = &heal->current;
     const struct model_table *table = model_schema_table_by_id(repl->schema, range->table_id);
     const char *consequence = get_loss_consequence(range->table_id);
+
     heal->is_busy = false;
     repl->stats.fences_healed += op->rc == BASE_OK;
     if (op->rc == BASE_OK && table)
@@ -265,6 +273,7 @@ static void end_clear(struct repl_store_op *op)
                   model_key_bound_get_token(&range->keys.last));
     else if (op->rc == BASE_OK && consequence)
         base_logf(repl->ports.log, BASE_LOG_WARN, "an SSTable was corrupt: %s", consequence);
+
     repli_fences_refresh(repl);
     struct repli_fence *fence = repli_fence_find(repl, range->id);
     if (fence && op->rc == BASE_E_LIMIT) { /* The fence cannot be split at present. */
@@ -273,6 +282,7 @@ static void end_clear(struct repl_store_op *op)
     }
     if (fence)
         postpone_fence(repl, fence, false, false, op->err.text);
+
     schedule_step(repl);
 }
 
@@ -305,16 +315,19 @@ static bool can_advance_fence(const struct repl *repl, const struct repli_fence 
 static void take_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_fence *next = NULL;
+
     for (size_t i = 0; i < repl->fence_count; i++)
         if (can_advance_fence(repl, &repl->fences[i]) &&
             (!next || repl->fences[i].retry_ns < next->retry_ns))
             next = &repl->fences[i];
     if (!next || repl->draining)
         return;
+
     if (next->retry_ns > repli_now(repl)) {
         repli_timer_arm(repl, timer, next->retry_ns);
         return;
     }
+
     if (next->range.is_pending)
         request_salvage(repl, next, model_schema_table_by_id(repl->schema, next->range.table_id));
     else if (next->is_released || get_loss_consequence(next->range.table_id))

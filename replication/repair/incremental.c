@@ -181,8 +181,10 @@ void repli_incremental_sync(struct repli_incremental *session)
 void repli_incremental_end(struct repli_incremental *session, repli_incremental_put put, void *ctx)
 {
     struct base_buf body;
+
     base_buf_init(&body, BODY_MAX);
     step_begin(session, REPLI_INCREMENTAL_END);
+
     for (size_t i = 0; i < session->member_count; i++) {
         struct repli_incremental_member *m = session->members[i];
         base_buf_reset(&body);
@@ -193,10 +195,12 @@ void repli_incremental_end(struct repli_incremental *session, repli_incremental_
         base_buf_add_varint(&body, m->mark.place);
         if (base_buf_end(&body) != BASE_OK || !m->has_watermark)
             continue;
+
         size_t head = body.len;
         if (put(ctx, i, &body) == BASE_OK && body.len > head)
             send_step(session, m, base_buf_view(&body));
     }
+
     base_buf_fini(&body);
     count_response(session);
 }

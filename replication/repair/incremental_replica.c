@@ -48,14 +48,18 @@ static int decode_repaired_ranges(struct base_reader *in, struct base_arena *are
                                   struct model_repaired *out)
 {
     uint64_t tables, count, bound;
+
     if (!base_get_varint(in, &tables) || !decode_table_ids(in, tables, &out->tables))
         return BASE_E_CORRUPT;
     out->table_count = (size_t)tables;
+
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / 16)
         return BASE_E_CORRUPT;
     int64_t *bounds = base_arena_alloc(arena, 2 * ((size_t)count + 1) * sizeof *bounds);
     if (!bounds)
         return BASE_E_NOMEM;
+
+    /* The bounds alternate between start and end. Ranges may touch, but none may be empty. */
     for (size_t i = 0; i < 2 * count; i++) {
         if (!base_get_u64le(in, &bound))
             return BASE_E_CORRUPT;
@@ -63,6 +67,7 @@ static int decode_repaired_ranges(struct base_reader *in, struct base_arena *are
         if (i && (i % 2 ? bounds[i - 1] >= bounds[i] : bounds[i - 1] > bounds[i]))
             return BASE_E_CORRUPT;
     }
+
     out->bounds = bounds;
     out->count = (size_t)count;
     return BASE_OK;
@@ -95,14 +100,17 @@ static int decode_request(struct replica_step *m, struct base_slice body)
     struct base_slice own;
     uint64_t since;
     uint8_t step;
+
     BASE_TRY(base_arena_copy(&m->arena, body, &own));
     struct base_reader in = base_reader(own);
     if (!base_get_u8(&in, &step))
         return BASE_E_CORRUPT;
+
     if (step == REPLI_INCREMENTAL_SYNC) {
         m->op.kind = REPL_STORE_SYNC;
         return base_reader_left(&in) ? BASE_E_CORRUPT : BASE_OK;
     }
+
     if ((step != REPLI_INCREMENTAL_BEGIN && step != REPLI_INCREMENTAL_END) ||
         !base_get_varint(&in, &since))
         return BASE_E_CORRUPT;
@@ -110,6 +118,7 @@ static int decode_request(struct replica_step *m, struct base_slice body)
     m->op.kind = step == REPLI_INCREMENTAL_END ? REPL_STORE_REPAIR_END : REPL_STORE_REPAIR_BEGIN;
     if (step == REPLI_INCREMENTAL_END)
         return decode_end_request(m, &in);
+
     r->table_count = base_reader_left(&in) / sizeof *r->tables;
     if (!decode_table_ids(&in, r->table_count, &r->tables) || base_reader_left(&in))
         return BASE_E_CORRUPT;

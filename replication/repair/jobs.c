@@ -157,17 +157,20 @@ static int add_keyspace(struct repli_repair_job *job, const struct model_keyspac
                                                            ? repair->table_count
                                                            : model_keyspace_count_stored(keyspace),
                                         .is_durable = keyspace->durable_writes};
+
     struct base_uuid *tables =
         base_arena_alloc(&job->arena, (job_keyspace.table_count + 1) * sizeof *tables);
     if (!tables)
         return BASE_E_NOMEM;
     BASE_TRY(base_arena_copy(&job->arena, keyspace->name, &job_keyspace.name));
+
     for (size_t i = 0; i < job_keyspace.table_count; i++) {
         tables[i] = repair->table_count ? repair->tables[i] : keyspace->tables[i]->id;
         if (job_keyspace.is_durable)
             BASE_TRY(repli_incremental_add_table(&job->session, tables[i]));
     }
     job_keyspace.tables = tables;
+
     BASE_TRY(base_array_reserve((void **)&job->job_keyspaces, &job->job_keyspace_cap,
                                 job->job_keyspace_count + 1, sizeof *job->job_keyspaces));
     job->job_keyspaces[job->job_keyspace_count++] = job_keyspace;
@@ -180,14 +183,17 @@ static int plan_keyspace(struct repli_repair_job *job, const struct model_keyspa
     const struct repl_repair *repair = job->repair;
     const struct ring_placement *placement = repl_placement(job->repl, keyspace);
     size_t before = job->job_range_count;
+
     if (!placement)
         return BASE_E_NOMEM;
+
     /* A range with a single replica is normally skipped, because there is nothing to compare it
      * with. A full repair includes it if the keyspace has materialized views, because the views can
      * still disagree with a base table that has lost rows. A rebuild includes it in order to report
      * that it has no source. */
     const unsigned replicas_min =
         job->is_rebuild || (repair->full && has_views(job, keyspace)) ? 1 : 2;
+
     int64_t after = INT64_MIN;
     for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
@@ -197,6 +203,7 @@ static int plan_keyspace(struct repli_repair_job *job, const struct model_keyspa
             BASE_TRY(add_range(job, range, from, upto));
         after = range->upto;
     }
+
     return job->job_range_count > before ? add_keyspace(job, keyspace) : BASE_OK;
 }
 
@@ -242,8 +249,10 @@ static void report_history(struct repli_repair_job *job)
         base_arena_alloc(&job->arena, 2 * (job->job_range_count + 1) * sizeof *bounds);
     bool *done = base_arena_alloc(&job->arena, (job->job_range_count + 1) * sizeof *done);
     struct base_uuid *ids = base_arena_alloc(&job->arena, (members + 1) * sizeof *ids);
+
     for (size_t i = 0; ids && i < members; i++)
         ids[i] = job->session.members[i]->host_id;
+
     for (size_t job_keyspace = 0; bounds && done && ids && job_keyspace < job->job_keyspace_count;
          job_keyspace++) {
         struct repl_repair_report r = {.repair = job->repair,
@@ -255,12 +264,14 @@ static void report_history(struct repli_repair_job *job)
                                        .done = done,
                                        .members = ids,
                                        .member_count = members};
+
         for (; at < job->job_range_count && job->job_ranges[at].job_keyspace == job_keyspace;
              at++) {
             bounds[2 * r.count] = job->job_ranges[at].after;
             bounds[2 * r.count + 1] = job->job_ranges[at].upto;
             done[r.count++] = job->job_ranges[at].done;
         }
+
         ports->repaired(ports->ctx, &r);
     }
 }
@@ -311,6 +322,7 @@ static int put_repaired_ranges(void *ctx, size_t member, struct base_buf *out)
     struct repli_repair_job *job = ctx;
     int64_t *bounds = malloc(2 * (job->job_range_count + 1) * sizeof *bounds);
     int rc = bounds ? BASE_OK : BASE_E_NOMEM;
+
     for (size_t job_keyspace = 0, at = 0; job_keyspace < job->job_keyspace_count && rc == BASE_OK;
          job_keyspace++) {
         size_t n = 0;
@@ -325,11 +337,13 @@ static int put_repaired_ranges(void *ctx, size_t member, struct base_buf *out)
                 bounds[2 * n] = job_range->after;
             bounds[2 * n++ + 1] = job_range->upto;
         }
+
         struct model_repaired done = {job->job_keyspaces[job_keyspace].tables,
                                       job->job_keyspaces[job_keyspace].table_count, bounds, n};
         if (n)
             rc = repli_incremental_put_repaired(out, &done);
     }
+
     free(bounds);
     return rc;
 }
@@ -435,16 +449,20 @@ static void on_page_compared(struct repli_keyspace_scan *scan)
     uint64_t equal = scan->read.outcome.equal_bytes, bytes = scan->read.page.len + equal,
              repaired = scan->read.outcome.repaired, *repair_size = &scan->read.repair_bytes,
              *page = &scan->cmd.size_bytes_max;
+
     repair->bytes_compared += bytes;
     job->repl->stats.repair_bytes += bytes;
     repair->repaired += repaired;
+
     if (repaired && equal < 4 * scan->read.page.len) /* close to the previous mismatch */
         *repair_size = *repair_size * 2 < PAGE_BYTES ? *repair_size * 2 : PAGE_BYTES;
     else if (*repair_size > REPAIR_BYTES_MIN)
         *repair_size /= 2;
+
     /* Expect the next mismatch at about the same distance as this one was from the previous one. */
     *page = repaired ? 2 * equal + 4 * *repair_size : 2 * *page;
     *page = *page < PAGE_BYTES ? *page : PAGE_BYTES;
+
     if (repair->bytes_s)
         repli_timer_start(job->repl, &job->timer, next_page, bytes * 1000000000 / repair->bytes_s);
     else
@@ -504,6 +522,7 @@ static void start_range_step(struct repli_repair_job *job)
         .done = finish_range,
         .ctx = job,
     };
+
     if (job->is_rebuild) {
         if (!(job->fetch = repli_range_fetch_start(job->repl, &request)))
             finish_range(job, BASE_E_NOMEM, "rebuild: out of memory");
@@ -525,11 +544,13 @@ static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 static void start_next_range(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_repair_job *job = BASE_CONTAINER(timer, struct repli_repair_job, timer);
+
     repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
     job->view_check = NULL;
     repli_range_fetch_close(job->fetch);
     job->fetch = NULL;
+
     if (is_marking_due(job)) {
         repli_incremental_sync(&job->session);
         return;
@@ -538,11 +559,13 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         job_end(job);
         return;
     }
+
     const struct job_range *job_range = &job->job_ranges[job->at];
     if (job->is_rebuild) {
         start_range_step(job);
         return;
     }
+
     job->scan = (struct repli_keyspace_scan){
         .repl = repl,
         .keyspace = job->job_keyspaces[job_range->job_keyspace].name,

@@ -178,9 +178,11 @@ static void detect_old_copy(struct repl *repl)
     const int index = repli_self_index(repl);
     if (index < 0)
         return;
+
     const struct ring_member *self = &repl->ring->members[index];
     if (repl->ring->member_count > 1 && !repli_timer_is_armed(&subsystem->heartbeat))
         repli_timer_arm_after(repl, &subsystem->heartbeat, HEARTBEAT_RETRY_NS);
+
     if (repl->is_too_old) {
         subsystem->is_data_invalidated = self->excluded;
     } else if (self->state == RING_MEMBER_JOINING) {
@@ -196,6 +198,7 @@ static void detect_old_copy(struct repl *repl)
             "sets its replicated data aside and rebuilds it from the other replicas; ranges "
             "that have no other replica are kept as they are");
     }
+
     if (repl->is_too_old)
         repli_timer_arm_after(repl, &subsystem->step, 0);
 }

@@ -144,11 +144,13 @@ static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
     const struct repl_repair *rebuild = fetch->request.repair;
     const struct model_keyspace *keyspace =
         model_schema_keyspace(repl->schema, fetch->scan.keyspace);
+
     if (!keyspace) /* it has been dropped */
         return BASE_OK;
     const struct ring_placement *placement = repl_placement(repl, keyspace);
     if (!placement)
         return base_err_no_memory(err, "rebuild");
+
     const struct ring_set *replicas = &ring_placement_find(placement, fetch->scan.upto)->read;
     const struct base_slice dc = rebuild->dc_count ? rebuild->dcs[0] : repl->config.dc;
     size_t others = add_sources(fetch, replicas, dc, true);
@@ -156,6 +158,7 @@ static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
         others += add_sources(fetch, replicas, dc, false);
     if (fetch->source_count || model_keyspace_is_diagnostic(keyspace->name))
         return BASE_OK;
+
     if (others)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "keyspace %.*s: all replicas that could supply a range are down; see "
@@ -190,6 +193,7 @@ struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
     struct repli_range_fetch *fetch = calloc(1, sizeof *fetch);
     if (!fetch)
         return NULL;
+
     fetch->request = *request;
     fetch->scan = (struct repli_keyspace_scan){
         .repl = repl,
@@ -203,6 +207,7 @@ struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
         .page = write_page,
         .ended = on_scan_ended,
     };
+
     base_buf_init(&fetch->group, REPLI_BODY_SIZE_MAX);
     repli_timer_start(repl, &fetch->timer, start_scan, 0);
     return fetch;

@@ -107,6 +107,7 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
     struct model_source *source;
     struct model_partition partition;
     struct model_item item = {.kind = MODEL_ITEM_END};
+
     BASE_TRY(model_page_open_source(lookup->read.page, false, NULL, &source, &c->err));
     int rc = source->ops->partition(source, &partition, &c->err);
     if (rc == BASE_OK && partition.pkey.len) {
@@ -115,15 +116,18 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
                item.kind == MODEL_ITEM_MARKER)
             lookup->covering = model_deletion_max(lookup->covering, item.after);
     }
+
     if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW)
         lookup->base.row = item.row;
     *needs_more = rc == BASE_OK && !lookup->base.row.len && lookup->read.more;
+
     /* A view row that has no counterpart in the base table is deleted only by a full repair that
      * reads all replicas while no range of the keyspace is moving. During a move, a new replica may
      * have stored a base write and published its view row before that write reaches the replicas
      * that are read here. The view row would then be valid although its base row was not found. */
     c->rows.deletes_unmatched = c->request.repair->full && get_consistency(c) == BASE_CL_ALL &&
                                 ring_is_keyspace_stable(c->repl->ring, c->request.keyspace);
+
     if (rc == BASE_OK && !*needs_more)
         rc = model_view_check_row(&c->rows, &lookup->view_row, &lookup->base, lookup->covering,
                                   &c->err);
@@ -154,30 +158,36 @@ static int start_lookup(struct repli_view_check *c, const struct model_item *ite
         .now_s = w->now_s, .purgeable_ts = INT64_MAX, .live_only = true};
     struct lookup *lookup = &c->lookups[c->lookup_count];
     struct base_buf live;
+
     *lookup = (struct lookup){.covering = MODEL_DELETION_NONE, .cmd = MODEL_READ_INIT};
     base_buf_init_in_arena(&live, &c->arena, SIZE_MAX);
     int rc = model_row_purge(item->row, &purge, &live, NULL, NULL);
     if (rc == BASE_OK && !live.len)
         return BASE_OK;
+
     if (rc == BASE_OK)
         rc = base_arena_copy(&c->arena, c->partition.pkey, &lookup->view_row.pkey);
     if (rc == BASE_OK)
         rc = base_arena_copy(&c->arena, item->ckey, &lookup->view_row.ckey);
     BASE_TRY(base_err_explain(&c->err, rc, "read a row of the view"));
     lookup->view_row.row = base_buf_view(&live);
+
     BASE_TRY(model_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena,
                                       &lookup->base, &c->err));
+
     lookup->slice = (struct model_range){lookup->base.ckey, lookup->base.ckey};
     lookup->cmd.table_id = w->table->id;
     lookup->cmd.pkey = lookup->base.pkey;
     lookup->cmd.slices = (struct model_slices){&lookup->slice, 1};
     lookup->cmd.now_s = w->now_s;
+
     lookup->read = (struct repl_read){.cmd = &lookup->cmd,
                                       .table = w->table,
                                       .consistency = get_consistency(c),
                                       .repair_bytes = PAGE_BYTES,
                                       .done = end_lookup,
                                       .ctx = c};
+
     c->lookup_count++;
     c->unanswered++;
     repl_read_start(c->repl, &lookup->read);
@@ -265,6 +275,7 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
 
     close_lookups(c);
     c->bytes_read = 0;
+
     if (rate && bytes) {
         repli_timer_start(repl, &c->timer, take_step, bytes * UINT64_C(1000000000) / rate);
     } else if (c->rc != BASE_OK) {
@@ -336,11 +347,14 @@ struct repli_view_check *repli_view_check_start(struct repl *repl,
     const struct model_schema *schema = repl->schema;
     struct repli_view_check *c = calloc(1, sizeof *c + schema->table_count * sizeof c->views[0]);
     size_t view_count = 0;
+
     if (!c)
         return NULL;
+
     for (size_t i = 0; i < schema->table_count; i++)
         if (repli_view_check_includes(request->repair, schema->tables_by_id[i]))
             c->views[view_count++] = schema->tables_by_id[i]->id;
+
     c->repl = repl;
     c->request = *request;
     c->scan = (struct repli_keyspace_scan){.repl = repl,
@@ -353,6 +367,7 @@ struct repli_view_check *repli_view_check_start(struct repl *repl,
                                            .prepare = prepare_read,
                                            .page = start_page,
                                            .ended = on_scan_ended};
+
     base_arena_init(&c->arena);
     base_buf_init(&c->deletions, REPLI_BODY_SIZE_MAX);
     repli_timer_start(c->repl, &c->timer, start_scan, 0);

@@ -50,10 +50,12 @@ bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_reques
     struct base_slice id;
     uint64_t truncated;
     uint8_t kind;
+
     *out = (struct repli_blocks_request){0};
     if (!base_get_u8(&in, &kind) || kind > REPLI_BLOCKS_CLOSE)
         return false;
     out->kind = (enum repli_blocks_kind)kind;
+
     if (kind == REPLI_BLOCKS_OPEN) {
         if (!base_get_raw(&in, sizeof out->table_id.b, &id) || !base_get_varint(&in, &truncated))
             return false;
@@ -61,6 +63,7 @@ bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_reques
         out->truncated_us = base_unzigzag(truncated);
         return get_spans(&in, out);
     }
+
     if (!base_get_varint(&in, &out->number) ||
         (kind == REPLI_BLOCKS_READ && !base_get_varint(&in, &out->size_max)))
         return false;

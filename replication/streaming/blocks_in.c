@@ -180,11 +180,13 @@ static void finish_store_op(struct repl_store_op *op)
     struct repli_stream_session *d = op->ctx;
     enum repl_blocks_step step = d->blocks.step;
     int rc = d->op.rc;
+
     d->storing = false;
     if (step == REPL_BLOCKS_IMPORT && rc == BASE_OK)
         d->import = d->blocks.number;
     if (step == REPL_BLOCKS_IMPORT_CLOSE || (step == REPL_BLOCKS_COMMIT && rc == BASE_OK))
         d->import = 0;
+
     if (d->closed || d->state == CLEANING_UP) {
         start_cleanup(d);
     } else if (rc != BASE_OK) {
@@ -212,16 +214,19 @@ static void send_request(struct repli_stream_session *d, const struct repli_bloc
     struct repl *repl = d->repl;
     const int source = ring_member_find(d->repl->ring, d->source);
     bool opens = request->kind == REPLI_BLOCKS_OPEN;
+
     base_buf_reset(&d->body);
     if (source < 0 || !repl_is_alive(repl, d->source)) {
         d->tries = TRIES_MAX; /* do not retry */
         fail_attempt(d, BASE_E_UNAVAILABLE, "the source node is down or no longer a member");
         return;
     }
+
     if (repli_blocks_request_put(request, &d->body) != BASE_OK) {
         fail_attempt(d, BASE_E_NOMEM, "out of memory");
         return;
     }
+
     d->call.done = call_done;
     repli_call_start(repl, &d->call, repli_member_peer(d->repl, (size_t)source), REPL_LANE_BULK,
                      REPL_VERB_BLOCKS, base_buf_view(&d->body),
@@ -266,12 +271,14 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
 {
     struct base_reader in = base_reader(body);
     struct repl_stream *stream = &d->stream;
+
     *stream = (struct repl_stream){.peer = d->source, .table_id = d->table_id};
     if (!base_get_varint(&in, &d->export) || !base_get_varint(&in, &stream->files) ||
         !base_get_varint(&in, &stream->bytes)) {
         fail_attempt(d, BASE_E_CORRUPT, "malformed response");
         return;
     }
+
     d->is_open = true;
     if (stream->files == 0) {
         close_export(d);
@@ -279,6 +286,7 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
         open_table(d);
         return;
     }
+
     d->state = TRANSFERRING;
     d->has_arrived = d->all_arrived = false;
     base_buf_reset(&d->place);
@@ -292,24 +300,28 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
 static void handle_read_reply(struct repli_stream_session *d, struct base_slice body)
 {
     uint32_t len = body.len >= 4 ? base_get_le32(body.data + body.len - 4) : 0;
+
     base_buf_reset(&d->place);
     base_buf_reset(&d->arrived);
     if (body.len < 4 || len > body.len - 4) {
         fail_attempt(d, BASE_E_CORRUPT, "malformed response");
         return;
     }
+
     size_t piece_len = body.len - 4 - len;
     if (base_buf_put(&d->place, body.data + piece_len, len) != BASE_OK ||
         base_buf_put(&d->arrived, body.data, piece_len) != BASE_OK) {
         fail_attempt(d, BASE_E_NOMEM, "out of memory");
         return;
     }
+
     d->repl->streaming->stats.bytes_received += piece_len;
     uint64_t file;
     struct base_reader place = base_reader(base_buf_view(&d->place));
     d->all_arrived = len == 0;
     d->stream.files_done =
         !d->all_arrived && base_get_varint(&place, &file) ? file : d->stream.files;
+
     d->has_arrived = true;
     advance_transfer(d);
 }
@@ -358,6 +370,8 @@ static void open_table(struct repli_stream_session *d)
         table = next_table(d);
         d->restarts = 0;
     }
+
+    /* Tables with materialized views are not streamed as blocks, and are recorded as skipped. */
     for (; table && table->view_count; table = next_table(d)) {
         d->table_id = table->id;
         if (base_buf_put(&d->skipped, &table->id, sizeof table->id) != BASE_OK) {
@@ -365,14 +379,17 @@ static void open_table(struct repli_stream_session *d)
             return;
         }
     }
+
     if (!table) {
         end_session(d, BASE_OK);
         return;
     }
+
     d->state = OPENING;
     d->in_table = true;
     d->table_id = table->id;
     d->epoch = repl_epoch(d->repl);
+
     struct repli_blocks_request request = {.kind = REPLI_BLOCKS_OPEN,
                                            .table_id = table->id,
                                            .truncated_us = table->truncated_us,
@@ -390,6 +407,7 @@ struct repli_stream_session *repli_stream_session_start(
     struct repli_stream_session *d = calloc(1, sizeof *d + keyspace.len);
     if (!d)
         return NULL;
+
     d->repl = repl;
     d->ended = ended;
     d->source = source;
@@ -397,9 +415,11 @@ struct repli_stream_session *repli_stream_session_start(
     memcpy(d->spans, spans, count * sizeof *spans);
     d->keyspace_len = keyspace.len;
     memcpy(d->keyspace, keyspace.data, keyspace.len);
+
     struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body, &d->skipped};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], REPLI_BODY_SIZE_MAX);
+
     LIST_INSERT_HEAD(&repl->streaming->sessions, d, link);
     repli_timer_start(repl, &d->timer, timer_fired, 0);
     return d;

@@ -109,11 +109,13 @@ static int register_export(struct task *task)
     struct repl *repl = task->op.repl;
     struct repli_blocks_out *out = repl->streaming->out;
     const struct repl_blocks *blocks = &task->blocks;
+
     struct open_export *open_export = calloc(1, sizeof *open_export);
     if (!open_export) {
         close_export(repl, blocks->number);
         return base_err_no_memory(&task->op.err, "export SSTable blocks");
     }
+
     *open_export = (struct open_export){
         .next = out->exports,
         .number = blocks->number,
@@ -127,11 +129,13 @@ static int register_export(struct task *task)
     out->exports = open_export;
     if (!repli_timer_is_armed(&out->idle_timer))
         repli_timer_arm_after(repl, &out->idle_timer, IDLE_NS / 4);
+
     if (task->placement_epoch < repl->ring->placement_epoch) { /* invariant 1 */
         close_export(repl, blocks->number);
         return base_err_set(&task->op.err, BASE_E_STALE,
                             "range ownership changed during the request");
     }
+
     base_buf_add_varint(&task->body, blocks->number);
     base_buf_add_varint(&task->body, blocks->files);
     base_buf_add_varint(&task->body, blocks->size_bytes);
@@ -196,11 +200,13 @@ static int check_open_request(struct repl *repl, struct task *task,
                               const struct repli_blocks_request *request, struct base_err *err)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, request->table_id);
+
     if (task->in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
     if (!table || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
+
     const struct ring_placement *placement = repli_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(err, "placement");
@@ -215,6 +221,7 @@ static int check_open_request(struct repl *repl, struct task *task,
                                 "this node has lost Paxos state and hands over the range only when "
                                 "its other replicas are up and have completed all earlier rounds");
     }
+
     size_t open = 0;
     for (const struct open_export *h = repl->streaming->out->exports; h; h = h->next)
         open++;
@@ -242,9 +249,11 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
         repli_refuse(repl, in, BASE_E_NOMEM, "export SSTable blocks: out of memory");
         return;
     }
+
     struct repl_blocks *blocks = &task->blocks;
     if (request->kind == REPLI_BLOCKS_OPEN)
         task->op.rc = check_open_request(repl, task, request, &task->op.err);
+
     task->placement_epoch = repl->ring->placement_epoch;
     blocks->number = request->number;
     blocks->table_id = request->table_id;
@@ -253,6 +262,7 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
     blocks->place = request->place; /* points into the message, which outlives the task */
     blocks->size_max = piece_size(repl, request->size_max);
     blocks->step = request->kind == REPLI_BLOCKS_OPEN ? REPL_BLOCKS_EXPORT : REPL_BLOCKS_READ;
+
     repli_store_run(repl, &task->op);
 }
 

@@ -94,8 +94,10 @@ static void send_echo(struct repl *repl, uint16_t member)
     struct repli_call *echoes = repl->streaming->echoes, *free_slot = NULL;
     struct base_uuid host_id = repl->ring->members[member].host_id;
     uint64_t now = repli_now(repl);
+
     if (!repl_is_alive(repl, host_id))
         return;
+
     for (size_t i = 0; i < REPLI_ECHOES_MAX; i++) {
         if (base_uuid_equal(echoes[i].to, host_id) && now - echoes[i].sent_ns < ECHO_TIMEOUT_NS &&
             echoes[i].sent_ns)
@@ -103,6 +105,7 @@ static void send_echo(struct repl *repl, uint16_t member)
         if (!echoes[i].pending)
             free_slot = &echoes[i];
     }
+
     if (!free_slot)
         return; /* retried at the next check */
     free_slot->done = on_echo_reply;
@@ -117,6 +120,7 @@ static size_t collect_finalizable(struct repl *repl, struct ring_span *spans, si
 {
     const struct ring_state *ring = repl->ring;
     size_t count = 0;
+
     for (size_t g = 0; g < ring->moves_count; g++) {
         const struct ring_moves *moves = &ring->moves[g];
         for (size_t n = 0; n < moves->keyspace_count; n++)
@@ -153,12 +157,15 @@ static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
     size_t max = 0;
     bool waits = false;
     int self = repli_self_index(repl);
+
     if (subsystem->finalized.pending || repl->closing || self < 0)
         return;
+
     for (size_t g = 0; g < repl->ring->moves_count; g++)
         max += repl->ring->moves[g].keyspace_count * repl->ring->moves[g].count;
     if (max > RING_SPANS_MAX)
         max = RING_SPANS_MAX;
+
     struct ring_span *spans = max ? malloc(max * sizeof *spans) : NULL;
     size_t count = spans ? collect_finalizable(repl, spans, max, &waits) : 0;
     if (count) {
@@ -174,6 +181,7 @@ static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
         subsystem->waited_ns += wait;
         repli_timer_arm_after(repl, timer, wait);
     }
+
     free(spans);
 }
 

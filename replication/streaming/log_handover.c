@@ -94,10 +94,12 @@ static void start_next_receiver(struct repli_log_handover *h)
     const struct ring_state *ring = repl->ring;
     const struct ring_placement *placement = get_placement(h);
     const size_t first = (size_t)repli_self_index(repl) + 1 + h->failure_count;
+
     if (!h->missing_count) {
         continue_with(h, NEXT_TABLE, 0);
         return;
     }
+
     while (h->visited_count < 2 * ring->member_count) {
         const bool wants_replica = h->visited_count < ring->member_count;
         const struct ring_member *m =
@@ -105,12 +107,14 @@ static void start_next_receiver(struct repli_log_handover *h)
         if (m->state != RING_MEMBER_NORMAL || !repl_is_alive(repl, m->host_id) ||
             wants_replica != (placement && ring_placement_get_ownership(placement, m->host_id) > 0))
             continue;
+
         h->receiver = m->host_id;
         h->missing_count--;
         h->unsent = base_reader(base_buf_view(&h->own_logs));
         continue_with(h, LIST_RECEIVER, 0);
         return;
     }
+
     retry_round(h, "too few other members are up");
 }
 
@@ -121,6 +125,7 @@ static void start_next_table(struct repli_log_handover *h)
         h->next_table = 0;
         h->lacks_log = false;
     }
+
     while (h->next_table < h->schema->table_count) {
         const struct model_table *table = h->schema->tables_by_id[h->next_table++];
         if (!table->options.cdc || table->view)
@@ -131,6 +136,7 @@ static void start_next_table(struct repli_log_handover *h)
         continue_with(h, LIST_OWN, 0);
         return;
     }
+
     h->completed_epoch = h->schema->epoch;
     model_schema_release(h->schema);
     h->schema = NULL;
@@ -164,6 +170,7 @@ static void on_call_done(struct repl_log_call *call)
 {
     struct repli_log_handover *h = BASE_CONTAINER(call, struct repli_log_handover, call);
     const uint64_t bytes_s = h->repl->config.stream_bytes_s;
+
     if (h->step == LIST_OWN && (call->rc == BASE_E_NOTFOUND || call->rc == BASE_E_CONFIG)) {
         h->lacks_log = true; /* if the table was dropped, its epoch starts another round */
         continue_with(h, NEXT_TABLE, 0);

@@ -197,6 +197,7 @@ static void on_stored(struct repl_store_op *op)
     struct repli_copy *copy = BASE_CONTAINER(op, struct repli_copy, op);
     struct repl *repl = copy->scan.repl;
     BASE_ASSERT(copy->state == WRITING || copy->state == SYNCING);
+
     if (copy->closed) {
         copy_free(copy);
     } else if (op->rc != BASE_OK) {
@@ -235,8 +236,10 @@ static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy
     const struct repli_keyspace_scan *scan = &copy->scan;
     const struct ring_move *move = find_move(repl->ring, scan);
     bool warned = false;
+
     if (!move || copy->warned || model_keyspace_is_diagnostic(scan->keyspace))
         return;
+
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct ring_member *member = &repl->ring->members[move->from.members[i]];
         if (ring_set_has(&move->to, move->from.members[i]) || repl_is_alive(repl, member->host_id))
@@ -248,6 +251,7 @@ static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy
                   BASE_SLICE_ARG(member->dc));
         warned = true;
     }
+
     for (struct repli_copy *other = repl->streaming->copies; warned && other; other = other->next)
         other->warned |= base_slice_equal(other->scan.keyspace, scan->keyspace);
 }
@@ -434,14 +438,17 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
     struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
     struct repli_copy *copies[REPL_BLOCKS_SPANS_MAX];
     size_t count = 0, all = 0;
+
     int source = find_block_source(repl, first);
     if (source < 0)
         return false;
+
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
         all += copy->state <= STREAMING_BLOCKS &&
                base_slice_equal(copy->scan.keyspace, first->scan.keyspace) &&
                find_block_source(repl, copy) == source;
     size_t most = (all + 1) / 2 < BASE_COUNT(spans) ? (all + 1) / 2 : BASE_COUNT(spans);
+
     for (struct repli_copy *copy = first; copy && count < most; copy = copy->next) {
         if (copy->state != QUEUED || !base_slice_equal(copy->scan.keyspace, first->scan.keyspace) ||
             find_block_source(repl, copy) != source)
@@ -449,9 +456,11 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
         copies[count] = copy;
         spans[count++] = (struct repl_span){copy->scan.after, copy->scan.upto};
     }
+
     struct repli_stream_session *session =
         repli_stream_session_start(repl, first->scan.keyspace, repl->ring->members[source].host_id,
                                    spans, count, stream_session_ended);
+
     for (size_t i = 0; session && i < count; i++) {
         copies[i]->state = STREAMING_BLOCKS;
         set_single_source(copies[i], repl->ring->members[source].host_id);
@@ -483,8 +492,10 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
 {
     const struct ring_member *members = repl->ring->members;
     const int source = ring_move_find_source(repl->ring, move, (uint16_t)repli_self_index(repl));
+
     if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
         return true;
+
     const struct ring_placement *placement = repli_placement(repl, copy->scan.keyspace);
     for (uint16_t i = 0; placement && i < move->from.count; i++) {
         const uint16_t absent = move->from.members[i];
@@ -501,6 +512,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
         if (read <= all / 2)
             return false;
     }
+
     return placement != NULL;
 }
 
@@ -510,13 +522,16 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_copy *copy = BASE_CONTAINER(timer, struct repli_copy, records.next);
     const struct ring_move *move = find_move(repl->ring, &copy->scan);
+
     if (!move || repl->closing || repl->draining)
         return;
+
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct repli_peer peer = repli_member_peer(repl, move->from.members[i]);
         uint8_t body[16];
         if (has_records_of(repl, copy, move->from.members[i]) || !repl_is_alive(repl, peer.host_id))
             continue;
+
         if (!base_uuid_equal(copy->records.host_id, peer.host_id))
             copy->records.after = copy->scan.after;
         copy->records.host_id = peer.host_id;
@@ -526,6 +541,7 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
                          base_slice(body, sizeof body), repl->config.range_timeout_ns);
         return;
     }
+
     if (has_enough_records(repl, copy, move)) {
         repl->streaming->active--;
         set_ready(repl, copy);
@@ -565,6 +581,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
     struct base_reader in = base_reader(rc == BASE_OK ? reply->body : (struct base_slice){0});
     uint64_t last = 0;
     size_t count = 0;
+
     base_buf_reset(&copy->group);
     if (!base_get_u64le(&in, &last) || (int64_t)last <= copy->records.after ||
         (int64_t)last > copy->scan.upto ||
@@ -574,6 +591,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
         requeue(copy);
         return;
     }
+
     copy->records.after = (int64_t)last;
     copy->state = WRITING;
     copy->op = (struct repl_store_op){.kind = REPL_STORE_WRITE,
@@ -583,6 +601,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
                                       .durability = REPL_DURABLE_SYNCED,
                                       .timeout_ns = repl->config.range_timeout_ns,
                                       .ctx = copy};
+
     if (count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
         finish_records_page(&copy->op);
 }
@@ -633,6 +652,7 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
     struct repli_copy *copy = calloc(1, sizeof *copy + keyspace.len);
     if (!copy)
         return NULL;
+
     memcpy(copy->keyspace, keyspace.data, keyspace.len);
     copy->scan = (struct repli_keyspace_scan){
         .repl = repl,
@@ -644,6 +664,7 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
         .ended = on_scan_ended,
         .paused = handle_failure,
     };
+
     base_buf_init(&copy->group, REPLI_BODY_SIZE_MAX);
     base_buf_init(&copy->records.finished, REPLI_BODY_SIZE_MAX);
     copy->records.call.done = handle_records_reply;
@@ -692,7 +713,10 @@ void repli_range_streamer_on_epoch(struct repl *repl)
     int self = repli_self_index(repl);
     struct ring_state *before = subsystem->ring;
     bool skipped_snapshot = !before || repl_epoch(repl) > before->epoch + 1; /* invariant 1 */
+
     subsystem->ring = ring_state_acquire(repl->ring);
+
+    /* Close the copies that the new ring has made obsolete. */
     for (struct repli_copy **at = &subsystem->copies, *copy; (copy = *at) != NULL;) {
         if (self >= 0 && !skipped_snapshot && can_continue(repl, before, copy, (uint16_t)self) &&
             !ring_is_data_stale(before, repl->ring, repl->config.host_id, copy->scan.keyspace)) {
@@ -703,6 +727,8 @@ void repli_range_streamer_on_epoch(struct repl *repl)
         copy_close(copy);
     }
     ring_state_release(before);
+
+    /* Add copies for the moving ranges whose data this node lacks. */
     for (size_t g = 0; self >= 0 && g < repl->ring->moves_count; g++) {
         const struct ring_moves *moves = &repl->ring->moves[g];
         for (size_t i = 0; i < moves->count; i++)
@@ -711,9 +737,11 @@ void repli_range_streamer_on_epoch(struct repl *repl)
                     add_missing_copies(repl, moves->keyspaces[n], moves->moves[i].after,
                                        moves->moves[i].upto);
     }
+
     subsystem->stats.ranges_left = 0;
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         subsystem->stats.ranges_left++;
+
     if (subsystem->copies) {
         schedule_queued_copies(repl);
         schedule_announcement(repl);
@@ -795,17 +823,20 @@ static void announce_ready(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;
     size_t count = 0;
+
     repli_fences_refresh(repl);
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         count += copy->state == READY;
     if (subsystem->ready.pending || count == 0 || repl->closing ||
         !repli_reachability_confirm(repl, timer))
         return;
+
     struct ring_span *spans = malloc(count * sizeof *spans);
     if (!spans) {
         repli_timer_arm_after(repl, &subsystem->announce_timer, ANNOUNCE_DELAY_NS);
         return;
     }
+
     count = collect_ready(repl, spans);
     if (count)
         repli_topology_propose(repl, &subsystem->ready,
@@ -815,6 +846,7 @@ static void announce_ready(struct repl *repl, struct repli_timer *timer)
                                                      .span_count = count});
     else if (repl->fence_count)
         repli_timer_arm_after(repl, &subsystem->announce_timer, HEALING_POLL_NS);
+
     free(spans);
 }
 

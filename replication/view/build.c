@@ -168,15 +168,18 @@ static void finish_page(struct repl *repl, bool written)
 {
     struct repli_view_build *b = repl->view_build;
     struct view_state *state = b->current;
+
     b->busy = false;
     model_schema_release(b->schema);
     b->schema = NULL;
     base_buf_reset(&b->out);
+
     if (!written) { /* restart from the recorded progress */
         drop_range(b);
         schedule_step(repl, RETRY_NS);
         return;
     }
+
     /* Unless the range is complete, exclude the current partition, which is unfinished. */
     int64_t upto = b->end ? b->upto : model_token_get(b->scan.pkey.data) - 1;
     state->progress.rows += b->scan.rows;
@@ -184,6 +187,7 @@ static void finish_page(struct repl *repl, bool written)
     state->saved = false;
     if (upto > b->after && repl_view_progress_add(&state->progress, b->after, upto) != BASE_OK)
         b->end = false; /* out of memory; try again */
+
     if (b->end)
         drop_range(b);
     schedule_step(repl, 0);
@@ -206,6 +210,7 @@ static void page_written(struct repl_write *write)
 static void send_view_rows(struct repl *repl, struct repli_sync *sync, int rc)
 {
     struct repli_view_build *b = BASE_CONTAINER(sync, struct repli_view_build, sync);
+
     if (rc != BASE_OK)
         b->store_op.rc = rc;
     /* During the read, the node found that it was started from an outdated data directory, so its
@@ -214,10 +219,12 @@ static void send_view_rows(struct repl *repl, struct repli_sync *sync, int rc)
         b->store_op.rc = BASE_E_UNAVAILABLE;
     if (b->store_op.rc == BASE_OK)
         b->store_op.rc = repli_stamp_epoch(&b->out, b->cmd.epoch);
+
     if (b->store_op.rc != BASE_OK || b->writer.count == 0) {
         finish_page(repl, b->store_op.rc == BASE_OK);
         return;
     }
+
     memset(&b->write, 0, sizeof b->write);
     b->write.spec.mutations = base_buf_view(&b->out);
     b->write.spec.mutation_count = b->writer.count;
@@ -271,14 +278,17 @@ static bool find_unbuilt_range(struct repl *repl, const struct model_table *view
     struct repli_view_build *b = repl->view_build;
     const struct ring_placement *placement = repli_placement(repl, view->keyspace);
     int64_t *bounds = placement ? malloc((2 * placement->range_count + 2) * sizeof *bounds) : NULL;
+
     if (!bounds)
         return false;
+
     size_t count = ring_placement_get_read_ranges(placement, repl->config.host_id, bounds);
     repl_view_progress_retain_within(&state->progress, bounds, count);
     bool found =
         repl_view_progress_find_unbuilt(&state->progress, bounds, count, &b->after, &b->upto);
     if (found)
         b->current = state;
+
     if (state->progress.done != !found || !state->reported) {
         state->saved &= state->progress.done == !found;
         state->progress.done = !found;
@@ -292,6 +302,7 @@ static bool find_unbuilt_range(struct repl *repl, const struct model_table *view
                 BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
                 (unsigned long long)state->progress.rows);
     }
+
     free(bounds);
     return found;
 }
@@ -302,13 +313,17 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_view_build *b = repl->view_build;
     (void)timer;
+
     if (b->busy || repl->closing || repl->draining || repli_self_index(repl) < 0)
         return;
+
     if (!b->loaded) {
         b->cmd = repli_internal_read(repl, repl_views_table_id);
         repli_store_read(repl, begin_op(b), &b->cmd, read_progress, finish_load);
         return;
     }
+
+    /* Delete the progress of a view that has been dropped. */
     for (struct view_state **at = &b->states, *state; (state = *at) != NULL;) {
         if (model_schema_table_by_id(repl->schema, state->id)) {
             at = &state->next;
@@ -322,12 +337,15 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
         free(state);
         return;
     }
+
     const struct model_table *view =
         b->current ? model_schema_table_by_id(repl->schema, b->current->id) : NULL;
     if (view && !b->current->saved && repli_now(repl) - b->saved_ns >= SAVE_INTERVAL_NS) {
         save_progress(repl, b->current, false);
         return;
     }
+
+    /* Without a current range, look for a view that still has one to build. */
     for (size_t i = 0; !view && repl->schema->view_count && i < repl->schema->table_count; i++) {
         const struct model_table *table = repl->schema->tables_by_id[i];
         struct view_state *state = table->view ? find_or_add_view_state(b, table->id) : NULL;
@@ -338,6 +356,7 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
             return;
         }
     }
+
     if (view && repl->writes_before_epoch > 0)
         schedule_step(repl, OLDER_WRITES_POLL_NS);
     else if (view)

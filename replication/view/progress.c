@@ -22,10 +22,13 @@ int repl_view_progress_add(struct repl_view_progress *p, int64_t after, int64_t 
 {
     int64_t *bounds = malloc((2 * p->count + 2) * sizeof *bounds);
     size_t n = 0, i = 0;
+
     if (!bounds)
         return BASE_E_NOMEM;
+
     for (; i < p->count && p->bounds[2 * i + 1] < after; i++, n++)
         memcpy(bounds + 2 * n, p->bounds + 2 * i, 2 * sizeof *bounds);
+
     for (; i < p->count && p->bounds[2 * i] <= upto; i++) { /* merge the ranges that touch it */
         after = p->bounds[2 * i] < after ? p->bounds[2 * i] : after;
         upto = p->bounds[2 * i + 1] > upto ? p->bounds[2 * i + 1] : upto;
@@ -33,8 +36,10 @@ int repl_view_progress_add(struct repl_view_progress *p, int64_t after, int64_t 
     bounds[2 * n] = after;
     bounds[2 * n + 1] = upto;
     n++;
+
     for (; i < p->count; i++, n++)
         memcpy(bounds + 2 * n, p->bounds + 2 * i, 2 * sizeof *bounds);
+
     free(p->bounds);
     p->bounds = bounds;
     p->count = n;

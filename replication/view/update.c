@@ -282,6 +282,7 @@ static enum repl_progress write_with_updates(struct repl *repl, struct view_writ
     w->writing = true;
     if (w->updates.count == 0)
         return submit_group(repl, w, w->original->group);
+
     w->deferred_us = repli_get_view_updates_time(repl, base_buf_view(&w->updates_bytes));
     int rc = repli_stamp_epoch(&w->updates_bytes, w->original->accepted_epoch);
     if (rc == BASE_OK)
@@ -293,6 +294,7 @@ static enum repl_progress write_with_updates(struct repl *repl, struct view_writ
         rc = base_buf_put_slice(&w->group, w->original->group);
     if (rc == BASE_OK)
         rc = put_local_updates(repl, w);
+
     if (rc == BASE_OK)
         return submit_group(repl, w, base_buf_view(&w->group));
     w->store_op.rc = base_err_explain(&w->store_op.err, rc, "materialized views");
@@ -340,13 +342,16 @@ static int join_queues(struct repli_view_writes *views, struct view_write *w)
     size_t count = 0;
     for (const struct model_view_partition *p = w->partitions; p; p = p->next)
         count++;
+
     w->queue_entries = base_arena_alloc(&w->arena, count * sizeof *w->queue_entries);
     if (!w->queue_entries)
         return BASE_E_NOMEM;
+
     for (const struct model_view_partition *p = w->partitions; p; p = p->next) {
         struct write_queue *write_queue = &views->queues[p->slot];
         if (write_queue->first && write_queue->last->write == w)
             continue; /* two of its partitions share a slot */
+
         struct queue_entry *queue_entry = &w->queue_entries[w->queue_entry_count++];
         *queue_entry = (struct queue_entry){.write = w, .slot = p->slot};
         if (write_queue->first) {
@@ -357,6 +362,7 @@ static int join_queues(struct repli_view_writes *views, struct view_write *w)
         }
         write_queue->last = queue_entry;
     }
+
     views->count++;
     return BASE_OK;
 }
@@ -380,20 +386,24 @@ static void leave_queues(struct repli_view_writes *views, struct view_write *w)
 static void finish_write(struct repl *repl, struct view_write *w)
 {
     int rc = w->store_op.rc;
+
     leave_queues(repl->view_writes, w);
     w->original->rc = rc;
     if (rc != BASE_OK)
         w->original->err = w->store_op.err;
+
     /* The existing rows could not be read because of local corruption. The sender would take
      * CORRUPT to mean that its mutations are malformed, and would discard them. Report UNAVAILABLE
      * instead, so that it stores them as a hint. */
     if (rc == BASE_E_CORRUPT && !w->writing)
         w->original->rc = w->original->err.code = BASE_E_UNAVAILABLE;
+
     if (w->batchlog_entry && w->local_count == w->updates.count &&
         w->original->durability != REPL_DURABLE_MEMORY)
         repli_batchlog_mark_applied(repl, w->batchlog_entry);
     if (w->batchlog_entry)
         repli_batchlog_on_written(repl, w->batchlog_entry, rc);
+
     if (rc == BASE_OK && w->updates.count)
         queue_delivery(repl, w);
     view_write_free(w);
@@ -485,10 +495,12 @@ static bool is_already_applied(const struct repl *repl, struct base_slice group)
 static enum repl_progress submit_with_views(struct repl *repl, struct repl_store_op *op)
 {
     struct view_write *w;
+
     if (is_already_applied(repl, op->group)) {
         op->rc = BASE_OK;
         return REPL_DONE;
     }
+
     int rc = enqueue_group(repl, op, &w);
     if (rc != BASE_OK) {
         op->rc = base_err_explain(&op->err, rc, "materialized views");
@@ -496,6 +508,7 @@ static enum repl_progress submit_with_views(struct repl *repl, struct repl_store
     }
     if (!w)
         return repl->ports.store->ops->submit(repl->ports.store, op);
+
     if (w->blocked_queue_count || advance_write(repl, w) == REPL_PENDING)
         return REPL_PENDING;
     finish_write(repl, w);

@@ -192,9 +192,11 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_
 {
     uint8_t pkey[REPLI_INTERNAL_PKEY_MAX];
     struct base_buf value;
+
     *entry = NULL;
     if (repl->batchlog->entries.count >= ENTRIES_MAX)
         return BASE_E_OVERLOADED;
+
     base_buf_init(&value, SIZE_MAX);
     int rc = repli_deferred_value_put(&value, (int64_t)base_get_le64(head + ID_LEN), mutation_count,
                                       mutations);
@@ -205,6 +207,7 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_
                                     0, base_buf_view(&value));
     base_buf_fini(&value);
     BASE_TRY(rc);
+
     if (!(*entry = entry_new(repl, head)))
         return BASE_E_NOMEM;
     (*entry)->busy = true;
@@ -324,6 +327,7 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     struct base_err err = {0};
     size_t count;
     int rc;
+
     if (body.len <= head ||
         !repli_mutations_check(base_slice(body.data + head, body.len - head), &count)) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "malformed batch");
@@ -360,6 +364,7 @@ bool repli_batchlog_delete_completed(struct repl *repl, struct base_slice ids)
 static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_err err = {0};
+
     if (in->message.verb == REPL_VERB_BATCH_DONE) {
         if (repli_batchlog_delete_completed(repl, in->message.body))
             repli_reply(repl, in, (struct base_slice){0});
@@ -367,10 +372,12 @@ static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
             repli_refuse(repl, in, BASE_E_CORRUPT, "malformed list of batch ids");
         return;
     }
+
     int rc = repli_write_check_allowed(repl, false, &err);
     enum repli_batchlog_entry_state state =
         in->message.body.len < ID_LEN ? REPLI_BATCHLOG_ABSENT
                                       : repli_batchlog_get_state(repl, in->message.body.data);
+
     if (rc != BASE_OK)
         repli_refuse(repl, in, rc, err.text);
     else if (state == REPLI_BATCHLOG_STORED) /* duplicate request */
@@ -416,6 +423,7 @@ static void finish_scan(struct repl_store_op *store_op)
     struct repl *repl = store_op->repl;
     struct repli_batchlog *subsystem = repl->batchlog;
     int rc = scan->store_op.rc;
+
     for (size_t at = 0; rc == BASE_OK && at < scan->ids.len; at += ID_LEN) {
         if (find_entry(subsystem, scan->ids.data + at)) /* added during the scan */
             continue;
@@ -428,12 +436,14 @@ static void finish_scan(struct repl_store_op *store_op)
             rc = BASE_E_NOMEM;
         }
     }
+
     subsystem->is_scanned |= rc == BASE_OK;
     if (rc != BASE_OK && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);
         repli_timer_arm_after(repl, &subsystem->scan_timer, SCAN_RETRY_NS);
     }
+
     base_buf_fini(&scan->ids);
     free(scan);
 }

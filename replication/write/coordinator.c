@@ -52,6 +52,8 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     struct repli_writes *write_state = repl->writes;
     struct repli_write_op *op = write_state->free_ops;
     struct base_arena arena;
+
+    /* A recycled op keeps its arena. */
     if (op) {
         write_state->free_ops = op->next_free;
         write_state->free_op_count--;
@@ -62,6 +64,7 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
             return NULL;
         base_arena_init(&arena);
     }
+
     memset(op, 0, offsetof(struct repli_write_op, first_store_op));
     op->arena = arena;
     op->write = write;
@@ -72,6 +75,7 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     op->deadline_ns =
         op->started_ns + (write->timeout_ns ? write->timeout_ns : repl->config.write_timeout_ns);
     op->consistency = write->spec.consistency;
+
     LIST_INSERT_HEAD(&write_state->ops, op, link);
     return op;
 }
@@ -79,8 +83,10 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
 static void op_free(struct repl *repl, struct repli_write_op *op)
 {
     struct repli_writes *write_state = repl->writes;
+
     BASE_ASSERT(!op->write);
     BASE_ASSERT(op->pending == 0);
+
     repli_timer_disarm(repl, &op->timer);
     if (op->batch)
         repli_batch_cancel(repl, op->batch);
@@ -88,6 +94,7 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
     LIST_REMOVE(op, link);
     for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         base_shared_release(unit->bytes);
+
     base_arena_reset(&op->arena);
     if (write_state->free_op_count < FREE_OPS_MAX) {
         op->next_free = write_state->free_ops;
@@ -220,14 +227,17 @@ static void check_unit_progress(struct repl *repl, struct repli_write_unit *unit
 {
     struct repli_write_op *op = unit->op;
     bool met = true, possible = true, open = false;
+
     if (!op->write || unit->met || op->deliver_or_hint)
         return;
+
     for (uint16_t i = 0; i < unit->scope_count; i++) {
         const struct repli_scope *scope = &unit->scopes[i];
         met &= scope->received >= scope->required;
         possible &= scope->received + scope->open >= scope->required;
         open |= scope->open > 0;
     }
+
     /* A coordinator-only node does not fail the write while responses are outstanding. Its ring may
      * be outdated, and the unreachable replica may have left. Another replica would then respond
      * with STALE, and the write would be replanned (invariant 5). */
@@ -264,21 +274,25 @@ static void hint_done(struct repl *repl, void *ctx, int rc, struct repli_receipt
     struct repli_slot *slot = ctx;
     struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
+
     BASE_ASSERT(slot->hint == REPLI_HINT_PENDING);
     slot->hint = rc == BASE_OK ? REPLI_HINT_STORED : REPLI_HINT_FAILED;
     if (rc == BASE_OK)
         slot->receipt = holder;
+
     /* While a range moves, a hint counts for its old and its new replicas: it is sent to both. */
     for (uint16_t i = 0; op->consistency == BASE_CL_ANY && i < unit->scope_count; i++) {
         unit->scopes[i].open--;
         unit->scopes[i].received += rc == BASE_OK;
     }
+
     if (slot->delays_response) {
         slot->delays_response = false;
         op->awaited_hints--;
         if (op->write && op->unmet == 0 && op->awaited_hints == 0)
             complete_write(repl, op, BASE_OK, op->units);
     }
+
     check_unit_progress(repl, unit);
     op_release(repl, op);
 }
@@ -297,13 +311,16 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
     struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
     int member = find_slot_member(repl, slot);
+
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         return; /* postponed until a replica has the batchlog entry (invariant 6) */
+
     /* A write that its only replica, this node, has refused must not take effect later. */
     const bool is_refused = slot->self && slot->rc != BASE_E_STALE && unit->slot_count == 1;
     if (is_refused || op->dropped || (op->outdated && op->write) || slot->failed_permanently ||
         (member >= 0 && !repli_hints_allowed(repl, (size_t)member)))
         return;
+
     bool any = op->consistency == BASE_CL_ANY,
          hold = op->write && repli_is_coordinator_only(repl) && !op->deliver_or_hint;
     struct repli_hint hint = {slot->host_id, unit->body, unit->mutation_count, op->deferred_us,
@@ -313,6 +330,7 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
         repli_hint_put(repl, hint, op->epoch, true);
         return;
     }
+
     slot->hint = REPLI_HINT_PENDING;
     slot->delays_response = hold;
     op->awaited_hints += hold;
@@ -322,6 +340,7 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
         unit->scopes[i].open++;
     if (op->write && !op->deliver_or_hint) /* the client's deadline also applies to its hints */
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
+
     hint.done = hint_done;
     repli_hint_put(repl, hint, op->epoch, true);
 }
@@ -347,8 +366,10 @@ static void finish_slot(struct repl *repl, struct repli_slot *slot, enum repli_s
 {
     struct repli_write_unit *unit = slot->unit;
     struct repli_write_op *op = unit->op;
+
     BASE_ASSERT(slot->state == REPLI_SLOT_SENT);
     slot->state = (uint8_t)state;
+
     for (size_t side = 0; side < BASE_COUNT(slot->scopes); side++) {
         if (slot->scopes[side] == REPLI_SCOPE_NONE)
             continue;
@@ -357,10 +378,12 @@ static void finish_slot(struct repl *repl, struct repli_slot *slot, enum repli_s
         scope->open--;
         scope->received += state == REPLI_SLOT_ACKED;
     }
+
     if (state != REPLI_SLOT_ACKED)
         store_slot_hint(repl, slot);
     else if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         mark_batch_logged(repl, unit);
+
     check_unit_progress(repl, unit);
     op_release(repl, op);
 }
@@ -473,12 +496,14 @@ static void apply_locally(struct repl *repl, struct repli_slot *slot)
         unit == op->units ? &op->first_store_op : base_arena_alloc(&op->arena, sizeof *store_op);
     struct base_buf group;
     int rc = store_op ? BASE_OK : BASE_E_NOMEM;
+
     op->pending++;
     slot->state = REPLI_SLOT_SENT;
     if (op->is_counter_leader) {
         finish_slot(repl, slot, REPLI_SLOT_ACKED);
         return;
     }
+
     base_buf_init_in_arena(&group, &op->arena, SIZE_MAX);
     if (rc == BASE_OK && op->log == REPLI_LOG_REPLICAS)
         rc = repli_batchlog_record(repl, unit->message.data, op->epoch, unit->mutation_count,
@@ -488,12 +513,14 @@ static void apply_locally(struct repl *repl, struct repli_slot *slot)
         finish_slot(repl, slot, REPLI_SLOT_FAILED);
         return;
     }
+
     repli_store_op_init(store_op, REPL_STORE_WRITE, finish_local_write);
     store_op->group = unit->kept ? base_buf_view(&group) : unit->body;
     store_op->mutation_count = unit->mutation_count + (unit->kept != NULL);
     store_op->durability = unit->durable || unit->kept ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     store_op->timeout_ns = get_replica_timeout_ns(repl, op);
     store_op->ctx = slot;
+
     if (repli_store_submit(repl, store_op) == REPL_DONE)
         finish_local_write(store_op);
     else
@@ -574,6 +601,7 @@ static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch
     struct repli_write_op *op = batch->ctx;
     int rc = batch->rc;
     BASE_ASSERT(op->pending > 0);
+
     if (rc == BASE_OK && repli_is_outdated(repl, op->epoch)) {
         /* If the write is not replanned, its batchlog endpoints replay it. */
         if (op->write)
@@ -594,6 +622,7 @@ static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch
         repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
         complete_write(repl, op, rc, op->units);
     }
+
     op_release(repl, op);
 }
 
@@ -798,6 +827,7 @@ static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
     for (struct repli_write_op *op = LIST_FIRST(&repl->writes->ops); op;) {
         if (op->is_delayed && !allows_writes)
             repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
+
         const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
         if (op->write && op->outdated && !is_due && repli_is_coordinator_only(repl)) {
             /* Poll a member; its reply carries the cluster's current epoch. */
@@ -805,6 +835,7 @@ static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
                 (void)subsystem->await_liveness(repl, repli_now(repl));
             repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
         }
+
         if (!op->write || !op->outdated || !is_due) {
             op = LIST_NEXT(op, link);
             continue;

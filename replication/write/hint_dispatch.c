@@ -140,13 +140,16 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
 {
     struct repli_hint_host *host = pass->host;
     bool is_complete = !pass->failed && !pass->more, nothing_new = host->arrivals == pass->arrivals;
+
     if (is_complete && pass->all && nothing_new) /* any hints still counted have expired */
         repli_hint_subtract(repl, host, host->count, host->bytes);
     host->fails = pass->failed ? host->fails + 1 : 0;
+
     base_trace(repl->ports.log, "hints: %s %.*s, %llu remaining",
                pass->failed ? "could not be delivered to" : "delivered to",
                BASE_SLICE_ARG(repli_member_address(repl, host->host_id)),
                (unsigned long long)host->count);
+
     bool failed = pass->failed;
     repli_hint_pass_close(repl, host);
     uint64_t after = RETRY_MIN_NS << (host->fails < 6 ? host->fails : 6);
@@ -154,6 +157,7 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
         repli_hint_dispatch_soon(repl, host, after < RETRY_MAX_NS ? after : RETRY_MAX_NS);
     else if (host->count > 0)
         repli_hint_dispatch_soon(repl, host, RETRY_MIN_NS);
+
     for (struct repli_hint_host *other = repl->hints->hosts; other; other = other->next)
         if (other->waiting && repl->hints->passes < REPLI_HINT_PASSES_MAX)
             repli_hint_dispatch(repl, other);
@@ -279,11 +283,13 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
     int64_t created_us, now_s = repli_now_s(repl);
     size_t written = 0;
     struct base_slice mutations;
+
     if (!repli_deferred_value_get(value, &created_us, &mutations)) {
         repl->stats.hints_failed++;
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: discarding a corrupt hint");
         return BASE_OK;
     }
+
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
     struct model_mutation m;
@@ -299,6 +305,7 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
         if (!to_host && created_us < pass->rewrite_deferred_us)
             pass->rewrite_deferred_us = created_us;
     }
+
     if (rc == BASE_OK && written == 0)
         repl->stats.hints_expired++;
     else
@@ -521,6 +528,7 @@ static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
 void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
 {
     struct repli_hints *hints = repl->hints;
+
     host->waiting = false;
     if (host->pass || !may_dispatch(repl, host))
         return;
@@ -528,31 +536,37 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
         host->waiting = true;
         return;
     }
+
     struct repli_hint_pass *pass = calloc(1, sizeof *pass);
     if (!pass) {
         repli_hint_dispatch_soon(repl, host, RETRY_MAX_NS);
         return;
     }
+
     repli_timer_disarm(repl, &host->timer);
     base_trace(repl->ports.log, "hints: delivering %llu hints to %.*s",
                (unsigned long long)host->count,
                BASE_SLICE_ARG(repli_member_address(repl, host->host_id)));
+
     hints->passes++;
     host->pass = pass;
     pass->host = host;
     pass->arrivals = host->arrivals;
     pass->done_upto_us = pass->deleted_upto_us = INT64_MIN;
     pass->timer.fired = pass_resume;
+
     base_arena_init(&pass->arena);
     base_buf_init(&pass->page, SIZE_MAX);
     base_buf_init(&pass->send, SIZE_MAX);
     base_buf_init(&pass->rewrite, SIZE_MAX);
     base_buf_init(&pass->deletion, SIZE_MAX);
+
     repli_hint_ckey(pass->hi, repli_hint_watermark(repl, host, &pass->all), MODEL_KEY_BEFORE);
     pass->range.hi = base_slice(pass->hi, sizeof pass->hi);
     pass->cmd = repli_internal_read(repl, repl_hints_table_id);
     pass->cmd.pkey = host->pkey;
     pass->cmd.slices = (struct model_slices){&pass->range, 1};
+
     pass_read(repl, pass);
 }
 

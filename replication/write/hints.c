@@ -188,6 +188,7 @@ static void finish_put(struct repl_store_op *op)
     struct repli_hint_host *host = put->host;
     struct repli_hint hint = put->hint;
     const int rc = op->rc;
+
     if (rc == BASE_OK) {
         repl->stats.hints_created++;
         host->arrivals++;
@@ -199,6 +200,7 @@ static void finish_put(struct repl_store_op *op)
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot store a hint: %s",
                   put->store_op.err.text);
     }
+
     put->ended = true;
     free_completed_puts(repl, host);
     if (rc == BASE_OK)
@@ -254,11 +256,13 @@ static int check_put(struct repl *repl, struct base_slice mutations, size_t muta
 static int put_start(struct repl *repl, const struct repli_hint *hint, bool forwards_on_refusal)
 {
     int32_t ttl;
+
     int rc = check_put(repl, hint->mutations, hint->mutation_count, &ttl);
     if (rc != BASE_OK) {
         repl->stats.hints_refused++;
         return rc;
     }
+
     base_trace(repl->ports.log, "hints: storing %zu mutations for %.*s", hint->mutation_count,
                BASE_SLICE_ARG(repli_member_address(repl, hint->host_id)));
     struct repli_hint_host *host = get_or_create_host(repl, hint->host_id);
@@ -267,6 +271,7 @@ static int put_start(struct repl *repl, const struct repli_hint *hint, bool forw
         repl->stats.hints_failed++;
         return BASE_E_NOMEM;
     }
+
     put->host = host;
     put->created_us = repl->ports.timestamp(repl->ports.ctx);
     base_buf_init(&put->mutations, SIZE_MAX);
@@ -278,6 +283,7 @@ static int put_start(struct repl *repl, const struct repli_hint *hint, bool forw
         put_free(repl, put);
         return rc;
     }
+
     put->hint = *hint;
     put->hint.mutations = base_buf_view(&put->mutations);
     STAILQ_INSERT_TAIL(&host->puts, put, link);
@@ -380,8 +386,10 @@ static int forward_hint(struct repl *repl, const struct repli_hint *spec)
     struct repli_forwarded_hint *hint = calloc(1, sizeof *hint);
     if (!hint)
         return BASE_E_NOMEM;
+
     base_buf_init(&hint->body, SIZE_MAX);
     LIST_INSERT_HEAD(&repl->hints->forwarded, hint, link);
+
     if (spec->deferred_us)
         base_buf_add_le64(&hint->body, (uint64_t)spec->deferred_us);
     base_buf_add(&hint->body, spec->host_id.b, sizeof spec->host_id.b);
@@ -391,6 +399,7 @@ static int forward_hint(struct repl *repl, const struct repli_hint *spec)
         forwarded_free(hint);
         return rc;
     }
+
     hint->spec = *spec;
     hint->spec.mutations.data = hint->body.data + hint->body.len - spec->mutations.len;
     forwarded_send(repl, hint, BASE_E_UNAVAILABLE);
@@ -429,6 +438,7 @@ static void hint_request_done(struct repl *repl, void *ctx, int rc, struct repli
 static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in, struct repli_hint hint)
 {
     const int member = ring_member_find(repl->ring, hint.host_id);
+
     if (!repli_mutations_check(hint.mutations, &hint.mutation_count)) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "the hint contains malformed mutations");
     } else if (member < 0) {
@@ -507,10 +517,12 @@ static int count_rows(struct repl_store_op *op, struct model_source *source, str
 {
     struct count_op *c = BASE_CONTAINER(op, struct count_op, store_op);
     struct repli_rows rows = {source, c->cmd.now_s, .err = err};
+
     while (repli_rows_next_partition(&rows)) {
         struct host_total total = {.expiry_s = INT64_MAX};
         if (!repli_internal_pkey_get(rows.pkey, &total.host_id))
             continue; /* skip an invalid key */
+
         while (repli_rows_next(&rows)) {
             struct model_row_stats stats = MODEL_ROW_STATS_INIT;
             if (!model_row_stats(rows.row, &stats))
@@ -520,6 +532,7 @@ static int count_rows(struct repl_store_op *op, struct model_source *source, str
             if (stats.local_s_min < total.expiry_s)
                 total.expiry_s = stats.local_s_min;
         }
+
         if (base_array_reserve((void **)&c->hosts, &c->host_cap, c->host_count + 1, sizeof total) !=
             BASE_OK)
             return base_err_no_memory(err, "hints");
@@ -597,11 +610,13 @@ static void count_start(struct repl *repl, struct repli_hint_host *host)
             repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_RETRY_NS);
         return;
     }
+
     c->host = host;
     repli_hint_ckey(c->hi, repli_take_sequence(repl), MODEL_KEY_BEFORE);
     c->range.hi = base_slice(c->hi, sizeof c->hi);
     c->cmd = repli_internal_read(repl, repl_hints_table_id);
     c->cmd.slices = (struct model_slices){&c->range, 1};
+
     if (host) {
         BASE_ASSERT(STAILQ_EMPTY(&host->puts) && !host->pass && !host->counting);
         host->counting = true;
@@ -609,6 +624,7 @@ static void count_start(struct repl *repl, struct repli_hint_host *host)
         c->count_before = host->count;
         c->bytes_before = host->bytes;
     }
+
     repli_store_read(repl, &c->store_op, &c->cmd, count_rows, count_end);
 }
 
@@ -680,12 +696,15 @@ static void hints_close(struct repl *repl)
     struct repli_hints *hints = repl->hints;
     if (!hints)
         return;
+
     repli_timer_disarm(repl, &hints->expiry_timer);
     repli_timer_disarm(repl, &hints->scan_timer);
+
     for (struct repli_forwarded_hint *hint; (hint = LIST_FIRST(&hints->forwarded));) {
         repli_call_cancel(repl, &hint->call);
         forwarded_free(hint);
     }
+
     for (struct repli_hint_host *host = hints->hosts, *next; host; host = next) {
         next = host->next;
         repli_timer_disarm(repl, &host->timer);
@@ -693,6 +712,7 @@ static void hints_close(struct repl *repl)
         BASE_ASSERT(STAILQ_EMPTY(&host->puts));
         free(host);
     }
+
     base_hash_fini(&hints->hosts_by_id);
     free(hints);
     repl->hints = NULL;

@@ -59,15 +59,19 @@ static int find_endpoint(struct repl *repl, const struct repli_logged_batch *bat
     const struct ring_state *ring = repl->ring;
     unsigned best = 0, tie_count = 0;
     int found = -1;
+
     for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *m = &ring->members[i];
         if (m->state != RING_MEMBER_NORMAL || repli_is_self(repl, m->host_id) ||
             was_tried(batch, m->host_id) || !repl_is_alive(repl, m->host_id))
             continue;
+
         unsigned score =
             1 + score_endpoint(repl, batch, m) + (base_slice_equal(m->dc, repl->config.dc) ? 4 : 0);
         if (score < best)
             continue;
+
+        /* Reservoir sampling gives each of the best members the same chance. */
         tie_count = score > best ? 1 : tie_count + 1;
         best = score;
         if (base_random_u64(repl->ports.random) % tie_count == 0)
@@ -216,16 +220,19 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batc
     batch->mutation_count = mutation_count;
     batch->deadline_ns = deadline_ns;
     batch->required = count_required_endpoints(repl, batch);
+
     batch->rc = base_buf_put(&batch->body, batch->head, sizeof batch->head);
     if (batch->rc == BASE_OK)
         batch->rc = model_mutations_put_with_epoch(&batch->body, mutations, repl_epoch(repl));
     if (batch->rc != BASE_OK)
         return REPL_DONE;
+
     batch->speculation.fired = on_speculation_timer;
     batch->is_starting = true;
     for (size_t i = 0; i < batch->required; i++)
         add_endpoint(repl, batch);
     batch->is_starting = false;
+
     finish_batch_if_complete(repl, batch);
     batch->pending = batch->in_flight > 0;
     return batch->pending ? REPL_PENDING : REPL_DONE;
@@ -337,6 +344,7 @@ void repli_batch_notify_done(struct repl *repl, struct base_uuid host_id,
                              const uint8_t id[REPLI_BATCH_ID_LEN])
 {
     struct repli_notification *notifications = repl->writes->notifications;
+
     while (notifications && !base_uuid_equal(notifications->host_id, host_id))
         notifications = notifications->next;
     if (!notifications) {
@@ -348,6 +356,7 @@ void repli_batch_notify_done(struct repl *repl, struct base_uuid host_id,
         notifications->next = repl->writes->notifications;
         repl->writes->notifications = notifications;
     }
+
     if (base_buf_put(&notifications->ids, id, REPLI_BATCH_ID_LEN) != BASE_OK)
         return; /* the batch will be replayed instead */
     if (notifications->ids.len >= ID_BYTES_FLUSH)

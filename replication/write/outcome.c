@@ -21,6 +21,7 @@ void repli_write_get_counts(const struct repli_write_unit *unit, struct repl_out
         outcome->required += unit->scopes[i].required;
         outcome->received += unit->scopes[i].received;
     }
+
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         const struct repli_slot *slot = &unit->slots[i];
         outcome->alive += slot->state != REPLI_SLOT_DEAD;
@@ -42,6 +43,7 @@ void repli_write_set_error_message(const struct repl *repl, const struct repli_w
     const char *cause = op->failure[0]                       ? op->failure
                         : repli_now(repl) >= op->deadline_ns ? "the others did not respond in time"
                                                              : "the others were unreachable";
+
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         (void)base_err_set(&outcome->err, rc,
                            "batch: none of its %u replicas acknowledged it: %s; it may still take "

@@ -45,6 +45,7 @@ static int find_table(struct planner *p, const struct base_uuid *id)
 {
     if (p->table && base_uuid_equal(p->table->id, *id))
         return BASE_OK;
+
     p->table = model_schema_table_by_id(p->repl->schema, *id);
     if (!p->table)
         return refuse(
@@ -54,11 +55,13 @@ static int find_table(struct planner *p, const struct base_uuid *id)
         !p->op->is_counter_leader && !p->op->write->spec.keeps_timestamps)
         return refuse(p, BASE_E_INVALID, /* a client's counter delta must not be stored as is */
                       "Counter and non-counter mutations cannot exist in the same batch");
+
     const struct model_keyspace *keyspace =
         model_schema_keyspace(p->repl->schema, p->table->keyspace);
     BASE_ASSERT(keyspace);
     p->placement = repl_placement(p->repl, keyspace);
     p->durable = keyspace->durable_writes;
+
     if (p->placement)
         return BASE_OK;
     return base_err_set(&p->outcome->err, BASE_E_NOMEM,
@@ -135,6 +138,8 @@ static struct repli_write_unit *find_unit(struct planner *p, const struct ring_r
 static int unit_append(struct planner *p, struct repli_write_unit *unit, struct base_slice bytes)
 {
     struct repli_segment *last = unit->last_segment;
+
+    /* A mutation that directly follows the last segment in memory extends it. */
     if (last && last->bytes.data + last->bytes.len == bytes.data) {
         last->bytes.len += bytes.len;
     } else {
@@ -148,6 +153,7 @@ static int unit_append(struct planner *p, struct repli_write_unit *unit, struct 
             unit->segments = segment;
         unit->last_segment = segment;
     }
+
     unit->size += bytes.len;
     unit->mutation_count++;
     unit->durable |= p->durable;
@@ -174,12 +180,14 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
 {
     struct base_reader in = base_reader(mutations);
     size_t n = 0;
+
     for (; base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             return refuse(p, BASE_E_INVALID, "write: malformed mutations");
         BASE_TRY(find_table(p, &m.table_id));
+
         const struct ring_range *range =
             ring_placement_find(p->placement, model_token_get(m.pkey.data));
         struct base_slice bytes = {start, (size_t)(in.p - start)};
@@ -188,6 +196,7 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
             return refuse(p, BASE_E_NOMEM, "write: out of memory");
         count_partition(p, &m);
     }
+
     if (n == 0 || n != mutation_count)
         return refuse(p, BASE_E_INVALID,
                       "write: the number of mutations does not match the declared count");
@@ -255,10 +264,12 @@ static int add_slots(struct planner *p, struct repli_write_unit *unit,
 {
     const struct ring_set *set = &unit->range->write, *sides[2];
     unsigned side_count = get_replica_sets(unit, sides);
+
     unit->slot_count = set->count;
     unit->slots = base_arena_zalloc(&p->op->arena, set->count * sizeof *unit->slots);
     if (!unit->slots && set->count)
         return refuse(p, BASE_E_NOMEM, "write: out of memory");
+
     for (uint16_t i = 0; i < set->count; i++) {
         const struct ring_member *member = &p->repl->ring->members[set->members[i]];
         struct repli_slot *slot = &unit->slots[i];
@@ -268,6 +279,7 @@ static int add_slots(struct planner *p, struct repli_write_unit *unit,
         slot->self = repli_is_self(p->repl, member->host_id);
         slot->state = slot->self || repl_is_alive(p->repl, member->host_id) ? REPLI_SLOT_IDLE
                                                                             : REPLI_SLOT_DEAD;
+
         for (unsigned side = 0; side < 2; side++) {
             uint16_t scope = side < side_count
                                  ? find_scope(p, unit, need, sides[side], set->members[i])
@@ -326,21 +338,26 @@ static int build_unit_message(struct planner *p, struct repli_write_unit *unit)
     struct base_shared *bytes = p->op->write->spec.bytes;
     size_t head = p->op->log == REPLI_LOG_REPLICAS ? REPLI_BATCH_HEADER_LEN : 0;
     struct base_buf message;
+
+    /* A single segment of a shared buffer needs no copy. */
     if (bytes && !head && !unit->segments->next) {
         unit->body = unit->message = unit->segments->bytes;
         unit->bytes = base_shared_acquire(bytes);
         return BASE_OK;
     }
+
     base_buf_init_shared(&message, SIZE_MAX / 2);
     if (base_buf_reserve(&message, head + unit->size) != BASE_OK)
         return refuse(p, BASE_E_NOMEM, "write: out of memory");
     if (head)
         repli_batch_put_header(p->repl, message.data);
     message.len = head;
+
     for (const struct repli_segment *s = unit->segments; s; s = s->next) {
         int rc = base_buf_put_slice(&message, s->bytes);
         BASE_ASSERT(rc == BASE_OK); /* the space was reserved */
     }
+
     unit->message = base_buf_view(&message);
     unit->body = base_slice(message.data + head, unit->size);
     BASE_ASSERT(unit->message.len == head + unit->size);
@@ -382,11 +399,14 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
     BASE_ASSERT(op->unit_count == 0 && op->write);
     struct planner p = {
         .repl = repl, .op = op, .outcome = outcome, .logged = op->write->spec.logged};
+
     op->epoch = repl_epoch(repl);
     p.units.arena = &op->arena;
     int rc = group_mutations(&p, op->write->spec.mutations, op->write->spec.mutation_count);
     for (struct repli_write_unit *unit = op->units; rc == BASE_OK && unit; unit = unit->next)
         rc = add_replicas(&p, unit);
+
+    /* The placements are needed only for planning, whether or not it succeeded. */
     for (struct repli_write_unit *unit = op->units; unit; unit = unit->next) {
         ring_placement_release(unit->placement);
         unit->placement = NULL;

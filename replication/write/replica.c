@@ -142,6 +142,7 @@ static int validate_mutations(struct repl *repl, const struct repl_inbound *in,
     struct base_reader reader = base_reader(body);
     bool is_older_epoch = in->message.epoch < repl_epoch(repl),
          is_hint_or_repair_message = is_hint_or_repair(in);
+
     *out = (struct validation){0};
     BASE_TRY(repli_write_check_allowed(repl, false, err));
     BASE_TRY(repli_check_purge_horizon(repl, in->message.epoch, err));
@@ -150,19 +151,23 @@ static int validate_mutations(struct repl *repl, const struct repl_inbound *in,
                             "range ownership changed after the request was planned");
     if (is_older_epoch && !is_hint_or_repair_message)
         BASE_TRY(repli_fences_check_epoch(repl, body, in->message.epoch, err));
+
     const struct model_table *table = NULL;
     const struct model_keyspace *keyspace = NULL;
     if (body.len == 0)
         return base_err_set(err, BASE_E_CORRUPT, "the message has no mutations");
+
     while (base_reader_left(&reader) > 0) {
         struct model_mutation m;
         if (!model_mutation_decode(&reader, &m) || !model_mutation_check(&m))
             return base_err_set(err, BASE_E_CORRUPT, "the message contains malformed mutations");
+
         if (!table || !base_uuid_equal(table->id, m.table_id)) {
             out->spans_tables |= out->count > 0;
             table = model_schema_table_by_id(repl->schema, m.table_id);
             keyspace = table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
         }
+
         if (!table && !is_hint_or_repair_message)
             return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
         if (is_hint_or_repair_message && is_obsolete(table, &m, is_older_epoch)) {
@@ -172,6 +177,7 @@ static int validate_mutations(struct repl *repl, const struct repl_inbound *in,
         if (is_older_epoch && !repli_owns(repl, keyspace, model_token_get(m.pkey.data)))
             return base_err_set(err, BASE_E_STALE,
                                 "this node is no longer a replica of the partition");
+
         out->durable |= keyspace->durable_writes;
         out->count++;
     }
@@ -200,10 +206,12 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
                          const struct validation *validation, const uint8_t *head)
 {
     size_t cost = (head ? 2 : 1) * body.len + OP_COST;
+
     if (!repli_admit(repl, cost)) {
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;
     }
+
     struct repli_replica_op *op = op_new(repl);
     int rc = op ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && validation->skipped)
@@ -214,6 +222,7 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
                                    &op->group_copy, &op->batchlog_entry);
     if (op && op->group_copy.len)
         body = base_buf_view(&op->group_copy);
+
     if (rc != BASE_OK) {
         if (op)
             op_free(repl, op);
@@ -221,9 +230,11 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
         repli_refuse(repl, in, rc, base_err_describe(rc));
         return;
     }
+
     op->in = in;
     op->admitted = cost;
     op->spans_tables = validation->spans_tables;
+
     repli_store_op_init(&op->store_op, REPL_STORE_WRITE, finish_write);
     op->store_op.group = body;
     op->store_op.is_repair = in->message.verb == REPL_VERB_REPAIR;
@@ -233,6 +244,7 @@ static void submit_write(struct repl *repl, struct repl_inbound *in, struct base
                                   ? REPL_DURABLE_LOG
                                   : REPL_DURABLE_MEMORY;
     op->store_op.timeout_ns = in->deadline_ns - repli_now(repl);
+
     if (repli_store_submit(repl, &op->store_op) == REPL_DONE)
         finish_write(&op->store_op);
 }
