@@ -37,20 +37,25 @@ struct authi_grants *authi_grants_new(struct authi_directory *from, const char *
         calloc(1, sizeof *grants + from->grant_count * sizeof *grants->keys);
     if (!grants)
         return NULL;
+
     struct authi_directory *directory = &grants->directory;
     size_t count = 0;
     *directory = *from;
     *from = (struct authi_directory){0};
     grants->is_superuser = authi_directory_mark(directory, base_slice_str(role));
+
+    /* Keep only the grants of the role and of the roles that it inherits from. */
     for (size_t i = 0; i < directory->grant_count; i++) {
         const struct authi_stored_role *holder =
             authi_grant_find_holder(directory, &directory->grants[i]);
         if (holder && holder->level)
             directory->grants[count++] = directory->grants[i];
     }
+
     directory->grant_count = count;
     if (count)
         qsort(directory->grants, count, sizeof *directory->grants, compare_grants);
+
     for (size_t i = 0; i < count; i++) {
         const struct cql_resource *resource = &directory->grants[i].resource;
         grants->keys[i] = get_key(&directory->grants[i]);
@@ -190,10 +195,12 @@ static int authorize(const struct auth_principal *principal, enum cql_permission
     char text[CQL_RESOURCE_TEXT_SIZE];
     if (rights == AUTH_RIGHTS_SUPERUSER)
         return BASE_OK;
+
     const enum verdict verdict =
         rights == AUTH_RIGHTS_NONE ? VERDICT_DENIED : decide(principal, permission, resource);
     if (verdict == VERDICT_ALLOWED)
         return BASE_OK;
+
     if (rights != AUTH_RIGHTS_ORDINARY)
         return auth_principal_check(principal, AUTH_RIGHTS_SUPERUSER, err);
     if (verdict == VERDICT_UNKNOWN)
@@ -298,6 +305,7 @@ static int check_requirement(void *ctx, const struct cql_requirement *r, struct 
         return authorize_write(principal, r, err);
     if (r->resource.kind != CQL_RESOURCE_ROLE)
         return authorize(principal, r->permission, &r->resource, r, err);
+
     struct cql_resource resource = r->resource;
     const struct authi_stored_role *role =
         checker->roles ? authi_directory_find(checker->roles, resource.name) : NULL;
@@ -357,6 +365,7 @@ static enum cql_progress administer(struct node_client *client, struct cql_admin
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }
+
     const enum cql_statement_kind kind = admin->statement->kind;
     if (kind == CQL_CREATE_ROLE || kind == CQL_ALTER_ROLE || kind == CQL_DROP_ROLE)
         return authi_roles_change(client, admin);
@@ -367,6 +376,7 @@ static enum cql_progress administer(struct node_client *client, struct cql_admin
                                  "CassandraAuthorizer on all nodes");
         return CQL_DONE;
     }
+
     return kind == CQL_LIST_ROLES || kind == CQL_LIST_PERMISSIONS
                ? authi_roles_list(client, admin)
                : authi_grants_change(client, admin);

@@ -104,6 +104,8 @@ bool authi_directory_mark(struct authi_directory *directory, struct base_slice n
     bool is_superuser = false, has_more = first != NULL;
     for (size_t i = 0; i < directory->role_count; i++)
         roles[i].level = &roles[i] == first;
+
+    /* Search breadth first, so that a role's level is its shortest distance plus one. */
     for (unsigned level = 1; has_more; level++) {
         has_more = false;
         for (size_t i = 0; i < directory->role_count; i++) {
@@ -284,6 +286,7 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
     struct authi_directory *directory = &read->directory;
     char text[AUTH_ROLE_LEN_MAX + 1] = {0};
     struct authi_role role;
+
     /* Only a direct write to the table can store an invalid name, and it cannot log in. */
     if (!authi_role_name_is_valid(values[0]))
         return BASE_OK;
@@ -291,6 +294,7 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
     authi_role_decode(text, has_row ? values + 1 : NULL, &role);
     if (!role.exists)
         return BASE_OK;
+
     BASE_TRY(copy_values(directory, values, 1));
     BASE_TRY(copy_values(directory, values + ID_AT + 1, 2));
     struct authi_stored_role stored = {.name = values[0],
@@ -303,6 +307,7 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
         stored.member_of = values[ID_AT + 1];
         stored.member_of_ids = values[ID_AT + 2];
     }
+
     struct base_slice name;
     for (struct base_reader in = authi_set_open(stored.member_of);
          read->follows_memberships && authi_set_next(&in, &name);)
@@ -403,12 +408,14 @@ static enum cql_progress start_query(struct authi_directory_read *read)
         read->lacks_grants && !(read->follows_memberships && read->lacks_roles);
     const bool has_resource = read->is_reading_grants && read->resource;
     const size_t end = has_resource ? 1 : count_wanted(read);
+
     base_buf_init(&names, ARRAY_BYTES_MAX);
     for (size_t i = read->is_reading_grants ? 0 : read->wanted_read; read->rc == BASE_OK && i < end;
          i++)
         read->rc = authi_set_add(&names, get_wanted(read)[i]);
     const struct cql_value values[] = {node_value(names.data, names.len),
                                        node_value_text(has_resource ? read->resource : "")};
+
     /* A login may be waiting, so give up early if there is a lower level to fall back on. */
     read->query.read_timeout_ns =
         read->follows_memberships && find_fallback_level(read) ? AUTHI_FALLBACK_TIMEOUT_NS : 0;
@@ -456,11 +463,13 @@ enum cql_progress authi_directory_read_start(struct authi_directory_read *read, 
     struct model_schema *schema = node_schema(node);
     read->has_ids = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
     model_schema_release(schema);
+
     authi_directory_fini(&read->directory);
     base_arena_init(&read->directory.arena);
     base_buf_init(&read->directory.role_buf, ARRAY_BYTES_MAX);
     base_buf_init(&read->directory.grant_buf, ARRAY_BYTES_MAX);
     base_buf_init(&read->wanted, ARRAY_BYTES_MAX);
+
     read->node = node;
     read->rc = BASE_OK;
     read->err = (struct base_err){0};
@@ -469,6 +478,7 @@ enum cql_progress authi_directory_read_start(struct authi_directory_read *read, 
     read->depth = read->stale_count = 0;
     read->consistency = read->login_consistency ? read->login_consistency : BASE_CL_QUORUM;
     read->query.done = on_query_done;
+
     for (size_t i = 0; read->rc == BASE_OK && i < read->name_count; i++)
         read->rc = want_role(read, read->names[i]);
     read->lacks_roles = !read->name_count || count_wanted(read);

@@ -58,16 +58,20 @@ void authi_login_log_failure(struct node *node, enum auth_login_method method, c
     char name[ESCAPED_SIZE];
     if (!auth)
         return;
+
     struct authi_login_failures *failures = &auth->failures;
     failures->totals[method]++;
     if (auth->closing)
         return;
+
+    /* Only the first failures of each window are logged, so that an attack cannot flood the log. */
     if (failures->in_window++ == 0) {
         failures->window.fired = end_window;
         net_loop_arm(node->cluster->loop, &failures->window, WINDOW_S * UINT64_C(1000000000));
     }
     if (failures->in_window > LINES_MAX)
         return;
+
     escape_name(role, name);
     base_log_of(BASE_LOG_OF_node, node->log, BASE_LOG_WARN,
                 "login failed: method %s, address %s, role \"%s\": %s",

@@ -142,10 +142,12 @@ static enum cql_progress finish_op(struct grant_op *op, int rc)
     } else if (rc != BASE_OK) {
         warn_creator(op->node, admin, &op->resource, op->err.text);
     }
+
     model_schema_release(op->schema);
     authi_directory_fini(&op->read.directory);
     authi_get_state(op->node->cluster)->users--;
     free(op);
+
     if (pending)
         admin->ready(admin);
     return CQL_DONE;
@@ -272,6 +274,7 @@ static enum cql_progress write_membership(struct grant_op *op,
     if (authi_set_add(&name, role->name) != BASE_OK ||
         authi_set_add(&id, id_bytes(&role->id)) != BASE_OK)
         return finish_op(op, base_err_no_memory(&op->err, NULL));
+
     const struct cql_value values[] = {slice_value(base_buf_view(&name)),
                                        slice_value(base_buf_view(&id)), slice_value(grantee->name),
                                        slice_value(id_bytes(&grantee->id))};
@@ -302,6 +305,7 @@ static enum cql_progress grant_role(struct grant_op *op, const struct authi_stor
     if (role->level)
         return fail(op, BASE_E_INVALID, "%.*s is a member of %.*s", BASE_SLICE_ARG(grantee->name),
                     BASE_SLICE_ARG(role->name));
+
     if (authi_directory_mark(directory, role->name)) {
         const int rc = authi_require_superuser(
             op->client->principal, "Only superusers can grant a role with superuser status",
@@ -309,6 +313,8 @@ static enum cql_progress grant_role(struct grant_op *op, const struct authi_stor
         if (rc != BASE_OK)
             return finish_op(op, rc);
     }
+
+    /* The grant must create neither a cycle nor too long a chain of memberships. */
     if (grantee->level)
         return fail(op, BASE_E_INVALID, "%.*s is a member of %.*s", BASE_SLICE_ARG(role->name),
                     BASE_SLICE_ARG(grantee->name));
@@ -316,6 +322,7 @@ static enum cql_progress grant_role(struct grant_op *op, const struct authi_stor
         if (directory->roles[i].level > AUTHI_INHERITANCE_DEPTH_MAX)
             return fail(op, BASE_E_INVALID, "role %.*s would inherit through more than %d levels",
                         BASE_SLICE_ARG(grantee->name), AUTHI_INHERITANCE_DEPTH_MAX);
+
     if (model_uuid_is_zero(grantee->id) || model_uuid_is_zero(role->id))
         return identify_role(op, model_uuid_is_zero(grantee->id) ? grantee : role);
     return write_membership(op, grantee, role);
@@ -336,11 +343,13 @@ static enum cql_progress update_grant(struct grant_op *op, const char *text,
     const struct base_uuid none = {{0}};
     struct base_buf set;
     uint8_t epoch[8];
+
     base_buf_init_in_arena(&set, op->admin->arena, 1024);
     for (unsigned bit = 1; bit <= op->permissions; bit <<= 1)
         if (op->permissions & bit && authi_set_add(&set, base_slice_str(cql_permission_get_name(
                                                              (enum cql_permission)bit))) != BASE_OK)
             return finish_op(op, base_err_no_memory(&op->err, NULL));
+
     base_put_be64(epoch, op->schema->epoch);
     const struct cql_value values[] = {
         slice_value(base_buf_view(&set)),
@@ -488,6 +497,7 @@ static enum cql_progress handle_read_result(struct grant_op *op)
         op->outcome = op->read.outcome;
         return fail(op, op->read.rc, "%s", op->read.err.text);
     }
+
     model_schema_release(op->schema);
     op->schema = node_schema(op->node);
     struct cql_context context = node_cql_context(op->node, "", op->schema);
@@ -498,6 +508,7 @@ static enum cql_progress handle_read_result(struct grant_op *op)
                                                &context, directory, &op->err);
     if (rc != BASE_OK)
         return finish_op(op, rc);
+
     const struct authi_stored_role *grantee = authi_directory_find(directory, op->grantee);
     const struct authi_stored_role *role = NULL;
     bool exists = cql_resource_identify(&op->resource, context.schema, context.system);
@@ -505,6 +516,7 @@ static enum cql_progress handle_read_result(struct grant_op *op)
         exists = (role = authi_directory_find(directory, op->resource.name)) != NULL;
         op->resource.id = role ? role->id : op->resource.id;
     }
+
     if (op->is_automatic && !(grantee && exists && is_same_creation(op, grantee)))
         return finish_op(op, BASE_OK);
     if (is_about_membership(op) && (!role || !grantee))
@@ -515,6 +527,7 @@ static enum cql_progress handle_read_result(struct grant_op *op)
     if (!exists)
         return fail(op, BASE_E_INVALID, "Resource %s doesn't exist",
                     cql_resource_format(&op->resource, text));
+
     return op->kind == CQL_GRANT_ROLE    ? grant_role(op, grantee, role)
            : op->kind == CQL_REVOKE_ROLE ? revoke_role(op, grantee, role)
                                          : change_permissions(op, grantee, role);
@@ -555,6 +568,7 @@ static struct grant_op *new_op(struct node_client *client, struct cql_admin *adm
     struct grant_op *op = calloc(1, sizeof *op);
     if (!op)
         return NULL;
+
     authi_get_state(client->node->cluster)->users++;
     op->client = client;
     op->node = client->node;
@@ -562,8 +576,10 @@ static struct grant_op *new_op(struct node_client *client, struct cql_admin *adm
     op->kind = kind;
     op->grantee = op->read.names[0] = grantee;
     op->resource = *resource;
+
     op->query.done = on_write_done;
     op->read.done = on_read_done;
+
     op->read.names[1] = resource->name;
     op->read.name_count = resource->kind == CQL_RESOURCE_ROLE ? 2 : 1;
     op->read.follows_memberships = kind == CQL_GRANT_ROLE;
@@ -585,16 +601,19 @@ enum cql_progress authi_grants_change(struct node_client *client, struct cql_adm
         admin->rc = cql_get_statement_resource(statement, admin->keyspace, &resource, &admin->err);
     if (admin->rc != BASE_OK)
         return CQL_DONE;
+
     struct grant_op *op = new_op(client, admin, statement->kind, statement->role.of, &resource);
     if (!op) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }
+
     op->permissions = statement->role.permissions;
     if (statement->names && op->kind == CQL_GRANT) { /* find_bypass() needs all roles and grants. */
         op->read.name_count = 0;
         op->read.resource = NULL;
     }
+
     op->own_role_wait.done = on_own_role_read;
     return authi_principal_refresh(client->principal, &op->own_role_wait) == CQL_PENDING
                ? mark_pending(op)

@@ -42,6 +42,7 @@ static int put_columns(struct cql_admin *admin, const char *table, const char *c
     int rc = specs ? model_type_parse(admin->arena, BASE_SLICE_LIT("map<text, text>"), NULL,
                                       &options, NULL)
                    : BASE_E_NOMEM;
+
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         enum model_type_kind kind = strcmp(names[i], "super") == 0 || strcmp(names[i], "login") == 0
                                         ? MODEL_TYPE_BOOLEAN
@@ -52,6 +53,7 @@ static int put_columns(struct cql_admin *admin, const char *table, const char *c
             .name = base_slice_str(names[i]),
             .type = strcmp(names[i], "options") == 0 ? options : model_type_scalar(kind)};
     }
+
     admin->result->kind = CQL_RESULT_ROWS;
     admin->result->columns = specs;
     admin->result->column_count = count;
@@ -128,6 +130,7 @@ static int list_roles(struct list *list)
     const struct cql_role_def *def = &list->admin->statement->role;
     struct authi_directory *directory = &list->read.directory;
     const bool sees_all = may_describe(list, NULL), shows_all = sees_all && !def->of.data;
+
     if (def->of.data && !authi_directory_find(directory, def->of))
         return base_err_set(&list->admin->err, BASE_E_INVALID, "<role %.*s> doesn't exist",
                             BASE_SLICE_ARG(def->of));
@@ -135,6 +138,7 @@ static int list_roles(struct list *list)
         return base_err_set(&list->admin->err, BASE_E_UNAUTHORIZED,
                             "You are not authorized to view roles granted to %.*s ",
                             BASE_SLICE_ARG(def->of));
+
     if (!shows_all)
         (void)authi_directory_mark(directory,
                                    def->of.data ? def->of : base_slice_str(list->principal->role));
@@ -181,17 +185,20 @@ static int put_permissions(struct list *list, const struct model_schema *schema,
     struct authi_directory *directory = &list->read.directory;
     struct cql_result *result = list->admin->result;
     char text[CQL_RESOURCE_TEXT_SIZE];
+
     int rc =
         put_columns(list->admin, "permissions", permission_columns, BASE_COUNT(permission_columns));
     if (directory->grant_count)
         qsort(directory->grants, directory->grant_count, sizeof *directory->grants, compare_grants);
     (void)authi_directory_mark(directory, def->of);
+
     for (size_t i = 0; i < directory->grant_count; i++) {
         const struct authi_stored_grant *grant = &directory->grants[i];
         if (authi_grant_get_state(directory, grant, schema) != AUTHI_GRANT_LIVE ||
             (def->of.data && !authi_directory_get_level(directory, grant->role)) ||
             (resource && !authi_grant_covers(grant, *resource, def->list_recursive)))
             continue;
+
         struct base_slice cells[] = {grant->role,
                                      grant->role,
                                      base_slice_str(cql_resource_format(&grant->resource, text)),
@@ -204,6 +211,7 @@ static int put_permissions(struct list *list, const struct model_schema *schema,
         if (rc == BASE_OK && def->permissions & CQL_PERMISSION_MODIFY)
             rc = put_limited_permissions(list->admin, schema, grant, cells);
     }
+
     if (!result->row_count) { /* As in Cassandra, no match gives no result set. */
         result->kind = CQL_RESULT_VOID;
         result->column_count = 0;
@@ -218,6 +226,7 @@ static int list_permissions(struct list *list, const struct model_schema *schema
     struct base_err *err = &list->admin->err;
     struct cql_resource resource = {0};
     char text[CQL_RESOURCE_TEXT_SIZE];
+
     BASE_TRY(
         cql_get_statement_resource(list->admin->statement, list->admin->keyspace, &resource, err));
     if (!cql_resource_identify(&resource, schema,
@@ -225,6 +234,7 @@ static int list_permissions(struct list *list, const struct model_schema *schema
         (resource.kind == CQL_RESOURCE_ROLE && !authi_directory_find(directory, resource.name)))
         return base_err_set(err, BASE_E_INVALID, "%s doesn't exist",
                             cql_resource_format(&resource, text));
+
     const struct authi_stored_role *of = authi_directory_find(directory, def->of);
     if (def->of.data && !of)
         return base_err_set(err, BASE_E_INVALID, "<role %.*s> doesn't exist",
@@ -233,6 +243,7 @@ static int list_permissions(struct list *list, const struct model_schema *schema
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "You are not authorized to view %.*s's permissions",
                             BASE_SLICE_ARG(of ? of->name : BASE_SLICE_LIT("everyone")));
+
     return put_permissions(list, schema, def->has_resource ? &resource : NULL);
 }
 

@@ -152,12 +152,14 @@ void auth_login_start(struct node *node, struct auth_login *login)
     struct authi_state *auth = authi_open_state(node);
     login->err = (struct base_err){0};
     login->principal = NULL;
+
     login->rc = auth_audit_admit(auth_audit_get(node), &login->err);
     if (login->rc != BASE_OK) {
         explicit_bzero(login->password, sizeof login->password);
         login->done(login);
         return;
     }
+
     struct login_op *op = auth ? calloc(1, sizeof *op) : NULL;
     if (!op) {
         explicit_bzero(login->password, sizeof login->password);
@@ -165,12 +167,14 @@ void auth_login_start(struct node *node, struct auth_login *login)
         end_login(node, login, false, base_err_describe(login->rc));
         return;
     }
+
     auth->users++;
     op->request = login;
     op->node = node;
     op->default_password = strcmp(login->password, AUTHI_DEFAULT_ROLE) == 0;
     memcpy(op->hash.password, login->password, strnlen(login->password, AUTHI_PASSWORD_LEN_MAX));
     explicit_bzero(login->password, sizeof login->password);
+
     op->wait.done = check_password;
     int rc = authi_role_state_open(node, login->user, &op->wait, &op->state);
     if (rc != BASE_OK)

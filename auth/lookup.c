@@ -43,6 +43,7 @@ void authi_role_decode(const char *name, const struct base_slice *values, struct
                                     .hash = AUTHI_DEFAULT_HASH,
                                     .login_since_us = AUTHI_LOGIN_SINCE_NO_ROW};
     }
+
     role->has_row = values != NULL;
     role->is_default = is_default_name && strcmp(role->hash, AUTHI_DEFAULT_HASH) == 0;
 }
@@ -119,11 +120,13 @@ static enum cql_progress handle_read_result(struct authi_lookup *lookup)
     int next_consistency = rc == BASE_E_STALE && ++lookup->stale_count <= AUTHI_STALE_RETRIES_MAX
                                ? lookup->read_consistency
                                : choose_next_level(lookup, rc, found);
+
     lookup->err = lookup->query.err;
     lookup->is_conclusive =
         lookup->read_consistency == BASE_CL_ONE
             ? rc == BASE_OK && find_half_replicas_level(lookup->node) == BASE_CL_ONE
             : lookup->read_consistency != BASE_CL_LOCAL_QUORUM;
+
     authi_role_decode(lookup->name, found ? values : NULL, &lookup->role);
     if (rc == BASE_OK && lookup->role.is_default && !lookup->is_conclusive)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,
@@ -132,6 +135,7 @@ static enum cql_progress handle_read_result(struct authi_lookup *lookup)
              (lookup->read_consistency == BASE_CL_ALL &&
               (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT)))
         rc = BASE_OK;
+
     lookup->rc = rc;
     node_async_end(&lookup->query);
     return next_consistency ? start_read(lookup, next_consistency) : CQL_DONE;

@@ -70,9 +70,11 @@ static int compute_hash(struct authi_hash *hash, struct crypt_data *data)
             out && out[0] != '*' && is_stored && equal_in_constant_time(out, hash->stored);
         return BASE_OK;
     }
+
     if (!crypt_gensalt_rn(BCRYPT_PREFIX, AUTHI_HASH_COST_DEFAULT, (const char *)hash->salt,
                           sizeof hash->salt, setting, sizeof setting))
         return BASE_E_INTERNAL;
+
     const char *out = crypt_r(hash->password, setting, data);
     if (!out || out[0] == '*')
         return BASE_E_INTERNAL;

@@ -151,6 +151,7 @@ int auth_principal_check(const struct auth_principal *principal, enum auth_right
     BASE_ASSERT(needed == AUTH_RIGHTS_ORDINARY || needed == AUTH_RIGHTS_SUPERUSER);
     if (rights >= needed)
         return BASE_OK;
+
     if (rights == AUTH_RIGHTS_NONE)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "the login of role %s has ended because the role was dropped or "
@@ -175,6 +176,7 @@ static void schedule_or_free(struct authi_role_state *state)
     struct net_loop *loop = state->node->cluster->loop;
     if (state->is_reading)
         return;
+
     if (LIST_EMPTY(&state->principals) && !state->waiters) {
         net_loop_disarm(loop, &state->timer);
         LIST_REMOVE(state, link);
@@ -183,6 +185,7 @@ static void schedule_or_free(struct authi_role_state *state)
         free(state);
         return;
     }
+
     uint64_t interval_ns = get_validity_ns(state->node) / 2;
     if (interval_ns < REFRESH_NS_MIN)
         interval_ns = REFRESH_NS_MIN;
@@ -190,6 +193,7 @@ static void schedule_or_free(struct authi_role_state *state)
         interval_ns = RETRY_NS_MAX;
     const uint64_t now_ns = get_now_ns(state->node), age_ns = now_ns - state->started_ns;
     const bool is_due = state->waiters || state->outdated_ns != NEVER || age_ns >= interval_ns;
+
     /* Leave the timer alone if it is already due. Arming it again would postpone it to a later loop
      * iteration, so a new waiter in every iteration could keep the read from ever starting. */
     if (!state->timer.armed || state->timer.entry.due_ns > now_ns)
@@ -208,6 +212,7 @@ static void wake_waiters(struct authi_role_state *state, bool is_usable)
         wait->next = oldest_first;
         oldest_first = wait;
     }
+
     while ((wait = oldest_first)) {
         oldest_first = wait->next;
         if (is_usable &&
@@ -273,6 +278,7 @@ static void finish_read(struct authi_role_state *state, struct authi_grants *gra
         lookup->rc == BASE_OK && (lookup->role.login_since_us != state->role.login_since_us ||
                                   lookup->role.is_superuser != state->role.is_superuser);
     BASE_ASSERT(state->is_reading);
+
     state->rc = lookup->rc;
     state->err = lookup->err;
     const bool is_local = grants && grants->is_local,
@@ -281,17 +287,20 @@ static void finish_read(struct authi_role_state *state, struct authi_grants *gra
     state->is_confirmed = is_usable && !is_local;
     if (lookup->rc == BASE_OK)
         state->role = lookup->role;
+
     if (!state->is_confirmed)
         state->expires_ns = UINT64_MAX; /* Requests do not wait for unreachable replicas. */
     else
         state->expires_ns = lookup->read_ns + state->node->settings.roles_validity_ns;
     if (is_usable && state->outdated_ns != NEVER)
         mark_outdated(state, state->outdated_ns);
+
     if (node_auth_has_permissions(state->node))
         choose_grants(state, grants, has_role_changed, cause);
     update_principals(state);
     if (old_grants != state->grants)
         authi_grants_free(old_grants);
+
     wake_waiters(state, is_usable);
     state->is_reading = false;
     authi_get_state(state->node->cluster)->users--;
@@ -324,6 +333,7 @@ static void on_role_read(struct authi_lookup *lookup)
     struct authi_role_state *state = BASE_CONTAINER(lookup, struct authi_role_state, lookup);
     struct authi_directory_read *read = &state->grants_read;
     const bool is_local = lookup->read_consistency == BASE_CL_LOCAL_QUORUM;
+
     if (!node_auth_has_permissions(state->node) || lookup->rc != BASE_OK ||
         !(lookup->is_conclusive || (is_local && lookup->role.can_login))) {
         finish_read(state, NULL,
@@ -428,6 +438,7 @@ int authi_role_state_open(struct node *node, const char *name, struct auth_role_
     struct authi_role_state *state = find_state(auth, name);
     const uint64_t now_ns = get_now_ns(node);
     *out = NULL;
+
     if (auth->closing)
         return BASE_E_CLOSED;
     if (!state) {
@@ -440,6 +451,7 @@ int authi_role_state_open(struct node *node, const char *name, struct auth_role_
         state->timer.fired = start_read;
         LIST_INSERT_HEAD(&auth->states, state, link);
     }
+
     if (!state->is_confirmed || now_ns > state->expires_ns)
         add_waiter(state, now_ns, get_validity_ns(node), wait);
     *out = state;
@@ -492,9 +504,11 @@ int authi_principal_new(struct authi_role_state *state, struct authi_role *role,
     *out = NULL;
     if (state->rc != BASE_OK)
         return base_err_set(err, state->rc, "%s", state->err.text);
+
     struct auth_principal *principal = calloc(1, sizeof *principal);
     if (!principal)
         return base_err_no_memory(err, "login");
+
     *role = state->role;
     memcpy(principal->role, state->name, sizeof principal->role);
     memcpy(principal->hash, role->hash, sizeof principal->hash);
@@ -504,6 +518,7 @@ int authi_principal_new(struct authi_role_state *state, struct authi_role *role,
     pthread_mutex_init(&principal->grants_lock, NULL);
     principal->ends_with_password = true;
     principal->login_since_us = role->login_since_us;
+
     principal->rights = decide_rights(principal, state);
     if (principal->rights != AUTH_RIGHTS_NONE) {
         principal->grants = state->grants;

@@ -165,10 +165,12 @@ static enum cql_progress write_columns(struct role_op *op, struct cql_value logi
     const bool replaces_id = op->kind != CQL_ALTER_ROLE && authi_directory_has_ids(schema);
     char id[ID_TEXT_SIZE] = "null", condition[CONDITION_SIZE];
     model_schema_release(schema);
+
     if (replaces_id && op->kind == CQL_CREATE_ROLE) {
         op->id = node_uuid_v4(node_get_random(op->node));
         base_uuid_print(op->id, id);
     }
+
     if (op->lookup.role.has_row)
         snprintf(
             op->text, sizeof op->text,
@@ -200,12 +202,14 @@ static enum cql_progress write_role(struct role_op *op)
         login = superuser = node_value_bool(true);
         hash = node_value_text(AUTHI_DEFAULT_HASH);
     }
+
     /* Logins compare the write time of can_login to detect that their role was disabled in between,
      * so any write of that column ends them. LOGIN = true is therefore not written if the role is
      * known to have it already, without a TTL. */
     const bool keeps_login = role->can_login && !role->login_expires && op->lookup.is_conclusive;
     if (op->has_login && !(op->login && keeps_login))
         login = node_value_bool(op->login);
+
     if (op->has_superuser)
         superuser = node_value_bool(op->superuser);
     if (op->has_hash || op->has_password)
@@ -247,6 +251,7 @@ static int check_exists(struct role_op *op, bool *must_write)
     bool conditional = op->admin->statement->conditional;
     bool create = op->kind == CQL_CREATE_ROLE;
     *must_write = role->exists != create;
+
     if (!*must_write && conditional) {
         /* DROP ROLE IF EXISTS normally has nothing to write here. But a dropped default superuser
          * is represented by a placeholder row, and if that row was given a TTL, the role and its
@@ -255,6 +260,7 @@ static int check_exists(struct role_op *op, bool *must_write)
         *must_write = drops_default_role(op);
         return BASE_OK;
     }
+
     if (!*must_write && create)
         return base_err_set(op->err, BASE_E_INVALID, "%s already exists", op->name);
     if (!*must_write)
@@ -298,15 +304,18 @@ static int authorize_statement(struct role_op *op)
     const bool alter = op->kind == CQL_ALTER_ROLE;
     if (!principal)
         return BASE_OK;
+
     (void)authi_directory_mark(inherited, base_slice_str(principal->role));
     if (alter && op->has_superuser &&
         (is_own_role(op) || authi_directory_get_level(inherited, base_slice_str(op->name))))
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "You aren't allowed to alter your own superuser status or that of a "
                             "role granted to you");
+
     BASE_TRY(authi_authorize_again(principal, op->admin->statement, &no_schema, inherited, err));
     if (is_superuser(op))
         return BASE_OK;
+
     /* Every login attempt computes bcrypt at the cost of the role's stored hash, even with a wrong
      * password. An ordinary role that stored an expensive hash could therefore delay all logins, so
      * only a superuser may exceed the default cost. */
@@ -316,6 +325,7 @@ static int authorize_statement(struct role_op *op)
                             "cannot set the password of role %s: only a superuser may set a hash "
                             "with a cost above %d; use a lower cost, or PASSWORD",
                             op->name, AUTHI_HASH_COST_DEFAULT);
+
     if (alter && is_own_role(op) && op->has_login)
         return authi_require_superuser(principal, "You aren't allowed to alter LOGIN", err);
     return op->kind == CQL_CREATE_ROLE || is_own_role(op) ? BASE_OK : check_other_role(op);
@@ -336,6 +346,7 @@ static enum cql_progress handle_lookup_result(struct role_op *op)
         rc = check_exists(op, &must_write);
     if (rc != BASE_OK || !must_write)
         return finish_op(op, rc);
+
     if (op->has_read_named_role && op->lookup.role.exists) {
         const struct authi_stored_role *authorized =
             authi_directory_find(&op->inherited.directory, base_slice_str(op->name));
@@ -343,6 +354,7 @@ static enum cql_progress handle_lookup_result(struct role_op *op)
             return retry(op);
         op->id = authorized->id;
     }
+
     return op->kind == CQL_DROP_ROLE ? write_drop(op) : write_role(op);
 }
 
@@ -442,6 +454,7 @@ static int parse_password(struct role_op *op, struct base_slice text, bool hashe
             "cannot set the password of role %s: it contains a NUL byte, and bcrypt "
             "would ignore the rest; choose another password",
             op->name);
+
     memcpy(hashed ? op->hash_text : op->hash.password, text.data, text.len);
     op->has_hash = op->has_hash || hashed;
     op->has_password = op->has_password || !hashed;
@@ -473,6 +486,7 @@ static int parse_statement(struct role_op *op)
 {
     const struct cql_statement *s = op->admin->statement;
     struct base_slice name = s->target.name;
+
     if (name.len == 0)
         return base_err_set(op->err, BASE_E_INVALID, "Role name can't be an empty string");
     if (!authi_role_name_is_valid(name))
@@ -480,11 +494,13 @@ static int parse_statement(struct role_op *op)
             op->err, BASE_E_INVALID,
             "a role name must be at most %d bytes long and must not contain a NUL byte",
             AUTH_ROLE_LEN_MAX);
+
     memcpy(op->name, name.data, name.len);
 
     /* The grammar allows each option once, and only one form of password. */
     for (const struct cql_property *p = s->properties; p; p = p->next)
         BASE_TRY(parse_option(op, p));
+
     if (op->kind == CQL_ALTER_ROLE && !s->properties && !s->role.user)
         return base_err_set(op->err, BASE_E_INVALID, "ALTER [ROLE|USER] can't be empty");
     return BASE_OK;
@@ -497,17 +513,20 @@ enum cql_progress authi_roles_change(struct node_client *client, struct cql_admi
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }
+
     authi_get_state(client->node->cluster)->users++;
     op->client = client;
     op->node = client->node;
     op->admin = admin;
     op->err = &admin->err;
     op->kind = cql_statement_kind(admin->statement);
+
     int rc = authi_check_running(op->node, op->err);
     if (rc == BASE_OK)
         rc = parse_statement(op);
     if (rc != BASE_OK)
         return finish_op(op, rc);
+
     if (!op->has_password)
         return read_own_role(op);
     op->hash.creates_hash = true;

@@ -67,6 +67,7 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_s
     struct base_slice name;
     base_buf_init(&names, SIZE_MAX);
     base_buf_init(&ids, SIZE_MAX);
+
     for (struct base_reader in = authi_set_open(member->member_of);
          s->rc == BASE_OK && authi_set_next(&in, &name);) {
         const struct authi_stored_role *role =
@@ -75,6 +76,7 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_s
                      authi_set_add(&ids, base_slice(role->id.b, sizeof role->id.b)) != BASE_OK))
             s->rc = base_err_no_memory(&s->err, NULL);
     }
+
     if (s->rc == BASE_OK &&
         (names.len < member->member_of.len || ids.len < member->member_of_ids.len)) {
         const struct cql_value values[] = {
@@ -88,6 +90,7 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_s
         if (progress == CQL_DONE)
             end_removal(s);
     }
+
     base_buf_fini(&names);
     base_buf_fini(&ids);
     return progress;
@@ -127,12 +130,14 @@ static enum cql_progress run(struct sweep *s)
             return CQL_PENDING;
         }
     }
+
     if (s->rc != BASE_OK)
         base_log_of(
             BASE_LOG_OF_node, s->node->log, BASE_LOG_WARN,
             "cannot remove the grants on dropped objects, which have no effect; the next DROP "
             "will try again: %s",
             s->err.text);
+
     authi_directory_fini(&s->entries.directory);
     authi_directory_fini(&s->later_roles.directory);
     authi_get_state(s->node->cluster)->users--;

@@ -108,10 +108,12 @@ static int classify_element(const struct row_translator *a, const struct model_c
     base_buf_init_in_arena(&buf, a->arena, SIZE_MAX / 2);
     struct base_slice bytes;
     struct base_uuid list_position;
+
     BASE_TRY(model_path_get(column->type, &a->cell, &buf, &bytes, a->err));
     if (bytes.len != sizeof list_position.b)
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed list");
     memcpy(list_position.b, bytes.data, sizeof list_position.b);
+
     *ticks = model_list_position_ticks(list_position);
     const bool is_last = *ticks >= MODEL_LIST_MIDDLE_TICKS;
     if (memcmp(list_position.b + 9, zero_id, sizeof zero_id) == 0) {
@@ -165,9 +167,11 @@ static int assign_element_run(struct row_translator *a, const struct model_colum
     const bool is_list = column->type->kind == MODEL_TYPE_LIST;
     out->assignment_kind = assignment_kind;
     out->is_null = false;
+
     BASE_TRY(model_cell_assembler_begin(&collection, column->type, &value, a->err));
     if (is_list)
         BASE_TRY(classify_element(a, column, &first, &ticks));
+
     while (continues_run(a, out)) {
         if (is_list)
             BASE_TRY(classify_element(a, column, &list_position, &ticks));
@@ -179,10 +183,12 @@ static int assign_element_run(struct row_translator *a, const struct model_colum
         BASE_TRY(model_cell_assembler_add(&collection, &a->cell, a->err));
         advance_cell(a);
     }
+
     if (is_list && assignment_kind == CASSI_ASSIGN_APPEND)
         a->ends->appended = high;
     else if (is_list)
         a->ends->prepended = low;
+
     bool is_null;
     BASE_TRY(model_cell_assembler_end(&collection, &is_null, a->err));
     out->value = base_slice(value.data + collection.start, value.len - collection.start);
@@ -196,6 +202,7 @@ static int assign_list_element(struct row_translator *a, const struct model_colu
     enum list_position list_position;
     int64_t ticks;
     BASE_TRY(classify_element(a, column, &list_position, &ticks));
+
     switch (list_position) {
     case POSITION_INDEXED:
         return assign_list_index(a, column, ticks);
@@ -209,6 +216,7 @@ static int assign_list_element(struct row_translator *a, const struct model_colu
         advance_cell(a); /* It has expired before it was sent. */
         return BASE_OK;
     }
+
     return base_err_set(a->err, BASE_E_INVALID,
                         "%.*s: cannot change a list element that was added in the same "
                         "transaction; commit first, or set the whole list",
@@ -280,11 +288,13 @@ static int replace_collection(struct row_translator *a, const struct model_colum
     const enum model_type_kind kind = column->type->kind;
     struct cassi_assignment *replacement = add_assignment(a, column);
     replacement->ts = deleted_ts + (deleted_ts < INT64_MAX);
+
     if (a->cell.flags & MODEL_CELL_COMPLEX_DELETION)
         advance_cell(a);
     if (has_cell_of(a, column) && a->cell.ts == replacement->ts)
         replacement->ttl = cassi_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
     BASE_TRY(collect_run(a, replacement));
+
     while (has_cell_of(a, column)) {
         const bool is_dead = (a->cell.flags & MODEL_CELL_DEAD) != 0;
         if (is_dead && kind == MODEL_TYPE_LIST) {
@@ -329,12 +339,15 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
                                .ends = ends,
                                .it = model_cells_begin(row),
                                .err = err};
+
+    /* The cells are counted first, to determine the size of the array. */
     size_t cells = 0;
     for (advance_cell(&a); a.more > 0; advance_cell(&a))
         cells++;
     a.items = base_arena_alloc(arena, (cells + table->column_count) * sizeof *a.items);
     if (!a.items)
         return no_memory(&a);
+
     a.it = model_cells_begin(row);
     advance_cell(&a);
     while (a.more > 0) {
@@ -355,6 +368,7 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
             advance_cell(&a);
         }
     }
+
     *out = a.items;
     *count = a.count;
     return BASE_OK;
@@ -371,6 +385,7 @@ void cassi_put_assignment(struct cassi_statement *s, const struct cassi_assignme
         cassi_put_text(s, ".");
         cassi_put_name(s, a->element);
     }
+
     cassi_put_text(s, " = ");
     if (a->assignment_kind == CASSI_ASSIGN_APPEND || a->assignment_kind == CASSI_ASSIGN_REMOVE) {
         cassi_put_name(s, a->column->name);
@@ -381,6 +396,7 @@ void cassi_put_assignment(struct cassi_statement *s, const struct cassi_assignme
         cassi_put_text(s, " + ");
         cassi_put_name(s, a->column->name);
     }
+
     s->counts |= a->column->type->kind == MODEL_TYPE_COUNTER;
     s->is_non_idempotent |= !cassi_assignment_is_idempotent(a);
 }

@@ -68,6 +68,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
     struct cassi_connection_spec wanted = {0};
     base_buf_init(&text, NODE_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
+
     int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
@@ -76,6 +77,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
         rc = base_err_wrap(err, rc,
                            "the server refused a table with a CHECK (remove it for Cassandra 5, "
                            "and avoid length() and REGEXP for Cassandra 6)");
+
     if (rc == BASE_OK)
         rc = cassi_refresh_after_ddl(node, NULL, err);
     base_arena_fini(&arena);

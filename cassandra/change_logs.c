@@ -29,10 +29,12 @@ static int send_request(struct node_session *session, const char *text,
                                                 .value_count = value_count,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct cass_reply reply;
+
     struct cassi_client *f = node_session_node(session)->foreign;
     cassi_poll_events(f); /* a feed may run for days without any other statement */
     const int rc = cassi_run_on_schema_host(f, &query, session, arena, &reply, err);
     cassi_note_response(f);
+
     if (rc == BASE_E_SYNTAX)
         return base_err_set(err, BASE_E_INVALID,
                             "the server has no change feeds; it is Apache Cassandra or an earlier "

@@ -148,6 +148,8 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
     struct cassi_pooled *conn = calloc(1, sizeof *conn);
     if (!conn)
         return base_err_no_memory(err, "connection");
+
+    /* The connection is counted in advance, because connecting happens without the mutex. */
     pthread_mutex_lock(&f->pool.mutex);
     struct cass_host *host_state = &f->cluster.hosts[host];
     const uint16_t port = host_state->port;
@@ -158,6 +160,7 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
     for (size_t i = 0; i < f->cluster.host_count; i++)
         has_other_live_host |= i != host && f->cluster.hosts[i].is_up;
     pthread_mutex_unlock(&f->pool.mutex);
+
     conn->host = host;
     int rc =
         is_full ? base_err_set(
@@ -167,6 +170,7 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
                 : connect_host(f, conn, port,
                                has_other_live_host ? CONNECT_WITH_FALLBACK_MS : CONNECT_MS, session,
                                err);
+
     pthread_mutex_lock(&f->pool.mutex);
     if (rc == BASE_OK)
         cass_host_on_connected(&f->cluster.hosts[host]);
@@ -175,6 +179,7 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
     if (!cassi_is_final_connect_result(rc) && !is_full)
         cass_host_on_failure(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
+
     if (rc != BASE_OK) {
         free(conn);
         return rc;
@@ -190,6 +195,7 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
     err = err ? err : &local_err; /* cassi_find_live_host() reads the last node's error from it */
     struct cassi_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
+
     while (!cassi_is_final_connect_result(rc)) {
         pthread_mutex_lock(&f->pool.mutex);
         size_t host = cass_cluster_next_host(&f->cluster, &wanted->route);
@@ -202,9 +208,11 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
                            ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connect")
                            : search_rc;
         }
+
         conn = cassi_connection_take_idle(f, host, wanted->without_keyspace);
         rc = conn ? BASE_OK : open_connection(f, host, wanted->session, &conn, err);
     }
+
     if (rc == BASE_OK)
         conn->c.config.interrupted_ctx = (void *)(uintptr_t)wanted->session;
     *out = conn;
@@ -255,12 +263,14 @@ int cassi_read_password(const struct node_location *location, const char *path,
     const bool has_file = path && path[0];
     if (!location->user[0])
         return BASE_OK;
+
     if (!has_file && !uses_environment)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "no password was given for this destination, and RINGLET_PASSWORD is "
                             "not used for a stored table definition; call ringlet_connect('%s') "
                             "first, or add the URL to ~/.config/ringlet/allowed_hosts",
                             location->url);
+
     FILE *in = NULL;
     if (has_file)
         BASE_TRY(net_open_credential_file(path, &in, err));
@@ -269,6 +279,7 @@ int cassi_read_password(const struct node_location *location, const char *path,
         fclose(in);
     if (has_file && !read)
         return base_err_set(err, BASE_E_CONFIG, "cannot read a password from %s", path);
+
     if (!has_file && given &&
         snprintf(password, CASSI_PASSWORD_SIZE, "%s", given) >= CASSI_PASSWORD_SIZE)
         return base_err_set(err, BASE_E_CONFIG, "RINGLET_PASSWORD is too long");
@@ -305,20 +316,24 @@ static int open_backend(struct node *node, struct base_err *err)
     struct cassi_client *f = calloc(1, sizeof *f);
     if (!f)
         return base_err_no_memory(err, "connect");
+
     node->foreign = f;
     f->node = node;
     f->location = node->location;
     f->schema_host = CASS_NO_HOST;
     cass_cluster_init(&f->cluster);
     init_process_state(f);
+
     BASE_TRY(cassi_read_password(f->location, node->settings.cluster_secret_file,
                                  node->uses_environment, f->password, err));
     BASE_TRY(add_contact_points(f, err));
+
     if (f->location->dc[0]) /* a contact point may be in another data center */
         BASE_TRY(cassi_discover(f, err));
     BASE_TRY(cassi_refresh_schema(node, NULL, true, err));
     if (!f->location->dc[0])
         try_discovery(f);
+
     node->backend = &cassi_backend;
     return BASE_OK;
 }

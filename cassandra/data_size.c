@@ -55,6 +55,7 @@ static size_t measure_cells(const struct model_table *table, struct base_slice e
     struct model_cell cell;
     if (!model_row_decode(encoded, &row))
         return 0;
+
     size_t size = row.flags & MODEL_ROW_LIVENESS_TTL ? ROW_TTL_SIZE : 0;
     const struct model_column *previous = NULL;
     for (struct model_cells cells = model_cells_begin(&row); model_cells_next(&cells, &cell) > 0;) {
@@ -64,6 +65,7 @@ static size_t measure_cells(const struct model_table *table, struct base_slice e
         if (column != previous && model_type_is_multicell(column->type))
             size += MULTICELL_COLUMN_SIZE;
         previous = column;
+
         if (cell.flags & MODEL_CELL_COMPLEX_DELETION)
             continue;
         const bool is_counter = column->type->kind == MODEL_TYPE_COUNTER && cell.value.len;
@@ -83,6 +85,7 @@ size_t cassi_data_size(const struct model_schema *schema, const struct model_mut
     struct base_buf scratch;
     if (!table)
         return 0;
+
     base_buf_init(&scratch, MODEL_PATH_LEN_MAX);
     size_t size = PARTITION_SIZE;
     if (m->static_row.len)
@@ -95,6 +98,7 @@ size_t cassi_data_size(const struct model_schema *schema, const struct model_mut
         size += ROW_SIZE + measure_clustering(table, ckey, &scratch);
         size += measure_cells(table, row, &scratch);
     }
+
     base_buf_fini(&scratch);
     return size;
 }

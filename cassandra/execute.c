@@ -106,6 +106,7 @@ static int cache_prepared(struct cassi_client *f, struct base_slice text,
     if (info->id.len > sizeof out->id || metadata.len > sizeof out->metadata_id)
         return base_err_set(err, BASE_E_INVALID,
                             "the server returned a prepared statement id that is too long");
+
     struct cassi_prepared *p = calloc(1, sizeof *p + text.len);
     if (!p)
         return base_err_no_memory(err, "prepared statement");
@@ -116,6 +117,7 @@ static int cache_prepared(struct cassi_client *f, struct base_slice text,
         memcpy(p->metadata_id, metadata.data, metadata.len);
     memcpy(p->text, text.data, text.len);
     *out = *p;
+
     pthread_mutex_lock(&f->pool.mutex);
     if (f->prepared.count >= PREPARED_MAX)
         free_prepared_entries(f);
@@ -163,9 +165,11 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
     struct base_slice text = base_buf_view(&s->text);
     if (reprepare || !find_prepared(f, text, &prepared))
         BASE_TRY(prepare(f, conn, text, &prepared, err));
+
     struct cql_value *values = cassi_convert_values(s, inline_values, BASE_COUNT(inline_values));
     if (!values)
         return base_err_no_memory(err, "statement");
+
     const struct cql_execute execute = {
         .id = base_slice(prepared.id, prepared.id_len),
         .result_metadata_id = base_slice(prepared.metadata_id, prepared.metadata_len),
@@ -180,6 +184,7 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
                     .serial_consistency =
                         options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
     };
+
     int rc = mark_broken_on_error(conn, cass_execute_begin(&conn->c, &execute, err));
     conn->has_request_in_flight = rc == BASE_OK;
     if (values != inline_values)
@@ -253,6 +258,7 @@ static int await_response(struct cassi_client *f, struct cassi_pooled **conn,
     struct cassi_pooled *both[2] = {*conn, NULL};
     const bool is_read = options->page_size > 0;
     size_t first = 0;
+
     if (is_read && f->location->speculative_ms &&
         cass_wait((struct cass_connection *[]){&both[0]->c}, 1, (int)f->location->speculative_ms,
                   &first, NULL) == BASE_E_TIMEOUT &&
@@ -267,6 +273,7 @@ static int await_response(struct cassi_client *f, struct cassi_pooled **conn,
         if (rc != BASE_OK)
             return mark_broken_on_error(*conn, rc);
     }
+
     return mark_broken_on_error(*conn, cass_execute_end(&(*conn)->c, arena, reply, err));
 }
 
@@ -277,12 +284,16 @@ int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
     struct cassi_connection_spec wanted =
         make_connection_spec(s, options->consistency, options->session);
     wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
+
     for (unsigned retries = 0, unprepared = 0;; retries++) {
         int rc = await_response(f, &conn, s, options, &wanted, arena, reply, err);
         if (BASE_LIKELY(rc != BASE_OK || !reply->is_error)) {
             cassi_note_response(f);
             return end_request(f, conn, rc, reply, err);
         }
+
+        /* A statement that the node has forgotten is prepared again, which does not count as a
+         * retry. */
         bool reprepare = reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < CASS_TRIES_MAX;
         enum cass_retry next =
             reprepare ? CASS_RETRY_SAME
@@ -291,6 +302,7 @@ int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
             next == CASS_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
         if (next == CASS_RETRY_NONE || (next == CASS_RETRY_NEXT && !other))
             return end_request(f, conn, rc, reply, err);
+
         if (other) {
             (void)end_request(f, conn, rc, reply, NULL);
             conn = other;
@@ -312,12 +324,14 @@ static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn
     *out = items;
     if (!items)
         return base_err_no_memory(err, "batch");
+
     for (size_t i = 0; i < count; i++) {
         const struct cassi_statement *s = &statements[i];
         struct base_slice text = base_buf_view(&s->text);
         struct cassi_prepared prepared;
         if (!find_prepared(f, text, &prepared))
             BASE_TRY(prepare(f, conn, text, &prepared, err));
+
         struct cql_value *values = base_arena_alloc(arena, (s->count + 1) * sizeof *values);
         if (!values ||
             base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
@@ -367,6 +381,7 @@ static int send_batch(struct cassi_client *f, struct cassi_connection_spec *want
     struct cass_reply reply = {0};
     struct cql_batch_statement *items;
     *end = (struct batch_attempt){0};
+
     BASE_TRY(cassi_connection_take(f, wanted, &conn, err));
     base_arena_init(&arena);
     int rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
@@ -385,11 +400,13 @@ static int send_batch(struct cassi_client *f, struct cassi_connection_spec *want
         end->was_sent = true;
         rc = mark_broken_on_error(conn, cass_batch(&conn->c, &arena, &batch, &reply, err));
     }
+
     if (rc == BASE_OK && reply.is_error) {
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
         end->next = cass_retry(
             &reply.error, !options->once && !cassi_has_non_idempotent(statements, count), retries);
     }
+
     rc = end_request(f, conn, rc, &reply, err);
     if (rc == BASE_OK && options->once)
         rc = cassi_check_applied(&reply, &arena, err);
@@ -406,6 +423,7 @@ int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *st
     const bool once = options->once || cassi_has_non_idempotent(statements, count);
     int rc = BASE_E_CLOSED;
     bool again = true, lost = false;
+
     for (unsigned tries = 0; again && tries < CASS_TRIES_MAX; tries++) {
         struct base_err last = {0};
         struct batch_attempt end;
@@ -413,17 +431,20 @@ int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *st
             send_batch(f, &wanted, statements, count, logged, options, tries, &end, &last);
         if (!end.was_sent && wanted.only_up)
             break; /* no other node is available; keep the previous error */
+
         rc = attempt_rc;
         base_err_copy(err, &last);
         lost |= end.was_sent && rc == BASE_E_CLOSED;
         again = (rc == BASE_E_CLOSED && !(lost && once)) || end.is_unprepared ||
                 end.next != CASS_RETRY_NONE;
+
         if (end.is_unprepared)
             cassi_clear_prepared_cache(f);
         wanted.only_up = end.next == CASS_RETRY_NEXT;
         if (!wanted.only_up) /* a node whose connection broke is no longer marked up */
             wanted.route.tried_count = 0;
     }
+
     return cassi_write_outcome(rc, lost, err);
 }
 
@@ -445,11 +466,13 @@ static int use_keyspace(struct cassi_pooled *conn, const char *keyspace, struct 
     struct base_arena arena;
     if (!keyspace[0] || strcmp(conn->keyspace, keyspace) == 0)
         return BASE_OK;
+
     cassi_statement_init(&s);
     base_arena_init(&arena);
     cassi_put_text(&s, "USE ");
     cassi_put_name(&s, base_slice_str(keyspace));
     const struct cql_query query = {.text = base_buf_view(&s.text)};
+
     int rc =
         s.rc == BASE_OK
             ? mark_broken_on_error(conn, cass_query(&conn->c, &arena, &query, false, &reply, err))
@@ -458,6 +481,7 @@ static int use_keyspace(struct cassi_pooled *conn, const char *keyspace, struct 
         rc = cass_translate_error(&reply.error, err);
     if (rc == BASE_OK)
         memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
+
     base_arena_fini(&arena);
     cassi_statement_fini(&s);
     return rc;

@@ -29,6 +29,7 @@ bool cassi_learn_guardrail(struct cassi_client *f, const char *text,
     uint32_t limit;
     const enum cass_server_error error = cass_classify_error(text, &limit);
     bool has_changed = false;
+
     if (error == CASS_ERROR_IN_VALUES) {
         while (limit & (limit - 1)) /* IN lists are padded to a power of two. */
             limit &= limit - 1;
@@ -40,6 +41,7 @@ bool cassi_learn_guardrail(struct cassi_client *f, const char *text,
     }
     if (!has_changed)
         return false;
+
     /* This may overwrite what another thread has just learned, which is then learned again. */
     pthread_mutex_lock(&f->pool.mutex);
     f->select_limits = *limits;

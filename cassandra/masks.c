@@ -44,6 +44,7 @@ static int ask_server(struct cassi_client *f, const struct node_session *session
     cassi_put_table(s, owner);
     cassi_put_text(s, " OF ");
     cassi_put_name(s, role);
+
     struct base_err failure = {0};
     const int rc = find_row(f, session, s, is_clear, &failure);
     /* Apache Cassandra has no error codes that tell that it lacks an authorizer or an
@@ -54,6 +55,7 @@ static int ask_server(struct cassi_client *f, const struct node_session *session
         return BASE_OK;
     if (rc != BASE_OK)
         return base_err_set(err, rc, "check the UNMASK permission: %s", failure.text);
+
     cassi_put_text(s, "LIST ROLES OF ");
     cassi_put_name(s, role);
     return find_row(f, session, s, is_clear, err);
@@ -68,6 +70,7 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
         at++;
     if (!f->location->user[0] || f->never_sends_masks || (!has_page && f->unmasked[at] == key))
         return BASE_OK;
+
     struct cassi_statement s;
     bool is_clear = false;
     cassi_statement_init(&s);
@@ -81,6 +84,7 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
     cassi_statement_fini(&s);
     if (rc != BASE_OK || f->never_sends_masks)
         return rc;
+
     if (!is_clear) {
         f->unmasked[at] = 0;
         return base_err_set(err, BASE_E_UNAUTHORIZED,
@@ -89,6 +93,7 @@ int cassi_check_unmasked(struct cassi_client *f, const struct node_session *sess
                             f->location->user, BASE_SLICE_ARG(owner->keyspace),
                             BASE_SLICE_ARG(owner->name));
     }
+
     if (has_page)
         return BASE_OK;
     /* The grant may be new, and the nodes go on masking until their caches have expired. */

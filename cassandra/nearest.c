@@ -94,6 +94,7 @@ int cassi_find_candidates(struct cassi_client *f, const struct model_table *tabl
 {
     if (!can_use_index(table, cmd))
         return BASE_OK;
+
     struct cassi_selection selection = {.count =
                                             table->partition_key_count + table->clustering_count,
                                         .key_count = table->partition_key_count};
@@ -102,9 +103,11 @@ int cassi_find_candidates(struct cassi_client *f, const struct model_table *tabl
         return base_err_no_memory(err, "search");
     for (size_t i = 0; i < selection.count; i++)
         selection.items[i].column = &table->columns[i];
+
     /* A quarter more makes up for rows that turn out to be deleted. */
     const uint32_t wanted = cmd->rank->count * cmd->rank->order.nearest->effort * 5 / 4 + 1;
     options.page_size = (int32_t)(wanted < ANN_LIMIT_MAX ? wanted : ANN_LIMIT_MAX);
+
     struct cassi_statement statement;
     struct cassi_page keys;
     struct cass_reply reply;
@@ -115,6 +118,7 @@ int cassi_find_candidates(struct cassi_client *f, const struct model_table *tabl
     keys.cmd = cmd;
     keys.selection = &selection;
     base_buf_init_in_arena(&list, arena, INT32_MAX);
+
     int rc = put_query(&statement, &keys, options.page_size, arena, err);
     if (rc == BASE_OK)
         rc = run_query(f, &statement, options, arena, &reply, err);
@@ -122,6 +126,7 @@ int cassi_find_candidates(struct cassi_client *f, const struct model_table *tabl
         rc = list_keys(&keys, &reply.result, arena, &list, err);
     cassi_page_fini(&keys);
     cassi_statement_fini(&statement);
+
     if (rc == BASE_OK)
         cmd->row_keys = base_buf_view(&list);
     if (rc != BASE_E_INVALID)

@@ -19,6 +19,7 @@ static int copy_result(const struct cass_reply *reply, struct cql_exec *exec)
     result->name = info->name;
     result->change = base_arena_strdup(exec->arena, info->change);
     result->target = base_arena_strdup(exec->arena, info->target);
+
     if (exec->prepared->kind == CQL_TRUNCATE) { /* the protocol's result does not name the table */
         const struct cql_name *target = &exec->prepared->statement->target;
         result->keyspace = target->keyspace.len ? target->keyspace : exec->keyspace;
@@ -68,6 +69,7 @@ static int run_statement(struct node_session *session, struct base_slice text,
                     .has_timestamp = true,
                     .timestamp_us = node_timestamp(node)},
     };
+
     for (int tries = 1;; tries++) {
         if (query.options.page_size > (int32_t)limits.page_rows)
             query.options.page_size = (int32_t)limits.page_rows;
@@ -79,6 +81,7 @@ static int run_statement(struct node_session *session, struct base_slice text,
             base_err_clear(&exec->err);
             continue;
         }
+
         if (rc != BASE_E_INVALID ||
             !cassi_learn_guardrail(node->foreign, exec->err.text, &limits) ||
             query.options.page_size <= (int32_t)limits.page_rows)
@@ -112,10 +115,12 @@ int cassi_prepare(struct node_session *session, struct base_slice text, struct b
     static const struct cql_statement unknown;
     struct cassi_client *f = node_session_node(session)->foreign;
     struct cass_reply reply;
+
     int rc = cassi_describe(f, text, session, arena, &reply, err);
     if (rc == BASE_E_SYNTAX)
         base_redact_error(err, text);
     BASE_TRY(rc);
+
     const struct cql_prepared_info *info = &reply.result.prepared;
     *out = base_arena_zalloc(arena, sizeof **out);
     if (!*out)

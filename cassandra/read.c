@@ -103,6 +103,7 @@ static int check_masks(struct foreign_pages *p, bool has_page, struct base_err *
     const struct model_table *table = model_schema_table_by_id(schema, p->table->id);
     const struct model_table *owner =
         table && table->has_masks ? model_mask_get_owner(schema, table) : NULL;
+
     int rc = BASE_OK;
     for (size_t i = 0; owner && i < p->selection.count; i++) {
         struct cassi_selected *item = &p->selection.items[i];
@@ -113,6 +114,7 @@ static int check_masks(struct foreign_pages *p, bool has_page, struct base_err *
         if (has_page)
             rc = fail_altered(err);
     }
+
     if (rc == BASE_OK && owner && p->reads_masked_column)
         rc = cassi_check_unmasked(p->foreign, p->options.session, owner, has_page, err);
     model_schema_release(schema);
@@ -133,6 +135,7 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
         BASE_TRY(check_masks(p, true, err));
     if (BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
         return BASE_OK;
+
     struct model_schema *schema = node_schema(node);
     const struct model_table *table = model_schema_table_by_id(schema, p->table->id);
     bool is_same = table != NULL;
@@ -141,6 +144,7 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
         const struct model_column *current = model_table_column(table, selected->name);
         is_same = current && model_type_equal(current->type, selected->type);
     }
+
     p->checked_epoch = is_same ? schema->epoch : 0;
     model_schema_release(schema);
     return is_same ? BASE_OK : fail_altered(err);
@@ -159,6 +163,9 @@ static int receive_page(struct foreign_pages *p, struct cass_reply *reply, struc
             rc = cassi_receive(p->foreign, p->conn, &p->statement, &p->options, &p->response_arena,
                                reply, err);
         p->conn = NULL;
+
+        /* A request that was adapted to the server's limits is sent again. CLOSED makes the loop
+         * repeat. */
         if ((rc == BASE_OK && shrink_if_paged(p, reply)) ||
             (rc == BASE_E_INVALID && adapt_to_guardrail(p, err))) {
             rc = request_page(&p->pages, err);
@@ -173,16 +180,19 @@ static int receive_page(struct foreign_pages *p, struct cass_reply *reply, struc
             tries = 0;
         }
     }
+
     if (rc == BASE_E_CLOSED)
         rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost");
     if (rc == BASE_OK)
         rc = check_selection(p, reply->result.has_more, err);
+
     base_buf_reset(&p->paging_state);
     if (rc == BASE_OK && reply->result.has_more &&
         base_buf_put_slice(&p->paging_state, reply->result.paging_state) != BASE_OK)
         rc = base_err_no_memory(err, "result page");
     if (rc == BASE_OK && p->has_received_page && p->paging_state.len)
         rc = request_page(&p->pages, err);
+
     p->has_received_page = true;
     p->more = p->paging_state.len || p->select_position.slice ||
               base_reader_left(&p->select_position.keys);
@@ -220,11 +230,13 @@ static int try_direct_values(struct foreign_pages *p, bool *possible, struct bas
                 !cmd->slices.ranges[0].hi.len;
     if (!*possible)
         return BASE_OK;
+
     p->direct_rows = (struct base_reader){0};
     p->cells = base_arena_alloc(&p->arena, p->selection.cell_count * sizeof *p->cells);
     p->values = base_arena_zalloc(&p->arena, table->next_column_id * sizeof *p->values);
     if (!p->cells || !p->values)
         return base_err_no_memory(err, "read");
+
     size_t n = table->partition_key_count;
     struct base_slice *parts = base_arena_alloc(&p->arena, n * sizeof *parts);
     struct base_buf key;
@@ -247,15 +259,18 @@ int cassi_next(struct node_stream *stream, struct model_live_row *out, struct ba
         struct cass_reply reply;
         if (!p->pages.is_page_requested && !p->more)
             return BASE_OK;
+
         int rc = p->conn ? BASE_OK : request_page(&p->pages, err);
         if (rc == BASE_OK)
             rc = receive_page(p, &reply, err);
         p->pages.is_page_requested = rc == BASE_E_INTERRUPTED;
         BASE_TRY(rc);
+
         if (reply.result.kind != CQL_RESULT_ROWS || reply.result.column_count != selection->count)
             return fail_altered(err);
         p->direct_rows = base_reader(reply.result.rows);
     }
+
     for (size_t i = 0; i < selection->count; i++)
         p->values[selection->items[i].column->id] = p->cells[i].bytes;
     out->pkey = p->cmd.pkey;
@@ -311,6 +326,7 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
         return base_err_no_memory(err, "read");
     if (p->table->has_masks)
         BASE_TRY(check_masks(p, false, err));
+
     struct base_err failure = {0};
     int rc = request_page(&p->pages, &failure);
     if (rc == BASE_OK)
@@ -320,6 +336,7 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
         base_err_copy(err, &failure);
         return rc;
     }
+
     atomic_store(&p->foreign->lacks_element_times, true);
     p->select_position = start;
     return request_first_page(p, err);
@@ -335,6 +352,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (!p)
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
+
     base_arena_reset(&p->arena);
     base_buf_reset(&p->paging_state);
     p->table = table;
@@ -342,21 +360,25 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->limits = cassi_get_select_limits(p->foreign);
     p->has_received_page = p->reads_masked_column = false;
     p->checked_epoch = 0;
+
     p->rows.has_partition = false;
     p->rows.table = table;
     p->rows.cmd = &p->cmd;
     p->rows.selection = &p->selection;
+
     bool has_small_limit = !cmd->filter_count && cmd->row_limit && cmd->row_limit < PAGE_ROWS;
     p->options = (struct cassi_request_options){
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
+
     BASE_TRY(cassi_find_candidates(p->foreign, table, &p->cmd, p->options, &p->arena, err));
     p->select_position = (struct cassi_select_position){
         .keys = base_reader(p->cmd.row_keys),
         .keys_max = CASSI_KEYS_AHEAD,
         .selects_one_row = p->cmd.row_keys.len > cmd->row_keys.len &&
                            table->partition_key_count + table->clustering_count > 1};
+
     BASE_TRY(request_first_page(p, err));
     node_pages_begin(&p->pages, cmd->reversed);
     return try_direct_values(p, &stream->values, err);

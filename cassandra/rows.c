@@ -141,6 +141,7 @@ static int put_elements(struct model_row_builder *row, const struct cassi_select
     if (!open_time_list(&writetimes, item->times ? &cells[1] : NULL) ||
         !open_time_list(&ttls, item->times ? &cells[2] : NULL))
         return BASE_E_CORRUPT;
+
     int rc = model_cell_splitter_begin(&it, column->type, cells[0].bytes, err);
     for (int64_t i = 0; rc == BASE_OK; i++) {
         struct base_uuid place = model_list_position(MODEL_LIST_MIDDLE_TICKS + i, zero_id);
@@ -150,6 +151,7 @@ static int put_elements(struct model_row_builder *row, const struct cassi_select
                                       &cell, &end, err);
         if (rc != BASE_OK || end)
             break;
+
         if (!read_time_list(&writetimes, it.index - 1, &writetime) ||
             !read_time_list(&ttls, it.index - 1, &ttl)) {
             rc = BASE_E_CORRUPT;
@@ -158,6 +160,7 @@ static int put_elements(struct model_row_builder *row, const struct cassi_select
         set_times(&cell, writetime, ttl, now_s);
         rc = model_row_put_cell(row, &cell);
     }
+
     model_cell_splitter_fini(&it);
     return rc;
 }
@@ -197,12 +200,14 @@ static int encode_row(struct cassi_page *rows, const struct cql_value *cells,
     const struct cassi_selection *selection = rows->selection;
     struct model_row_builder row;
     const struct cql_value *at = cells;
+
     base_buf_reset(&rows->row);
     int rc = model_row_begin(&row, &rows->row, MODEL_TS_UNKNOWN);
     if (rc == BASE_OK && kind == MODEL_COLUMN_REGULAR)
         rc = model_row_put_liveness(&row, 0, 0);
     if (rc == BASE_OK && kind == MODEL_COLUMN_REGULAR && rows->originals.len)
         rc = model_row_put_originals(&row, base_buf_view(&rows->originals));
+
     for (size_t i = 0; rc == BASE_OK && i < selection->count; i++) {
         const struct cassi_selected *item = &selection->items[i];
         if (item->column->kind == kind && at->state == CQL_VALUE_SET) {
@@ -216,6 +221,7 @@ static int encode_row(struct cassi_page *rows, const struct cql_value *cells,
         }
         at += item->times ? 3 : 1;
     }
+
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "cannot convert a row");
     model_row_end(&row);
@@ -237,6 +243,7 @@ static int append_result_row(struct cassi_page *rows, const struct cql_value *ce
     const struct cql_value *clustering = cells + selection->key_count;
     bool is_row = !selection->statics_only &&
                   (!rows->table->clustering_count || clustering->state == CQL_VALUE_SET);
+
     if (selection->key_count)
         BASE_TRY(put_pkey(rows, cells, err));
     if (is_row)
@@ -244,8 +251,10 @@ static int append_result_row(struct cassi_page *rows, const struct cql_value *ce
     if (selection->key_count &&
         base_slice_compare(base_buf_view(&rows->pkey), rows->cmd->start_pkey) < 0)
         return BASE_OK;
+
     /* A row outside the slices still contributes the static row. */
     is_row = is_row && model_slices_contain(&rows->cmd->slices, base_buf_view(&rows->ckey));
+
     struct base_slice pkey = selection->key_count ? base_buf_view(&rows->pkey) : rows->cmd->pkey;
     if (!base_slice_equal(pkey, base_buf_view(current_pkey))) {
         BASE_TRY(encode_row(rows, cells, MODEL_COLUMN_STATIC, err));
@@ -257,6 +266,7 @@ static int append_result_row(struct cassi_page *rows, const struct cql_value *ce
         BASE_TRY(report_page_error(
             model_page_put_partition(&rows->page, pkey, base_buf_view(&rows->row)), err));
     }
+
     if (!is_row)
         return BASE_OK;
     BASE_TRY(encode_row(rows, cells, MODEL_COLUMN_REGULAR, err));
@@ -292,6 +302,7 @@ static int append_rows_in_token_order(struct cassi_page *rows, struct base_reade
     struct base_reader at = in;
     const uint8_t *const end = in.end; /* `in` is invalid after the last row */
     int rc = BASE_OK;
+
     base_buf_reset(&rows->keys);
     while (rc == BASE_OK && cql_next_row(&in, cells, cell_count)) {
         rc = put_pkey(rows, cells, err);
@@ -304,6 +315,7 @@ static int append_rows_in_token_order(struct cassi_page *rows, struct base_reade
                 (struct sortable_row){at.p, rows->keys.len - rows->pkey.len, rows->pkey.len};
         at = in;
     }
+
     if (n > 1)
         qsort_r(sortable_row, n, sizeof *sortable_row, compare_by_partition_key, &rows->keys);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
@@ -326,18 +338,22 @@ int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *re
     int rc = cells ? BASE_OK : base_err_no_memory(err, "result page");
     base_buf_init(&current_pkey, MODEL_PKEY_LEN_MAX);
     base_buf_reset(&rows->page);
+
     if (rc == BASE_OK && (result->kind != CQL_RESULT_ROWS || result->column_count != n))
         rc = base_err_set(err, BASE_E_STALE,
                           "the table was altered concurrently; run the statement again");
+
     if (rc == BASE_OK && rows->cmd->row_keys.len && rows->selection->key_count)
         rc = append_rows_in_token_order(rows, in, cells, &current_pkey, &end.rows, err);
     else
         while (rc == BASE_OK && cql_next_row(&in, cells, n))
             rc = append_result_row(rows, cells, &current_pkey, &end.rows, err);
+
     if (rc == BASE_OK)
         rc = report_page_error(model_page_put_end(&rows->page, &end), err);
     if (rc == BASE_OK && !model_page_check(base_buf_view(&rows->page), rows->cmd->reversed, &end))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server returned rows out of order");
+
     base_buf_fini(&current_pkey);
     free(cells);
     return rc;

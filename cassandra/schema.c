@@ -85,12 +85,14 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
                                         : NULL;
     if (!old)
         return BASE_OK;
+
     const struct model_table *parsed_table = change->table_new;
     struct model_table *table = base_arena_alloc(arena, sizeof *table);
     struct model_column *columns =
         base_arena_alloc(arena, parsed_table->column_count * sizeof *columns);
     if (!table || !columns)
         return BASE_E_NOMEM;
+
     bool same_key = parsed_table->partition_key_count == old->partition_key_count &&
                     parsed_table->clustering_count == old->clustering_count;
     *table = *parsed_table;
@@ -98,6 +100,7 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
     table->id = old->id;
     if (!parsed_table->view)
         table->next_column_id = old->next_column_id;
+
     const bool keeps_order = !parsed_table->view && model_table_has_column_order(parsed_table);
     uint32_t last_id = 0;
     for (size_t n = 0; n < parsed_table->column_count; n++) {
@@ -114,6 +117,7 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
                                           : table->next_column_id++;
         same_key = same_key && (same || columns[i].kind >= MODEL_COLUMN_STATIC);
     }
+
     if (!same_key)
         base_digest(old->id.b, sizeof old->id.b, table->id.b);
     change->table_new = table;
@@ -180,12 +184,14 @@ static int apply_describe_row(struct node *node, struct model_schema **schema,
     for (size_t n; rc != BASE_E_NOMEM && rest.len && (n = cql_split(rest)) > 0;) {
         const struct base_slice text = base_slice(rest.data, n);
         rest = base_slice(rest.data + n, rest.len - n);
+
         struct base_arena arena;
         struct base_err err = {0};
         base_arena_init(&arena);
         rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes,
                                     derive_table_id(cells[0].bytes, cells[2].bytes), text, &rest,
                                     &err);
+
         if (rc != BASE_OK)
             base_logf(node->log, BASE_LOG_INFO,
                       "%s: skipped %.*s %.*s.%.*s while loading the schema: %s", node->dir,
@@ -261,16 +267,19 @@ static int read_schema(struct node *node, const struct node_session *session,
     *out = model_schema_new();
     if (!*out)
         return base_err_no_memory(err, "load the schema");
+
     do {
         if (page_count++ == DESCRIBE_PAGES_MAX || arena->size_bytes > DESCRIBE_SIZE_MAX_MIB << 20)
             return base_err_set(err, BASE_E_LIMIT,
                                 "read the schema: the server's DESCRIBE SCHEMA has more than %d "
                                 "pages or %u MiB",
                                 DESCRIBE_PAGES_MAX, DESCRIBE_SIZE_MAX_MIB);
+
         const int rc = cassi_run_on_schema_host(node->foreign, &query, session, arena, &reply, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc,
                                  "read the schema (requires Apache Cassandra 4.0 or later)");
+
         struct base_reader rows = base_reader(reply.result.rows);
         struct cql_value cells[4];
         while (reply.result.column_count == BASE_COUNT(cells) &&
@@ -346,12 +355,14 @@ static int read_histories(struct cassi_client *f, const struct node_session *ses
     static const char *const texts[] = {
         "SELECT keyspace_name, table_name, id FROM system_schema.tables",
         "SELECT keyspace_name, table_name, dropped_time FROM system_schema.dropped_columns"};
+
     for (size_t i = 0; i < BASE_COUNT(texts); i++) {
         struct cql_query query = make_query(texts[i]);
         struct cass_reply reply;
         struct cql_value cells[3];
         query.options.has_page_size = false;
         BASE_TRY(cassi_run_on_schema_host(f, &query, session, arena, &reply, err));
+
         struct base_reader rows = base_reader(reply.result.rows);
         while (reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
             const struct model_table *table =
@@ -399,27 +410,32 @@ static int check_schema(struct node *node, const struct node_session *session, s
     struct base_slice truncations;
     struct base_arena arena;
     base_arena_init(&arena);
+
     const uint64_t asked_ms = cassi_now_ms(f);
     int rc = read_version(f, session, &arena, &version, &truncations, err);
     const uint64_t checked_ns = base_clock_mono(node->clock).ns;
     /* Apache Cassandra keeps its schema version at a TRUNCATE. */
     base_put_be64(version.b,
                   base_get_be64(version.b) ^ base_checksum(truncations.data, truncations.len));
+
     if (rc == BASE_OK && !base_uuid_equal(version, f->version))
         rc = read_schema_with_retries(node, session, &schema, err);
     if (rc == BASE_OK && schema)
         rc = read_histories(f, session, &arena, schema, truncations, err);
     if (rc != BASE_OK)
         model_schema_release(schema);
+
     base_arena_fini(&arena);
     if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "check the schema");
     BASE_TRY(rc);
+
     if (schema) {
         schema->epoch = atomic_load(&node->schema_epoch) + 1; /* private until it is published */
         node_schema_publish(node, schema);
         f->version = version;
     }
+
     atomic_store(&f->schema_asked_ms, asked_ms);
     atomic_store(&f->schema_checked_ns, checked_ns);
     return BASE_OK;
@@ -450,6 +466,7 @@ int cassi_refresh_schema(struct node *node, const struct node_session *session, 
     struct cassi_client *f = node->foreign;
     const uint64_t begun_ns = base_clock_mono(node->clock).ns;
     cassi_poll_events(f);
+
     for (;;) {
         if (BASE_LIKELY(!force && has_lease(f, begun_ns)))
             return BASE_OK;
@@ -459,6 +476,7 @@ int cassi_refresh_schema(struct node *node, const struct node_session *session, 
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         usleep(LOCK_SLEEP_US); /* another thread is checking */
     }
+
     const int rc = check_schema_once(node, session, begun_ns, err);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK && session)
@@ -477,6 +495,7 @@ static int check_agreement(struct cassi_client *f, const struct node_session *se
     struct cass_reply reply;
     struct cql_value cells[2];
     char name[64];
+
     base_arena_init(&arena);
     struct base_slice truncations;
     int rc = read_version(f, session, &arena, &version, &truncations, err);
@@ -484,12 +503,14 @@ static int check_agreement(struct cassi_client *f, const struct node_session *se
         make_query("SELECT rpc_address, schema_version FROM system.peers");
     if (rc == BASE_OK)
         rc = cassi_run_on_schema_host(f, &query, session, &arena, &reply, err);
+
     *out = rc == BASE_OK;
     struct base_reader rows =
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     while (*out && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2))
         *out = base_uuid_equal(uuid_of(&cells[1]), version) ||
                !cass_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
+
     base_arena_fini(&arena);
     return rc;
 }

@@ -34,11 +34,14 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
     };
     if (!out->items)
         return BASE_E_NOMEM;
+
+    /* The partition key is not selected if the read already names the partition. */
     size_t keys = table->partition_key_count, rows = keys + table->clustering_count;
     bool keyless = cmd->pkey.len && !out->statics_only && table->clustering_count;
     out->key_count = keyless ? 0 : keys;
     for (size_t i = keyless ? keys : 0; i < (out->statics_only ? keys : rows); i++)
         out->items[out->count++] = (struct cassi_selected){.column = &table->columns[i]};
+
     for (size_t i = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[table->columns_by_id[i]];
         bool is_static = column->kind == MODEL_COLUMN_STATIC;
@@ -49,6 +52,8 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
                      column->type->kind != MODEL_TYPE_COUNTER;
         out->items[out->count++] = (struct cassi_selected){.column = column, .times = times};
     }
+
+    /* A column with times also returns its WRITETIME and its TTL. */
     for (size_t i = 0; i < out->count; i++)
         out->cell_count += out->items[i].times ? 3 : 1;
     return BASE_OK;
@@ -217,11 +222,13 @@ static bool can_push_filter(const struct model_table *table, const struct model_
     if (cmd->no_index || cmd->reversed || cmd->row_keys.len || cmd->slices.count != 1 || !column ||
         filter->operand.len == 0 || filter->operand.len > OPERAND_LEN_MAX)
         return false;
+
     if (filter->op == MODEL_FILTER_EQ ? is_equality_unreliable(table, column)
                                       : !cassi_find_server_index(table, filter))
         return false;
     if (is_superseded(cmd, i, column->type))
         return false;
+
     switch (column->kind) {
     case MODEL_COLUMN_PARTITION_KEY:
         return !cmd->pkey.len && !cmd->start_pkey.len && cmd->token_after == INT64_MIN &&

@@ -84,6 +84,7 @@ static void begin_control(struct cassi_client *f, uint64_t now_ms)
 static void process_events(struct cassi_client *f, uint64_t now_ms)
 {
     struct cass_control_event news = {.kind = CASS_EVENT_SCHEMA_CHANGED};
+
     for (int i = 0; i < EVENTS_PER_POLL_MAX && f->control.cql && news.kind != CASS_EVENT_NONE;
          i++) {
         struct base_err err = {0};
@@ -128,6 +129,7 @@ static void run_probes(struct cassi_client *f, uint64_t now_ms)
     int failed;
     while (cass_probes_next(&f->probes, now_ms, 0, &at, &failed))
         apply_probe_result(f, at, failed, now_ms);
+
     while (f->probes.count < CASS_PROBES_MAX / 2) {
         struct cass_host host_state;
         pthread_mutex_lock(&f->pool.mutex);
@@ -137,6 +139,7 @@ static void run_probes(struct cassi_client *f, uint64_t now_ms)
         pthread_mutex_unlock(&f->pool.mutex);
         if (host == CASS_NO_HOST)
             break;
+
         if (!cass_probes_begin(&f->probes, (uint16_t)host, host_state.name, host_state.port,
                                now_ms + PROBE_TIMEOUT_MS))
             apply_probe_result(f, (uint16_t)host, 1, now_ms);
@@ -183,6 +186,7 @@ static int read_metadata(struct cassi_client *f, struct cassi_pooled *conn,
     struct cass_control_event news = {0};
     const uint64_t begun_ms = cassi_now_ms(f);
     int rc = BASE_OK;
+
     cass_control_begin_metadata(&control, &conn->c, conn->host, begun_ms);
     while (rc == BASE_OK && news.kind != CASS_EVENT_METADATA) {
         struct pollfd p = {.fd = conn->c.fd, .events = POLLIN};
@@ -197,6 +201,7 @@ static int read_metadata(struct cassi_client *f, struct cassi_pooled *conn,
         else if (news.kind == CASS_EVENT_NONE)
             poll(&p, 1, POLL_INTERVAL_MS);
     }
+
     cass_control_end(&control);
     *out = news.metadata;
     return rc;
@@ -243,20 +248,24 @@ static int probe_untried_hosts(struct cassi_client *f, struct cass_probes *probe
     struct cass_host host_state[CASS_PROBES_MAX];
     char why[400] = "";
     int failed;
+
     pthread_mutex_lock(&f->pool.mutex);
     size_t count =
         cass_cluster_list_fallback_hosts(&f->cluster, &wanted->route, all, CASS_PROBES_MAX);
     for (size_t i = 0; i < count; i++)
         host_state[i] = f->cluster.hosts[all[i]];
     pthread_mutex_unlock(&f->pool.mutex);
+
     count = wanted->route.tried_count == CASS_TRIES_MAX ? 0 : count;
     *host = count == 1 ? all[0] : CASS_NO_HOST;
     if (count == 1) /* no probe needed: connecting reports the cause of a failure */
         return BASE_OK;
+
     for (size_t i = 0; i < count; i++)
         if (!cass_probes_begin(probes, (uint16_t)i, host_state[i].name, host_state[i].port,
                                until_ms))
             add_reason(why, sizeof why, &host_state[i], "cannot resolve or reach the host");
+
     while (probes->count) {
         if (wanted->session && node_interrupted(wanted->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
@@ -268,6 +277,7 @@ static int probe_untried_hosts(struct cassi_client *f, struct cass_probes *probe
         }
         add_reason(why, sizeof why, &host_state[at], strerror(failed));
     }
+
     return base_err_code(err) && !why[0]
                ? base_err_code(err)
                : base_err_set(err, BASE_E_UNAVAILABLE, "no node responded: %s", why);

@@ -27,12 +27,14 @@ int cassi_put_partition(struct cassi_statement *s, const struct model_table *tab
     size_t n = table->partition_key_count;
     base_arena_init(&arena);
     base_buf_init_in_arena(&key, &arena, MODEL_PKEY_LEN_MAX);
+
     struct base_slice *values = base_arena_alloc(&arena, n * sizeof *values);
     int rc = values ? model_pkey_decode(pkey, &key, err) : base_err_no_memory(err, "key");
     s->has_token = rc == BASE_OK;
     s->token = s->has_token ? model_token_get(pkey.data) : 0;
     if (rc == BASE_OK)
         rc = model_pk_split(base_buf_view(&key), values, n, err);
+
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
         cassi_put_where(s);
         cassi_put_name(s, table->columns[i].name);
@@ -61,6 +63,7 @@ static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
     *out = (struct bound){.values = base_arena_alloc(arena, (max + 1) * sizeof *out->values)};
     if (!out->values)
         return base_err_no_memory(err, "range");
+
     while (base_reader_left(&in)) {
         /* Only a position byte may follow the last value, and any column will do to read that. */
         const struct model_column *column =
@@ -69,6 +72,7 @@ static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
         bool empty;
         BASE_TRY(model_ckey_get(column->type, column->descending, &in, &s->bytes, &empty,
                                 &out->position, err));
+
         if (out->position)
             return BASE_OK;
         if (out->count == max)
@@ -161,6 +165,7 @@ static int put_bounds(struct cassi_statement *s, const struct model_table *table
                             "%.*s.%.*s: cannot delete all rows but keep the static columns in CQL; "
                             "add a bound on a clustering column",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+
     bool tuple = deepest > shared + 1;
     const bool mixed = needs_widening(table, lo, hi, shared);
     if (mixed && exact)
@@ -173,6 +178,8 @@ static int put_bounds(struct cassi_statement *s, const struct model_table *table
         widen_bound(hi, shared, false);
         tuple = false;
     }
+
+    /* The values that both bounds share become equality conditions. */
     size_t from = tuple ? 0 : shared; /* tuples begin at the first column */
     for (size_t i = 0; i < from; i++) {
         cassi_put_where(s);
@@ -180,6 +187,7 @@ static int put_bounds(struct cassi_statement *s, const struct model_table *table
         cassi_put_text(s, " = ");
         cassi_put_value_ref(s, lo->values[i]);
     }
+
     put_bound(s, table, lo, from, true, tuple);
     put_bound(s, table, hi, from, false, tuple);
     return BASE_OK;
@@ -230,10 +238,12 @@ int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,
     /* Pad to a power of two with the last key, to limit the number of distinct texts. */
     while (rounded < count)
         rounded *= 2;
+
     base_arena_init(&arena);
     cassi_put_where(s);
     put_names(s, table, 0, n, n > 1);
     cassi_put_text(s, " IN ");
+
     for (size_t i = 0; rc == BASE_OK && i < rounded; i++) {
         if (i < count)
             rc = decode_bound(s, &arena, table, ranges[i].lo, &row, err);
@@ -243,6 +253,7 @@ int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,
         if (rc == BASE_OK)
             put_values(s, &row, 0, n > 1);
     }
+
     cassi_put_text(s, ")");
     base_arena_fini(&arena);
     return rc;
@@ -256,10 +267,12 @@ int cassi_put_partitions(struct cassi_statement *s, const struct model_table *ta
     size_t n = 0, rounded = 1;
     int rc = BASE_OK;
     BASE_ASSERT(table->partition_key_count == 1);
+
     base_buf_init(&key, MODEL_PKEY_LEN_MAX);
     cassi_put_where(s);
     cassi_put_name(s, table->columns[0].name);
     cassi_put_text(s, " IN ");
+
     for (; rc == BASE_OK && n < max && base_reader_left(keys); n++) {
         if (!base_get_bytes(keys, &pkey) || !base_get_bytes(keys, &ckey))
             rc = report_key_mismatch(table, err);
@@ -270,6 +283,7 @@ int cassi_put_partitions(struct cassi_statement *s, const struct model_table *ta
         cassi_put_value(s, base_buf_view(&key), false);
     }
     *count = n;
+
     /* Pad to a power of two with the last key, to limit the number of distinct texts. */
     while (rounded < n)
         rounded *= 2;
@@ -277,6 +291,7 @@ int cassi_put_partitions(struct cassi_statement *s, const struct model_table *ta
         cassi_put_text(s, ", ");
         cassi_put_value_ref(s, s->value_refs[s->count - 1]);
     }
+
     cassi_put_text(s, ")");
     base_buf_fini(&key);
     return rc;

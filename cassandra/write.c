@@ -64,6 +64,7 @@ static struct cassi_statement *add_statement(struct write_state *w)
                            CASSI_BATCH_STATEMENTS_MAX);
         return NULL;
     }
+
     size_t initialized = w->cap;
     if (base_array_reserve((void **)&w->statements, &w->cap, w->count + 1, sizeof *w->statements) !=
         BASE_OK) {
@@ -72,6 +73,7 @@ static struct cassi_statement *add_statement(struct write_state *w)
     }
     while (initialized < w->cap)
         cassi_statement_init(&w->statements[initialized++]);
+
     struct cassi_statement *s = &w->statements[w->count++];
     cassi_statement_reset(s);
     s->group = w->group;
@@ -226,8 +228,10 @@ static int add_insert(struct write_state *w, const struct model_table *table,
     int32_t ttl = cassi_ttl_left(w->now_s, row->ttl, row->expires_s);
     if (!s)
         return base_err_code(w->err);
+
     BASE_TRY(put_key(w, s, table, pkey, ckey, row->originals));
     size_t keys = s->count;
+
     base_buf_reset(&s->text);
     cassi_put_text(s, "INSERT INTO ");
     cassi_put_table(s, table);
@@ -248,6 +252,8 @@ static int add_insert(struct write_state *w, const struct model_table *table,
             cassi_put_name(s, table->columns[i].name);
             unset_count++;
         }
+
+    /* The values follow in the same order as the names above. */
     cassi_put_text(s, ") VALUES (?");
     for (size_t i = 1; i < keys; i++)
         cassi_put_text(s, ", ?");
@@ -263,6 +269,7 @@ static int add_insert(struct write_state *w, const struct model_table *table,
         cassi_put_text(s, ", ");
         cassi_put_value_ref(s, unset);
     }
+
     cassi_put_text(s, ")");
     if (w->if_absent)
         cassi_put_text(s, " IF NOT EXISTS");
@@ -299,6 +306,8 @@ static int add_updates(struct write_state *w, const struct model_table *table,
     for (size_t i = 0; i < count; i++)
         if (!all[i].is_done && needs_delete(&all[i]))
             BASE_TRY(add_column_delete(w, table, pkey, ckey, originals, all + i, count - i));
+
+    /* Each UPDATE takes the assignments that can share one timestamp and one TTL. */
     for (size_t first = 0; first < count; first++) {
         if (all[first].is_done)
             continue;
@@ -309,6 +318,7 @@ static int add_updates(struct write_state *w, const struct model_table *table,
                 ttl = all[i].ttl;
                 break;
             }
+
         struct cassi_statement *s = add_statement(w);
         if (!s)
             return base_err_code(w->err);
@@ -316,6 +326,7 @@ static int add_updates(struct write_state *w, const struct model_table *table,
         cassi_put_table(s, table);
         if (!model_table_has_counters(table))
             put_using(w, s, ts, ttl);
+
         cassi_put_text(s, " SET ");
         for (size_t i = 0; table->has_checks && i < table->column_count; i++)
             if (needs_unset(&table->columns[i], ckey, all, count, ts, ttl))
@@ -330,6 +341,7 @@ static int add_updates(struct write_state *w, const struct model_table *table,
             all[i].is_done = true;
             last = &all[i];
         }
+
         BASE_TRY(put_key(w, s, table, pkey, ckey, originals));
         BASE_TRY(check_statement(w, s));
     }
@@ -382,6 +394,7 @@ static int decode_conditions(struct write_state *w, struct base_slice encoded)
         return corrupt_mutation(w);
     if (!(w->conditions = calloc(count, sizeof *w->conditions)))
         return base_err_no_memory(w->err, "write");
+
     for (; w->condition_count < count; w->condition_count++) {
         struct model_condition *c = &w->conditions[w->condition_count];
         if (!model_condition_decode(&in, c))
@@ -391,6 +404,7 @@ static int decode_conditions(struct write_state *w, struct base_slice encoded)
              (c->element != MODEL_CONDITION_WHOLE || c->op > MODEL_CONDITION_NE)))
             return refuse_condition(w);
     }
+
     qsort(w->conditions, count, sizeof *w->conditions, compare_conditions);
     return BASE_OK;
 }
@@ -424,6 +438,7 @@ static int put_conditions(struct write_state *w, const struct model_table *table
         if (table->columns[i].kind == kind)
             put_comparison(s, &table->columns[i], true,
                            (struct model_condition_operand){.is_null = true}, &count);
+
     for (size_t i = w->row_from; !w->if_absent && i < w->row_upto; i++) {
         struct model_condition c = w->conditions[i];
         struct model_condition_operand operand = {0};
@@ -439,6 +454,7 @@ static int put_conditions(struct write_state *w, const struct model_table *table
         operand.is_null = !is_present;
         put_comparison(s, column, c.op == MODEL_CONDITION_EQ, operand, &count);
     }
+
     if (count == 0 && w->if_absent)
         return refuse_condition(w);
     if (count == 0 && w->row_from < w->row_upto)
@@ -480,12 +496,14 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
     size_t count;
     if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
+
     select_conditions(w, ckey);
     const bool has_row_marker = row.flags & MODEL_ROW_LIVENESS;
     if (!has_row_marker && !row.cells.len) {
         const int rc = translate_row(w, table, pkey, ckey, encoded);
         return rc == BASE_OK ? put_conditions(w, table, kind, &w->statements[w->count - 1]) : rc;
     }
+
     base_arena_reset(&w->arena);
     const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_row_marker);
     BASE_TRY(
@@ -493,12 +511,14 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
     /* A guarded row that has only a row marker is a renewal of one whose columns are all null. */
     if (!w->if_absent && (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
         BASE_TRY(assign_nulls(w, table, row.row_ts, &all, &count));
+
     if (has_row_marker)
         BASE_TRY(add_insert(w, table, pkey, ckey, &row, all, needs_update ? 0 : count));
     const size_t first_update = w->count;
     BASE_TRY(add_updates(w, table, pkey, ckey, row.originals, all, count));
     if (!needs_update)
         return BASE_OK;
+
     return first_update < w->count ? put_conditions(w, table, kind, &w->statements[first_update])
                                    : refuse_condition(w);
 }
@@ -527,6 +547,7 @@ static int translate_mutation(struct write_state *w, struct model_mutation *m)
                             "the table was dropped, or its primary key was changed");
     if (w->conditions)
         return translate_conditional(w, table, m);
+
     if (!model_deletion_is_none(m->deletion))
         BASE_TRY(add_range_delete(w, table, m->pkey, NULL, m->deletion.ts));
     for (uint64_t i = 0; i < m->range_count; i++) {
@@ -536,6 +557,7 @@ static int translate_mutation(struct write_state *w, struct model_mutation *m)
         const struct model_range bounds = {range.lo, range.hi};
         BASE_TRY(add_range_delete(w, table, m->pkey, &bounds, range.deletion.ts));
     }
+
     if (m->static_row.len)
         BASE_TRY(translate_row(w, table, m->pkey, (struct base_slice){0}, m->static_row));
     for (uint64_t i = 0; i < m->row_count; i++) {
@@ -597,6 +619,7 @@ static int send_each(struct write_state *w, size_t from, size_t upto)
     struct cassi_pooled *conns[IN_FLIGHT_MAX];
     size_t sent = from, done = from;
     int rc = BASE_OK;
+
     while (done < sent || (rc == BASE_OK && sent < upto)) {
         if (rc == BASE_OK && sent < upto && !must_wait(w, done, sent)) {
             rc = cassi_send(w->foreign, &w->statements[sent], &options,
@@ -604,6 +627,7 @@ static int send_each(struct write_state *w, size_t from, size_t upto)
             sent += rc == BASE_OK;
             continue;
         }
+
         /* Only the first error is reported. */
         int one = receive_write_response(w, conns[done % IN_FLIGHT_MAX], &w->statements[done],
                                          rc == BASE_OK ? w->err : NULL);
@@ -619,6 +643,7 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
 {
     if (upto - from == 1)
         return send_each(w, from, upto);
+
     const struct cassi_request_options options = options_of(w);
     const int rc = cassi_execute_batch(w->foreign, &w->statements[from], upto - from, logged,
                                        &options, w->err);
@@ -627,6 +652,7 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
     if (rc != BASE_E_INVALID ||
         cass_classify_error(base_err_text(w->err), NULL) != CASS_ERROR_BATCH_SIZE)
         return rc;
+
     if (node_session_is_batch_unlogged(w->session))
         return base_err_wrap(
             w->err, BASE_E_LIMIT,
@@ -669,6 +695,7 @@ static int send_by_partition(struct write_state *w)
                 upto++;
         rc = single > from ? send_each(w, from, upto) : send_batch(w, from, upto, false);
     }
+
     if (rc == BASE_OK)
         return rc;
     if (w->stored_count)
@@ -717,8 +744,10 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
     struct write_state w = {.schema = node_schema(node_session_node(session)),
                             .now_s = node_now_s(node_session_node(session)),
                             .err = &local_err};
+
     base_arena_init(&w.arena);
     int rc = translate_mutation(&w, &m);
+
     *statement_count += w.count;
     for (size_t at = 0; at < w.count; at++) {
         const struct cassi_statement *s = &w.statements[at];
@@ -726,6 +755,7 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
         for (size_t i = 0; i < s->count; i++)
             *message_size += VALUE_OVERHEAD + s->value_refs[i].len;
     }
+
     free_write_state(&w);
     if (rc != BASE_OK)
         base_err_copy(err, &local_err);
@@ -791,12 +821,14 @@ int cassi_write(struct node_session *session, const struct model_table *table,
                             .local_serial = spec->local_serial,
                             .logged = spec->logged,
                             .err = &local_err};
+
     struct base_reader in = base_reader(spec->mutations);
     (void)table, (void)durable, (void)current;
     base_arena_init(&w.arena);
     int rc = BASE_OK;
     if (spec->condition.len)
         rc = decode_conditions(&w, spec->condition);
+
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
         const uint8_t *from = in.p;
         struct model_mutation m;
@@ -807,10 +839,12 @@ int cassi_write(struct node_session *session, const struct model_table *table,
         assign_group(&w, &m, (size_t)(in.p - from));
         rc = translate_mutation(&w, &m);
     }
+
     if (rc == BASE_OK && w.conditions)
         rc = send_conditional(&w);
     else if (rc == BASE_OK && w.count)
         rc = spec->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
+
     free_write_state(&w);
     if (rc != BASE_OK)
         base_err_copy(err, &local_err);

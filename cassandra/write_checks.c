@@ -48,18 +48,21 @@ static int probe_partition(struct node_session *session, const struct model_tabl
     struct cass_reply reply;
     cassi_statement_init(&s);
     base_arena_init(&arena);
+
     cassi_put_text(&s, "SELECT ");
     cassi_put_name(&s, table->columns[0].name);
     cassi_put_text(&s, " FROM ");
     cassi_put_table(&s, table);
     int rc = cassi_put_partition(&s, table, pkey, err);
     cassi_put_text(&s, " LIMIT 1");
+
     if (rc == BASE_OK)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
     /* A broken connection says nothing about the replicas. A second attempt either reaches another
      * node, or fails with UNAVAILABLE because no node is reachable. */
     if (rc == BASE_E_CLOSED)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
+
     base_arena_fini(&arena);
     cassi_statement_fini(&s);
     return rc;
@@ -118,9 +121,11 @@ int cassi_check_available(struct node_session *session, const struct model_table
     /* The server's own limits are checked by cassi_check_batch(), so only this client's
      * limit on the size of a transaction is reported here. */
     out->cluster_size_max = node_session_node(session)->settings.transaction_size_max;
+
     uint64_t key;
     if (consistency == BASE_CL_ANY || !needs_probe(f, table, pkey, consistency, &key))
         return BASE_OK;
+
     struct base_err cause = {0};
     int rc = probe_partition(session, table, pkey, consistency, &cause);
     /* Other errors, such as a missing SELECT permission, do not predict that the write fails. */
@@ -196,12 +201,14 @@ static struct cassi_batch_limits fetch_limits(struct node_session *session)
     struct cql_value cells[2];
     cassi_statement_init(&s);
     base_arena_init(&arena);
+
     cassi_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
     for (size_t i = 0; i < BASE_COUNT(settings); i++) {
         cassi_put_text(&s, i ? ", " : "");
         cassi_put_value(&s, base_slice_str(settings[i].name), false);
     }
     cassi_put_text(&s, ")");
+
     if (run_read(session, &s, BASE_CL_ONE, &arena, &reply, NULL) == BASE_OK &&
         reply.result.column_count == BASE_COUNT(cells)) {
         struct base_reader rows = base_reader(reply.result.rows);
@@ -209,6 +216,7 @@ static struct cassi_batch_limits fetch_limits(struct node_session *session)
             if (cells[0].state == CQL_VALUE_SET && cells[1].state == CQL_VALUE_SET)
                 apply_setting(&limits, cells[0].bytes, cells[1].bytes);
     }
+
     base_arena_fini(&arena);
     cassi_statement_fini(&s);
     return limits;
@@ -241,6 +249,7 @@ static bool row_deletes_counter(struct base_slice earlier, bool is_deleted, stru
     struct model_cell added, cell;
     if (!later.len || !model_row_decode(later, &after))
         return false;
+
     const bool has_row = earlier.len && model_row_decode(earlier, &before);
     is_deleted |= has_row && !model_deletion_is_none(before.deletion);
     for (struct model_cells it = model_cells_begin(&after); model_cells_next(&it, &added) > 0;) {
@@ -347,13 +356,16 @@ static int tally_new_mutations(struct node_session *session, const struct model_
     struct model_mutation first, m;
     if (!model_mutation_decode(&start, &first))
         return BASE_E_CORRUPT;
+
     for (const uint8_t *from = in.p; base_reader_left(&in); from = in.p) {
         if (!model_mutation_decode(&in, &m))
             return base_err_set(err, BASE_E_CORRUPT, "write: a mutation is corrupt");
+
         const size_t encoded_size = (size_t)(in.p - from);
         const size_t data_size = cassi_data_size(schema, &m);
         tally->data_size += data_size > encoded_size ? data_size : encoded_size;
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
+
         BASE_TRY(check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err));
         BASE_TRY(cassi_measure_mutation(session, &m, &tally->statement_count, &tally->message_size,
                                         err));
@@ -373,10 +385,12 @@ static int measure_merged(struct node_session *session, const struct model_schem
     for (struct base_reader in = base_reader(batch.mutations);
          base_reader_left(&in) && model_mutation_decode(&in, &m);)
         batch.mutation_count++;
+
     base_arena_init(&arena);
     base_arena_init(&scratch);
     base_buf_init(&merged, SIZE_MAX / 2);
     tally->data_size = 0;
+
     int rc = node_sort_mutations(&batch, &arena, &all);
     for (size_t i = 0; rc == BASE_OK && i < batch.mutation_count;) {
         base_buf_reset(&merged);
@@ -386,6 +400,7 @@ static int measure_merged(struct node_session *session, const struct model_schem
         if (rc == BASE_OK && model_mutation_decode(&in, &m))
             tally->data_size += is_ringlet ? merged.len : cassi_data_size(schema, &m);
     }
+
     base_buf_fini(&merged);
     base_arena_fini(&scratch);
     base_arena_fini(&arena);
@@ -446,6 +461,7 @@ int cassi_check_buffered_writes(struct node_session *session, struct base_err *e
                 "the writes of this transaction no longer fit the schema, so roll it back");
         BASE_TRY(rc);
     }
+
     txn.tally->schema_epoch = epoch;
     return BASE_OK;
 }

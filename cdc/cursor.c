@@ -88,16 +88,19 @@ static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, st
         c->lost_log_count,  c->recovery_position, c->unlisted_count, c->partial_events,
         c->definition_hash, c->skipped_position,  c->raised_epoch,   c->placement_hash,
     };
+
     base_buf_add(out, head, sizeof head);
     base_buf_add_le32(out, hash_table_id(table_id));
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         base_buf_add_varint(out, numbers[i]);
     if (c->partial_events)
         base_buf_add(out, c->partial_id.b, sizeof c->partial_id.b);
+
     for (size_t i = 0; i < c->log_count; i++) {
         base_buf_add_le64(out, c->logs[i].key);
         base_buf_add_le64(out, c->logs[i].position << 1 | c->logs[i].is_finished);
     }
+
     BASE_TRY(base_buf_end(out));
     return base_buf_put_le32(out, (uint32_t)base_checksum(out->data, out->len));
 }
@@ -158,20 +161,24 @@ static int get_fields(struct base_reader *in, uint8_t version, struct cdci_curso
         &c->definition_hash, &c->skipped_position,  &c->raised_epoch,   &c->placement_hash,
     };
     struct base_slice id = {0};
+
     for (size_t i = 0; i < BASE_COUNT(numbers) - (version == VERSION_WITHOUT_PLACEMENT); i++)
         if (!base_get_varint(in, numbers[i]))
             return BASE_E_INVALID;
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
         (c->partial_events && !base_get_raw(in, sizeof c->partial_id.b, &id)))
         return BASE_E_INVALID;
+
     /* Release 0.3.0 gave the logs of a leaving node to one member, and did not count them. Any
      * member may thus have all copies of an unread write, until the cursor has caught up. */
     if (version == VERSION_WITHOUT_PLACEMENT && c->quorum > c->lost_log_count) {
         c->quorum = c->lost_log_count + 1;
         c->recovery_position = 0;
     }
+
     if (id.len)
         memcpy(c->partial_id.b, id.data, id.len);
+
     while (base_reader_left(in)) {
         uint64_t key, packed;
         if (!base_get_u64le(in, &key) || !base_get_u64le(in, &packed) ||
@@ -192,15 +199,18 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
     uint32_t table_hash;
     if (bytes.len <= CHECKSUM_LEN)
         return BASE_E_INVALID;
+
     bytes.len -= CHECKSUM_LEN;
     struct base_reader in = base_reader(bytes);
     if (base_get_le32(bytes.data + bytes.len) != (uint32_t)base_checksum(bytes.data, bytes.len) ||
         !base_get_u8(&in, &version))
         return BASE_E_INVALID;
+
     if (version != VERSION && version != VERSION_WITHOUT_PLACEMENT) {
         *problem = "is from a later release; upgrade this program";
         return BASE_E_INVALID;
     }
+
     if (!base_get_u8(&in, &flags) || flags > (FLAG_HAS_DELIVERED | FLAG_HAS_MOVED) ||
         !base_get_u32le(&in, &table_hash))
         return BASE_E_INVALID;
@@ -209,6 +219,7 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
                    "without a cursor to start again";
         return BASE_E_INVALID;
     }
+
     c->has_delivered = flags & FLAG_HAS_DELIVERED;
     c->has_moved = flags & FLAG_HAS_MOVED;
     return get_fields(&in, version, c);

@@ -184,11 +184,13 @@ static int new_feed(struct node_session *session, struct base_slice name, struct
     const struct model_table *table;
     *out = NULL;
     BASE_TRY(find_table(session, name, &schema, &table, err));
+
     struct cdc_events *feed = malloc(sizeof *feed);
     if (!feed) {
         model_schema_release(schema);
         return base_err_no_memory(err, "open change feed");
     }
+
     *feed = (struct cdc_events){.session = session,
                                 .port = {call_backend, get_wall_ns},
                                 .latest_schema = model_schema_acquire(schema),
@@ -279,6 +281,7 @@ int cdc_events_next(struct cdc_events *feed, const struct model_event **event, s
             if (change.kind == CDC_CHANGE_MUTATION)
                 continue;
         }
+
         if (feed->event.number >= feed->skip_count && !model_event_is_hidden(&feed->event)) {
             *event = &feed->event;
             return BASE_OK;

@@ -76,6 +76,7 @@ static struct losses count_losses(const struct cdci_cursor *cursor,
     struct losses losses = {0};
     uint64_t unlisted = count_unlisted(cursor, survey);
     size_t at = 0;
+
     for (size_t i = 0; i < cursor->log_count; i++) {
         const struct cdci_cursor_log *entry = &cursor->logs[i];
         const struct repl_log_info *log = find_listed(survey, &at, entry->key);
@@ -83,11 +84,13 @@ static struct losses count_losses(const struct cdci_cursor *cursor,
         unlisted -= !log && entry->is_finished;
         losses.rewound_logs += log && is_rewound(entry, log);
     }
+
     for (size_t i = 0; i < survey->log_count; i++) {
         const struct repl_log_info *log = &survey->logs[i].info;
         losses.late_logs += !cdci_survey_is_copy(survey, i) && log->floor > cursor->first_read_ns &&
                             !cdci_cursor_find(cursor, cdci_cursor_get_key(log->id));
     }
+
     losses.members = clamp_difference(unlisted - cursor->unlisted_count);
     return losses;
 }
@@ -131,11 +134,13 @@ static int record_losses(struct cdci_cursor *cursor, const struct cdci_survey *s
 {
     const struct losses losses = count_losses(cursor, survey);
     const bool is_complete = !survey->unreachable_count;
+
     /* A late log that may have replaced a missing one is a loss. Any other is a gap. */
     if (losses.late_logs > losses.missing_logs)
         return cdci_gaps_report(
             "a node has trimmed, discarded or lost them, or ran with cdc_enabled set to false",
             err);
+
     const uint64_t gone = is_complete
                               ? get_greater(losses.missing_logs, losses.members + losses.late_logs)
                               : losses.late_logs;
@@ -148,12 +153,14 @@ static int record_losses(struct cdci_cursor *cursor, const struct cdci_survey *s
                 : "change logs are missing, as happens when cdc is turned off, a node loses its "
                   "files, or a data directory that uses cdc_raw_directory is moved",
             err);
+
     const uint64_t added = losses.rewound_logs + gone;
     cursor->lost_log_count += added;
     if (added)
         cursor->recovery_position = 0;
     if (is_complete)
         cursor->unlisted_count = count_unlisted(cursor, survey);
+
     size_t at = 0, kept = 0;
     for (size_t i = 0; i < cursor->log_count; i++) {
         struct cdci_cursor_log entry = cursor->logs[i];

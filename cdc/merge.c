@@ -128,12 +128,14 @@ static int accept_page(struct cdci_merge *m, struct source *s, int rc, struct ba
                                       "restored from an older copy"
                                     : CDCI_GAP_TRIMMED,
                                 err);
+
     if (rc != BASE_OK || !is_valid_page(m, s)) {
         cdci_survey_mark_unreachable(&m->survey, s->log->member, rc ? rc : BASE_E_CORRUPT,
                                      rc ? base_buf_view(&s->page)
                                         : BASE_SLICE_LIT("it returned malformed changes"));
         return cdci_gaps_check_reachable(&m->cursor, &m->survey, err);
     }
+
     s->flags = 0;
     s->page_bytes *= 2;
     s->rest = base_reader(base_buf_view(&s->page));
@@ -154,11 +156,13 @@ static int fetch_pages(struct cdci_merge *m, struct base_err *err)
         struct source *s = &m->sources[i];
         if (!needs_page(m, s))
             continue;
+
         uint64_t limit = ALL_PAGES_BYTES / m->source_count;
         limit = limit < PAGE_BYTES_MIN   ? PAGE_BYTES_MIN
                 : limit > PAGE_BYTES_MAX ? PAGE_BYTES_MAX
                                          : limit;
         s->page_bytes = s->page_bytes < limit ? s->page_bytes : limit;
+
         const struct repl_log_request request = {.verb = REPL_LOG_READ,
                                                  .flags = s->flags,
                                                  .log_id = s->log->info.id,
@@ -166,6 +170,7 @@ static int fetch_pages(struct cdci_merge *m, struct base_err *err)
                                                  .size_max = s->page_bytes};
         cdci_survey_add_call(&m->survey, &batch, s->log->member, request, &s->page);
     }
+
     int rc = cdci_survey_run_calls(&m->survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++)
         rc = accept_page(m, BASE_CONTAINER(batch.calls[i].response, struct source, page),
@@ -313,6 +318,7 @@ static int fetch_recent_ids(struct cdci_merge *m, struct window_load *load, stru
         const uint64_t position = s->entry->position, span_ns = position - load->oldest;
         if (position <= load->oldest || !is_reachable(m, s))
             continue;
+
         const struct repl_log_request request = {
             .verb = REPL_LOG_RECENT_IDS,
             .log_id = s->log->info.id,
@@ -320,6 +326,7 @@ static int fetch_recent_ids(struct cdci_merge *m, struct window_load *load, stru
             .window_ns = span_ns < CDCI_RECENT_IDS_NS ? span_ns : CDCI_RECENT_IDS_NS};
         cdci_survey_add_call(&m->survey, &batch, s->log->member, request, NULL);
     }
+
     int rc = cdci_survey_run_calls(&m->survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
         const struct base_slice ids = base_buf_view(batch.calls[i].response);
@@ -336,11 +343,13 @@ static int load_window(struct cdci_merge *m, struct base_err *err)
 {
     uint64_t first_head = UINT64_MAX;
     m->has_window &= needs_window(m);
+
     for (size_t i = 0; i < m->source_count; i++)
         if (m->sources[i].has_head && m->sources[i].head.position < first_head)
             first_head = m->sources[i].head.position;
     if (m->has_window || !needs_window(m) || first_head == UINT64_MAX)
         return BASE_OK;
+
     /* A copy that a slow replica has yet to report may be older than every head. */
     struct window_load load = {
         .oldest = first_head > CDCI_RECENT_IDS_NS ? first_head - CDCI_RECENT_IDS_NS : 0,
@@ -348,6 +357,7 @@ static int load_window(struct cdci_merge *m, struct base_err *err)
     int rc = BASE_OK;
     while (rc == BASE_OK && load.next_source < m->source_count)
         rc = fetch_recent_ids(m, &load, err);
+
     if (rc == BASE_OK && add_skipped_ids(m, &load) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     free(load.skipped);
@@ -474,15 +484,18 @@ static int deliver_head(struct cdci_merge *m, struct source *s, struct cdc_chang
                                                  [REPL_LOG_SCHEMA] = CDC_CHANGE_SCHEMA};
     struct cdci_cursor *cursor = &m->cursor;
     BASE_ASSERT(s->has_head);
+
     const bool lacks_truncate = cursor->has_delivered && s->head.kind != REPL_LOG_TRUNCATE &&
                                 s->head.truncated_epoch > cursor->truncated_epoch;
     const struct repl_log_change change = lacks_truncate ? make_truncate(&s->head) : s->head;
+
     base_buf_reset(&m->change_bytes);
     if (cdci_cursor_copy(&m->before, cursor) != BASE_OK ||
         base_buf_put_slice(&m->change_bytes, change.bytes) != BASE_OK ||
         (change.kind == REPL_LOG_MUTATION && needs_window(m) &&
          cdci_id_window_add(&m->window, change.id, change.position) != BASE_OK))
         return base_err_no_memory(err, NULL);
+
     *out = (struct cdc_change){
         .kind = kinds[change.kind],
         .id = change.id,
@@ -492,6 +505,7 @@ static int deliver_head(struct cdci_merge *m, struct source *s, struct cdc_chang
         .bytes = base_buf_view(&m->change_bytes),
         .events_delivered = is_partially_delivered(m, change.id) ? cursor->partial_events : 0,
     };
+
     m->has_change = true;
     m->change_id = change.id;
     cursor->has_delivered = true;
@@ -502,6 +516,7 @@ static int deliver_head(struct cdci_merge *m, struct source *s, struct cdc_chang
         cursor->schema_epoch = change.epoch;
         cursor->definition_hash = hash_definition(&change);
     }
+
     if (!lacks_truncate)
         advance_source(s);
     /* The change is delivered regardless. The next pass meets the error again. */
@@ -549,9 +564,11 @@ int cdci_merge_skip_to_end(struct cdci_merge *m, uint64_t schema_epoch, struct b
     struct cdci_cursor *cursor = &m->cursor;
     BASE_ASSERT(!m->is_in_pass);
     cdci_cursor_fini(cursor);
+
     struct cdci_feed_port *port = m->survey.port;
     BASE_TRY(cdci_survey_take(&m->survey, err));
     BASE_TRY(cdci_gaps_start(cursor, &m->survey, true, port->get_wall_ns(port), err));
+
     for (size_t i = 0; i < m->survey.log_count; i++) {
         struct source s = {.log = &m->survey.logs[i], .entry = get_entry(m, i)};
         const struct repl_log_info *log = &s.log->info;
@@ -562,6 +579,7 @@ int cdci_merge_skip_to_end(struct cdci_merge *m, uint64_t schema_epoch, struct b
         if (log->truncated_epoch > cursor->truncated_epoch)
             cursor->truncated_epoch = log->truncated_epoch;
     }
+
     cursor->has_delivered = true;
     cursor->schema_epoch = schema_epoch;
     m->is_unpositioned = false;

@@ -33,11 +33,13 @@ void cdci_survey_add_call(const struct cdci_survey *survey, struct cdci_survey_c
         batch->is_incomplete = true;
         return;
     }
+
     struct cdci_survey_request *added = &batch->requests[batch->count];
     struct node_log_call *call = &batch->calls[batch->count++];
     *added = (struct cdci_survey_request){.member = member, .log_id = request.log_id};
     base_buf_init(&added->bytes, SIZE_MAX / 2);
     base_buf_init(&added->response, SIZE_MAX / 2);
+
     request.table_id = survey->table_id;
     batch->is_incomplete |= repl_log_request_put(&added->bytes, &request) != BASE_OK;
     *call = (struct node_log_call){.request = base_buf_view(&added->bytes), .response = response};
@@ -148,6 +150,7 @@ static int add_logs(struct cdci_survey *survey, size_t member, const struct node
         cdci_survey_mark_unreachable(survey, member, call->rc, base_buf_view(call->response));
         return BASE_OK;
     }
+
     struct base_reader in = {0};
     if (call->response->len)
         in = base_reader(base_buf_view(call->response));
@@ -159,6 +162,7 @@ static int add_logs(struct cdci_survey *survey, size_t member, const struct node
                                          BASE_SLICE_LIT("its list of change logs is invalid"));
             break;
         }
+
         if (base_array_reserve((void **)&survey->logs, &survey->log_cap, survey->log_count + 1,
                                sizeof log) != BASE_OK)
             return base_err_no_memory(err, NULL);
@@ -203,6 +207,7 @@ int cdci_survey_take(struct cdci_survey *survey, struct base_err *err)
             rc = cdci_survey_list_logs(survey, err);
         if (rc != BASE_OK || !survey->members[0].info.address.len) /* a standalone store */
             break;
+
         rc = fetch_description(survey, &latest, err);
         if (rc == BASE_OK &&
             base_slice_equal(base_buf_view(&survey->description), base_buf_view(&latest)))
@@ -211,6 +216,7 @@ int cdci_survey_take(struct cdci_survey *survey, struct base_err *err)
             rc =
                 base_err_set(err, BASE_E_UNAVAILABLE, "the cluster's members keep changing; retry");
     }
+
     base_buf_fini(&latest);
     return rc;
 }

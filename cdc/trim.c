@@ -14,12 +14,14 @@ static int trim_listed(struct cdci_survey *survey, const struct cdci_cursor *cur
             cdci_cursor_find(cursor, cdci_cursor_get_key(log->info.id));
         if (!entry || entry->position <= log->info.floor)
             continue;
+
         const struct repl_log_request request = {.verb = REPL_LOG_TRIM,
                                                  .log_id = log->info.id,
                                                  .position = entry->position,
                                                  .window_ns = CDCI_RECENT_IDS_NS};
         cdci_survey_add_call(survey, &batch, log->member, request, NULL);
     }
+
     const int rc = cdci_survey_run_calls(survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
         const struct node_log_call *call = &batch.calls[i];
@@ -27,6 +29,7 @@ static int trim_listed(struct cdci_survey *survey, const struct cdci_cursor *cur
             cdci_survey_mark_unreachable(survey, batch.requests[i].member, call->rc,
                                          base_buf_view(call->response));
     }
+
     cdci_survey_calls_fini(&batch);
     return rc;
 }
@@ -69,11 +72,13 @@ int cdci_trim_logs(struct cdci_feed_port *port, struct base_uuid table_id, struc
     struct cdci_survey survey;
     BASE_TRY(cdci_cursor_decode(text, table_id, &cursor, err));
     cdci_survey_init(&survey, port, table_id);
+
     int rc = cdci_survey_take(&survey, err);
     if (rc == BASE_OK)
         rc = check_synced(&survey, err);
     if (rc == BASE_OK)
         rc = trim_listed(&survey, &cursor, err);
+
     if (rc == BASE_OK && has_failed_member(&survey))
         rc = cdci_survey_report_unreachable(
             &survey, "some nodes have not released their changes; repeat this when they are back",
@@ -82,6 +87,7 @@ int cdci_trim_logs(struct cdci_feed_port *port, struct base_uuid table_id, struc
         rc = base_err_set(err, BASE_E_INVALID,
                           "the cursor belongs to change logs that no longer exist, or to another "
                           "copy of the store; trim at a cursor that this feed has returned");
+
     cdci_survey_fini(&survey);
     cdci_cursor_fini(&cursor);
     return rc;

@@ -97,12 +97,14 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
     struct nodei_daemon hooks = {config->config_file, config->listen, config->program,
                                  on_membership_change, &d};
     char rejection[512] = "";
+
     raise_open_file_limit();
     int rc = net_loop_new(&d.loop, err);
     if (rc == BASE_OK)
         rc = catch_signals(&d, err);
     if (rc == BASE_OK)
         rc = nodei_open_configured(&config->node, &hooks, &d.node, err);
+
     if (rc == BASE_OK) {
         base_logf(config->node.log, BASE_LOG_INFO, "serving %s://%s, data in %s",
                   d.node->settings.internode_encryption ? "https" : "http",
@@ -114,17 +116,20 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
         base_logf(config->node.log, BASE_LOG_INFO, "draining");
         nodei_notify_supervisor("STOPPING=1\nSTATUS=draining");
     }
+
     d.is_stopping = true;
     node_release(d.node);
     if (d.loop) { /* the node may have posted `ready` after the loop had stopped */
         net_loop_stop(d.loop);
         (void)!net_loop_run(d.loop, NULL);
     }
+
     if (d.signals.fd >= 0) {
         net_loop_unwatch(d.loop, &d.signals);
         close(d.signals.fd);
     }
     net_loop_free(d.loop);
+
     if (rc == BASE_OK && rejection[0])
         return base_err_set(err, BASE_E_CONFIG, "%s", rejection);
     return rc;

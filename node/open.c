@@ -70,6 +70,7 @@ static int claim_directory(struct node *node, struct base_err *err)
     snprintf(lock, sizeof lock, "%s/LOCK", node->dir);
     if (access(lock, F_OK) == 0)
         return BASE_OK;
+
     BASE_TRY(base_fs_list(node->fs, node->dir, classify_entry, &c, err));
     if (c.has_lock_file)
         return BASE_OK;
@@ -78,6 +79,7 @@ static int claim_directory(struct node *node, struct base_err *err)
                             "directory %s is not a data directory and contains \"%s\"; specify a "
                             "new or empty directory",
                             node->dir, c.unknown_entry);
+
     int fd;
     BASE_TRY(node_open_directory(node->dir, O_RDONLY, &fd, err));
     const int rc = fchmod(fd, 0700) == 0
@@ -94,6 +96,7 @@ static void init_node_fields(struct node *node)
     nodei_clocks_init(node);
     node->shared_state = &node->own_shared_state;
     node->random = node_real_random();
+
     node->cql_limits = cql_limits_default;
     node->cql_limits.batch_size_warn = node->settings.batch_size_warn;
     node->cql_limits.batch_size_fail = node->settings.batch_size_fail;
@@ -105,6 +108,7 @@ static void init_node_fields(struct node *node)
         (unsigned)node->settings.unlogged_batch_partitions_warn;
     node->cql_limits.tombstones_warn = node->settings.tombstone_warn_threshold;
     node->cql_limits.tombstones_fail = node->settings.tombstone_failure_threshold;
+
     nodei_guardrails_init(node);
     nodei_init_process_state(node);
 }
@@ -117,11 +121,13 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     if (!schema)
         return base_err_no_memory(err, "schema");
     node_schema_publish(node, schema);
+
     /* The members tell clients, their requests and their Paxos ballots apart by this id. */
     node->identity.host_id = node_uuid_v4(node->random);
     BASE_TRY(nodei_timestamps_open(node, err));
     if (node->location->protocol == NODE_PROTOCOL_NATIVE)
         return node->features->cassandra->open(node, err);
+
     /* Role statements hash passwords on the executor, which starts no thread until then. */
     if (!node->executor)
         BASE_TRY(node_executor_open(&node->executor, err));
@@ -153,22 +159,26 @@ static int start_node(struct node *node, const struct nodei_daemon *daemon, stru
 static void stop_node(struct node *node)
 {
     atomic_store(&node->is_stopping, true);
+
     /* The listener's thread may be handing the store over to a daemon at this moment. */
     pthread_rwlock_rdlock(&node->owner_lock);
     nodei_flush_before_release(node);
     pthread_rwlock_unlock(&node->owner_lock);
+
     nodei_conflicts_drain(node);
     nodei_ipc_close(node);
     nodei_detach(node);
     nodei_cluster_close(node);
     node->features->cassandra->close(node);
     BASE_ASSERT(LIST_EMPTY(&node->sessions));
+
     nodei_release_ownership(node);
     nodei_conflicts_free(node);
     nodei_key_counters_free(node);
     model_schema_release(node->schema);
     if (node->coordinator_only && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
+
     if (node->shared_state != &node->own_shared_state) {
         munmap(node->shared_state, sizeof *node->shared_state);
         close(node->shared_state_fd);

@@ -96,6 +96,7 @@ static int load_identity(struct node *node, bool *is_changed, struct base_err *e
     struct cat_identity *id = &node->identity;
     int rc = cat_identity_get(node->catalog, id, err);
     const uint32_t stored_version = rc == BASE_OK ? id->format_version : 0;
+
     if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         BASE_TRY(check_catalog_is_new(node, err));
@@ -108,6 +109,7 @@ static int load_identity(struct node *node, bool *is_changed, struct base_err *e
         BASE_TRY(rc);
         BASE_TRY(check_identity(node, err));
     }
+
     memcpy(node->settings.cluster_name, id->cluster_name, sizeof id->cluster_name);
     *is_changed = id->format_version != stored_version;
     atomic_store(&node->has_own_generation, false);
@@ -223,9 +225,11 @@ static int close_store(struct node *node)
     struct base_err err = {0};
     if (!node->store)
         return BASE_OK;
+
     node->features->backup.release_store(node);
     bool flushed = node->temporary || flush_non_durable_tables(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
+
     /* keeps the truncation job from using the store while it closes */
     pthread_mutex_lock(&node->ddl_mutex);
     int rc = lsm_close(node->store, node->temporary ? UINT64_MAX : CLOSE_FLUSH_OVER_BYTES, &err);
@@ -234,10 +238,12 @@ static int close_store(struct node *node)
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_E_BUSY)
         return rc;
+
     if (rc != BASE_OK)
         base_logf(node->log, BASE_LOG_ERROR, "close %s: %s", node->dir, err.text);
     else if (log_end)
         nodei_progress_advance(node, 0, log_end);
+
     node->counter_id.closed_cleanly = flushed && rc == BASE_OK;
     node->store = NULL;
     nodei_invalidate_table_refs(node);
@@ -259,6 +265,7 @@ void nodei_release_ownership(struct node *node)
     node_executor_close(node->executor);
     node->executor = NULL;
     node->features->backup.close(node);
+
     if (owned && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
     nodei_conflicts_close(node);
@@ -266,12 +273,14 @@ void nodei_release_ownership(struct node *node)
         nodei_key_counters_close(node);
     if (owned && node->catalog)
         nodei_counter_id_close(node);
+
     cat_close(node->catalog);
     node->catalog = NULL;
     node->progress = (struct nodei_progress){0};
     if (owned && node->temporary && node_remove_tree(node->dir, NULL) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN, "the temporary directory %s could not be removed",
                   node->dir);
+
     /* Force attached processes to contact the next owner, which may use different shared memory. */
     if (owned)
         atomic_store(&node->shared_state->schema_epoch, NODEI_EPOCH_UNKNOWN);
@@ -293,16 +302,19 @@ static int create_for_directory_owner(struct node *node, struct base_err *err)
     struct stat dir;
     if (stat(node->dir, &dir) != 0 || dir.st_uid == geteuid())
         return BASE_OK;
+
     for (size_t i = 0; i < BASE_COUNT(dirs); i++) {
         snprintf(path, sizeof path, "%s/%s", node->dir, dirs[i]);
         BASE_TRY(node_create_directory(path, &dir, 0700 | (dir.st_mode & 0077), err));
     }
+
     for (size_t i = 0; i < BASE_COUNT(files); i++) {
         struct base_file *file;
         snprintf(path, sizeof path, "%s/%s", node->dir, files[i]);
         BASE_TRY(base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err));
         base_file_close(file);
     }
+
     snprintf(path, sizeof path, "%s/catalog", node->dir);
     BASE_TRY(base_fs_sync_dir(node->fs, path, err));
     return base_fs_sync_dir(node->fs, node->dir, err);
@@ -358,9 +370,11 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
                            struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
+
     BASE_TRY(create_for_directory_owner(node, err));
     if (daemon)
         BASE_TRY(node->features->backup.check_directory(node, err));
+
     if (snprintf(path, sizeof path, "%s/catalog", node->dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
     BASE_TRY(cat_open_lmdb(path, &node->catalog, err));
@@ -368,15 +382,18 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
     BASE_TRY(load_identity(node, &is_identity_changed, err));
     if (is_identity_changed && !node->temporary)
         sync_parent(node);
+
     BASE_TRY(open_executor(node, err));
     BASE_TRY(nodei_timestamps_open(node, err));
     if (!node->settings.is_cluster_member) {
         BASE_TRY(nodei_conflicts_open(node, err));
         node->store_backend = &nodei_backend_local;
     }
+
     BASE_TRY(nodei_counter_id_open(node, err));
     if (is_identity_changed || node->settings.is_cluster_member)
         BASE_TRY(nodei_begin_generation(node, err));
+
     BASE_TRY(open_store(node, err));
     BASE_TRY(node->features->backup.open(node, err));
     BASE_TRY(nodei_schema_open(node, err));
@@ -409,6 +426,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     int rc = check_no_untrusted_options(node, err);
     if (rc == BASE_OK && !node->temporary) /* nobody else uses the path of a temporary directory */
         rc = nodei_guarded_fs_arm(&node->guard, node->lock_fd, err);
+
     const bool is_counter_new = node->shared_state == &node->own_shared_state;
     if (rc == BASE_OK)
         rc = nodei_ipc_create_shared_state(node, err);
@@ -418,6 +436,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
                                        : BASE_REFERENCE_NONE);
     if (rc == BASE_OK)
         rc = open_components(node, daemon, err);
+
     /* The previous owner may have died after recording a schema change but before publishing it. */
     atomic_store(&node->shared_state->schema_epoch, atomic_load(&node->schema_epoch));
     atomic_store(&node->shared_state->is_cluster_member,
@@ -468,6 +487,7 @@ static int acquire_or_attach_as_writer(struct node *node, const struct nodei_dae
     unsigned poll_us = OWNER_POLL_US, changes = 0;
     long holder = 0;
     bool requested = false;
+
     for (;;) {
         /* Without this, a busy process would retake the lock before the daemon that requested
          * it. */
@@ -480,6 +500,7 @@ static int acquire_or_attach_as_writer(struct node *node, const struct nodei_dae
             return open_as_owner(node, daemon, err);
         if (rc != BASE_E_BUSY)
             return rc;
+
         struct base_err why = {0};
         rc = !daemon     ? nodei_attach(node, &why)
              : requested ? BASE_E_UNAVAILABLE
@@ -491,6 +512,7 @@ static int acquire_or_attach_as_writer(struct node *node, const struct nodei_dae
             return rc;
         if (rc != BASE_E_UNAVAILABLE && rc != BASE_E_LIMIT && rc != BASE_E_UNAUTHORIZED)
             return base_err_set(err, rc, "%s", why.text);
+
         const long previous = holder;
         holder = nodei_dirlock_get_holder(node->dir);
         if (holder != previous && changes++ < OWNER_CHANGES_MAX)
@@ -525,6 +547,7 @@ int nodei_choose_access(struct node *node, struct base_err *err)
                          (dir.st_uid != geteuid() || !has_write_permission(node)));
         return BASE_OK;
     }
+
     if (node->settings.is_cluster_member && node->options_given.len)
         return base_err_set(err, BASE_E_READONLY,
                             "a read-only connection cannot run a member of a cluster: use "
@@ -572,6 +595,7 @@ int nodei_enable_writes(struct node *node, struct base_err *err)
     if (!has_write_permission(node))
         return base_err_set(err, BASE_E_READONLY, "cannot write to data directory %s: %s",
                             node->dir, strerror(errno));
+
     pthread_rwlock_wrlock(&node->owner_lock);
     const bool has_read_files = atomic_load(&node->reads_files);
     nodei_detach_from_files(node, false);
@@ -583,6 +607,7 @@ int nodei_enable_writes(struct node *node, struct base_err *err)
     }
     if (rc == BASE_OK)
         atomic_store(&node->is_reader, false);
+
     pthread_rwlock_unlock(&node->owner_lock);
     return rc;
 }
@@ -603,16 +628,19 @@ void nodei_yield_ownership(struct node *node)
 {
     struct base_err err = {0};
     const uint64_t end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS / 2;
+
     nodei_flush_before_release(node);
     pthread_rwlock_wrlock(&node->owner_lock);
     pthread_mutex_lock(&node->ddl_mutex);
     int rc = nodei_ipc_become_client(node);
     pthread_mutex_unlock(&node->ddl_mutex);
+
     if (rc == BASE_OK) {
         nodei_wait_for_sessions(node, UINT64_MAX - 1);
         while ((rc = close_store(node)) == BASE_E_BUSY && base_clock_mono(node->clock).ns < end)
             usleep(OWNER_POLL_US);
     }
+
     if (rc == BASE_OK) {
         nodei_release_ownership(node);
     } else {

@@ -56,6 +56,7 @@ static struct authi_audit_record describe_command(const struct auth_audit_comman
 {
     struct authi_audit_record record = {.client = &command->client, .category = NODE_AUDIT_OTHER};
     authi_audit_record_set_text(&record, command->text, AUTHI_AUDIT_TEXT_MAX, false);
+
     switch (command->kind) {
     case AUTH_AUDIT_NODETOOL:
         record.type = "NODETOOL";
@@ -63,6 +64,7 @@ static struct authi_audit_record describe_command(const struct auth_audit_comman
         record.is_unfiltered = starts_with(command->text, "enableauditlog") ||
                                starts_with(command->text, "disableauditlog");
         break;
+
     case AUTH_AUDIT_SQL:
         record.type = "SQL";
         record.has_unknown_keyspace = true;

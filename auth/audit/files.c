@@ -133,6 +133,7 @@ static int remove_oldest(const struct authi_audit_files *files, const struct old
         if (total > room)
             break;
     }
+
     while (count > kept) {
         char path[PATH_SIZE];
         snprintf(path, sizeof path, "%s/%s", files->dir, old[--count].name);
@@ -153,6 +154,7 @@ static int make_room(const struct authi_audit_files *files,
     int rc = base_fs_list(files->fs, files->dir, add_if_own_file, &listing, err);
     if (listing.rc != BASE_OK)
         rc = base_err_no_memory(err, files->dir);
+
     struct old_file *old = (struct old_file *)(void *)listing.entries.data;
     const size_t count = listing.entries.len / sizeof *old;
     *sequence = 1;
@@ -161,6 +163,7 @@ static int make_room(const struct authi_audit_files *files,
         *sequence = old[0].sequence + 1;
         rc = remove_torn_line(files, old[0].name, err);
     }
+
     if (rc == BASE_OK)
         rc =
             remove_oldest(files, old, count, rotation->size_max - get_file_size_max(rotation), err);
@@ -177,15 +180,19 @@ int authi_audit_files_begin(struct authi_audit_files *files,
     const time_t now = (time_t)rotation->now_s;
     struct tm tm;
     uint64_t sequence;
+
     close_file(files);
     files->name[0] = 0;
     files->is_dirty = false;
+
     BASE_TRY(base_fs_mkdir(files->fs, files->dir, err));
     BASE_TRY(make_room(files, rotation, &sequence, err));
+
     if (!gmtime_r(&now, &tm) || !strftime(when, sizeof when, "%Y%m%dT%H%M%SZ", &tm))
         when[0] = 0;
     snprintf(name, sizeof name, "%s%0*" PRIu64 "-%s" SUFFIX, files->prefix, SEQUENCE_DIGITS,
              sequence, when);
+
     BASE_TRY(open_file(files, name, BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE,
                        &files->file, err));
     memcpy(files->name, name, sizeof name);
@@ -243,12 +250,14 @@ int authi_audit_files_append(struct authi_audit_files *files,
 {
     BASE_ASSERT(lines.len > 0 && lines.data[lines.len - 1] == '\n');
     *len = 0;
+
     if (files->name[0] && !files->file)
         BASE_TRY(reopen(files, err));
     if (measure_fitting_lines(files, rotation, lines) == 0)
         BASE_TRY(authi_audit_files_begin(files, rotation, err));
     if (files->size == 0) /* an empty file belongs to the cycle of its first line */
         files->created = *rotation;
+
     const size_t fitting = measure_fitting_lines(files, rotation, lines);
     BASE_ASSERT(fitting > 0);
     int rc = base_file_write(files->file, files->size, lines.data, fitting, err);
@@ -256,6 +265,7 @@ int authi_audit_files_append(struct authi_audit_files *files,
         close_file(files);
         return rc;
     }
+
     files->size += fitting;
     files->is_dirty = true;
     *len = fitting;

@@ -90,6 +90,7 @@ static bool push(struct auth_audit *audit, const struct authi_audit_record *reco
     if (authi_audit_record_format(record, base_clock_wall(audit->clock).us, audit->node, line) !=
         BASE_OK)
         return false;
+
     struct chunk *tail = audit->tail;
     if (!tail || tail->capacity - tail->len < line->len) {
         const size_t capacity = line->len > CHUNK_SIZE / 4 ? line->len : CHUNK_SIZE;
@@ -102,6 +103,7 @@ static bool push(struct auth_audit *audit, const struct authi_audit_record *reco
             audit->head = tail;
         audit->tail = tail;
     }
+
     memcpy(tail->data + tail->len, line->data, line->len);
     tail->len += line->len;
     audit->queued_bytes += line->len;
@@ -209,21 +211,26 @@ static void write_lines(struct auth_audit *audit)
     struct base_slice lines = base_slice(chunk->data + chunk->written, chunk->len - chunk->written);
     const struct authi_audit_rotation rotation = get_rotation(audit, &audit->options);
     struct base_err err = {0};
+
     if (authi_audit_files_needs_sync(&audit->files, &rotation, lines))
         sync_files(audit);
+
     begin_io(audit);
     const int rc = authi_audit_files_append(&audit->files, &rotation, lines, &lines.len, &err);
     const uint64_t count = count_lines(lines);
     end_io(audit, rc, &err);
     if (rc != BASE_OK)
         return;
+
     if (!audit->sync_due_ms)
         audit->sync_due_ms = get_real_ms() + SYNC_MS;
+
     BASE_ASSERT(count <= audit->queued_count);
     audit->written += count;
     audit->queued_count -= count;
     audit->queued_bytes -= lines.len;
     audit->is_full &= audit->queued_bytes > audit->options.queue_size_max / 2;
+
     chunk->written += lines.len;
     if (chunk->written == chunk->len) {
         if (!(audit->head = chunk->next))
@@ -243,6 +250,7 @@ static void *run_writer(void *ctx)
 {
     struct auth_audit *audit = ctx;
     pthread_mutex_lock(&audit->mutex);
+
     for (bool is_last_try = false; !is_last_try || (audit->head && !audit->failure.code);) {
         is_last_try = audit->is_closing;
         const bool has_lines = audit->head != NULL;
@@ -252,6 +260,7 @@ static void *run_writer(void *ctx)
             sync_files(audit);
         if (!audit->is_full && (!audit->failure.code || !audit->head))
             push_gap(audit);
+
         if (audit->failure.code) {
             wait_until(audit, get_real_ms() + RETRY_MS);
         } else if (!has_lines && !audit->head) {
@@ -263,6 +272,7 @@ static void *run_writer(void *ctx)
             wait_until(audit, get_real_ms() + GATHER_MS);
         }
     }
+
     sync_files(audit);
     pthread_mutex_unlock(&audit->mutex);
     return NULL;
@@ -325,15 +335,18 @@ struct auth_audit *authi_audit_new(const struct authi_audit_config *config)
     struct auth_audit *audit = calloc(1, sizeof *audit);
     if (!audit)
         return NULL;
+
     audit->clock = config->clock;
     audit->random = config->random;
     audit->log = config->log;
     snprintf(audit->node, sizeof audit->node, "%s", config->node);
+
     audit->options = *config->options;
     audit->options.enabled = false;
     snprintf(audit->options.dir, sizeof audit->options.dir, "%s", config->dir);
     authi_audit_files_init(&audit->files, config->fs, config->dir, config->host_id);
     base_buf_init(&audit->line, AUTHI_AUDIT_LINE_MAX);
+
     pthread_mutex_init(&audit->start_mutex, NULL);
     pthread_mutex_init(&audit->mutex, NULL);
     pthread_condattr_init(&attributes);
@@ -364,10 +377,12 @@ int auth_audit_enable(struct auth_audit *audit, const struct node_audit_options 
     const int rc = audit->has_writer ? BASE_OK : start_writer(audit, options, err);
     pthread_mutex_unlock(&audit->start_mutex);
     BASE_TRY(rc);
+
     struct node_audit_options changed = *options;
     struct authi_audit_record record = make_own_record("AUDIT_ENABLED");
     record.options = &changed;
     changed.enabled = true;
+
     pthread_mutex_lock(&audit->mutex);
     memcpy(changed.dir, audit->options.dir, sizeof changed.dir);
     audit->options = changed;
@@ -398,6 +413,7 @@ void authi_audit_free(struct auth_audit *audit)
 {
     if (!audit)
         return;
+
     disable(audit, "the node is stopping");
     pthread_mutex_lock(&audit->mutex);
     audit->is_closing = true;
@@ -406,10 +422,12 @@ void authi_audit_free(struct auth_audit *audit)
     if (audit->has_writer)
         pthread_join(audit->writer, NULL);
     base_file_close(audit->files.file);
+
     if (audit->queued_count || audit->gap.dropped)
         base_log_of(BASE_LOG_OF_node, audit->log, BASE_LOG_ERROR,
                     "%" PRIu64 " audit records were lost: %s",
                     audit->queued_count + audit->gap.dropped, audit->failure.text);
+
     for (struct chunk *chunk = audit->head, *next; chunk; chunk = next) {
         next = chunk->next;
         free(chunk);
@@ -435,12 +453,14 @@ void auth_audit_get_stats(struct auth_audit *audit, struct auth_audit_stats *out
                                      .dropped = audit->dropped,
                                      .refused = audit->refused,
                                      .queued_bytes = audit->queued_bytes};
+
     const bool is_stalled = audit->io_began_ms && get_real_ms() - audit->io_began_ms > STALLED_MS;
     const bool is_failing = audit->failure.code != BASE_OK, is_enabled = audit->options.enabled;
     const char *effect = is_enabled && audit->options.block && (is_failing || audit->is_full)
                              ? "requests are refused"
                          : is_enabled && audit->is_full ? "audit records are dropped"
                                                         : "audit records wait in memory";
+
     if (is_failing || is_stalled || audit->is_full)
         snprintf(out->trouble, sizeof out->trouble, "%s: %.250s", effect,
                  is_failing   ? audit->failure.text

@@ -50,16 +50,20 @@ void authi_audit_record_set_outcome(struct authi_audit_record *record, int rc,
         record->outcome = rc == BASE_OK ? "ok" : "cancelled";
         return;
     }
+
     const bool is_denied = rc == BASE_E_UNAUTHORIZED;
     record->error = base_err_describe(rc);
     if ((is_denied || (may_quote && !record->is_redacted && !record->is_truncated)) &&
         !base_has_secret(base_slice_str(base_err_text(err))))
         record->message = base_err_text(err);
+
+    /* A request that may have taken effect is recorded under its own type, not as a failure. */
     if (base_err_outcome(rc) == BASE_OUTCOME_MAYBE && record->type) {
         record->outcome = "unknown";
         record->other_categories |= UINT64_C(1) << NODE_AUDIT_ERROR;
         return;
     }
+
     record->outcome = is_denied ? "denied" : "failed";
     record->attempted = record->type;
     record->type = is_denied ? "UNAUTHORIZED_ATTEMPT" : "REQUEST_FAILURE";
@@ -211,10 +215,12 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
     struct base_json_writer w;
     base_json_writer_init(&w, line);
     base_json_open_object(&w, NULL);
+
     put_time(&w, "time", now_us);
     put_text(&w, "node", node);
     if (record->client)
         put_client(&w, record);
+
     put_text(&w, "category", node_audit_category_names[record->category]);
     put_text(&w, "type", record->type);
     put_text(&w, "attempted", record->attempted);
@@ -224,10 +230,12 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
     put_flag(&w, "redacted", record->is_redacted);
     put_flag(&w, "truncated", record->is_truncated);
     put_flag(&w, "makes_superuser", record->makes_superuser);
+
     put_text(&w, "batch_id", record->batch_id);
     put_text(&w, "outcome", record->outcome);
     put_text(&w, "error", record->error);
     put_text(&w, "message", record->message);
+
     if (record->gap) {
         put_time(&w, "since", record->gap->since_us);
         base_json_u64(&w, "dropped", record->gap->dropped);
@@ -238,6 +246,7 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
         base_json_key(&w, "options");
         auth_audit_put_options(&w, record->options);
     }
+
     base_json_close_object(&w);
     BASE_TRY(base_json_finish(&w));
     return base_buf_put_u8(line, '\n');

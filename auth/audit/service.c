@@ -29,6 +29,7 @@ static int open_audit(struct node_cluster *cluster, struct base_err *err)
     const struct node_audit_options *options = &node->settings.audit;
     char dir[NODE_PATH_LEN_MAX];
     choose_directory(node, dir);
+
     struct auth_audit *audit =
         authi_audit_new(&(struct authi_audit_config){.fs = node->fs,
                                                      .clock = node_real_clock(),
@@ -40,6 +41,7 @@ static int open_audit(struct node_cluster *cluster, struct base_err *err)
                                                      .options = options});
     if (!audit)
         return base_err_no_memory(err, "audit log");
+
     node_service_set_state(cluster, &auth_audit_service, audit);
     return options->enabled ? auth_audit_enable(audit, options, err) : BASE_OK;
 }

@@ -112,6 +112,7 @@ static struct kind classify(const struct cql_statement *s)
     case CQL_COMMENT:
     case CQL_SECURITY_LABEL:
         return classify_annotation(s);
+
     case CQL_SELECT:
         return (struct kind){NODE_AUDIT_QUERY, "SELECT", TABLE};
     case CQL_INSERT:
@@ -123,6 +124,7 @@ static struct kind classify(const struct cql_statement *s)
         return (struct kind){NODE_AUDIT_DML, "BATCH", NOTHING};
     case CQL_TRANSACTION:
         return (struct kind){NODE_AUDIT_DML, "TRANSACTION", NOTHING};
+
     case CQL_CREATE_ROLE:
         return (struct kind){NODE_AUDIT_DCL, "CREATE_ROLE", NOTHING};
     case CQL_ALTER_ROLE:
@@ -139,6 +141,7 @@ static struct kind classify(const struct cql_statement *s)
         return (struct kind){NODE_AUDIT_DCL, "REVOKE", get_resource_scope(s)};
     case CQL_LIST_PERMISSIONS:
         return (struct kind){NODE_AUDIT_DCL, "LIST_PERMISSIONS", NOTHING};
+
     case CQL_USE:
         return (struct kind){NODE_AUDIT_OTHER, "USE_KEYSPACE", KEYSPACE};
     case CQL_DESCRIBE:
@@ -161,6 +164,7 @@ static struct authi_audit_record describe(const struct recorder *r,
     const bool is_prepare = r->request->is_prepare;
     record.category = is_prepare ? NODE_AUDIT_PREPARE : kind.category;
     record.type = is_prepare ? "PREPARE_STATEMENT" : kind.type;
+
     if (!s->tree) {
         record.has_unknown_keyspace = true;
         if (r->rc == BASE_OK || r->rc == AUTH_AUDIT_CANCELLED) {
@@ -169,6 +173,7 @@ static struct authi_audit_record describe(const struct recorder *r,
         }
         return record;
     }
+
     record.makes_superuser = cql_statement_makes_superuser(s->tree);
     const struct cql_name *target = &s->tree->target;
     if (kind.scope == ALL_KEYSPACES)
@@ -272,6 +277,7 @@ void auth_audit_record_request(struct auth_audit *audit, const struct auth_audit
     char summary[48];
     if (!auth_audit_is_enabled(audit))
         return;
+
     struct recorder r = {.audit = audit,
                          .request = request,
                          .rc = rc,
@@ -282,12 +288,14 @@ void auth_audit_record_request(struct auth_audit *audit, const struct auth_audit
         parse_and_record(&r, request->statement);
         return;
     }
+
     snprintf(summary, sizeof summary, "BATCH of %zu statements", request->statement_count);
     r.heading_text = base_slice_str(summary);
     r.heading = (struct authi_audit_record){
         .client = &request->client, .category = NODE_AUDIT_DML, .type = "BATCH"};
     if (request->statement_count == 0 && authi_audit_wants(audit, &r.heading))
         append_heading(&r);
+
     for (size_t i = 0; i < request->statement_count; i++)
         parse_and_record(&r, request->get_statement(request->ctx, i));
 }

@@ -91,6 +91,7 @@ static int connect_one(struct cass_connection *c, const struct addrinfo *address
     int fd = net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK);
     if (fd < 0)
         return base_err_set(err, BASE_E_IO, "socket: %s", strerror(errno));
+
     int rc = BASE_OK;
     if (connect(fd, address->ai_addr, address->ai_addrlen) != 0) {
         error_code = errno;
@@ -103,6 +104,7 @@ static int connect_one(struct cass_connection *c, const struct addrinfo *address
             rc = base_err_set(err, BASE_E_UNAVAILABLE, "connect to %s:%u: %s", c->config.host,
                               c->config.port, strerror(error_code));
     }
+
     if (rc != BASE_OK) {
         close(fd);
         return rc;
@@ -135,6 +137,7 @@ int cass_write(struct cass_connection *c, struct base_err *err)
     int rc = cql_wire_flush(&c->out);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "the request is too large");
+
     while (c->sent_at < c->out.bytes.len) {
         const uint8_t *data = c->out.bytes.data + c->sent_at;
         size_t size = c->out.bytes.len - c->sent_at;
@@ -144,6 +147,7 @@ int cass_write(struct cass_connection *c, struct base_err *err)
             c->sent_at += (size_t)n;
             continue;
         }
+
         if (errno == EINTR)
             continue;
         if (errno == EAGAIN || errno == EWOULDBLOCK) { /* keep only the unsent bytes */
@@ -156,6 +160,7 @@ int cass_write(struct cass_connection *c, struct base_err *err)
         return base_err_set(err, BASE_E_CLOSED, "send to %s:%u: %s", c->config.host, c->config.port,
                             strerror(errno));
     }
+
     base_buf_reset(&c->out.bytes);
     c->sent_at = 0;
     return BASE_OK;
@@ -167,6 +172,8 @@ static int read_once(struct cass_connection *c, struct base_err *err)
     size_t left = c->received.len - c->read_at;
     size_t required_size =
         c->wanted > left && c->wanted - left > RECEIVE_SIZE ? c->wanted - left : RECEIVE_SIZE;
+
+    /* Consumed bytes are discarded if that makes space without much copying. */
     if (left == 0) {
         c->received.len = c->read_at = 0;
     } else if (c->received.cap - c->received.len < required_size && c->read_at >= left) {
@@ -174,6 +181,7 @@ static int read_once(struct cass_connection *c, struct base_err *err)
         c->received.len = left;
         c->read_at = 0;
     }
+
     int rc = base_buf_reserve(&c->received, required_size);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot allocate %zu bytes for a response", required_size);
@@ -183,6 +191,7 @@ static int read_once(struct cass_connection *c, struct base_err *err)
     do
         n = c->tls ? net_tls_client_read(c->tls, dest, size) : recv(c->fd, dest, size, 0);
     while (n < 0 && errno == EINTR);
+
     if (n > 0) {
         c->received.len += (size_t)n;
         return BASE_OK;
@@ -255,6 +264,7 @@ static int receive(struct cass_connection *c, int first_stream, int64_t until_ms
                                 "timed out: %s:%u sent only unsolicited messages", c->config.host,
                                 c->config.port);
         }
+
         const int rc = cass_read(c, err);
         BASE_TRY(rc == BASE_E_BUSY ? wait_for(c, c->fd, POLLIN, until_ms, err) : rc);
     }
@@ -482,6 +492,7 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
     struct cql_message message = {0};
     BASE_TRY(begin_request(c, CQL_OPCODE_OPTIONS, 0, err));
     const int rc = send_and_receive(c, BASE_OK, c->config.connect_timeout_ms, &message, err);
+
     if (rc == BASE_E_INVALID && message.version && message.version < CQL_WIRE_VERSION_MIN)
         return base_err_set(err, BASE_E_VERSION,
                             "%s:%u is too old: it supports native protocol versions up to %u, but "
@@ -492,6 +503,7 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
             err, rc, "%s (check whether %u is the server's CQL port; the server might %s TLS)",
             base_err_text(err), c->config.port, c->config.ssl ? "not use" : "require");
     BASE_TRY(rc);
+
     if (message.opcode != CQL_OPCODE_SUPPORTED)
         return fail_handshake(c, arena, &message, err);
     struct cql_wire_entry *entries;
@@ -500,6 +512,7 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
     if (!cql_wire_get_multimap(&r, arena, &entries, &count))
         return base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed SUPPORTED message",
                             c->config.host, c->config.port);
+
     *lz4 = false;
     for (size_t i = 0; i < count; i++)
         for (size_t v = 0; base_slice_equal(entries[i].key, BASE_SLICE_LIT("COMPRESSION")) &&
@@ -517,6 +530,7 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
     if (!c->config.user)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%s:%u requires a user name and password",
                             c->config.host, c->config.port);
+
     base_buf_init_in_arena(&token, arena, 4096);
     base_buf_add_u8(&token, 0);
     base_buf_add_str(&token, c->config.user);
@@ -525,6 +539,7 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
     const int rc = base_buf_end(&token);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "the user name or the password is too long");
+
     const struct base_slice view = base_buf_view(&token);
     BASE_TRY(begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0, err));
     BASE_TRY(send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
@@ -545,6 +560,7 @@ static int send_startup(struct cass_connection *c, struct base_arena *arena, boo
         {BASE_SLICE_LIT("DRIVER_NAME"), BASE_SLICE_LIT("ringlet")},
         {BASE_SLICE_LIT("DRIVER_VERSION"), BASE_SLICE_LIT(PACKAGE_VERSION)},
         {BASE_SLICE_LIT("COMPRESSION"), BASE_SLICE_LIT("lz4")}};
+
     BASE_TRY(begin_request(c, CQL_OPCODE_STARTUP, 0, err));
     c->in.version = c->version;
     if (lz4 && c->version < 5) /* the response to STARTUP may already be compressed */
@@ -553,6 +569,7 @@ static int send_startup(struct cass_connection *c, struct base_arena *arena, boo
                               c->config.connect_timeout_ms, &message, err));
     if (message.opcode != CQL_OPCODE_READY && message.opcode != CQL_OPCODE_AUTHENTICATE)
         return fail_handshake(c, arena, &message, err);
+
     c->in.segments = c->out.segments = c->version >= 5;
     c->in.compression = c->out.compression = lz4 ? CQL_WIRE_LZ4 : CQL_WIRE_PLAIN;
     c->compressed = lz4;
@@ -586,6 +603,7 @@ static int try_version(struct cass_connection *c, uint8_t version, struct base_e
     bool lz4 = false;
     int64_t until_ms = now_ms() + c->config.connect_timeout_ms;
     BASE_TRY(connect_any(c, until_ms, err));
+
     wire_init(c, version);
     base_arena_init(&arena);
     int rc = BASE_OK;
@@ -595,6 +613,7 @@ static int try_version(struct cass_connection *c, uint8_t version, struct base_e
         rc = request_options(c, &arena, &lz4, err);
     if (rc == BASE_OK)
         rc = send_startup(c, &arena, lz4 && c->config.lz4, err);
+
     base_arena_fini(&arena);
     if (rc != BASE_OK)
         cass_close(c);

@@ -123,12 +123,15 @@ static int find_local_dc(struct cass_cluster *cluster, const struct cass_ring *r
     size_t len = 0;
     if (!cluster->dc[0])
         snprintf(cluster->dc, sizeof cluster->dc, "%.*s", BASE_SLICE_ARG(ring->nodes[0].dc));
+
     names[0] = 0;
     for (size_t i = 0; i < ring->node_count; i++) {
         const struct cass_ring_node *node = &ring->nodes[i];
         *out = node->dc_number;
         if (base_slice_equal(node->dc, base_slice_str(cluster->dc)))
             return BASE_OK;
+
+        /* The names are collected for the error message, each one once. */
         size_t first = 0;
         while (ring->nodes[first].dc_number != node->dc_number)
             first++;
@@ -136,6 +139,7 @@ static int find_local_dc(struct cass_cluster *cluster, const struct cass_ring *r
             len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len ? ", " : "",
                                     BASE_SLICE_ARG(node->dc));
     }
+
     return base_err_set(
         err, BASE_E_CONFIG,
         "the cluster has no data centre \"%s\"; available: %s (names are case-sensitive)",
@@ -161,6 +165,7 @@ int cass_cluster_set_metadata(struct cass_cluster *cluster, size_t contacted,
     int rc = host_by_node ? find_local_dc(cluster, ring, &local_dc, err)
                           : base_err_set(err, BASE_E_NOMEM,
                                          "cannot allocate memory for the list of cluster nodes");
+
     for (size_t i = 0; rc == BASE_OK && i < ring->node_count; i++) {
         const struct cass_ring_node *node = &ring->nodes[i];
         uint16_t node_port = node->port ? node->port : port;
@@ -176,6 +181,8 @@ int cass_cluster_set_metadata(struct cass_cluster *cluster, size_t contacted,
         cass_metadata_free(metadata);
         return rc;
     }
+
+    /* Nothing can fail from here on, so the new metadata replaces the old. */
     for (size_t i = 0; i < cluster->host_count; i++)
         cluster->hosts[i].is_member = false;
     for (size_t i = 0; i < ring->node_count; i++) {
@@ -186,6 +193,7 @@ int cass_cluster_set_metadata(struct cass_cluster *cluster, size_t contacted,
     }
     for (size_t i = 0; i < metadata->keyspace_count; i++)
         restrict_to_dc(metadata->keyspaces[i].replication, base_slice_str(cluster->dc));
+
     free(cluster->host_by_node);
     cass_metadata_free(cluster->metadata);
     cluster->host_by_node = host_by_node;

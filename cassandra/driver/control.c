@@ -111,11 +111,13 @@ static int handle_response(struct cass_control *control, struct cql_message *mes
     int request = message->stream - FIRST_STREAM;
     if (request < REGISTER || request > HEARTBEAT || !(control->pending_requests & 1u << request))
         return BASE_OK; /* response to an abandoned call */
+
     control->pending_requests &= ~(1u << request);
     if (request == REGISTER && message->opcode == CQL_OPCODE_READY)
         news->kind = CASS_EVENT_SCHEMA_CHANGED;
     if (request == REGISTER || request == HEARTBEAT)
         return BASE_OK;
+
     int rc = cass_decode_reply(control->cql, &control->metadata->arena, message, &reply, err);
     if (rc == BASE_OK && request == PEERS && reply.is_error && control->has_peers_v2) {
         control->has_peers_v2 = false; /* the table does not exist before Cassandra 4.0 */
@@ -129,6 +131,7 @@ static int handle_response(struct cass_control *control, struct cql_message *mes
                                               [KEYSPACES] = &control->keyspaces};
         *replies[request] = reply;
     }
+
     unsigned cluster = 1u << LOCAL | 1u << PEERS | 1u << KEYSPACES;
     return rc == BASE_OK && !(control->pending_requests & cluster)
                ? publish_metadata(control, news, err)
@@ -180,10 +183,13 @@ void cass_control_next(struct cass_control *control, uint64_t now_ms,
     struct cass_connection *cql = control->cql;
     int rc = BASE_OK;
     *news = (struct cass_control_event){0};
+
     for (int i = 0; i < MESSAGES_MAX && rc == BASE_OK && news->kind == CASS_EVENT_NONE; i++)
         rc = process_next_message(control, now_ms, news, err);
     if (rc == BASE_OK)
         return;
+
+    /* BUSY means that no message is waiting, so the timers are checked. */
     if (rc == BASE_E_BUSY && control->pending_requests &&
         now_ms - control->requested_ms > CASS_CONTROL_TIMEOUT_MS)
         rc = base_err_set(err, BASE_E_TIMEOUT, "timed out waiting for a response from %s:%u",
@@ -194,6 +200,7 @@ void cass_control_next(struct cass_control *control, uint64_t now_ms,
     if (rc == BASE_E_BUSY && !control->pending_requests &&
         now_ms - control->requested_ms > CASS_CONTROL_HEARTBEAT_MS)
         queue_request(control, HEARTBEAT, queries[HEARTBEAT], now_ms);
+
     if (rc == BASE_E_BUSY && cql->out.bytes.len)
         rc = cass_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)

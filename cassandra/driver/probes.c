@@ -73,10 +73,12 @@ static int advance_probe(struct cass_probe *probe, short events, bool is_tls)
     char byte;
     if (!events)
         return UNDECIDED;
+
     if (probe->is_options_sent) {
         ssize_t n = recv(probe->fd, &byte, 1, 0);
         return n == 1 ? 0 : n == 0 ? ECONNRESET : errno;
     }
+
     if (getsockopt(probe->fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
         return errno;
     if (error || is_tls)
@@ -95,11 +97,13 @@ bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, 
                                  .events = probes->items[i].is_options_sent ? POLLIN : POLLOUT};
     if (!probes->count || poll(fds, probes->count, wait_ms) < 0)
         return false;
+
     for (size_t i = 0; i < probes->count; i++) {
         struct cass_probe *probe = &probes->items[i];
         *error = advance_probe(probe, fds[i].revents, probes->is_tls);
         if (*error == UNDECIDED && now_ms < probe->until_ms)
             continue;
+
         *error = *error == UNDECIDED ? ETIMEDOUT : *error;
         *host = probe->host;
         close(probe->fd);

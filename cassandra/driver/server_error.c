@@ -57,6 +57,7 @@ enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, un
 {
     const struct cql_outcome *outcome = &error->outcome;
     const enum cass_retry once = is_idempotent && retries == 0 ? CASS_RETRY_SAME : CASS_RETRY_NONE;
+
     switch (error->code) {
     case CQL_ERROR_BOOTSTRAPPING: /* the request was not executed */
         return CASS_RETRY_NEXT;

@@ -26,13 +26,17 @@ static void number_dcs_and_racks(struct cass_ring *ring)
         struct cass_ring_node *n = &ring->nodes[i];
         size_t dc = 0, rack = 0;
         bool is_new = n->tokens.len > 0;
+
         while (dc < i && !base_slice_equal(ring->nodes[dc].dc, n->dc))
             dc++;
         n->dc_number = dc < i ? ring->nodes[dc].dc_number : dcs++;
+
         while (rack < i && (ring->nodes[rack].dc_number != n->dc_number ||
                             !base_slice_equal(ring->nodes[rack].rack, n->rack)))
             rack++;
         n->rack_number = rack < i ? ring->nodes[rack].rack_number : racks++;
+
+        /* A rack counts once, at its first node that has tokens. */
         for (size_t k = rack; k < i && is_new; k++)
             is_new = ring->nodes[k].rack_number != n->rack_number || !ring->nodes[k].tokens.len;
         if (n->tokens.len)
@@ -62,6 +66,7 @@ int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct bas
         if (ring->nodes[i].tokens.len && cql_wire_get_int(&r, &count) && count > 0)
             total += (size_t)count;
     }
+
     ring->token_count = 0;
     ring->dcs = base_arena_zalloc(arena, (ring->node_count + 1) * sizeof *ring->dcs);
     if (ring->dcs)
@@ -71,6 +76,7 @@ int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct bas
     ring->tokens = base_arena_alloc(arena, (total + 1) * sizeof *ring->tokens);
     if (!ring->tokens || !ring->dcs)
         return base_err_set(err, BASE_E_NOMEM, "cannot allocate memory for the token ring");
+
     for (size_t i = 0; i < ring->node_count; i++) {
         struct base_reader r = base_reader(ring->nodes[i].tokens);
         if (!ring->nodes[i].tokens.len || !cql_wire_get_int(&r, &count))
@@ -89,6 +95,7 @@ int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct bas
             ring->token_count++;
         }
     }
+
     qsort(ring->tokens, ring->token_count, sizeof *ring->tokens, by_token);
     return BASE_OK;
 }
@@ -132,11 +139,13 @@ int cass_replication_parse(struct base_slice map, struct cass_replication *out,
     memset(out, 0, sizeof *out);
     if (!cql_wire_get_int(&r, &count))
         return base_err_set(err, BASE_E_INVALID, "malformed replication settings");
+
     while (count-- > 0) {
         struct base_slice key, value;
         bool no_key, no_value;
         if (!cql_wire_get_bytes(&r, &key, &no_key) || !cql_wire_get_bytes(&r, &value, &no_value))
             return base_err_set(err, BASE_E_INVALID, "malformed replication settings");
+
         if (base_slice_equal(key, BASE_SLICE_LIT("class"))) {
             out->kind = parse_strategy_class(value);
         } else if (base_slice_equal(key, BASE_SLICE_LIT("replication_factor"))) {
@@ -226,6 +235,7 @@ size_t cass_ring_replicas(const struct cass_ring *ring, const struct cass_replic
     struct replica_list list = {.nodes = out, .max = max};
     if (ring->token_count == 0)
         return 0;
+
     size_t from = cass_ring_find_token(ring, token);
     switch (replication->kind) {
     case CASS_REPLICATION_NONE:
@@ -249,6 +259,7 @@ size_t cass_ring_replicas(const struct cass_ring *ring, const struct cass_replic
                 }
         break;
     }
+
     BASE_ASSERT(list.count <= max);
     return list.count;
 }

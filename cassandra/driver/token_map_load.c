@@ -63,6 +63,7 @@ static int add_nodes(struct cass_ring *ring, struct base_arena *arena,
     if (required_size > CASS_RING_NODES_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the cluster has too many nodes (%zu)",
                             required_size);
+
     struct cass_ring_node *nodes = base_arena_alloc(arena, (required_size + 1) * sizeof *nodes);
     struct cql_value *cells = base_arena_alloc(arena, (result->column_count + 1) * sizeof *cells);
     struct base_reader rows = base_reader(result->rows);
@@ -72,6 +73,7 @@ static int add_nodes(struct cass_ring *ring, struct base_arena *arena,
     if (ring->node_count)
         memcpy(nodes, ring->nodes, ring->node_count * sizeof *nodes);
     ring->nodes = nodes;
+
     while (ring->node_count < required_size && cql_next_row(&rows, cells, result->column_count)) {
         struct cass_ring_node *node = &ring->nodes[ring->node_count];
         parse_node_row(result, cells, address, port, contacted, node);
@@ -137,9 +139,11 @@ int cass_replication_load(struct cass_replication *out, struct base_arena *arena
                     .values = &name,
                     .value_count = 1}};
     memset(out, 0, sizeof *out);
+
     BASE_TRY(cass_query(cql, arena, &query, false, &reply, err));
     if (reply.is_error)
         return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
+
     if (reply.result.row_count == 0 || reply.result.column_count != 1)
         return BASE_OK;
     struct base_reader rows = base_reader(reply.result.rows);
@@ -164,6 +168,7 @@ int cass_metadata_parse_keyspaces(struct cass_metadata *metadata,
         base_arena_alloc(&metadata->arena, (result->row_count + 1) * sizeof *metadata->keyspaces);
     if (!metadata->keyspaces)
         return base_err_set(err, BASE_E_NOMEM, "cannot allocate memory for the list of keyspaces");
+
     while (result->column_count == BASE_COUNT(cells) &&
            metadata->keyspace_count < result->row_count &&
            cql_next_row(&rows, cells, BASE_COUNT(cells))) {
@@ -175,6 +180,7 @@ int cass_metadata_parse_keyspaces(struct cass_metadata *metadata,
                                 "cannot allocate memory for the list of keyspaces");
         BASE_TRY(cass_replication_parse(cells[1].bytes, keyspace->replication, err));
     }
+
     qsort(metadata->keyspaces, metadata->keyspace_count, sizeof *metadata->keyspaces, by_name);
     return BASE_OK;
 }

@@ -22,6 +22,7 @@ int nodei_blocks_execute(struct lsm_store *store, struct repl_blocks *blocks, st
     BASE_ASSERT(blocks->span_count <= BASE_COUNT(tokens));
     for (size_t i = 0; i < blocks->span_count; i++)
         tokens[i] = (struct lsm_token_range){blocks->spans[i].after, blocks->spans[i].upto};
+
     switch (blocks->step) {
     case REPL_BLOCKS_EXPORT:
         return open_export(store, blocks, tokens, err);

@@ -121,9 +121,13 @@ static void check_listener(struct nodei_certificates *certificates, enum node_li
     const char *name = node_listener_names[listener];
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
     struct base_degraded report = {0};
+
     net_tls_refresh(watched->tls, &watched->status);
     report_status(name, &watched->status, base_clock_wall_s(node->clock), &report);
     report_trust(listener, &watched->status, &report);
+
+    /* A state is logged when it begins or ends, when its cause changes, and periodically in
+     * between. */
     for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
         const struct base_degraded_info *info = &base_degraded_states[state];
         if (!base_degraded_has(report.states, state)) {
@@ -136,6 +140,7 @@ static void check_listener(struct nodei_certificates *certificates, enum node_li
                       info->remedy);
         }
     }
+
     watched->report = report;
 }
 

@@ -159,12 +159,15 @@ void nodei_client_addresses_refresh(struct node_cluster *cluster)
     struct nodei_client_addresses *n = cluster->client_addresses;
     if (!n || cluster->close_deadline_ns)
         return;
+
+    /* Nodes that have left the cluster are forgotten. */
     const struct ring_state *ring = repl_ring(cluster->repl);
     for (size_t i = n->count; i-- > 0;)
         if (ring_member_find(ring, n->known[i].host_id) < 0) {
             n->known[i] = n->known[--n->count];
             n->changed = true;
         }
+
     for (size_t i = 0; i < ring->member_count; i++) {
         struct repl_peer_info info;
         if (base_uuid_equal(ring->members[i].host_id, cluster->node->identity.host_id))
@@ -173,6 +176,7 @@ void nodei_client_addresses_refresh(struct node_cluster *cluster)
         if (info.native.address_len)
             update_entry(n, info.host_id, &info.native);
     }
+
     save_if_changed(n);
 }
 

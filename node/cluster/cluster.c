@@ -138,6 +138,7 @@ static const struct repl_transport_ops transport_ops = {transport_send, transpor
 static void on_request(void *ctx, struct net_inbound *net_in)
 {
     struct node_cluster *cluster = ctx;
+
     struct inbound *in = cluster->spare_inbound;
     if (in)
         cluster->spare_inbound = in->next;
@@ -149,6 +150,7 @@ static void on_request(void *ctx, struct net_inbound *net_in)
         net_internode_drop(cluster->internode, net_in);
         return;
     }
+
     in->net = net_in;
     in->repl = (struct repl_inbound){
         .message = net_in->message,
@@ -431,17 +433,20 @@ static void *run_loop(void *ctx)
     struct base_err err = {0};
     pthread_mutex_lock(&cluster->mutex); /* waits until open_components has set cluster->thread */
     pthread_mutex_unlock(&cluster->mutex);
+
     if (!cluster->node->coordinator_only)
         lsm_fences_watch(cluster->node->store, on_fences_changed, cluster);
     repl_start(cluster->repl);
     notify_services(cluster);
     publish_stage(cluster);
+
     nodei_secrets_watch(cluster);
     nodei_seeds_watch(cluster);
     if (!cluster->node->coordinator_only)
         update_load(&cluster->load_timer);
     if (!cluster->node->coordinator_only && cluster->node->settings.scrubber_interval_ns)
         net_loop_arm(cluster->loop, &cluster->scrubber_timer, SCRUBBER_DELAY_NS);
+
     if (net_loop_run(cluster->loop, &err) != BASE_OK)
         base_logf(cluster->node->log, BASE_LOG_ERROR, "%s", err.text);
     return NULL;
@@ -493,6 +498,7 @@ static int check_listener_security(struct node_cluster *cluster, struct base_err
 {
     const struct node_settings *s = &cluster->node->settings;
     bool tls = s->internode_encryption && s->internode_client_auth;
+
     if (s->internode_encryption && (!s->internode_certificate[0] || !s->internode_key[0]))
         return base_err_set(err, BASE_E_CONFIG,
                             "internode_encryption requires server_encryption_options.certificate "
@@ -501,6 +507,7 @@ static int check_listener_security(struct node_cluster *cluster, struct base_err
         return base_err_set(
             err, BASE_E_CONFIG,
             "require_client_auth requires server_encryption_options.ca (a PEM file)");
+
     if (net_address_is_loopback(cluster->host) || cluster->secrets.known.len[0] || tls)
         return BASE_OK;
     return base_err_set(err, BASE_E_CONFIG,
@@ -536,6 +543,7 @@ static int open_listener(struct node_cluster *cluster, struct base_err *err)
              strcmp(s->listen_address, "localhost") == 0 ? "127.0.0.1" : s->listen_address);
     cluster->port = (uint16_t)s->storage_port;
     BASE_TRY(check_listener_security(cluster, err));
+
     struct net_http_server_config config = {
         .host = cluster->host,
         .port = cluster->port,
@@ -555,9 +563,11 @@ static int open_listener(struct node_cluster *cluster, struct base_err *err)
         .body_limit = body_limit,
         .ctx = cluster,
     };
+
     BASE_TRY(net_http_server_open(cluster->loop, &config, &cluster->server, err));
     node_certificates_watch(cluster, NODE_LISTENER_INTERNODE,
                             net_http_server_get_tls(cluster->server));
+
     cluster->port = net_http_server_port(cluster->server);
     const char *advertised = s->broadcast_address[0] ? s->broadcast_address : cluster->host;
     snprintf(cluster->address, sizeof cluster->address,
@@ -584,6 +594,7 @@ static int open_internode(struct node_cluster *cluster, struct base_err *err)
     struct node *node = cluster->node;
     struct net_internode_config config;
     net_internode_config_init(&config);
+
     config.loop = cluster->loop;
     config.random = node->random;
     config.log = node->log;
@@ -592,6 +603,7 @@ static int open_internode(struct node_cluster *cluster, struct base_err *err)
     config.versions = node_versions();
     /* A coordinator-only node accepts the cluster name of its contact point. */
     config.cluster_name = node->coordinator_only ? "" : node->settings.cluster_name;
+
     config.secrets = &cluster->secrets.known;
     config.token = base_slice_str(cluster->token);
     config.credential = node_cluster_get_credential;
@@ -600,6 +612,7 @@ static int open_internode(struct node_cluster *cluster, struct base_err *err)
     config.queue_bytes_max = node->settings.internode_queue_size;
     config.inbound_bytes_max = node->settings.internode_inbound_size;
     config.accepts_duplex = true;
+
     config.is_peer = is_peer;
     config.on_request = on_request;
     config.on_reply = on_reply;
@@ -607,6 +620,7 @@ static int open_internode(struct node_cluster *cluster, struct base_err *err)
     config.on_unanswered = on_unanswered;
     config.on_hello_failed = on_hello_failed;
     config.ctx = cluster;
+
     return net_internode_open(&config, &cluster->internode, err);
 }
 
@@ -803,6 +817,7 @@ static void close_components(struct node_cluster *cluster)
 {
     NODEI_EACH_SERVICE (cluster, service, close)
         service->close(cluster);
+
     if (!cluster->node->coordinator_only)
         lsm_fences_watch(cluster->node->store, NULL, NULL);
     if (cluster->repl && atomic_load(&cluster->fences_posted))
@@ -811,14 +826,17 @@ static void close_components(struct node_cluster *cluster)
          * its counter id after the restart, because it would continue from an outdated value and
          * undo increments. */
         repl_on_fences(cluster->repl);
+
     record_counter_id(cluster);
     repl_close(cluster->repl);
     cluster->repl = NULL;
     NODEI_EACH_SERVICE (cluster, service, closed)
         service->closed(cluster);
+
     nodei_secrets_close(cluster);
     nodei_certificates_close(cluster);
     nodei_seeds_close(cluster);
+
     net_internode_close(cluster->internode);
     net_http_server_close(cluster->server);
     net_loop_disarm(cluster->loop, &cluster->alarm_timer);
@@ -852,11 +870,13 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, str
     struct node_cluster *cluster = calloc(1, sizeof *cluster);
     if (!cluster)
         return base_err_no_memory(err, "cluster");
+
     cluster->node = node;
     cluster->on_stage = daemon ? daemon->on_stage : NULL;
     cluster->on_stage_ctx = daemon ? daemon->ctx : NULL;
     cluster->program = daemon ? daemon->program : NULL;
     cluster->is_daemon = daemon != NULL;
+
     cluster->alarm.ops = &alarm_ops;
     cluster->alarm_due_ns = UINT64_MAX;
     cluster->iteration_clock.ops = &iteration_clock_ops;
@@ -865,12 +885,14 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, str
     cluster->load_timer.fired = update_load;
     cluster->fences_task.run = report_fences;
     cluster->scrubber_timer.fired = start_scrubber;
+
     pthread_mutex_init(&cluster->mutex, NULL);
     pthread_cond_init(&cluster->changed, NULL);
     node->cluster = cluster;
     nodei_services_add(cluster, node->features->services);
     if (!node->coordinator_only)
         nodei_services_add(cluster, node->features->member_services);
+
     const int rc = open_components(cluster, err);
     if (rc != BASE_OK)
         nodei_cluster_close(node);
@@ -923,6 +945,7 @@ void nodei_cluster_close(struct node *node)
     struct node_cluster *cluster = node->cluster;
     if (!cluster)
         return;
+
     if (cluster->announced)
         net_token_unregister_path(cluster->host, cluster->port);
     if (cluster->thread_started) {
@@ -932,6 +955,7 @@ void nodei_cluster_close(struct node *node)
     } else if (cluster->loop) {
         close_components(cluster);
     }
+
     nodei_stages_close(&cluster->work);
     nodei_client_addresses_close(cluster);
     NODEI_EACH_SERVICE (cluster, service, free)
@@ -940,11 +964,13 @@ void nodei_cluster_close(struct node *node)
         free(node_service_get_state(cluster, service));
     nodei_read_admission_fini(&cluster->read_admission);
     nodei_offload_fini(&cluster->offload);
+
     while (cluster->spare_inbound) {
         struct inbound *in = cluster->spare_inbound;
         cluster->spare_inbound = in->next;
         free(in);
     }
+
     net_loop_free(cluster->loop);
     pthread_mutex_destroy(&cluster->mutex);
     pthread_cond_destroy(&cluster->changed);

@@ -14,6 +14,8 @@ int node_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *c
     size_t capacity = 0, found;
     *out = NULL;
     *count = 0;
+
+    /* Fences can appear between two calls, so the array grows until the list fits. */
     while ((found = lsm_fences_list(store, listed, capacity)) > capacity) {
         free(listed);
         capacity = 2 * found;
@@ -21,6 +23,7 @@ int node_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *c
         if (!listed)
             return BASE_E_NOMEM;
     }
+
     struct repl_fence *fences = found ? malloc(found * sizeof *fences) : NULL;
     for (size_t i = 0; fences && i < found; i++)
         fences[i] = (struct repl_fence){.id = listed[i].id,
@@ -32,6 +35,7 @@ int node_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *c
     free(listed);
     if (found && !fences)
         return BASE_E_NOMEM;
+
     *out = fences;
     *count = found;
     return BASE_OK;

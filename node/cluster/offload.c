@@ -41,11 +41,13 @@ static void *run_offload_thread(void *ctx)
             pthread_cond_wait(&work->wake, &work->mutex);
             continue;
         }
+
         work->waiting = job->next;
         work->turn = job->turn;
         pthread_mutex_unlock(&work->mutex);
         job->run(job);
         pthread_mutex_lock(&work->mutex);
+
         job->next = NULL;
         *work->done_end = job;
         work->done_end = &job->next;

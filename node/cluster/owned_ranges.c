@@ -24,6 +24,7 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
     struct ring_placement *placement = NULL;
     int64_t *bounds = NULL;
     struct lsm_token_range *tokens = NULL, *read = NULL;
+
     /* Defaults if memory runs out or there is no placement: no rows are dropped and nothing counts
      * as repaired. */
     size_t count = LSM_TOKENS_ALL, read_count = LSM_TOKENS_ALL;
@@ -33,12 +34,14 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
         tokens = malloc(placement->range_count * sizeof *tokens);
         read = malloc(placement->range_count * sizeof *read);
     }
+
     if (bounds && tokens && read) {
         count = ring_placement_get_write_ranges(placement, host_id, bounds);
         bounds_to_ranges(bounds, count, tokens);
         read_count = ring_placement_get_read_ranges(placement, host_id, bounds);
         bounds_to_ranges(bounds, read_count, read);
     }
+
     for (size_t i = 0, n = model_keyspace_count_stored(keyspace); i < n; i++) {
         struct lsm_table *table = lsm_table_find(store, keyspace->tables[i]->id);
         if (!table)
@@ -49,6 +52,7 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
             table, model_gc_get_repair_limit_s(&keyspace->tables[i]->options,
                                                placement ? placement->repaired_s : 0));
     }
+
     free(bounds);
     free(tokens);
     free(read);

@@ -183,12 +183,14 @@ static void resume_reads(struct net_timer *timer)
             node_read_schedule_resume(admission);
             return;
         }
+
         TAILQ_REMOVE(&admission->waiting, reader, in_admission);
         TAILQ_INSERT_TAIL(&admission->waiting, reader, in_admission); /* move to the back */
         if (ticket->wanted && !has_budget(admission, reader, ticket->wanted)) {
             first_blocked = first_blocked ? first_blocked : reader;
             continue;
         }
+
         first_blocked = NULL;
         has_resumed = true;
         stop_waiting(admission, ticket);

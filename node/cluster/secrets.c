@@ -42,9 +42,11 @@ static void reload_timer(struct net_timer *timer)
     const struct net_file_stamp stamp = net_file_stamp_read(path);
     struct net_secrets fresh;
     struct base_err err = {0};
+
     net_loop_arm(cluster->loop, timer, RELOAD_INTERVAL_NS);
     if (net_file_stamp_equal(&stamp, &s->stamp))
         return;
+
     const int rc = net_secrets_read(path, &fresh, &err);
     if (rc != BASE_E_IO && rc != BASE_E_NOMEM) /* possibly transient: the next check retries */
         s->stamp = stamp;
@@ -53,6 +55,7 @@ static void reload_timer(struct net_timer *timer)
                   "cannot reload the cluster secret, keeping the current one: %s", err.text);
         return;
     }
+
     bool ends_sessions = is_any_removed(&s->known, &fresh);
     s->known = fresh;
     explicit_bzero(&fresh, sizeof fresh);

@@ -134,12 +134,14 @@ static int parse_seeds(const struct node_settings *settings, struct base_arena *
         struct node_endpoint seed = {
             .port = (uint16_t)(settings->storage_port ? settings->storage_port : 7000)};
         const size_t len = strcspn(text, ", ");
+
         if (len >= sizeof entry)
             return base_err_set(err, BASE_E_CONFIG, "seeds: an address in \"%s\" is too long",
                                 text);
         memcpy(entry, text, len);
         entry[len] = 0;
         text += len;
+
         const char *address = strncmp(entry, "http://", 7) == 0    ? entry + 7
                               : strncmp(entry, "https://", 8) == 0 ? entry + 8
                                                                    : entry;
@@ -173,9 +175,12 @@ int nodei_seeds_open(struct node_cluster *cluster, const struct base_slice *seed
     struct nodei_seeds *s = cluster->seeds = calloc(1, sizeof *s);
     if (!s)
         return base_err_no_memory(err, "seeds");
+
     s->cluster = cluster;
     s->timer.fired = on_timer;
     atomic_init(&s->refs, 1);
+
+    /* Only the host names of other machines need to be resolved. */
     for (size_t i = 0; i < count && s->name_count < NAMES_MAX; i++) {
         char text[RING_ADDRESS_LEN_MAX + 1];
         struct name *name = &s->names[s->name_count];
@@ -185,6 +190,7 @@ int nodei_seeds_open(struct node_cluster *cluster, const struct base_slice *seed
                          !net_address_is_loopback(name->host) &&
                          strcmp(text, cluster->address) != 0;
     }
+
     if (s->name_count && repl_ring(cluster->repl)->member_count == 0) {
         resolve_all(s);
         publish_addresses(s);

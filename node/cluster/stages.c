@@ -110,6 +110,7 @@ static void deliver_long_reads(struct nodei_stages *work)
             work->long_done_end = &work->long_done;
         complete_store_op(work, op);
     } while (base_clock_mono(work->node->clock).ns - iteration_ns < LONG_READ_SLICE_NS);
+
     if (!work->long_done)
         return;
     pthread_mutex_lock(&work->mutex);
@@ -124,6 +125,7 @@ static void deliver_long_reads(struct nodei_stages *work)
 static void deliver_results(struct net_task *task)
 {
     struct nodei_stages *work = BASE_CONTAINER(task, struct nodei_stages, done_task);
+
     pthread_mutex_lock(&work->mutex);
     struct repl_store_op *store = work->store_done;
     struct repl_meta_op *meta = work->meta_done;
@@ -133,6 +135,8 @@ static void deliver_results(struct net_task *task)
     work->meta_done_end = &work->meta_done;
     work->done_posted = false;
     pthread_mutex_unlock(&work->mutex);
+
+    /* Long reads are queued, because their callbacks run in limited time slices. */
     for (struct repl_store_op *next; store; store = next) {
         next = store->next;
         work->writes_on_stage -= choose_stage(store) == NODEI_STAGE_WRITES;
@@ -144,11 +148,13 @@ static void deliver_results(struct net_task *task)
         *work->long_done_end = store;
         work->long_done_end = &store->next;
     }
+
     for (struct repl_meta_op *next; meta; meta = next) {
         next = meta->next;
         work->pending--;
         meta->done(meta);
     }
+
     deliver_long_reads(work);
 }
 
@@ -266,6 +272,7 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
 {
     struct model_source *source = NULL, *reuse = writer->spare;
     writer->spare = NULL;
+
     node_enter_store(writer->session);
     struct lsm_table *table = lsm_table_find(writer->node->store, op->cmd->table_id);
     if (!table) {
@@ -277,14 +284,17 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
         op->rc = lsm_read(table, op->cmd, model_read_needs_tombstones(op->cmd), NULL, 0, reuse,
                           &source, &op->err);
     }
+
     if (op->rc == BASE_OK && op->accepted_epoch)
         op->rc = lsm_table_check_epoch(table, op->accepted_epoch, &op->err);
     if (op->rc == BASE_OK && op->reader_epoch &&
         op->reader_epoch < lsm_table_get_removal_epoch(table))
         op->rc = base_err_set(&op->err, BASE_E_STALE, "the table was truncated or lost a column");
     node_leave_store(writer->session);
+
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);
+
     if (source && op->memory.held) {
         source->ops->close(source); /* its buffers may have grown to the size of a large row */
     } else if (source) {
@@ -321,6 +331,7 @@ static void run_in_store(struct nodei_writer *writer, struct repl_store_op *op)
 {
     struct lsm_store *store = writer->node->store;
     struct repl_store_repair *r = op->repair;
+
     node_enter_store(writer->session);
     if (op->kind == REPL_STORE_SYNC) {
         op->rc = lsm_sync(store, &op->err);
@@ -394,6 +405,7 @@ static int read_log(struct node *node, struct repl_meta_op *op)
 static void run_meta_ops(struct nodei_worker *worker, struct repl_meta_op *list)
 {
     struct node *node = worker->work->node;
+
     for (struct repl_meta_op *op = list; op; op = op->next) {
         switch (op->kind) {
         case REPL_META_APPEND:
@@ -441,6 +453,7 @@ static void queue_results(struct nodei_worker *worker, struct repl_store_op *sto
 {
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
+
     for (; store != end; store = store->next) {
         *work->store_done_end = store;
         work->store_done_end = &store->next;
@@ -448,12 +461,14 @@ static void queue_results(struct nodei_worker *worker, struct repl_store_op *sto
         stage->unfinished--;
     }
     *work->store_done_end = NULL; /* detaches the results from `end` */
+
     for (; meta; meta = meta->next) {
         *work->meta_done_end = meta;
         work->meta_done_end = &meta->next;
         stage->completed++;
         stage->unfinished--;
     }
+
     worker->progress_ns = base_clock_mono(work->node->clock).ns;
     if (work->done_posted)
         return;
@@ -479,10 +494,12 @@ static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, str
     struct nodei_worker *worker = calloc(1, sizeof *worker);
     if (!worker)
         return base_err_no_memory(err, stage_names[lane].stage);
+
     worker->work = work;
     worker->lane = lane;
     worker->progress_ns = base_clock_mono(work->node->clock).ns;
     pthread_cond_init(&worker->wake, NULL);
+
     int rc = writer_init(&worker->writer, work->node, err);
     if (rc == BASE_OK)
         rc = node_thread_start(&worker->thread, stage_names[lane].thread, STACK_SIZE, worker_main,
@@ -491,6 +508,7 @@ static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, str
         worker_free(worker);
         return rc;
     }
+
     worker->next = stage->workers;
     stage->workers = worker;
     stage->threads++;
@@ -536,6 +554,7 @@ static void serve_store_queue(struct nodei_worker *worker)
     struct nodei_stage *stage = &work->stages[worker->lane];
     struct repl_store_op *op = stage->store_head;
     struct nodei_worker *helper = NULL;
+
     stage->store_head = stage->threads_max > 1 ? op->next : NULL;
     if (stage->store_head) {
         op->next = NULL;
@@ -543,6 +562,7 @@ static void serve_store_queue(struct nodei_worker *worker)
     } else {
         stage->store_end = &stage->store_head;
     }
+
     for (struct repl_store_op *next; op; op = next, helper = NULL) {
         unlock_and_wake(work, helper);
         next = run_store_op(&worker->writer, op);
@@ -571,9 +591,11 @@ static void *worker_main(void *ctx)
     struct nodei_worker *worker = ctx;
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
+
     /* Streaming yields to the client traffic of this and neighbouring nodes. */
     if (worker->lane == NODEI_STAGE_STREAMING)
         node_thread_lower_priority(10);
+
     pthread_mutex_lock(&work->mutex);
     while (!work->stopping) {
         stage->is_waking = false;
@@ -582,6 +604,7 @@ static void *worker_main(void *ctx)
             serve_store_queue(worker);
         while (stage->meta_head)
             serve_meta_queue(worker);
+
         worker->is_running = false;
         worker->is_idle = true;
         worker->next_idle = stage->idle;
@@ -647,20 +670,25 @@ static void flush_iteration_writes(struct net_hook *hook)
     struct nodei_stages *work = BASE_CONTAINER(hook, struct nodei_stages, iteration.hook);
     struct nodei_iteration_writes iteration = work->iteration;
     struct repl_store_op *remaining = iteration.first;
+
     work->iteration.first = NULL; /* the callbacks may submit new writes */
     work->iteration.end = &work->iteration.first;
     work->iteration.count = work->iteration.bytes = 0;
     work->iteration.synced = false;
+
+    /* The loop thread writes until it makes no more progress. */
     if (can_write_on_loop(work, iteration.bytes, iteration.synced))
         for (struct repl_store_op *next;
              remaining && (next = write_on_loop(work, remaining)) != remaining;)
             remaining = next;
+
     size_t done = 0;
     for (struct repl_store_op *op = iteration.first, *next; op != remaining; op = next, done++) {
         next = op->next;
         complete_store_op(work, op);
     }
     atomic_fetch_add_explicit(&work->written_on_loop, done, memory_order_relaxed);
+
     if (!remaining)
         return;
     work->writes_on_stage += iteration.count - done;
@@ -754,6 +782,7 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
 {
     const struct nodei_pool_sizes sizes =
         nodei_settings_get_pool_sizes(&node->settings, node_count_cpus());
+
     work->node = node;
     work->loop = loop;
     work->store.ops = &store_ops;
@@ -764,6 +793,7 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
     work->store_done_end = &work->store_done;
     work->meta_done_end = &work->meta_done;
     work->long_done_end = &work->long_done;
+
     pthread_mutex_init(&work->mutex, NULL);
     for (int i = 0; i < NODEI_STAGE_COUNT; i++) {
         struct nodei_stage *stage = &work->stages[i];
@@ -773,6 +803,7 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
     }
     work->stages[NODEI_STAGE_READS].threads_max = sizes.reads;
     work->stages[NODEI_STAGE_LONG_READS].threads_max = sizes.long_reads;
+
     int rc = writer_init(&work->writer, node, err);
     pthread_mutex_lock(&work->mutex);
     for (int i = 0; rc == BASE_OK && i < NODEI_STAGE_COUNT; i++)
@@ -825,12 +856,14 @@ void nodei_stages_close(struct nodei_stages *work)
     if (!work->loop)
         return;
     BASE_ASSERT(work->pending == 0);
+
     pthread_mutex_lock(&work->mutex);
     work->stopping = true;
     for (int i = 0; i < NODEI_STAGE_COUNT; i++)
         for (struct nodei_worker *w = work->stages[i].workers; w; w = w->next)
             pthread_cond_signal(&w->wake);
     pthread_mutex_unlock(&work->mutex);
+
     for (int i = 0; i < NODEI_STAGE_COUNT; i++) {
         /* Join all before freeing any, because one thread may still be signalling another. */
         for (struct nodei_worker *w = work->stages[i].workers; w; w = w->next)
@@ -840,6 +873,7 @@ void nodei_stages_close(struct nodei_stages *work)
             worker_free(w);
         }
     }
+
     writer_fini(&work->writer);
     pthread_mutex_destroy(&work->mutex);
 }
@@ -857,12 +891,14 @@ const struct nodei_row_sizes *nodei_row_sizes(struct node_cluster *cluster,
         &cluster->row_sizes[table_id.b[0] % BASE_COUNT(cluster->row_sizes)];
     if (base_uuid_equal(sizes->table_id, table_id) && now < sizes->until_ns)
         return sizes;
+
     struct lsm_table_stats stats = {0};
     node_enter_store(cluster->work.writer.session);
     struct lsm_table *table = lsm_table_find(cluster->node->store, table_id);
     if (table)
         lsm_table_get_stats(table, &stats);
     node_leave_store(cluster->work.writer.session);
+
     uint64_t bytes = stats.data_bytes_uncompressed + stats.memtable_bytes;
     *sizes = (struct nodei_row_sizes){
         .table_id = table_id,

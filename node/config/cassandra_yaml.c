@@ -355,10 +355,12 @@ int nodei_check_unimplemented_option(struct node_settings *settings, const char 
     struct base_slice matched;
     const struct rule *rule = find_rule(name, &matched);
     BASE_ASSERT(rule);
+
     if (!rule->reason) {
         append_unique_name(settings->ignored, sizeof settings->ignored, matched);
         return BASE_OK;
     }
+
     if (!value)
         return base_err_set(err, BASE_E_CONFIG, "%s: expected a plain value", name);
     if (!value[0] || matches_value(rule->accepted, normalize_value(value)))
@@ -367,6 +369,7 @@ int nodei_check_unimplemented_option(struct node_settings *settings, const char 
         append_unique_name(settings->unenforced, sizeof settings->unenforced, matched);
         return BASE_OK;
     }
+
     const int first_len = (int)strcspn(rule->accepted, " ");
     return base_err_set(err, BASE_E_CONFIG, "%s: %s is not supported: %s. Remove the option%s%.*s",
                         name, value, rule->reason, first_len ? " or set it to " : "", first_len,
@@ -377,6 +380,8 @@ void nodei_log_unimplemented_options(struct base_log *log, const struct node_set
 {
     enum { LINE_LEN_MAX = 800 };
     struct base_slice word, matched;
+
+    /* A long list is split at spaces into several log lines. */
     for (const char *at = settings->ignored; *at;) {
         size_t len = strlen(at);
         while (len > LINE_LEN_MAX || (at[len] && at[len] != ' '))
@@ -386,6 +391,7 @@ void nodei_log_unimplemented_options(struct base_log *log, const struct node_set
                   (int)(len - (at[len] == ' ')), at); /* without the comma */
         at += len + (at[len] == ' ');
     }
+
     for (const char *list = settings->unenforced; next_word(&list, &word);) {
         char name[128];
         snprintf(name, sizeof name, "%.*s", (int)word.len - (*list != 0), (const char *)word.data);

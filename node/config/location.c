@@ -139,6 +139,7 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
         if (!copy_text(user, out->user, sizeof out->user))
             return reject_url(out, "the user name is empty or too long", err);
     }
+
     while (text.len) {
         struct base_slice item = cut_until(&text, ',');
         while (item.len) {
@@ -147,6 +148,7 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
                 BASE_TRY(add_endpoint(out, scheme, word, err));
         }
     }
+
     if (out->endpoint_count == 0)
         return reject_url(out, "it specifies no host", err);
     return BASE_OK;
@@ -229,13 +231,16 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
     const struct scheme *scheme = node_is_url(text) ? cut_scheme(&text) : &schemes[0];
     if (!scheme)
         return reject_url(out, "the scheme must be http://, https:// or cassandra://", err);
+
     out->protocol = scheme->protocol;
     out->tls = scheme->tls;
     out->speculative_ms = SPECULATIVE_MS;
+
     for (size_t i = 0; i < text.len; i++)
         if (text.data[i] < ' ' || text.data[i] == 0x7f)
             return reject_url(out, "it contains a control character", err);
     BASE_TRY(parse_authority(out, scheme, cut_until(&text, '?'), err));
+
     while (text.len) {
         struct base_slice value = cut_until(&text, '&');
         const struct base_slice name = cut_until(&value, '=');

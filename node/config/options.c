@@ -51,10 +51,12 @@ static bool parse_units(const char *text, const struct unit *units, const char *
             return false;
     if (at == text)
         return false;
+
     if (n == 0 && *at == 0) {
         *out = 0; /* zero needs no unit; the caller checks the range */
         return true;
     }
+
     while (*at == ' ')
         at++;
     for (; units->name; units++) {
@@ -92,6 +94,7 @@ static void print_number(const struct nodei_option *o, uint64_t n, char *text, s
         snprintf(text, size, "%s", o->words[0]);
         return;
     }
+
     switch (o->kind) {
     case NODEI_KIND_SIZE:
         print_units(n, size_units, "", text, size);
@@ -192,6 +195,7 @@ static int parse_number(const struct nodei_option *o, const char *value, uint64_
             "a whole number with KiB/s, MiB/s or GiB/s, like 64MiB/s (0 = unlimited)",
         [NODEI_KIND_DURATION] = "a whole number with us, ms, s, m, h or d, like 10ms",
     };
+
     const struct unit *units = o->kind == NODEI_KIND_NUMBER     ? none
                                : o->kind == NODEI_KIND_DURATION ? duration_units
                                                                 : size_units;
@@ -199,11 +203,13 @@ static int parse_number(const struct nodei_option *o, const char *value, uint64_
         *n = UINT64_MAX;
         return BASE_OK;
     }
+
     if (o->kind == NODEI_KIND_NUMBER && o->min == 0 && strcmp(value, "-1") == 0)
         value = "0"; /* Cassandra's "no limit" */
     if (!parse_units(value, units, o->kind == NODEI_KIND_RATE ? "/s" : "", n))
         return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is not %s", o->name, value,
                             expected_formats[o->kind]);
+
     if (*n < o->min || *n > o->max) {
         const char *word = !o->words ? "" : o->words[0][0] ? o->words[0] : "empty";
         char min[32], max[32];
@@ -301,9 +307,11 @@ int node_settings_set(struct node_settings *settings, const char *name, const ch
         settings->is_cluster_member = true;
         return BASE_OK;
     }
+
     const struct nodei_option *o = find_option(name);
     if (!o)
         return report_unknown_option(name, err);
+
     char with_unit[64]; /* Cassandra's older names have the unit in the name */
     if (strstr(name, "_in_mb") && snprintf(with_unit, sizeof with_unit, "%sMiB", value) > 0)
         value = with_unit;
@@ -312,6 +320,7 @@ int node_settings_set(struct node_settings *settings, const char *name, const ch
         !value[strspn(value, "0123456789")] &&
         snprintf(with_unit, sizeof with_unit, "%sB", value) > 0)
         value = with_unit;
+
     BASE_TRY(set_option(settings, o, value, err));
     if (strcmp(o->name, "seeds") == 0)
         settings->is_cluster_member = value[0] != 0;

@@ -67,17 +67,20 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
     settings->cdc_block_writes = daemon != NULL;
     if (config->location)
         return resolve_client(config, settings, err);
+
     if (!daemon) /* an application expects DROP to free the space, as it does in SQLite */
         settings->auto_snapshot = false;
     note_source(sources, settings, "default");
     BASE_TRY(nodei_settings_load_directory(settings, config->dir, config->untrusted, err));
     note_source(sources, settings, "ringlet.yaml");
+
     if (daemon && daemon->config_file) {
         BASE_TRY(nodei_snitch_load_properties(settings, daemon->config_file, err));
         note_source(sources, settings, "cassandra-rackdc.properties");
         BASE_TRY(nodei_settings_load(settings, daemon->config_file, err));
         note_source(sources, settings, daemon->config_file);
     }
+
     for (size_t i = 0; i < config->option_count; i++) {
         const struct node_option *option = &config->options[i];
         BASE_TRY(node_settings_set(settings, option->name, option->value, err));
@@ -88,6 +91,7 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
     if (daemon && daemon->listen)
         BASE_TRY(node_settings_set(settings, "listen", daemon->listen, err));
     note_source(sources, settings, "command line");
+
     settings->is_cluster_member = settings->is_cluster_member || daemon;
     BASE_TRY(nodei_settings_divide_memory(settings, settings->is_cluster_member,
                                           nodei_get_available_memory(), err));
@@ -147,11 +151,13 @@ int node_config_list_options(const struct node_daemon_config *config, const char
     struct node_settings *settings = malloc(sizeof *settings);
     struct base_buf given;
     base_buf_init(&given, SIZE_MAX);
+
     int rc = sources && settings ? BASE_OK : base_err_no_memory(err, "configuration");
     if (rc == BASE_OK && only)
         rc = nodei_settings_check_name(only, err);
     if (rc == BASE_OK)
         rc = nodei_settings_resolve(&config->node, &daemon, settings, &given, sources, err);
+
     for (size_t i = 0; rc == BASE_OK && i < nodei_option_count; i++) {
         const struct nodei_option *o = &nodei_options[i];
         char value[NODEI_OPTION_TEXT_SIZE];
@@ -160,6 +166,7 @@ int node_config_list_options(const struct node_daemon_config *config, const char
             rc = each(
                 ctx, &(struct node_option_info){o->name, value, o->value, sources->of[i], o->what});
     }
+
     base_buf_fini(&given);
     free(settings);
     free(sources);

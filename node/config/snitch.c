@@ -107,11 +107,13 @@ static int send_request(struct imds *imds, const char *method, const char *path,
     const size_t base_len = strlen(base);
     char url[sizeof imds->settings->ec2_metadata_url + 64], redacted[sizeof url];
     snprintf(url, sizeof url, "%.*s%s", (int)base_len - (base[base_len - 1] == '/'), base, path);
+
     struct net_http_call call = {.method = method,
                                  .url = url,
                                  .header = imds->header[0] ? imds->header : NULL,
                                  .timeout_ms = (uint32_t)(imds->settings->ec2_timeout_ns / 1000000),
                                  .body_size_max = RESPONSE_LEN_MAX};
+
     base_buf_init(&call.response_body, RESPONSE_LEN_MAX);
     int rc = net_http_fetch(&call, err);
     size_t len = call.response_body.len;
@@ -120,12 +122,15 @@ static int send_request(struct imds *imds, const char *method, const char *path,
         memcpy(imds->response, call.response_body.data, len);
     base_buf_fini(&call.response_body);
     BASE_TRY(rc);
+
     base_redact_url(url, redacted, sizeof redacted);
     if (call.status != 200)
         return base_err_set(err, BASE_E_IO, "%s %s: HTTP status %u", method, redacted, call.status);
+
     while (len > 0 && (imds->response[len - 1] == '\n' || imds->response[len - 1] == '\r'))
         len--;
     imds->response[len] = 0;
+
     bool is_word = len > 0;
     for (size_t i = 0; i < len; i++)
         is_word = is_word && imds->response[i] > ' ' && imds->response[i] <= '~';
@@ -160,11 +165,13 @@ static int set_location(struct node_settings *settings, const char *zone, struct
     if (len > ZONE_LEN_MAX || strspn(zone, LETTERS DIGITS "-") != len ||
         !strchr(LETTERS, zone[0]) || !dash || region_len == len)
         return base_err_set(err, BASE_E_CORRUPT, "\"%.64s\" is not an availability zone", zone);
+
     if (settings->ec2_naming_scheme == NODEI_EC2_LEGACY) {
         /* The region's number is omitted if it is 1: us-east, but us-east-2. */
         rack = dash + 1;
         region_len = len > 3 && zone[len - 2] == '1' ? len - 3 : len - 1;
     }
+
     snprintf(settings->dc, sizeof settings->dc, "%.*s%s", (int)region_len, zone,
              settings->dc_suffix);
     snprintf(settings->rack, sizeof settings->rack, "%.*s", ZONE_LEN_MAX, rack);
@@ -192,6 +199,7 @@ int nodei_snitch_locate(struct node_settings *settings, struct base_log *log, st
     if (!settings->is_cluster_member ||
         (snitch != NODEI_SNITCH_EC2 && snitch != NODEI_SNITCH_EC2_MULTI_REGION))
         return BASE_OK;
+
     int rc = settings->ec2_metadata_type == NODEI_EC2_IMDS_V2 ? open_session(&imds, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = send_request(&imds, "GET", "/latest/meta-data/placement/availability-zone", err);
@@ -202,6 +210,7 @@ int nodei_snitch_locate(struct node_settings *settings, struct base_log *log, st
         if (rc == BASE_OK)
             rc = set_public_address(settings, imds.response, err);
     }
+
     if (rc != BASE_OK)
         return base_err_wrap(err, BASE_E_CONFIG,
                              "%s cannot read the instance metadata (check ec2_metadata_url and "

@@ -97,12 +97,14 @@ static int read_value(struct file *f, const char *name, int depth, struct base_e
 {
     if (depth > DEPTH_MAX)
         return report_error(f, err, "options are nested too deeply");
+
     const bool is_unimplemented = nodei_is_unimplemented_option(name);
     switch (f->event.type) {
     case YAML_SCALAR_EVENT:
         return read_scalar(f, name, err);
     case YAML_MAPPING_START_EVENT:
         return read_mapping(f, name, depth + 1, err);
+
     case YAML_SEQUENCE_START_EVENT:
         if (nodei_settings_takes_list(name))
             return read_list(f, name, err);
@@ -117,6 +119,7 @@ static int read_value(struct file *f, const char *name, int depth, struct base_e
             }
             BASE_TRY(read_value(f, name, depth + 1, err));
         }
+
     default: /* an alias */
         return is_unimplemented ? nodei_check_unimplemented_option(&f->settings, name, NULL, err)
                                 : report_error(f, err, "expected a plain value");
@@ -159,6 +162,7 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct node_set
 {
     struct file f = {.path = path,
                      .set = untrusted ? nodei_settings_set_untrusted : node_settings_set};
+
     int rc;
     if (!yaml_parser_initialize(&f.parser)) {
         rc = base_err_set(err, BASE_E_NOMEM, "read %s: out of memory", path);
@@ -172,6 +176,7 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct node_set
             yaml_event_delete(&f.event);
         yaml_parser_delete(&f.parser);
     }
+
     fclose(in);
     return rc;
 }
@@ -187,6 +192,7 @@ int nodei_settings_load_directory(struct node_settings *settings, const char *di
 {
     char real_dir[NODE_PATH_LEN_MAX], path[NODE_PATH_LEN_MAX];
     int fd = -1;
+
     int rc = node_resolve_path(dir, !untrusted, real_dir, err);
     if (rc == BASE_OK &&
         snprintf(path, sizeof path, "%s/ringlet.yaml", real_dir) >= (int)sizeof path)
@@ -198,6 +204,7 @@ int nodei_settings_load_directory(struct node_settings *settings, const char *di
         return BASE_OK;
     }
     BASE_TRY(rc);
+
     FILE *in = fdopen(fd, "r");
     if (in)
         return read_file(in, path, untrusted, settings, err);

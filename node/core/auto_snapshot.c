@@ -48,11 +48,13 @@ int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *afte
     /* A member repeats a change that it could not record, and has rejected writes meanwhile. */
     if (!node->settings.auto_snapshot || node->backups->saved_epoch == after->epoch)
         return BASE_OK;
+
     const int rc = save_tables(node, after, err);
     if (rc == BASE_OK && is_member)
         node->backups->saved_epoch = after->epoch;
     if (rc == BASE_OK)
         return rc;
+
     if (!is_member)
         return base_err_set(err, rc,
                             "cannot take the automatic snapshot, so nothing was removed: %s; "
@@ -63,6 +65,7 @@ int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *afte
                             "cannot take the automatic snapshot: %s; correct that, or restart the "
                             "node with auto_snapshot: false",
                             base_err_text(err));
+
     /* The cluster has already chosen the change, and it may be the way to free the disk. */
     base_logf(node->log, BASE_LOG_ERROR,
               "the disk is full, so a DROP or TRUNCATE proceeds without its automatic snapshot: %s",

@@ -50,12 +50,14 @@ static int check_flag_dir(struct node *node, struct base_err *err)
     struct stat st;
     snprintf(path, sizeof path, "%s/" FLAG_DIR_NAME, node->dir);
     const bool has_flag_dir = lstat(path, &st) == 0;
+
     if (node->settings.cdc_raw_directory[0]) {
         /* A full disk must not prevent the start. The next start tries again. */
         if (!has_flag_dir && create_directory(node, path, NULL) == BASE_OK)
             (void)!base_fs_sync_dir(node->fs, node->dir, NULL);
         return BASE_OK;
     }
+
     if (has_flag_dir && node->settings.cdc_enabled && atomic_load(&node->has_feeds))
         return base_err_set(err, BASE_E_CONFIG,
                             "the change logs are outside the data directory; set cdc_raw_directory "

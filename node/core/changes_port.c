@@ -98,25 +98,32 @@ static int execute(struct lsm_store *store, const struct repl_log_request *reque
 {
     const struct lsm_changes_at at = {request->table_id, request->log_id, request->position};
     struct page page = {.request = request, .out = out, .is_empty = true};
+
     switch (request->verb) {
     case REPL_LOG_MEMBERS:
         return put_standalone_members(out);
+
     case REPL_LOG_LIST:
         /* A consumer stores its results and its cursor, perhaps on other members, and then trims.
          * A trim lists the logs of all members first, so this makes those writes durable. */
         (void)!lsm_sync(store, NULL);
         return lsm_changes_list_logs(store, request->table_id, put_log, out, err);
+
     case REPL_LOG_READ:
         if (request->flags & REPL_LOG_READ_VERIFY)
             BASE_TRY(verify_position(store, &at, err));
         return lsm_changes_read(store, &at, (size_t)request->size_max, put_change, &page, err);
+
     case REPL_LOG_RECENT_IDS:
         return lsm_changes_read_recent_ids(store, &at, request->window_ns, put_id, out, err);
+
     case REPL_LOG_TRIM:
         BASE_TRY(lsm_sync(store, err));
         return lsm_changes_trim(store, &at, request->window_ns, err);
+
     case REPL_LOG_EXPORT:
         return export_piece(store, &at, (size_t)request->size_max, out, err);
+
     case REPL_LOG_ADOPT:
         return lsm_changes_adopt(store, request->piece, err);
     }
@@ -189,11 +196,13 @@ int nodei_changes_note_schema(struct lsm_store *store, const struct model_schema
     struct base_buf text;
     int rc = BASE_OK;
     base_buf_init(&text, SIZE_MAX / 2);
+
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct model_table *table = schema->tables_by_id[i];
         struct lsm_table *stored = table->options.cdc ? lsm_table_find(store, table->id) : NULL;
         if (!stored)
             continue;
+
         base_buf_reset(&text);
         const struct model_keyspace *keyspace = model_schema_keyspace(schema, table->keyspace);
         rc = describe_table(keyspace, table, &text);
@@ -202,6 +211,7 @@ int nodei_changes_note_schema(struct lsm_store *store, const struct model_schema
         rc = rc == BASE_OK ? lsm_changes_note_schema(stored, &state, err)
                            : base_err_no_memory(err, "capture a schema change");
     }
+
     base_buf_fini(&text);
     return rc;
 }

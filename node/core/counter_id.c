@@ -27,6 +27,7 @@ static uint64_t fingerprint_directory(const char *dir)
     int fd;
     DIR *d = node_open_directory(dir, O_RDONLY, &fd, NULL) == BASE_OK ? fdopendir(fd) : NULL;
     const struct dirent *entry;
+
     while (d && (entry = readdir(d)) != NULL) {
         struct stat st;
         if (fstatat(dirfd(d), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(st.st_mode))
@@ -36,6 +37,7 @@ static uint64_t fingerprint_directory(const char *dir)
         fingerprint ^= base_checksum_seeded(entry->d_name, strlen(entry->d_name),
                                             base_checksum(attributes, sizeof attributes));
     }
+
     if (d)
         closedir(d);
     else if (fd >= 0)
@@ -69,6 +71,7 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
     uint8_t expected[VALUE_LEN];
     struct base_buf value;
     struct nodei_counter_id *c = &node->counter_id;
+
     base_buf_init(&value, VALUE_LEN);
     int rc = cat_local_get(node->catalog, COUNTER_HOST, &value, err);
     c->is_reused = c->closed_cleanly = false;
@@ -81,9 +84,11 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
                       "counters will use a new id because the node did not shut down cleanly");
     }
     base_buf_fini(&value);
+
     if (!c->is_reused)
         c->host = node_uuid_v4(node->random);
     atomic_store(&c->counts, c->is_reused);
+
     if (rc != BASE_E_NOTFOUND && rc != BASE_E_LIMIT)
         return rc;
     base_err_clear(err);

@@ -70,10 +70,12 @@ void nodei_guardrails_init(struct node *node)
     for (enum model_guardrail id = 0; id < MODEL_GUARD_COUNT; id++)
         if (model_guardrail_is_on(guardrails, id))
             node->cql_limits.guardrails = guardrails;
+
     if (model_guardrail_is_on(guardrails, MODEL_GUARD_PARTITION_SIZE) ||
         model_guardrail_is_on(guardrails, MODEL_GUARD_COLLECTION_SIZE) ||
         model_guardrail_is_on(guardrails, MODEL_GUARD_ITEMS_PER_COLLECTION))
         node->guardrails.size_watch = (struct model_size_watch){guardrails, report_oversized, node};
+
     const bool limits_disk = model_guardrail_is_on(guardrails, MODEL_GUARD_LOCAL_DISK_USAGE);
     if (limits_disk && !node->settings.is_cluster_member)
         base_logf(node->log, BASE_LOG_WARN,

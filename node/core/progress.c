@@ -78,12 +78,14 @@ int nodei_progress_check_catalog(struct node *node, struct base_err *err)
         return base_err_set(err, BASE_E_CORRUPT,
                             "catalog/data.mdb and store/ belong to different nodes; nothing was "
                             "changed: " NODEI_CATALOG_REMEDY);
+
     int rc = cat_schema_load(node->catalog, &schema, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema");
     const uint64_t epoch = schema->epoch;
     const bool has_tables = schema->table_count > 0;
     model_schema_release(schema);
+
     if (epoch >= progress.epoch)
         return has_tables ? check_store_exists(node, err) : BASE_OK;
     return base_err_set(err, BASE_E_CORRUPT,
@@ -116,15 +118,18 @@ void nodei_progress_advance(struct node *node, uint64_t epoch, uint64_t log_end)
     struct base_err err = {0};
     if (node->temporary)
         return;
+
     const struct nodei_progress old = nodei_progress_read(node);
     if (is_recorded(&old) && epoch <= old.epoch && log_end <= old.log_end)
         return;
+
     node->progress = (struct nodei_progress){0};
     int rc = write_progress(node, epoch > old.epoch ? epoch : old.epoch,
                             log_end > old.log_end ? log_end : old.log_end, &err);
     snprintf(dir, sizeof dir, "%s/store", node->dir);
     if (rc == BASE_OK && !is_recorded(&old))
         rc = base_fs_sync_dir(node->fs, dir, &err);
+
     if (rc != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,
                   "an outdated catalog or commit log may go unnoticed at the next start: %s",

@@ -120,10 +120,12 @@ static int identify_directory(const struct node_config *config, char dir[NODE_PA
                             "data directory %s does not exist, and a read-only connection cannot "
                             "create it",
                             config->dir);
+
     int rc = node_resolve_path(config->dir, !config->untrusted, dir, err);
     const bool exists = rc == BASE_OK && lstat(dir, st) == 0;
     if (exists && S_ISDIR(st->st_mode))
         return BASE_OK;
+
     if (exists && S_ISLNK(st->st_mode))
         return config->untrusted
                    ? base_err_set(err, BASE_E_CONFIG,
@@ -134,11 +136,14 @@ static int identify_directory(const struct node_config *config, char dir[NODE_PA
                                   "data directory %s is a symbolic link that cannot be resolved; "
                                   "create its target, or remove it",
                                   dir);
+
+    /* If root creates the directory, it belongs to the user who owns `uid_gid_file`. */
     if (rc == BASE_OK && geteuid() == 0 && config->uid_gid_file &&
         stat(config->uid_gid_file, st) == 0 && st->st_uid != 0)
         rc = node_create_directory(dir, st, 0700, err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(node_posix_fs(), dir, err);
+
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "data directory");
     if (lstat(dir, st) != 0)
@@ -175,6 +180,7 @@ static struct node *new_node(const struct node_config *config, const struct iden
     struct node *node = calloc(1, sizeof *node);
     if (!node)
         return NULL;
+
     base_buf_init(&node->options_given, 16384);
     base_buf_init(&node->client_key, CLIENT_KEY_SIZE_MAX);
     node->dir = strdup(location ? location->url : id->dir);
@@ -184,6 +190,7 @@ static struct node *new_node(const struct node_config *config, const struct iden
         free_node(node);
         return NULL;
     }
+
     if (location)
         *node->location = *location;
     node->uses_environment = config->credentials.uses_environment;
@@ -192,6 +199,7 @@ static struct node *new_node(const struct node_config *config, const struct iden
     node->dir_dev = id->st.st_dev;
     node->dir_ino = id->st.st_ino;
     node->shared_state_fd = -1;
+
     node->coordinator_only = location != NULL;
     node->temporary = config->temporary;
     node->log = config->log;
@@ -247,6 +255,7 @@ static int start_node(struct node *node, const struct node_config *config,
         nodei_log_unimplemented_options(config->log, &node->settings);
         rc = nodei_snitch_locate(&node->settings, config->log, err);
     }
+
     if (rc == BASE_OK && (rc = node->lifecycle->start(node, daemon, err)) != BASE_OK)
         node->lifecycle->stop(node);
     if (rc != BASE_OK) {
@@ -254,6 +263,7 @@ static int start_node(struct node *node, const struct node_config *config,
         discard_node(node);
         return rc;
     }
+
     pthread_mutex_lock(&registry.mutex);
     node->state = NODEI_OPEN;
     pthread_cond_broadcast(&registry.changed);
@@ -272,6 +282,7 @@ static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct n
     pthread_once(&once, install_fork_handlers);
     if (!registry.has_fork_handler)
         return base_err_no_memory(err, "open a node");
+
     int rc = BASE_OK;
     pthread_mutex_lock(&registry.mutex);
     struct node *node = find_open_node(id);
@@ -287,6 +298,7 @@ static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct n
         rc = base_err_no_memory(err, "open a node");
     }
     pthread_mutex_unlock(&registry.mutex);
+
     if (rc == BASE_OK && is_new)
         rc = start_node(node, config, daemon, err);
     if (rc == BASE_OK)

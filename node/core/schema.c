@@ -204,6 +204,7 @@ static void fill_table_desc(const struct model_table *table, char *name_text,
     const struct model_table_options *o = &table->options;
     struct cql_storage storage;
     cql_table_storage(o, &storage);
+
     snprintf(name_text, 2 * MODEL_NAME_LEN_MAX + 2, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name));
     *out = (struct lsm_table_desc){
@@ -403,6 +404,7 @@ static int recover_truncations(struct node *node, struct base_err *err)
     uint64_t first = 0;
     if (epoch == 0)
         return BASE_OK;
+
     const bool is_applied = nodei_progress_read(node).epoch >= epoch;
     int rc = recover_metadata_install(node, is_applied, err);
     if (rc == BASE_OK)
@@ -414,8 +416,10 @@ static int recover_truncations(struct node *node, struct base_err *err)
             cat_local_get_i64(node->catalog, TRUNCATED_EPOCH_KEY, &truncated, err), err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema state");
+
     if (first > epoch || is_applied || truncated >= (int64_t)epoch)
         return BASE_OK;
+
     struct base_buf bytes;
     struct base_arena arena;
     struct model_change change;
@@ -426,6 +430,7 @@ static int recover_truncations(struct node *node, struct base_err *err)
         rc = model_change_decode(&arena, base_buf_view(&bytes), &change, err);
     if (rc == BASE_OK && change.kind == MODEL_CHANGE_TABLE_TRUNCATE)
         rc = truncate_table(node, node->schema, change.table_id, epoch, err);
+
     base_arena_fini(&arena);
     base_buf_fini(&bytes);
     return rc == BASE_OK ? BASE_OK
@@ -658,6 +663,7 @@ static int record_and_apply(struct node *node, const struct model_change *change
     for (size_t i = 0; i < before->table_count; i++)
         drops |= !model_schema_table_by_id(after, before->tables_by_id[i]->id);
     bool new_view = after->view_count > before->view_count;
+
     /* Only a standalone store renames tables, and no member may replay the log across a rename.
      * Without the earlier entries, a node that joins the store later starts from a metadata
      * snapshot. */
@@ -666,12 +672,15 @@ static int record_and_apply(struct node *node, const struct model_change *change
     /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch, and
      * release 0.3.0 does not know TABLES_REPLACE. */
     const bool prevents_replay = renames || ((change->records_epoch || replaces) && !ring.len);
+
     /* The old tables are gone durably, so the rows of the new ones must be durable too. A member
      * cannot refuse the change if this fails; its store then reports the failure. */
     if (replaces && ring.len)
         (void)!lsm_sync(node->store, NULL);
+
     /* Opening a new table is the store's only part of a change that precedes the log append. */
     int rc = open_new_tables(node, before, after, err);
+
     const struct cat_log_retention keep = {
         .entries = prevents_replay ? 1 : node->settings.metadata_log_entries,
         .bytes = REPL_LOG_BYTES_MAX,
@@ -683,12 +692,14 @@ static int record_and_apply(struct node *node, const struct model_change *change
     if (rc != BASE_OK)
         drop_from_store(node, after, before); /* the reverse change drops the new tables */
     BASE_TRY(rc);
+
     rc = apply_to_store(node, change, before, after, err);
     if (rc == BASE_OK)
         rc = nodei_changes_note_schema(node->store, after, err);
     /* Only a cluster member passes a ring. It retries the change, so nothing is published yet. */
     if (rc != BASE_OK && ring.len)
         return rc;
+
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
     } else if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) {
@@ -700,9 +711,11 @@ static int record_and_apply(struct node *node, const struct model_change *change
         base_err_wrap(err, rc,
                       "the schema change was recorded but not completed; run the statement again");
     }
+
     if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) /* writers of the new epoch do not retry */
         nodei_auto_snapshot_end(node, before, after);
     node_schema_publish(node, model_schema_acquire(after));
+
     /* Wait for the sessions that still use the old schema. They may be accessing a dropped table,
      * or writing to a base table without updating its new view, which must not be built before
      * those writes have finished. The holder of a write fence must see their writes too. */
@@ -771,6 +784,7 @@ static int install_metadata_snapshot(struct node *node, struct model_schema *aft
     struct model_schema *before = model_schema_acquire(node->schema);
     struct base_buf truncated;
     base_buf_init(&truncated, NODE_CHANGE_SIZE_MAX);
+
     int rc = prepare_metadata_snapshot(node, before, after, &truncated, err);
     if (rc == BASE_OK) {
         rc = cat_log_install(node->catalog, after, ring, TRUNCATING_KEY, base_buf_view(&truncated),
@@ -780,16 +794,19 @@ static int install_metadata_snapshot(struct node *node, struct model_schema *aft
             first == after->epoch + 1)
             rc = BASE_OK; /* an earlier attempt recorded it */
     }
+
     if (rc != BASE_OK)
         drop_from_store(node, after, before); /* the reverse change drops the new tables */
     else
         rc = apply_metadata_to_store(node, before, after, base_buf_view(&truncated), err);
+
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
         node_schema_publish(node, model_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
         drop_from_store(node, before, after);
     }
+
     base_buf_fini(&truncated);
     model_schema_release(before);
     return rc;
@@ -831,6 +848,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc != BASE_OK)
         rc = base_err_explain(err, rc, "cannot encode the cluster membership");
+
     pthread_mutex_lock(&node->ddl_mutex);
     const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
     struct model_schema *before = model_schema_acquire(node->schema);
@@ -841,12 +859,14 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
                                              .schema_after = op->schema_after,
                                              .ring_before = op->ring_before,
                                              .ring_after = op->ring_after};
+
     if (rc == BASE_OK)
         rc = finish_deferred_work(node, err);
     /* A node that replays the log before it joins has no rows to save. */
     if (rc == BASE_OK && !is_published && op->ring_before &&
         ring_member_find(op->ring_before, node->identity.host_id) >= 0)
         rc = nodei_auto_snapshot_begin(node, op->schema_after, err);
+
     if (rc == BASE_OK && !is_published)
         rc = nodei_discard_before_change(&change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
@@ -856,6 +876,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
                               op->schema_after, err);
     if (rc == BASE_OK)
         rc = nodei_discard_after_change(&change, err);
+
     update_write_errors(node, before, op->schema_after, rc == BASE_OK);
     model_schema_release(before);
     pthread_mutex_unlock(&node->ddl_mutex);

@@ -64,6 +64,7 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
     const int old_index = ring_member_find(old->state, host_id),
               self = ring_member_find(now->state, host_id);
     const bool skips_epochs = now->state->epoch > old->state->epoch + 1;
+
     for (int64_t after = INT64_MIN, upto; after < INT64_MAX; after = upto) {
         const struct ring_range *before = ring_placement_find(old, after + 1),
                                 *range = ring_placement_find(now, after + 1);
@@ -71,6 +72,7 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
         upto = before->upto < range->upto ? before->upto : range->upto;
         if (!ring_set_has(&range->write, self))
             continue;
+
         const bool is_new = before->write.count && !ring_set_has(&before->write, old_index);
         const bool must_stream =
             move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
@@ -78,6 +80,7 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
          * those, although both placements list it as a replica. Assume so if it has to stream the
          * range and the move changed after the old epoch. */
         const bool may_be_new = skips_epochs && must_stream && move->since > old->state->epoch;
+
         if (must_stream && now->state->members[self].excluded) {
             BASE_TRY(add_range(&out->excluded, after, upto));
         } else if (must_stream && (is_new || may_be_new)) {
@@ -175,6 +178,7 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
     const bool begins_rebuild = is_member_excluded(change->ring_after, change->host_id) &&
                                 !is_member_excluded(change->ring_before, change->host_id);
     int rc = find_stale_ranges(change, old, keyspace, &found, err);
+
     if (rc == BASE_OK && begins_rebuild)
         rc = set_aside_files(change, keyspace, &found.excluded,
                              "they are too old and the rows are fetched from the other replicas",
@@ -184,6 +188,7 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
                   "keyspace %.*s: this node has the only copy of some ranges, and keeps serving "
                   "them as they are; if it was restored from a backup, later changes are lost",
                   BASE_SLICE_ARG(keyspace->name));
+
     if (rc == BASE_OK)
         rc = set_aside_files(change, keyspace, &found.orphaned,
                              "they have old rows of ranges whose last replica was removed", err);
@@ -191,6 +196,7 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
         rc = discard_rows(change, keyspace, &found.orphaned, err);
     if (rc == BASE_OK && found.regained.count)
         rc = discard_rows(change, keyspace, &found.regained, err);
+
     stale_ranges_fini(&found);
     return rc;
 }
@@ -225,12 +231,14 @@ int nodei_discard_after_change(const struct nodei_ring_change *change, struct ba
     unchanged.ring_before = change->ring_after;
     if (!is_member_excluded(change->ring_after, change->host_id))
         return BASE_OK;
+
     for (size_t i = 0; rc == BASE_OK && i < change->schema_after->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &change->schema_after->keyspaces[i];
         struct stale_ranges found;
         if (!ring_is_data_stale(change->ring_before, change->ring_after, change->host_id,
                                 keyspace->name))
             continue;
+
         rc = find_stale_ranges(&unchanged, keyspace, keyspace, &found, err);
         if (rc == BASE_OK && found.excluded.count)
             rc = discard_rows(change, keyspace, found.has_valid_ranges ? &found.excluded : NULL,

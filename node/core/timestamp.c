@@ -126,6 +126,7 @@ void nodei_timestamps_renew(struct node *node)
 {
     struct nodei_timestamps *t = &node->timestamps;
     struct nodei_shared_state *b = node->shared_state;
+
     pthread_mutex_lock(&t->mutex);
     const int64_t last = atomic_load(&b->last_us);
     if (last >= atomic_load(&b->limit_us)) {
@@ -190,6 +191,7 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
     struct nodei_timestamps *t = &node->timestamps;
     struct base_timestamp_limits limits = {0};
     const bool is_stored = !node->temporary && !node->coordinator_only;
+
     if (is_stored) {
         char boot_id[NODE_BOOT_ID_SIZE];
         int rc =
@@ -199,14 +201,17 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
         t->boot = node_read_boot_id(boot_id) ? base_checksum(boot_id, strlen(boot_id)) : 0;
         limits.has_short = read_short_limit(node, &limits.short_us);
     }
+
     pthread_mutex_init(&t->mutex, NULL);
     pthread_mutex_init(&t->durable_mutex, NULL);
     atomic_init(&t->short_us, 0);
     atomic_init(&t->durable_us, limits.durable_us);
+
     /* Statements that are forwarded to Cassandra get timestamps without regard to their tables. */
     if (!is_stored)
         atomic_store(&node->shared_state->has_floors,
                      !node->location || node->location->protocol != NODE_PROTOCOL_NATIVE);
+
     /* If the shared state comes from an owner of the stored generation, it already holds the exact
      * last timestamp. */
     if (!node->identity.generation ||
@@ -214,6 +219,7 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
         resume_timestamps(node, limits);
     atomic_store(&node->shared_state->generation, node->identity.generation);
     atomic_store(&node->shared_state->limit_us, is_stored ? 0 : INT64_MAX);
+
     atomic_init(&t->renewal_posted, false);
     t->renewal = (struct base_job){.step = renewal_step,
                                    .cancelled = renewal_cancelled,
@@ -228,6 +234,7 @@ void nodei_timestamps_close(struct node *node)
     struct nodei_shared_state *b = node->shared_state;
     struct base_err err = {0};
     BASE_ASSERT(!atomic_load(&t->renewal_posted));
+
     if (atomic_load(&t->short_us) != 0) {
         atomic_store(&b->limit_us, 0); /* other processes must contact the next owner */
         if (node->settings.is_cluster_member || nodei_uses_floors(node))
@@ -239,6 +246,7 @@ void nodei_timestamps_close(struct node *node)
             base_logf(node->log, BASE_LOG_WARN,
                       "the next start may wait some seconds for reserved timestamps: %s", err.text);
     }
+
     pthread_mutex_destroy(&t->mutex);
     pthread_mutex_destroy(&t->durable_mutex);
 }

@@ -39,6 +39,7 @@ int nodei_versions_check(struct node *node, struct base_err *err)
     int rc = node_ring_load(node, &ring, err);
     if (rc != BASE_OK && rc != BASE_E_VERSION)
         return rc;
+
     unsigned version = ring ? ring_cluster_version(ring) : 0; /* supported by all members */
     const bool is_too_old = is_in_old_cluster(node, ring);
     ring_state_release(ring);
@@ -47,6 +48,7 @@ int nodei_versions_check(struct node *node, struct base_err *err)
                             "this data directory's cluster is too old for this release (message "
                             "version %u); nothing was changed; " BASE_UPGRADE_REMEDY,
                             version);
+
     if (node->identity.format_version > version)
         version = node->identity.format_version;
     if (rc == BASE_OK && version <= own) {
@@ -56,6 +58,7 @@ int nodei_versions_check(struct node *node, struct base_err *err)
             node->identity.format_version = BASE_VERSION_LEAST; /* its formats have no gate */
         return BASE_OK;
     }
+
     return base_err_set(
         err, BASE_E_VERSION,
         "this data directory requires a newer Ringlet release (format version %u; ringlet %s "

@@ -48,14 +48,18 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
     } control;
     char text[NODEI_HANDSHAKE_TEXT_MAX];
     fds[0] = fds[1] = -1;
+
     /* without a timeout, a suspended owner would block this process */
     const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
     (void)setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     (void)setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+
     /* An owner that refuses the connection may have sent its reason and hung up already. */
     if (sendmsg(socket, &message, MSG_NOSIGNAL) < 0 && errno != EPIPE)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the process that owns the data directory has disconnected");
+
+    /* The response carries the descriptors of the shared memory as ancillary data. */
     struct iovec in = {&handshake, sizeof handshake};
     message = (struct msghdr){.msg_iov = &in,
                               .msg_iovlen = 1,
@@ -65,15 +69,19 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
         handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text - 1)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "the process that owns the data directory has disconnected");
+
     struct cmsghdr *head = CMSG_FIRSTHDR(&message);
     if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len == CMSG_LEN(2 * sizeof(int)))
         memcpy(fds, CMSG_DATA(head), 2 * sizeof(int));
+
     if (handshake.rc == BASE_OK)
         return fds[0] >= 0 || attach_mode == NODEI_ATTACH_TAKE_OVER
                    ? BASE_OK
                    : base_err_set(
                          err, BASE_E_UNAVAILABLE,
                          "the process that owns the data directory did not provide shared memory");
+
+    /* The owner has refused, and its error message follows the handshake. */
     ssize_t n = recv(socket, text, handshake.text_len, MSG_WAITALL);
     text[n > 0 ? n : 0] = 0;
     return base_err_set(err, (int)(handshake.rc & 0xff), "%s", text);
@@ -101,6 +109,7 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
         close(fd);
         return BASE_OK;
     }
+
     const int64_t known_us = atomic_load(&node->shared_state->last_us);
     /* The memory of an older release has no floors. A thread that is using them keeps the old. */
     struct stat file;
@@ -114,11 +123,13 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
         close(fd);
         return base_err_set(err, BASE_E_NOMEM, "shared memory: %s", strerror(errno));
     }
+
     if (!first)
         close(node->shared_state_fd);
     if (first)
         node->shared_state = at;
     node->shared_state_fd = fd;
+
     int64_t last_us = atomic_load(&node->shared_state->last_us);
     if (base_timestamp_is_ahead(known_us, last_us) && atomic_load(&node->shared_state->has_floors))
         atomic_store(&node->shared_state->uses_floors, 1);
@@ -136,6 +147,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     char path[NODE_PATH_LEN_MAX];
     int entry;
     *out = -1;
+
     snprintf(path, sizeof path, "%s/" NODEI_IPC_SOCKET, node->dir);
     int rc = nodei_open_socket(path, &entry, err);
     /* The socket is missing or is not usable. Report that there is no owner, because the next owner
@@ -143,6 +155,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     if (rc != BASE_OK)
         return base_err_wrap(err, rc == BASE_E_UNAUTHORIZED ? rc : BASE_E_UNAVAILABLE,
                              "cannot connect to %s", path);
+
     /* Connecting by name would follow a symbolic link to the socket of another program. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", entry);
     *out = net_socket(AF_UNIX, SOCK_STREAM);
@@ -156,6 +169,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,
                           "the process that owns %s runs as user %ld and does not serve this user",
                           node->dir, (long)server.uid);
+
     if (rc != BASE_OK && *out >= 0) {
         close(*out);
         *out = -1;
@@ -174,10 +188,12 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
             err, BASE_E_LIMIT,
             "too many concurrent requests to the process that owns the data directory (limit %u)",
             NODEI_IPC_CONNECTIONS_MAX);
+
     struct nodei_conn *conn = calloc(1, sizeof *conn);
     if (!conn)
         return base_err_no_memory(err, "connect to the process that owns the data directory");
     conn->owner_generation = atomic_load(&node->attachment->owner_generation);
+
     int rc = connect_owner(node, &socket, err);
     if (rc == BASE_OK)
         rc = do_handshake(node, socket, NODEI_ATTACH_AS_CLIENT, fds, err);
@@ -189,10 +205,12 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
         fds[1] = -1;
         rc = rc == BASE_OK ? map_rc : rc;
     }
+
     for (int i = 0; i < 2; i++)
         if (fds[i] >= 0)
             close(fds[i]);
     conn->channel.socket = socket;
+
     if (rc == BASE_OK) {
         atomic_fetch_add(&node->attachment->conn_count, 1);
         *out = conn;
@@ -287,6 +305,7 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
         call->uses_secondary = false;
         if (!atomic_load_explicit(&node->remote_owner, memory_order_acquire))
             return BASE_OK;
+
         uint64_t owner_generation = atomic_load(&a->owner_generation);
         if (atomic_load(&node->reads_files)) {
             call->uses_secondary = true;
@@ -297,6 +316,7 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
             BASE_TRY(find_owner(node, owner_generation, err));
             continue;
         }
+
         int rc = acquire_conn(call, err);
         if (rc == BASE_OK &&
             (call->conn->owner_generation != owner_generation ||
@@ -305,10 +325,12 @@ int nodei_call_begin(struct nodei_ipc_call *call, struct base_err *err)
             call->conn = NULL;
             continue;
         }
+
         if (rc == BASE_OK)
             rc = nodei_channel_send(&call->conn->channel, call->parts, call->count, &policy, err);
         if (rc == BASE_OK)
             return rc;
+
         nodei_conn_free(call->node->attachment, call->conn);
         call->conn = NULL;
         if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE && rc != BASE_E_UNAUTHORIZED)
@@ -370,6 +392,7 @@ int nodei_call_owner(struct node *node, struct node_session *session,
                                   .parts = parts,
                                   .count = count,
                                   .is_non_idempotent = !can_resend};
+
     int rc;
     bool has_yielded; /* this process became the owner, and gave way before it ran the request */
     do {
@@ -380,6 +403,7 @@ int nodei_call_owner(struct node *node, struct node_session *session,
         has_yielded = rc == BASE_OK && is_local && response->data[0] == BASE_E_CLOSED &&
                       atomic_load(&node->remote_owner);
     } while (has_yielded || (rc == BASE_E_CLOSED && can_resend));
+
     if (rc == BASE_E_CLOSED)
         return nodei_report_unknown_outcome(node, err);
     return rc == BASE_OK ? nodei_parse_response(response, body, err) : rc;

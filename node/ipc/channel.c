@@ -206,6 +206,7 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
     struct nodei_channel_memory *area = channel->area;
     if (BASE_LIKELY(spin_for_turn(channel)))
         return BASE_OK;
+
     _Atomic uint32_t *sleeping = &area->sleeping[channel->is_server];
     int rc = BASE_OK;
     for (;;) {
@@ -223,12 +224,14 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
             rc = report_disconnect(err);
             break;
         }
+
         if (!channel->is_server && has_peer_exited(channel)) {
             rc = has_turn(channel)
                      ? BASE_OK
                      : report_disconnect(err); /* it may have responded before exiting */
             break;
         }
+
         sleep_on(&area->turn, turn, channel->is_server && !policy ? NULL : &slice);
         if (has_turn(channel))
             break;
@@ -237,6 +240,7 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
             break;
         }
     }
+
     atomic_store(sleeping, 0);
     return rc;
 }
@@ -281,10 +285,12 @@ int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *p
     size_t total_len = 0, sent = 0;
     for (size_t i = 0; i < count; i++)
         total_len += parts[i].len;
+
     /* After a hang-up the server still answers a request that it finds, and leaves only when there
      * is none. A client that kept sending could therefore keep it from ever leaving. */
     if (!channel->is_server && (atomic_load(&area->turn) & HUNG_UP))
         return report_disconnect(err);
+
     for (;;) {
         size_t len = copy_parts(area->bytes, parts, count, sent);
         sent += len;

@@ -77,16 +77,19 @@ static int admin_at_owner(struct node *node, struct node_session *caller, const 
     struct base_slice body;
     base_buf_init(&request, 1u << 20);
     base_buf_init(&response, SIZE_MAX / 2);
+
     base_buf_add_u8(&request, NODEI_REQUEST_ADMIN);
     base_buf_add_bytes(&request, base_slice(command, strlen(command) + 1));
     for (size_t i = 0; i < arg_count; i++)
         base_buf_add_bytes(&request, base_slice(args[i], strlen(args[i]) + 1));
     int rc = base_buf_end(&request);
+
     struct base_slice part = base_buf_view(&request);
     rc = rc == BASE_OK ? nodei_call_owner(node, caller, &part, 1, false, &response, &body, err)
                        : base_err_set(err, rc, "%s: %s", command, base_err_describe(rc));
     if (rc == BASE_OK && base_buf_put_slice(json, body) != BASE_OK)
         rc = base_err_no_memory(err, command);
+
     base_buf_fini(&request);
     base_buf_fini(&response);
     return rc;
@@ -367,6 +370,7 @@ static int put_reads(const struct model_transaction *t, struct base_buf *out, st
 {
     struct base_buf one;
     base_buf_init(&one, SIZE_MAX / 2);
+
     int rc = base_buf_put_varint(out, t->read_count);
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
         const struct model_read *cmd = t->reads[i].cmd;
@@ -382,6 +386,7 @@ static int put_reads(const struct model_transaction *t, struct base_buf *out, st
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(out, base_buf_view(&one));
     }
+
     base_buf_fini(&one);
     return base_err_explain(err, rc, "transaction");
 }
@@ -551,9 +556,11 @@ static int check_available_at_owner(struct node_session *session, const struct m
     struct base_buf response;
     struct base_slice body = {0};
     uint8_t all_partitions;
+
     base_buf_init(&response, SIZE_MAX / 2);
     int rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), true, &response,
                               &body, err);
+
     struct base_reader in = base_reader(body);
     if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&
         base_get_varint(&in, &out->cluster_size_max)) {
@@ -562,6 +569,7 @@ static int check_available_at_owner(struct node_session *session, const struct m
         rc = base_err_set(err, BASE_E_CORRUPT,
                           "availability check: the owner's response is truncated");
     }
+
     base_buf_fini(&response);
     return rc;
 }
@@ -832,6 +840,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     const bool filtered = cmd->filter_count > 0, has_buffered_writes = session->txn.count > 0;
     if (!p)
         return base_err_no_memory(err, "read");
+
     stream->pages = &p->pages;
     p->consistency = consistency;
     p->command = (struct model_command){
@@ -848,6 +857,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .index = cmd->filters,
         .index_count = cmd->no_index ? 0 : cmd->filter_count,
     };
+
     if (cmd->rank && !cmd->no_index)
         model_command_set_rank(&p->command, cmd->rank->count);
     if (!has_buffered_writes && !stream->raw) /* a projected page must not be merged */

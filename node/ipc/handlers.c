@@ -60,9 +60,11 @@ static int add_rows(struct page *p, const struct model_read *cmd, struct model_s
     *stopped = false;
     if (!c->by_index && !c->cmd.live_only)
         return model_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
+
     int rc = model_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
     if (rc == BASE_OK)
         rc = model_page_add(&p->writer, &filtered.source, c->after_pkey, c->rows_before, err);
+
     *stopped = rc == BASE_OK && filtered.stopped && !p->writer.ended;
     if (*stopped) {
         const struct model_page_end end = {.more = true,
@@ -70,6 +72,7 @@ static int add_rows(struct page *p, const struct model_read *cmd, struct model_s
                                            .ckey = base_buf_view(&filtered.ckey)};
         rc = model_page_finish(&p->writer, &end, err);
     }
+
     model_filtered_fini(&filtered);
     return rc;
 }
@@ -107,17 +110,20 @@ static int read_page(struct nodei_handler *handler, struct page *p, struct base_
         model_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &handler->arena, &partition,
                             &has_partition, &range, &has_range) != BASE_OK)
         return base_err_no_memory(err, "read");
+
     model_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
                      c->cmd.now_s - model_gc_get_grace_s(&p->table->options), &c->limits, out);
     if (c->is_projected)
         model_page_project(&p->writer, c->cmd.columns, c->cmd.column_count);
     model_page_allow_blocks(&p->writer, c->blocks);
+
     if (has_partition)
         rc = add_read_to_page(handler, p, &partition, &stopped, err);
     if (rc == BASE_OK && has_range && !stopped && !p->writer.ended)
         rc = add_read_to_page(handler, p, &range, &stopped, err);
     if (rc == BASE_OK && !stopped)
         rc = model_page_finish(&p->writer, NULL, err);
+
     if (rc != BASE_OK)
         model_page_abandon(&p->writer);
     return rc;
@@ -147,12 +153,14 @@ static int handle_page(struct nodei_handler *handler, struct base_reader *in, st
     p.consistency = consistency;
     BASE_TRY(model_command_decode(base_slice(in->p, base_reader_left(in)), &handler->arena,
                                   &p.command, err));
+
     struct model_schema *schema = node_schema(handler->node);
     p.table = model_schema_table_by_id(schema, p.command.cmd.table_id);
     if (!p.table)
         p.table = model_schema_table_by_id(node_system_schema(), p.command.cmd.table_id);
     int rc = p.table ? nodei_check_consistency(p.consistency, false, err)
                      : base_err_set(err, BASE_E_STALE, "the table no longer exists");
+
     if (rc == BASE_OK)
         rc = check_filters(&p, err);
     if (rc == BASE_OK)
@@ -193,6 +201,7 @@ static int handle_write(struct nodei_handler *handler, bool has_shards, struct b
     if (!base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
         !base_get_varint(in, &count) || !base_get_bytes(in, &spec.condition))
         return base_err_set(err, BASE_E_CORRUPT, "write: truncated request");
+
     spec.consistency = consistency;
     spec.logged = flags & NODEI_WRITE_LOGGED;
     spec.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
@@ -200,10 +209,12 @@ static int handle_write(struct nodei_handler *handler, bool has_shards, struct b
     spec.mutation_count = (size_t)count;
     spec.mutations = base_slice(in->p, base_reader_left(in));
     BASE_TRY(nodei_check_consistency(spec.consistency, true, err));
+
     struct model_schema *schema = node_schema(handler->node);
     int rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK && model_table_has_counters(table))
         spec.keeps_timestamps = has_shards;
+
     handler->session->order.flags = flags;
     if (rc == BASE_OK)
         rc = handler->backend->write(handler->session, table, &spec, flags & NODEI_WRITE_DURABLE,
@@ -294,10 +305,12 @@ static int handle_log_calls(struct nodei_handler *handler, struct base_reader *i
     uint64_t count;
     if (!base_get_varint(in, &count) || count > CALLS_MAX)
         return base_err_set(err, BASE_E_CORRUPT, "change logs: the request is malformed");
+
     struct node_log_call *calls = base_arena_alloc(&handler->arena, (count + 1) * sizeof *calls);
     struct base_buf *responses = base_arena_alloc(&handler->arena, (count + 1) * sizeof *responses);
     if (!calls || !responses)
         return base_err_no_memory(err, "change logs");
+
     bool is_valid = true;
     for (size_t i = 0; is_valid && i < count; i++) {
         is_valid = repl_log_id_get(in, &calls[i].host_id) && base_get_bytes(in, &calls[i].request);
@@ -306,6 +319,7 @@ static int handle_log_calls(struct nodei_handler *handler, struct base_reader *i
     }
     if (!is_valid || base_reader_left(in))
         return base_err_set(err, BASE_E_CORRUPT, "change logs: the request is malformed");
+
     int rc = handler->backend->call_logs(handler->session, calls, count, err);
     for (size_t i = 0; i < count; i++) {
         if (rc == BASE_OK && (base_buf_put_u8(out, (uint8_t)calls[i].rc) != BASE_OK ||

@@ -131,6 +131,7 @@ static int check_can_release(struct node *node, struct base_err *err)
         return base_err_set(err, BASE_E_BUSY,
                             "process %ld is serving the directory as a node at %s", (long)getpid(),
                             nodei_cluster_address(node));
+
     for (int i = 0; i < OPEN_READS_POLLS_MAX; i++) {
         pthread_rwlock_rdlock(&node->owner_lock);
         if (node->store)
@@ -140,6 +141,7 @@ static int check_can_release(struct node *node, struct base_err *err)
             return BASE_OK;
         usleep(OPEN_READS_POLL_US);
     }
+
     return base_err_set(
         err, BASE_E_BUSY,
         "process %ld owns the directory and has open read statements; finish or reset them",
@@ -159,12 +161,14 @@ static int receive_handshake(const struct client_conn *conn, enum nodei_attach_m
     if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||
         !read_all(conn->channel.socket, text, handshake.text_len))
         return base_err_set(err, BASE_E_CORRUPT, "invalid handshake");
+
     if (handshake.version != NODEI_IPC_VERSION)
         return base_err_set(
             err, BASE_E_VERSION,
             "process %ld, which owns the directory, uses a different library version (%s; sharing "
             "protocol version %u, not %u); use the same version in all processes",
             (long)getpid(), PACKAGE_VERSION, NODEI_IPC_VERSION, handshake.version);
+
     *attach_mode = (enum nodei_attach_mode)handshake.attach_mode;
     if (*attach_mode == NODEI_ATTACH_TAKE_OVER)
         return check_can_release(conn->sharing->node, err);
@@ -186,6 +190,7 @@ static bool send_handshake(int socket, int rc, const struct base_err *err, const
         struct cmsghdr align;
     } control = {{0}};
     struct msghdr message = {.msg_iov = parts, .msg_iovlen = rc ? 2 : 1};
+
     if (!rc && fds[0] >= 0) {
         message.msg_control = control.bytes;
         message.msg_controllen = sizeof control.bytes;
@@ -195,6 +200,7 @@ static bool send_handshake(int socket, int rc, const struct base_err *err, const
         head->cmsg_len = CMSG_LEN(2 * sizeof(int));
         memcpy(CMSG_DATA(head), fds, 2 * sizeof(int));
     }
+
     return sendmsg(socket, &message, MSG_NOSIGNAL) ==
            (ssize_t)(sizeof handshake + handshake.text_len);
 }
@@ -214,8 +220,10 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
     struct nodei_ipc_server *sharing = conn->sharing;
     const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
     int fds[2] = {-1, sharing->node->shared_state_fd};
+
     (void)setsockopt(conn->channel.socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     (void)setsockopt(conn->channel.socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+
     struct nodei_channel channel = {.socket = -1};
     enum nodei_attach_mode attach_mode = NODEI_ATTACH_AS_CLIENT;
     int rc = refusal_rc ? refusal_rc : receive_handshake(conn, &attach_mode, err);
@@ -224,18 +232,21 @@ static bool do_handshake(struct client_conn *conn, int refusal_rc, struct base_e
         nodei_channel_create_server(&channel, &fds[0], err) != BASE_OK)
         rc = base_err_wrap(err, BASE_E_LIMIT, "process %ld, which owns the directory",
                            (long)getpid());
+
     bool sent = send_handshake(conn->channel.socket, rc, err, fds);
     if (rc == BASE_OK && attach_mode == NODEI_ATTACH_TAKE_OVER) {
         atomic_store(&sharing->wanted, true);
         wake_listener(sharing);
         return false;
     }
+
     if (fds[0] >= 0)
         close(fds[0]);
     if (rc != BASE_OK || !sent) {
         nodei_channel_fini(&channel);
         return false;
     }
+
     pthread_mutex_lock(&sharing->mutex);
     channel.socket = conn->channel.socket;
     conn->channel = channel;
@@ -379,6 +390,7 @@ static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *
             usleep(ACCEPT_RETRY_US);
         return NULL;
     }
+
     struct client_conn *conn = calloc(1, sizeof *conn);
     if (!conn || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) != 0 ||
         !nodei_ipc_is_user_allowed(sharing->node, geteuid(), peer_cred.uid)) {
@@ -386,6 +398,7 @@ static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *
         free(conn);
         return NULL;
     }
+
     *conn =
         (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .channel.socket = socket};
     *refusal_rc = check_client_limits(sharing, peer_cred.pid, err);
@@ -404,6 +417,7 @@ static void start_client(struct nodei_ipc_server *sharing)
     pthread_mutex_unlock(&sharing->mutex);
     if (!conn)
         return;
+
     pthread_t thread;
     if (rc == BASE_OK && (rc = node_thread_start(&thread, "ringlet-visit", STACK_SIZE,
                                                  run_client_thread, conn, &err)) != BASE_OK)
@@ -412,6 +426,7 @@ static void start_client(struct nodei_ipc_server *sharing)
         pthread_detach(thread);
         return;
     }
+
     (void)do_handshake(conn, rc, &err);
     remove_client(conn);
 }
@@ -443,9 +458,11 @@ static void disconnect_all(struct nodei_ipc_server *sharing)
         else
             (void)shutdown(conn->channel.socket, SHUT_RD);
     }
+
     while (sharing->count)
         pthread_cond_wait(&sharing->client_removed, &sharing->mutex);
     pthread_mutex_unlock(&sharing->mutex);
+
     if (sharing->listener >= 0)
         close(sharing->listener);
     sharing->listener = -1;
@@ -464,6 +481,7 @@ static void *run_listener(void *ctx)
     struct nodei_ipc_server *sharing = ctx;
     struct epoll_event events[EVENTS];
     const bool is_remote = nodei_dirlock_is_remote(sharing->node->dir);
+
     for (;;) {
         int n = epoll_wait(sharing->epoll, events, EVENTS,
                            is_remote ? NODEI_DIRLOCK_HEARTBEAT_MS / 2 : -1);
@@ -472,6 +490,7 @@ static void *run_listener(void *ctx)
                       "%s was taken over by a process on another kernel while this process was "
                       "suspended; terminate this process",
                       sharing->node->dir);
+
         for (int i = 0; i < n; i++) {
             if (events[i].data.ptr == &sharing->stop) {
                 if (atomic_load(&sharing->wanted) && !atomic_load(&sharing->closing))
@@ -496,9 +515,11 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
     int dir;
     BASE_TRY(node_guarded_fs_check(&sharing->node->guard, err));
     BASE_TRY(node_open_directory(sharing->node->dir, O_RDONLY, &dir, err));
+
     /* The directory's own path may not fit into the 107 bytes of an address. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_IPC_SOCKET, dir);
     (void)unlinkat(dir, NODEI_IPC_SOCKET, 0);
+
     sharing->listener = net_socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK);
     int rc = BASE_OK;
     if (sharing->listener < 0 ||
@@ -541,9 +562,11 @@ static int server_new(struct node *node, struct nodei_ipc_server **out, struct b
     *out = NULL;
     if (!sharing)
         return base_err_no_memory(err, "share the directory");
+
     *sharing = (struct nodei_ipc_server){.node = node, .listener = -1, .epoll = -1, .stop = -1};
     pthread_mutex_init(&sharing->mutex, NULL);
     pthread_cond_init(&sharing->client_removed, NULL);
+
     int rc = make_listener(sharing, err);
     if (rc == BASE_OK) {
         sharing->epoll = epoll_create1(EPOLL_CLOEXEC);
@@ -553,11 +576,13 @@ static int server_new(struct node *node, struct nodei_ipc_server **out, struct b
             update_epoll(sharing, EPOLL_CTL_ADD, &sharing->stop, EPOLLIN) != 0)
             rc = nodei_report_errno(err, "epoll");
     }
+
     if (rc == BASE_OK) {
         rc = node_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener, sharing,
                                err);
         sharing->thread_started = rc == BASE_OK;
     }
+
     if (rc == BASE_OK)
         *out = sharing;
     else

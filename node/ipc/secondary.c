@@ -134,6 +134,7 @@ static struct node *new_node(const struct node *reader)
     struct node *node = calloc(1, sizeof *node);
     if (!node)
         return NULL;
+
     node->is_secondary = true;
     node->dir = reader->dir; /* borrowed */
     node->shared_state_fd = -1;
@@ -141,9 +142,11 @@ static struct node *new_node(const struct node *reader)
     node->cql_limits = reader->cql_limits;
     node->log = reader->log;
     node->features = reader->features;
+
     node->fs = node_read_only_fs();
     nodei_clocks_init(node);
     node->random = reader->random;
+
     node->shared_state = &node->own_shared_state;
     node->backend = node->store_backend = &nodei_backend_local;
     /* the instance never writes, so it needs no persisted bound on its timestamps */
@@ -164,6 +167,7 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
     if (stat(path, &s->catalog_stat) != 0) /* opening the file reports the cause */
         s->catalog_stat = (struct stat){0};
+
     int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &s->catalog_file, err);
     if (rc == BASE_OK)
         rc = cat_file_read_meta(s->catalog_file, path, &s->head, err);
@@ -171,6 +175,7 @@ static int open_catalog(struct nodei_secondary *s, struct base_err *err)
     s->is_idle = !is_locked;
     BASE_TRY(rc);
     BASE_TRY(tested);
+
     BASE_TRY(cat_open_file(node->fs, path, &node->catalog, err));
     BASE_TRY(cat_identity_get(node->catalog, &node->identity, err));
     atomic_store(&node->shared_state->generation, node->identity.generation);

@@ -66,15 +66,18 @@ static int receive_run(int socket, struct lsm_spill *spill, bool keeps_timestamp
     struct base_file *file = NULL;
     size_t count;
     int fd;
+
     const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
     const bool is_complete = receive_message(socket, &m, &fd), is_part = m.bytes[0] & IS_PART;
     const uint64_t offset = base_get_le64(m.bytes + 1), first = base_get_le64(m.bytes + 17);
     uint64_t size = base_get_le64(m.bytes + 9);
+
     if (fd < 0 && !(is_part && first < count))
         return base_err_set(err, BASE_E_LIMIT,
                             "process %ld, which owns the data directory, did not receive the "
                             "transaction's temporary files; check its limit on open files",
                             (long)getpid());
+
     int rc = fd < 0 ? BASE_OK : nodei_file_from_descriptor(fd, "a temporary file", &file, err);
     if (rc == BASE_OK && !is_complete)
         rc = base_err_set(err, BASE_E_CORRUPT, "commit: malformed request");
@@ -84,6 +87,7 @@ static int receive_run(int socket, struct lsm_spill *spill, bool keeps_timestamp
                           "directory, so its conditional inserts cannot be checked; restart it");
     if (rc == BASE_OK && !is_part)
         rc = base_file_size(file, &size, err);
+
     if (rc == BASE_OK)
         return lsm_spill_add_run(spill, file ? file : runs[first].file, offset, size,
                                  keeps_timestamps, err);
@@ -136,6 +140,8 @@ static bool send_run(int socket, const struct lsm_spill_run *runs, size_t index)
     ssize_t len;
     init_message(&m);
     m.bytes[0] = 0;
+
+    /* Several runs can share a file. Its descriptor is sent only with the first of them. */
     while (runs[first].file != run->file)
         first++;
     if (base_file_size(run->file, &file_size, NULL) != BASE_OK || run->size != file_size) {
@@ -145,6 +151,7 @@ static bool send_run(int socket, const struct lsm_spill_run *runs, size_t index)
         base_put_le64(m.bytes + 17, first);
         m.part.iov_len = sizeof m.bytes;
     }
+
     if (first < index)
         m.header.msg_controllen = 0;
     struct cmsghdr *head = (struct cmsghdr *)(void *)m.control;
@@ -152,6 +159,7 @@ static bool send_run(int socket, const struct lsm_spill_run *runs, size_t index)
     head->cmsg_type = SCM_RIGHTS;
     head->cmsg_len = CMSG_LEN(sizeof fd);
     memcpy(CMSG_DATA(head), &fd, sizeof fd);
+
     do
         len = sendmsg(socket, &m.header, MSG_NOSIGNAL);
     while (len < 0 && errno == EINTR);

@@ -48,6 +48,7 @@ static int put_page(struct txn_request *request, const struct model_transaction_
     struct model_page_limits limits = BASE_CONTAINER(cmd, const struct model_command, cmd)->limits;
     struct model_page_end end = {0};
     struct base_buf page;
+
     limits.bytes_max = model_command_names_rows(cmd) ? UINT64_MAX : NODEI_TXN_PAGE_BYTES;
     base_buf_init(&page, SIZE_MAX / 2);
     int rc =
@@ -58,6 +59,7 @@ static int put_page(struct txn_request *request, const struct model_transaction_
             err, BASE_E_LIMIT,
             "a transaction in a process that does not own the directory can read at most %llu MiB",
             (unsigned long long)(NODEI_TXN_PAGE_BYTES >> 20));
+
     if (rc == BASE_OK && base_buf_put_bytes(request->out, base_buf_view(&page)) != BASE_OK)
         rc = base_err_no_memory(err, "transaction's rows");
     base_buf_fini(&page);
@@ -70,6 +72,7 @@ static int validate_reads(struct model_transaction *t, struct base_err *err)
 {
     struct txn_request *request = t->ctx;
     uint8_t digest[BASE_DIGEST_LEN];
+
     request->out->len = request->start;
     int rc = base_buf_put_u8(request->out, 0);
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++)
@@ -77,10 +80,13 @@ static int validate_reads(struct model_transaction *t, struct base_err *err)
     t->mutation_count = 0;
     if (rc != BASE_OK || !request->known)
         return rc;
+
     base_digest(request->out->data + request->start + 1, request->out->len - request->start - 1,
                 digest);
     if (memcmp(digest, request->known, sizeof digest) != 0)
         return BASE_OK;
+
+    /* The rows are unchanged, so the response is only the flag that says so. */
     t->mutations = request->mutations;
     t->mutation_count = request->mutation_count;
     request->out->data[request->start] = 1;
@@ -98,6 +104,7 @@ static int decode_reads(struct nodei_handler *handler, const struct model_schema
     t->reads = base_arena_zalloc(&handler->arena, ((size_t)count + 1) * sizeof *t->reads);
     if (!t->reads)
         return base_err_no_memory(err, "transaction");
+
     for (; t->read_count < count; t->read_count++) {
         struct model_transaction_read *read = &t->reads[t->read_count];
         struct model_command *command = base_arena_zalloc(&handler->arena, sizeof *command);
@@ -106,11 +113,13 @@ static int decode_reads(struct nodei_handler *handler, const struct model_schema
             return base_err_no_memory(err, "transaction");
         if (!base_get_bytes(in, &bytes))
             return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
+
         BASE_TRY(model_command_decode(bytes, &handler->arena, command, err));
         read->cmd = &command->cmd;
         read->table = model_schema_table_by_id(schema, command->cmd.table_id);
         if (!read->table || !command->cmd.pkey.len)
             return base_err_set(err, BASE_E_STALE, "the table no longer exists");
+
         /* Until all members support checked commits, a transaction cannot protect its read of an
          * ordinary table. A client that tries this for INSERT OR IGNORE gets INVALID, and then uses
          * one lightweight transaction per row (node/session/guards.c). */
@@ -132,13 +141,16 @@ static int decode_mutations(struct nodei_handler *handler, struct base_reader *i
     size_t n = 0;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
+
     struct model_transaction_partition *all =
         base_arena_alloc(&handler->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
     if (!all)
         return base_err_no_memory(err, "transaction");
+
     request->mutations = base_slice(in->p, base_reader_left(in));
     request->mutation_count = (size_t)count;
     t->footprint = request->mutations;
+
     for (size_t i = 0; i < t->read_count; i++)
         all[n++] =
             (struct model_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
@@ -147,6 +159,7 @@ static int decode_mutations(struct nodei_handler *handler, struct base_reader *i
             return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed mutations");
         all[n++] = (struct model_transaction_partition){m.table_id, m.pkey};
     }
+
     t->partitions = all;
     t->partition_count = model_transaction_sort_partitions(all, n);
     return count ? base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request") : BASE_OK;

@@ -202,6 +202,7 @@ int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err)
     *is_locked = true;
     if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
+
     int fd;
     int rc = node_open_file(path, O_RDONLY, &fd, err);
     if (rc == BASE_E_NOTFOUND) {
@@ -210,6 +211,7 @@ int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err)
         return BASE_OK;
     }
     BASE_TRY(rc);
+
     *is_locked = fcntl(fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK;
     rc = nodei_dirlock_is_remote(dir) ? check_remote_heartbeat(fd, dir, err) : BASE_OK;
     close(fd);

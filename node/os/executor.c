@@ -181,16 +181,19 @@ static bool run_next_step(struct lane *lane)
     struct base_job *job = pop_ready(lane);
     if (!job)
         return false;
+
     lane->stats.steps++;
     lane->stats.active++;
     if (lane->ready_head) { /* delayed jobs become ready without a post */
         pthread_cond_signal(&lane->work);
         lane_grow(lane);
     }
+
     pthread_mutex_unlock(&lane->mutex);
     enum base_step step_result = job->step(job);
     pthread_mutex_lock(&lane->mutex);
     lane->stats.active--;
+
     switch (step_result) {
     case BASE_STEP_DONE:
         lane->stats.pending--;
@@ -345,11 +348,13 @@ int node_executor_open(struct base_executor **out, struct base_err *err)
     if (!executor)
         return base_err_no_memory(err, "executor");
     executor->executor.ops = &executor_ops;
+
     pthread_condattr_t attr;
     pthread_condattr_init(&attr);
     pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
     pthread_mutex_init(&executor->done_mutex, NULL);
     pthread_cond_init(&executor->done, &attr);
+
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         struct lane *lane = &executor->lanes[i];
         lane->executor = executor;
@@ -378,6 +383,8 @@ void node_executor_close(struct base_executor *e)
     if (!e)
         return;
     struct executor *executor = executor_of(e);
+
+    /* All lanes are told to stop before any thread is joined, so that they finish in parallel. */
     atomic_store(&executor->stopping, true);
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         struct lane *lane = &executor->lanes[i];
@@ -386,6 +393,7 @@ void node_executor_close(struct base_executor *e)
         pthread_cond_broadcast(&lane->work);
         pthread_mutex_unlock(&lane->mutex);
     }
+
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         const struct lane *lane = &executor->lanes[i];
         for (uint64_t k = 0; k < lane->stats.threads; k++) {
@@ -393,6 +401,7 @@ void node_executor_close(struct base_executor *e)
             pthread_join(lane->threads[k], NULL);
         }
     }
+
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         struct lane *lane = &executor->lanes[i];
         cancel_all(lane->ready_head);
@@ -400,6 +409,7 @@ void node_executor_close(struct base_executor *e)
         pthread_cond_destroy(&lane->work);
         pthread_mutex_destroy(&lane->mutex);
     }
+
     pthread_cond_destroy(&executor->done);
     pthread_mutex_destroy(&executor->done_mutex);
     free(executor);

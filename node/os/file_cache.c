@@ -117,6 +117,7 @@ static void insert(struct nodei_cached_file *file, int fd)
     struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
     (void)getrlimit(RLIMIT_NOFILE, &limit); /* each time, because the host may change it */
     const size_t chosen = atomic_load(&cache.capacity);
+
     pthread_mutex_lock(&cache.mutex);
     if (try_acquire(file)) { /* another thread was faster */
         close(fd);
@@ -128,6 +129,7 @@ static void insert(struct nodei_cached_file *file, int fd)
         evict_down_to(chosen ? chosen : (size_t)(limit.rlim_cur / LIMIT_DIVISOR));
     }
     pthread_mutex_unlock(&cache.mutex);
+
     /* The kernel assigns the lowest free number, so a high one means that few are left. */
     if ((rlim_t)fd >= limit.rlim_cur - limit.rlim_cur / RESERVE_DIVISOR)
         nodei_file_cache_shrink();
@@ -181,10 +183,12 @@ int nodei_cached_file_open(const char *path, struct nodei_cached_file **out, str
         free(file);
         return rc;
     }
+
     memcpy(file->path, path, path_size);
     atomic_init(&file->users, CLOSED);
     file->refs = 1;
     insert(file, fd);
+
     pthread_mutex_lock(&cache.mutex);
     LIST_INSERT_HEAD(get_bucket(path), file, in_bucket);
     pthread_mutex_unlock(&cache.mutex);
@@ -219,6 +223,7 @@ static int reopen(struct nodei_cached_file *file, struct base_err *err)
     struct base_err cause = {0};
     struct identity identity;
     int fd, rc;
+
     do /* IO includes a lack of descriptors, and a read may take even the last ones of the cache */
         rc = open_descriptor(file->path, &fd, &identity, &cause);
     while (rc == BASE_E_IO && halve(0));
@@ -226,10 +231,12 @@ static int reopen(struct nodei_cached_file *file, struct base_err *err)
         insert(file, fd);
         return BASE_OK;
     }
+
     if (rc == BASE_OK)
         close(fd);
     if (try_acquire(file)) /* it was pinned meanwhile */
         return BASE_OK;
+
     if (rc == BASE_OK || rc == BASE_E_NOTFOUND)
         return base_err_set(err, BASE_E_BUSY, "%s was replaced or removed after it was opened",
                             file->path);
@@ -266,6 +273,7 @@ void nodei_file_cache_pin(const char *path)
             file->refs++;
         }
         pthread_mutex_unlock(&cache.mutex);
+
         if (!file)
             return;
         (void)!nodei_cached_file_acquire(file, &fd, NULL); /* a failure recurs at the next read */

@@ -39,6 +39,7 @@ uint64_t nodei_read_cgroup_memory_limit(const char *membership, const char *moun
     FILE *file = fopen(membership, "re");
     if (!file)
         return limit;
+
     while (fgets(line, sizeof line, file)) { /* ID:CONTROLLERS:PATH */
         char *rest = line;
         strsep(&rest, ":");
@@ -51,6 +52,7 @@ uint64_t nodei_read_cgroup_memory_limit(const char *membership, const char *moun
             apply_limits(mount, controllers, cgroup, "memory.limit_in_bytes", &limit);
         }
     }
+
     fclose(file);
     return limit;
 }

@@ -117,10 +117,13 @@ int node_open_parent(const char *path, int *fd, const char **name, struct base_e
         *name = slash + 1;
         return BASE_OK;
     }
+
     *name = path;
     *fd = open_at(AT_FDCWD, path[0] == '/' ? "/" : ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (*fd < 0)
         return base_err_errno(err, "open", path);
+
+    /* The path is opened one component at a time, so that no symbolic link is followed. */
     for (const char *end; (end = strchr(*name, '/')); *name = end + 1) {
         char component[NAME_MAX + 2]; /* the kernel rejects a truncated name as too long */
         if (end == *name)
@@ -134,6 +137,7 @@ int node_open_parent(const char *path, int *fd, const char **name, struct base_e
         *fd = next;
         BASE_TRY(rc);
     }
+
     if (!**name) /* the path ends with a slash */
         *name = ".";
     return BASE_OK;
@@ -192,6 +196,7 @@ int nodei_open_socket(const char *path, int *fd, struct base_err *err)
     struct stat st;
     int parent;
     *fd = -1;
+
     BASE_TRY(node_open_parent(path, &parent, &name, err));
     const int entry = openat(parent, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     int rc = BASE_OK;
@@ -201,6 +206,7 @@ int nodei_open_socket(const char *path, int *fd, struct base_err *err)
         rc = refuse_type(path, strlen(path), st.st_mode, "socket with a single hard link", err);
     else
         *fd = entry;
+
     if (rc != BASE_OK && entry >= 0)
         close(entry);
     close(parent);
@@ -223,18 +229,23 @@ int node_resolve_path(const char *path, bool follow_last, char out[NODE_PATH_LEN
     char parent[NODE_PATH_LEN_MAX];
     if (snprintf(parent, sizeof parent, "%s", path) >= (int)sizeof parent)
         return base_err_set(err, BASE_E_LIMIT, "open %.100s...: the path is too long", path);
+
     trim_path(parent);
     char *slash = strrchr(parent, '/');
     const char *name = slash ? slash + 1 : parent;
     const bool is_entry = name[0] && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+
     if ((follow_last || !is_entry) && realpath(parent, out))
         return BASE_OK;
     if (!is_entry)
         return base_err_errno(err, "open", path);
+
+    /* Only the parent is resolved, because the entry may be missing or a symbolic link. */
     if (slash)
         *slash = 0;
     if (!realpath(!slash ? "." : parent[0] ? parent : "/", out))
         return base_err_errno(err, "open", path);
+
     const size_t len = out[1] ? strlen(out) : 0;
     if ((size_t)snprintf(out + len, NODE_PATH_LEN_MAX - len, "/%s", name) >=
         NODE_PATH_LEN_MAX - len)
@@ -268,6 +279,7 @@ static int check_entry(int parent, const char *name, unsigned char type, char *p
         return BASE_OK;
     if (!S_ISDIR(st.st_mode))
         return refuse_type(path, len, st.st_mode, "regular file", err);
+
     DIR *dir = open_subdirectory(parent, name, depth);
     if (!dir)
         return BASE_OK;
@@ -278,6 +290,7 @@ static int check_entry(int parent, const char *name, unsigned char type, char *p
         snprintf(path + len, NODE_PATH_LEN_MAX - len, "/%s", entry->d_name);
         rc = check_entry(dirfd(dir), entry->d_name, entry->d_type, path, depth + 1, err);
     }
+
     path[len] = 0;
     closedir(dir);
     return rc;

@@ -72,16 +72,19 @@ static int create_directory_at(int parent, const char *name, const struct stat *
     struct stat existing;
     if (fstatat(parent, name, &existing, AT_SYMLINK_NOFOLLOW) == 0)
         return 0;
+
     if (snprintf(temporary, sizeof temporary, "/proc/self/fd/%d/%.200s.XXXXXX", parent, name) >=
         (int)sizeof temporary)
         return ENAMETOOLONG;
     if (!mkdtemp(temporary))
         return errno;
+
     int fd = open(temporary, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0) {
         inherit_permissions(fd, like, mode);
         close(fd);
     }
+
     if (renameat2(AT_FDCWD, temporary, parent, name, RENAME_NOREPLACE) == 0 ||
         (errno == EINVAL && renameat(AT_FDCWD, temporary, parent, name) == 0))
         return 0;

@@ -72,6 +72,7 @@ static int posix_read(struct base_file *f, uint64_t offset, void *buf, size_t le
     struct posix_file *file = posix_file(f);
     int fd, rc = BASE_OK;
     *got = 0;
+
     BASE_TRY(acquire_descriptor(file, &fd, err));
     while (*got < len) {
         ssize_t n = pread(fd, (uint8_t *)buf + *got, len - *got, (off_t)(offset + *got));
@@ -85,6 +86,7 @@ static int posix_read(struct base_file *f, uint64_t offset, void *buf, size_t le
             break;
         *got += (size_t)n;
     }
+
     release_descriptor(file);
     return rc;
 }
@@ -125,8 +127,10 @@ static int posix_write(struct base_file *f, uint64_t offset, const void *buf, si
             return base_err_errno(err, "write", file->path);
         /* The device requires a larger alignment, so fall back to a buffered write. */
     }
+
     if (write_all(file->fd, offset, buf, len) != 0)
         return base_err_errno(err, "write", file->path);
+
     uint64_t begun = offset / STREAM_CHUNK * STREAM_CHUNK,
              full = (offset + len) / STREAM_CHUNK * STREAM_CHUNK;
     /* Wait for the previous chunk's writeback first. Otherwise other syncs, such as the commit
@@ -181,6 +185,7 @@ static int posix_preallocate(struct base_file *f, uint64_t size, struct base_err
     struct stat st;
     if (fstat(file->fd, &st) != 0)
         return base_err_errno(err, "stat", file->path);
+
     uint64_t old_size = (uint64_t)st.st_size;
     int rc;
     do {
@@ -189,16 +194,19 @@ static int posix_preallocate(struct base_file *f, uint64_t size, struct base_err
     /* If the file system lacks fallocate, writing the zeros allocates the space. */
     if (rc != 0 && errno != EOPNOTSUPP && errno != ENOSYS)
         goto fail;
+
     for (uint64_t at = old_size; at < size;) {
         size_t n = size - at < ZERO_CHUNK ? (size_t)(size - at) : ZERO_CHUNK;
         if (write_all(file->fd, at, zeros, n) != 0)
             goto fail;
         at += n;
     }
+
     if (size > old_size)
         (void)sync_file_range(file->fd, (off_t)old_size, (off_t)(size - old_size),
                               SYNC_FILE_RANGE_WRITE); /* hint: start writeback now */
     return BASE_OK;
+
 fail:
     rc = base_err_errno(err, "preallocate", file->path);
     /* Release the allocated space. If that fails too, the extra bytes still read as zeros. */
@@ -269,10 +277,12 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     BASE_ASSERT(flags & (BASE_OPEN_READ | BASE_OPEN_WRITE));
     BASE_ASSERT(!(flags & BASE_OPEN_EXCLUSIVE) || (flags & BASE_OPEN_CREATE));
     BASE_ASSERT(!(flags & BASE_OPEN_CACHED) || flags == (BASE_OPEN_READ | BASE_OPEN_CACHED));
+
     *out = NULL;
     int how = flags & BASE_OPEN_WRITE ? O_RDWR : O_RDONLY;
     how |= flags & BASE_OPEN_CREATE ? O_CREAT : 0;
     how |= flags & BASE_OPEN_EXCLUSIVE ? O_EXCL : 0;
+
     struct posix_file *file = new_file(path); /* first, so that a failure creates nothing */
     if (!file)
         return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
@@ -282,6 +292,7 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
         free(file);
         return rc;
     }
+
     file->has_early_writeback = flags & BASE_OPEN_STREAM;
     if ((flags & BASE_OPEN_DIRECT) && (flags & BASE_OPEN_WRITE)) /* O_DIRECT may be unsupported */
         (void)!node_open_file(path, O_WRONLY | O_DIRECT, &file->direct_fd, NULL);
@@ -366,6 +377,7 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
     (void)fs;
     int fd;
     BASE_TRY(node_open_directory(path, O_RDONLY, &fd, err));
+
     DIR *dir = fdopendir(fd);
     int rc = BASE_OK;
     if (!dir) {
@@ -373,6 +385,7 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
         close(fd);
         return rc;
     }
+
     while (rc == BASE_OK) {
         errno = 0;
         const struct dirent *entry = readdir(dir);
@@ -384,6 +397,7 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
             rc = each(ctx, entry->d_name);
     }
+
     closedir(dir);
     return rc;
 }

@@ -165,10 +165,12 @@ int nodei_admin_set_change_result(const struct cql_admin *admin, const struct mo
         [MODEL_CHANGE_TOPOLOGY] = {NULL, NULL},
         [MODEL_CHANGE_TABLES_REPLACE] = {NULL, NULL},
     };
+
     struct cql_result *result = admin->result;
     result->change = words[change->kind].change;
     result->target = words[change->kind].target;
     result->kind = result->change ? CQL_RESULT_SCHEMA_CHANGE : CQL_RESULT_VOID;
+
     int rc = base_arena_copy(admin->arena, change->keyspace, &result->keyspace);
     if (rc == BASE_OK)
         rc = base_arena_copy(admin->arena, change->name, &result->name);

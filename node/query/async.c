@@ -115,6 +115,7 @@ static void write_done(struct repl_write *repl)
     struct cql_write *write = w->write;
     BASE_ASSERT(!w->completed);
     w->completed = true;
+
     /* Report a write to a dropped table as INVALID. STALE is left as it is, because the executor
      * then resolves the statement against the new schema, where the name may refer to a new
      * table. */
@@ -125,6 +126,7 @@ static void write_done(struct repl_write *repl)
         repl->outcome.rc = base_err_set(&repl->outcome.err, BASE_E_NOMEM,
                                         "nothing was written; out of memory while returning the "
                                         "current values for the condition");
+
     write->outcome = nodei_loop_convert_outcome(w->client->node, &repl->outcome, true);
     write->rc = nodei_copy_error(&repl->outcome, &write->err);
     if (w->in_call)
@@ -155,14 +157,18 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
         write->rc = base_err_no_memory(&write->err, "write");
         return CQL_DONE;
     }
+
     w->client = client_of(ports);
     w->write = write;
     w->repl = (struct repl_write){.spec = write->spec, .done = write_done};
+
+    /* The callback can run before the call returns. It then leaves freeing `w` to this function. */
     w->in_call = true;
     uint64_t observer = nodei_trace_install_observer(w->client);
     nodei_write_start(w->client->node->cluster, &w->repl);
     repl_trace_observer_set(w->client->node->cluster->repl, observer);
     w->in_call = false;
+
     if (!w->completed)
         return CQL_PENDING;
     free(w);
@@ -202,14 +208,17 @@ static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_trans
         transaction->rc = base_err_no_memory(&transaction->err, "transaction");
         return CQL_DONE;
     }
+
     *t = (struct loop_transaction){.inner = {.spec = &transaction->spec, .done = transaction_done},
                                    .client = client,
                                    .transaction = transaction,
                                    .in_call = true};
+
     uint64_t observer = nodei_trace_install_observer(client);
     repl_transaction_start(client->node->cluster->repl, &t->inner);
     repl_trace_observer_set(client->node->cluster->repl, observer);
     t->in_call = false;
+
     if (!t->completed)
         return CQL_PENDING;
     free(t);
@@ -235,6 +244,7 @@ static bool submit_change(struct loop_change *c)
 {
     struct cql_admin *admin = c->admin;
     struct node *node = c->client->node;
+
     model_schema_release(c->schema);
     base_arena_reset(&c->arena);
     c->schema = node_schema(node);
@@ -242,6 +252,7 @@ static bool submit_change(struct loop_change *c)
     /* Use the keyspace from the start of the request, regardless of a later USE. */
     context.keyspace = admin->keyspace;
     context.internal = c->client->internal;
+
     admin->rc =
         node->cluster->authorizer->begin_change(c->client, admin->statement, &context, &admin->err);
     if (admin->rc == BASE_OK)
@@ -250,6 +261,7 @@ static bool submit_change(struct loop_change *c)
         admin->rc = nodei_guard_change(c->client, c->schema, &c->ddl, admin, &admin->err);
     if (admin->rc != BASE_OK || c->ddl.nothing)
         return false;
+
     c->completed = false;
     c->in_call = true;
     node_change_start(node, &c->change, &c->ddl.change);

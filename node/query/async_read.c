@@ -169,13 +169,16 @@ static int open_page(struct nodei_loop_read *r, struct base_err *err)
         .purge = {.now_s = r->cmd.now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
         .tombstones = r->cmd.tombstones,
     };
+
     r->is_page_pending = false;
     nodei_read_set_reserved(&r->client->node->cluster->read_admission, &r->ticket,
                             r->repl.page.len);
+
     r->read->outcome = nodei_loop_convert_outcome(r->client->node, &r->repl.outcome, false);
     BASE_TRY(nodei_copy_error(&r->repl.outcome, err));
     if (r->rows.more) /* this page continues an earlier one */
         BASE_TRY(node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err));
+
     BASE_TRY(model_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err));
     BASE_TRY(r->merge ? model_merge_reopen(r->merge, &page, 1, &options, err)
                       : model_merge_open(&page, 1, &options, &r->merge, err));
@@ -274,16 +277,19 @@ static enum cql_progress read_open(struct node_client *client, struct cql_read *
         read->rc = base_err_no_memory(&read->err, "read");
         return CQL_DONE;
     }
+
     r->client = client;
     r->read = read;
     r->ticket = (struct nodei_read_ticket){.reader = client->reader, .on_resume = on_resume};
     r->wait_timer.fired = on_wait_timeout;
     read->state = r;
+
     if (nodei_is_system_table(read->table)) {
         read->warning = nodei_system_get_warning(read->table);
         read->rc = open_system(r, &read->err);
         return read->rc == BASE_OK ? step_read(r) : CQL_DONE;
     }
+
     r->cmd = *read->cmd;
     r->cmd.row_limit = UINT64_MAX;
     r->cmd.tombstones = read->tombstones;
@@ -294,6 +300,7 @@ static enum cql_progress read_open(struct node_client *client, struct cql_read *
         .consistency = nodei_get_read_consistency(read->table, read->cmd, read->consistency),
         .timeout_ns = client->read_timeout_ns,
         .done = page_done};
+
     model_rows_open(&r->rows, read->cmd, read->table, NULL);
     r->rows_open = r->wants_page = true;
     return step_read(r);
@@ -314,9 +321,11 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
     static const struct model_merge_options none;
     if (!r)
         return;
+
     read->state = NULL;
     disarm_wait_timer(r);
     nodei_read_release(&cluster->read_admission, &r->ticket);
+
     const bool may_be_large = r->repl.page.len > SPARE_PAGE_MAX; /* the merge's buffers */
     if (r->is_started)
         repl_read_close(cluster->repl, &r->repl);
@@ -325,6 +334,8 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
             r->rows.source = NULL; /* keep the merge for reuse */
         model_rows_close(&r->rows);
     }
+
+    /* The state is kept for the next read, unless that would retain too much memory. */
     struct spare_reads *spares = get_spares(cluster);
     if (spares->count == SPARE_MAX || may_be_large ||
         (r->merge && model_merge_reopen(r->merge, NULL, 0, &none, NULL) != BASE_OK)) {

@@ -229,9 +229,12 @@ static int run_role_statement(struct node_session *session, struct cql_admin *ad
             &admin->err, BASE_E_INVALID,
             "role statements cannot run in the SQL console or in a process that has only opened a "
             "data directory: send them to a node with a CQL client, such as ringlet shell");
+
     BASE_TRY(nodei_cluster_wait(node, session, &admin->err));
     /* the statement may hash a password */
     BASE_TRY(node_executor_start(node->executor, BASE_LANE_AUTH, &admin->err));
+
+    /* The caller's callback is replaced during the call, and restored afterwards. */
     struct roles_call call = {.loop.task.run = roles_start, .admin = admin};
     void (*ready)(struct cql_admin *) = admin->ready;
     void *ctx = admin->ctx;
@@ -248,6 +251,7 @@ static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin
 {
     struct node_session *session = session_of(ports);
     struct change_call change = {BASE_CONTAINER(ports, struct node_client, ports), admin};
+
     switch (cql_statement_kind(admin->statement)) {
     case CQL_DROP_KEYSPACE:
     case CQL_DROP_TABLE:
@@ -256,12 +260,15 @@ static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin
         if (admin->rc == BASE_OK)
             admin->rc = node_run_ddl(session, analyze_change, &change, &admin->err);
         break;
+
     case CQL_USE:
         admin->rc = nodei_admin_use(session->node, admin, session->keyspace, &admin->err);
         break;
+
     case CQL_DESCRIBE:
         admin->rc = nodei_admin_describe(session->node, admin, &admin->err);
         break;
+
     default:
         admin->rc = cql_is_role_statement(cql_statement_kind(admin->statement))
                         ? run_role_statement(session, admin)
@@ -340,11 +347,14 @@ int node_query_prepare(struct node_session *session, struct base_slice text,
     *out = NULL;
     if (!query)
         return base_err_no_memory(err, NULL);
+
     base_arena_init(&query->arena);
     base_arena_init(&query->exec_arena);
     query->client.ports = (struct cql_ports){&session_ops, &session->node->cql_limits};
     query->client.node = session->node;
     query->session = session;
+
+    /* The statement may refer to a schema change that has arrived meanwhile. */
     int rc = prepare(query, text, err);
     if (rc != BASE_OK && has_newer_schema(query)) {
         model_schema_release(query->schema);
@@ -352,6 +362,7 @@ int node_query_prepare(struct node_session *session, struct base_slice text,
         base_err_clear(err);
         rc = prepare(query, text, err);
     }
+
     if (rc == BASE_OK)
         *out = query;
     else
@@ -438,9 +449,11 @@ static void init_execution(struct node_query *query, const struct cql_value *val
     /* Without USE, DESCRIBE TABLES lists all keyspaces unless the default one is in use. */
     const bool has_default =
         model_schema_keyspace(query->schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) != NULL;
+
     if (query->executed)
         cql_result_fini(&exec->result);
     base_arena_reset(&query->exec_arena);
+
     *exec = (struct cql_exec){
         .arena = &query->exec_arena,
         .prepared = query->prepared,
@@ -454,6 +467,7 @@ static void init_execution(struct node_query *query, const struct cql_value *val
         .ignores_tombstones = query->ignores_tombstones,
         .keyspace = base_slice_str(has_default ? get_keyspace(session) : session->keyspace),
     };
+
     cql_result_init(&exec->result,
                     options->result_bytes_max ? options->result_bytes_max : RESULT_BYTES_MAX);
     query->executed = true;
@@ -479,14 +493,17 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     BASE_TRY(node_begin_request(query->session, err));
     if (is_write(query))
         BASE_TRY(node_prepare_write(query->session, err));
+
     if (!options->paging_state.len || !query->executed)
         query->was_forwarded = query->is_foreign || should_forward(query);
     init_execution(query, values, value_count, options);
+
     const struct model_table *table =
         query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (query->was_forwarded && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
         BASE_TRY(
             nodei_reject_unvalidated_read(query->session, table, "CQL over cassandra://", err));
+
     if (query->is_foreign && query->session->txn.open &&
         cql_prepared_kind(query->prepared) != CQL_SELECT) {
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,
@@ -502,6 +519,7 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
         BASE_ASSERT(progress == CQL_DONE);
         node_session_release_snapshot(query->session, hold);
     }
+
     return get_execution_result(query, result, err);
 }
 
@@ -527,11 +545,13 @@ static void loop_run_start(struct net_task *task)
     struct loop_run *run = BASE_CONTAINER(task, struct loop_run, loop.task);
     struct cql_exec *exec = &run->query->exec;
     const struct node_query_client *caller = run->caller;
+
     node_client_init_on_loop(&run->client, run->query->session->node);
     snprintf(run->client.keyspace, sizeof run->client.keyspace, "%s",
              run->query->session->keyspace);
     run->client.principal = caller->principal;
     run->client.reader = &run->reader;
+
     exec->ports = &run->client.ports;
     exec->done = loop_run_end;
     exec->ctx = run;
@@ -540,6 +560,7 @@ static void loop_run_start(struct net_task *task)
                               : BASE_OK;
     node_trace_describe(&run->client, "Execute CQL3 query", exec->consistency,
                         exec->serial_consistency, exec->page_size);
+
     if (exec->rc != BASE_OK || cql_exec_start(exec) == CQL_DONE)
         loop_run_end(exec);
 }
@@ -601,6 +622,7 @@ static int put_summary(const struct node_query *query, struct base_buf *out, str
     const struct cql_result *r = &query->exec.result;
     enum cql_statement_kind kind = cql_prepared_kind(query->prepared);
     int rc = BASE_OK;
+
     if (r->kind == CQL_RESULT_SCHEMA_CHANGE)
         rc = base_buf_printf(out, "%s %s %.*s%s%.*s", change_verb(r->change),
                              target_noun(r->target), BASE_SLICE_ARG(r->keyspace),
@@ -616,6 +638,7 @@ static int put_summary(const struct node_query *query, struct base_buf *out, str
         rc = base_buf_printf(out, "done");
     else
         rc = base_buf_printf(out, kind == CQL_LIST_PERMISSIONS ? "[]" : "nothing to do");
+
     bool is_table_change = r->kind == CQL_RESULT_SCHEMA_CHANGE && strcmp(r->target, "TABLE") == 0;
     for (size_t i = 0; rc == BASE_OK && is_table_change && i < query->exec.warning_count; i++)
         rc = base_buf_printf(out, "; warning: %s", query->exec.warnings[i]);

@@ -135,6 +135,7 @@ static int compare_columns(const struct model_table *table, const struct model_t
     const size_t key_count = table->partition_key_count + table->clustering_count;
     if (ignores_names && key_count != wanted->partition_key_count + wanted->clustering_count)
         return report_difference(err, table, "it has another primary key");
+
     for (size_t i = 0; i < wanted->column_count; i++) {
         const struct model_column *existing =
             ignores_names && i < key_count ? &table->columns[i]
@@ -150,6 +151,7 @@ static int compare_columns(const struct model_table *table, const struct model_t
         if (wanted->columns[i].check.len || !(ignored & NODE_IGNORE_OMITTED_CHECKS))
             BASE_TRY(compare_checks(table, existing, &wanted->columns[i], err));
     }
+
     for (size_t i = 0; !ignores_names && i < table->column_count; i++)
         if (!model_table_column(wanted, table->columns[i].name))
             return report_difference(
@@ -383,6 +385,7 @@ static int store_on_server(struct node_session *session, const struct model_tabl
     base_arena_init(&arena);
     base_buf_init_in_arena(&text, &arena, STATEMENT_SIZE_MAX);
     base_buf_init_in_arena(&result, &arena, STATEMENT_SIZE_MAX);
+
     int rc = node_check_stores_extensions(session, err);
     if (rc == BASE_OK) {
         const struct model_table *altered = add_definition(&arena, table, sql);
@@ -394,6 +397,7 @@ static int store_on_server(struct node_session *session, const struct model_tabl
     }
     if (rc == BASE_OK)
         rc = node_cql(session, base_buf_view(&text), &result, err);
+
     base_arena_fini(&arena);
     return rc;
 }

@@ -65,12 +65,14 @@ static struct cql_value encode_text_set(struct history *h, struct base_slice *it
     size_t size = 4, n = 0, at = 4;
     if (!items)
         return (struct cql_value){.state = CQL_VALUE_UNSET};
+
     qsort(items, count, sizeof *items, base_compare_slices);
     for (size_t i = 0; i < count; i++)
         size += 4 + items[i].len;
     uint8_t *bytes = base_arena_alloc(&h->arena, size);
     if (!bytes)
         return (struct cql_value){.state = CQL_VALUE_UNSET};
+
     for (size_t i = 0; i < count; i++) {
         if (i && base_slice_equal(items[i - 1], items[i]))
             continue;
@@ -147,6 +149,7 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
         "INSERT INTO system_distributed.repair_history (keyspace_name, columnfamily_name, id, "
         "parent_id, range_begin, range_end, participants_v2, status, started_at, finished_at, "
         "exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?); ";
+
     const struct model_schema *schema = repl_schema(h->node->cluster->repl);
     snprintf(h->tokens[0], sizeof h->tokens[0], "%" PRId64, r->bounds[0]);
     snprintf(h->tokens[1], sizeof h->tokens[1], "%" PRId64, r->bounds[2 * r->count - 1]);
@@ -154,15 +157,18 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
                      message = r->repair->outcome.rc == BASE_OK
                                    ? (struct cql_value){.state = CQL_VALUE_UNSET}
                                    : node_value_text(r->repair->outcome.err.text);
+
     bool all = true;
     size_t n = 0;
     for (size_t i = 0; i < r->count; i++)
         all &= r->done[i];
+
     for (size_t i = 0; i < r->table_count && i < TABLES_MAX; i++) {
         const struct model_table *table = model_schema_table_by_id(schema, r->tables[i]);
         struct base_uuid *id = base_arena_alloc(&h->arena, sizeof *id);
         if (!table || !id || base_buf_put(text, insert, sizeof insert - 1) != BASE_OK)
             continue;
+
         *id = nodei_timeuuid(h->node);
         const struct cql_value row[] = {text_of(r->keyspace),
                                         text_of(table->name),
@@ -190,9 +196,11 @@ void nodei_record_repair_history(struct node_cluster *cluster, const struct repl
     const size_t in_flight = nodei_system_keyspaces_get_state(cluster)->history_writes_in_flight;
     if (!cluster->serves_clients || !r->count || in_flight >= WRITES_IN_FLIGHT_MAX)
         return;
+
     struct history *h = begin_write(cluster, "a repair in repair_history");
     if (!h)
         return;
+
     struct base_uuid parent = nodei_timeuuid(h->node);
     struct cql_value *values =
         base_arena_alloc(&h->arena, (TABLES_MAX + 1) * VALUES_PER_ROW_MAX * sizeof *values);
@@ -201,6 +209,7 @@ void nodei_record_repair_history(struct node_cluster *cluster, const struct repl
     base_put_be64(times_ms[1], (uint64_t)(base_clock_wall(h->node->clock).us / 1000));
     struct cql_value id = node_value(parent.b, sizeof parent.b), began = node_value(times_ms[0], 8),
                      ended = node_value(times_ms[1], 8);
+
     struct base_buf text;
     base_buf_init(&text, TEXT_MAX);
     int rc = values ? base_buf_put(&text, insert, sizeof insert - 1) : BASE_E_NOMEM;
@@ -221,6 +230,7 @@ void nodei_record_repair_history(struct node_cluster *cluster, const struct repl
         n += put_table_inserts(h, r, &id, began, ended, values + n, &text);
         rc = base_buf_put(&text, "APPLY BATCH", sizeof "APPLY BATCH"); /* includes the NUL */
     }
+
     if (rc != BASE_OK) {
         h->write.rc = base_err_no_memory(&h->write.err, NULL);
         finish_write(&h->write);

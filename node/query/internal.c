@@ -78,16 +78,19 @@ enum cql_progress node_async_start(struct node_async *query, struct node *node, 
     query->err = (struct base_err){0};
     query->outcome = (struct cql_outcome){0};
     query->at = 0;
+
     static const struct cql_limits no_limits = {.batch_size_warn = SIZE_MAX,
                                                 .batch_size_fail = SIZE_MAX,
                                                 .unlogged_batch_partitions_warn = UINT_MAX,
                                                 .in_select_max = UINT_MAX,
                                                 .tombstones_warn = UINT64_MAX,
                                                 .tombstones_fail = UINT64_MAX};
+
     node_client_init_on_loop(&query->client, node);
     query->client.ports.limits = &no_limits;
     query->client.internal = true;
     query->client.read_timeout_ns = query->read_timeout_ns;
+
     base_arena_init(&query->arena);
     query->schema = node_schema(node);
     base_arena_init(&query->exec_arena);
@@ -98,11 +101,13 @@ enum cql_progress node_async_start(struct node_async *query, struct node *node, 
                                     .page_size = CQL_PAGE_SIZE_NONE,
                                     .done = exec_done};
     cql_result_init(&query->exec.result, RESULT_SIZE_MAX);
+
     query->rc = prepare(query, text);
     if (query->rc == BASE_OK)
         query->rc = copy_values(query, values, value_count);
     if (query->rc != BASE_OK)
         return CQL_DONE;
+
     if (cql_exec_start(&query->exec) == CQL_PENDING)
         return CQL_PENDING;
     copy_outcome(query);

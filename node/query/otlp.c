@@ -83,10 +83,12 @@ static void send_spans(struct nodei_spans *s)
     struct base_err err = {0};
     if (s->sending || s->queued.len == 0)
         return;
+
     if (s->dropped)
         base_logf(s->cluster->node->log, BASE_LOG_WARN, "%llu spans were dropped: %s is slow",
                   (unsigned long long)s->dropped, s->redacted_url);
     s->dropped = 0;
+
     int rc = put_envelope(s);
     s->call = (struct net_http_call){.method = "POST",
                                      .url = s->url,
@@ -96,6 +98,7 @@ static void send_spans(struct nodei_spans *s)
                                      .body_size_max = 65536,
                                      .done = on_sent};
     base_buf_init(&s->call.response_body, 65536);
+
     if (rc == BASE_OK)
         rc = net_http_client_start(s->client, &s->call, &err);
     s->sending = rc == BASE_OK;
@@ -198,12 +201,14 @@ void nodei_span_enqueue(struct node_cluster *cluster, const struct nodei_span *s
     struct base_json_writer json;
     struct base_buf query;
     const size_t before = s->queued.len;
+
     base_buf_init(&query, (size_t)1 << 17);
     int rc = before > QUEUE_MAX ? BASE_E_LIMIT : BASE_OK;
     if (rc == BASE_OK && span->query)
         rc = put_redacted_query(&query, span->query);
     if (rc == BASE_OK && before)
         rc = base_buf_put_u8(&s->queued, ',');
+
     base_json_writer_init(&json, &s->queued);
     base_json_open_object(&json, NULL);
     base_json_hex(&json, "traceId", base_slice(span->parent.trace, 16));
@@ -213,6 +218,7 @@ void nodei_span_enqueue(struct node_cluster *cluster, const struct nodei_span *s
     base_json_u64(&json, "kind", span->query ? 2 : 3); /* SPAN_KIND_SERVER, SPAN_KIND_CLIENT */
     put_time(&json, "startTimeUnixNano", span->began_us);
     put_time(&json, "endTimeUnixNano", span->ended_us);
+
     base_json_open_array(&json, "attributes");
     put_attribute(&json, "db.system.name", BASE_SLICE_LIT("cassandra"));
     put_attribute(&json, "db.query.text", base_buf_view(&query));
@@ -220,6 +226,7 @@ void nodei_span_enqueue(struct node_cluster *cluster, const struct nodei_span *s
     put_attribute(&json, "server.address", span->server);
     put_attribute(&json, "client.address", span->client);
     base_json_close_array(&json);
+
     if (span->error) {
         base_json_open_object(&json, "status");
         base_json_u64(&json, "code", 2);
@@ -227,6 +234,8 @@ void nodei_span_enqueue(struct node_cluster *cluster, const struct nodei_span *s
         base_json_close_object(&json);
     }
     base_json_close_object(&json);
+
+    /* A span that cannot be encoded or does not fit is removed from the queue again. */
     if (rc == BASE_OK)
         rc = base_json_finish(&json);
     base_buf_fini(&query);
@@ -235,6 +244,7 @@ void nodei_span_enqueue(struct node_cluster *cluster, const struct nodei_span *s
         s->dropped++;
         return;
     }
+
     if (!s->sending && (!before || s->queued.len >= FLUSH_SIZE))
         net_loop_arm(cluster->loop, &s->timer, s->queued.len < FLUSH_SIZE ? BATCH_DELAY_NS : 0);
 }
@@ -250,18 +260,22 @@ static int spans_open(struct node_cluster *cluster, struct base_err *err)
         return base_err_set(err, BASE_E_CONFIG,
                             "otlp_endpoint must begin with http:// or https://, as in "
                             "http://127.0.0.1:4318");
+
     struct nodei_spans *s = calloc(1, sizeof *s);
     if (!s)
         return base_err_no_memory(err, "spans");
+
     s->cluster = cluster;
     s->timer.fired = on_timer;
     base_buf_init(&s->queued, QUEUE_MAX + ((size_t)1 << 20));
     base_buf_init(&s->body, QUEUE_MAX + ((size_t)2 << 20));
+
     snprintf(s->url, sizeof s->url, "%s%s", endpoint,
              strstr(endpoint, "/v1/traces")          ? ""
              : endpoint[strlen(endpoint) - 1] == '/' ? "v1/traces"
                                                      : "/v1/traces");
     base_redact_url(s->url, s->redacted_url, sizeof s->redacted_url);
+
     node_service_set_state(cluster, &node_spans_service, s);
     return net_http_client_new(cluster->loop, &s->client, err);
 }

@@ -144,12 +144,14 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
     base_put_be64(tokens[1], (uint64_t)upto);
     const struct cql_value values[] = {{CQL_VALUE_SET, {tokens[0], 8}},
                                        {CQL_VALUE_SET, {tokens[1], 8}}};
+
     const uint64_t rate = scan->options.rows_per_second;
     struct node_query_options options = {
         .consistency = scan->options.consistency,
         .serial_consistency = BASE_CL_SERIAL,
         .page_size = rate && rate < PAGE_ROWS ? (int32_t)rate : PAGE_ROWS,
     };
+
     for (bool more = true; more;) {
         const struct cql_result *result;
         pthread_mutex_lock(&scan->mutex);
@@ -158,6 +160,7 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
         pthread_mutex_unlock(&scan->mutex);
         if (is_stopped(scan))
             return BASE_OK;
+
         BASE_TRY(node_query_run(query, values, BASE_COUNT(values), &options, &result, err));
         BASE_TRY(enqueue_page(scan, result, err));
         more = result->has_more;
@@ -202,11 +205,13 @@ static void *run_worker(void *ctx)
         rc = scan_range(scan, query, part, &paging_state, &err);
         part = claim_range(scan, rc == BASE_OK);
     }
+
     node_query_free(query);
     worker->expires_s = nodei_get_expiry(session);
     if (!scan->is_recorded)
         node_session_free(session);
     base_buf_fini(&paging_state);
+
     pthread_mutex_lock(&scan->mutex);
     if (scan->is_recorded && session)
         scan->recorded[scan->recorded_count++] = session;
@@ -290,6 +295,7 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     const struct base_slice name = scan->options.table;
     struct node_query *query;
     struct base_buf text;
+
     base_buf_init(&text, SIZE_MAX / 2);
     int rc = base_buf_printf(&text, "SELECT * FROM %.*s", BASE_SLICE_ARG(name));
     if (rc != BASE_OK)
@@ -297,10 +303,12 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     rc = node_query_prepare(scan->session, base_buf_view(&text), &scan->whole, err);
     base_buf_fini(&text);
     BASE_TRY(rc);
+
     const struct model_table *table = cql_prepared_table(node_query_prepared(scan->whole));
     BASE_TRY(table
                  ? build_range_statement(scan, table)
                  : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name)));
+
     BASE_TRY(nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err));
     bool has_written = false;
     BASE_TRY(nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,
@@ -310,6 +318,8 @@ static int prepare(struct node_scan *scan, struct base_err *err)
                             "ringlet_scan would not see this transaction's writes to %.*s: commit "
                             "first, or read the table with SELECT and allow_filtering",
                             BASE_SLICE_ARG(name));
+
+    /* The statement is prepared once here, so that its errors are reported at once. */
     BASE_TRY(node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err));
     node_query_free(query);
 
@@ -368,6 +378,7 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
     *out = NULL;
     if (!scan)
         return base_err_no_memory(err, "scan");
+
     scan->node = node_session_node(session);
     scan->age = scan->node->age;
     scan->session = session;
@@ -377,12 +388,14 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
     base_buf_init(&scan->text, SIZE_MAX / 2);
     pthread_mutex_init(&scan->mutex, NULL);
     pthread_cond_init(&scan->changed, NULL);
+
     int rc = options->jobs && options->jobs <= NODE_SCAN_JOBS_MAX
                  ? prepare(scan, err)
                  : base_err_set(err, BASE_E_INVALID, "jobs must be between 1 and %d",
                                 NODE_SCAN_JOBS_MAX);
     if (rc == BASE_OK)
         rc = start_workers(scan, err);
+
     if (rc == BASE_OK)
         *out = scan;
     else
@@ -394,8 +407,10 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
 static int take_page(struct node_scan *scan, struct base_err *err)
 {
     int rc = BASE_OK;
+
     page_free(scan->page);
     scan->page = NULL;
+
     pthread_mutex_lock(&scan->mutex);
     while (rc == BASE_OK && scan->rc == BASE_OK && !scan->first && scan->worker_count) {
         nodei_cond_wait_for(&scan->changed, &scan->mutex, POLL_NS);
@@ -406,6 +421,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         pthread_mutex_lock(&scan->mutex);
     }
+
     if (rc == BASE_OK && scan->rc != BASE_OK) {
         rc = scan->rc;
         base_err_copy(err, &scan->err);
@@ -420,6 +436,7 @@ static int take_page(struct node_scan *scan, struct base_err *err)
         pthread_cond_broadcast(&scan->changed);
     }
     pthread_mutex_unlock(&scan->mutex);
+
     /* The ranges are separate statements, and none of them notices a change since another ran. */
     return rc == BASE_OK ? nodei_query_check_table(scan->whole, !scan->page, err) : rc;
 }

@@ -183,6 +183,7 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
     const struct model_schema *schema = repl_schema(repl);
     const struct ring_state *ring = repl_ring(repl);
     const bool is_auth = base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth"));
+
     bool by_dc = uses_network_topology(keyspace), was_by_dc = by_dc, differs = false;
     for (size_t i = 0; is_auth && i < schema->keyspace_count; i++)
         by_dc |= uses_network_topology(&schema->keyspaces[i]);
@@ -194,9 +195,11 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
      * remote one. */
     for (size_t i = 1; i < ring->member_count; i++)
         by_dc |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc);
+
     int len = snprintf(text, size, "ALTER KEYSPACE \"%.*s\" WITH replication = {'class': '%s'",
                        BASE_SLICE_ARG(keyspace->name),
                        by_dc ? "NetworkTopologyStrategy" : "SimpleStrategy");
+
     size_t dcs = 0;
     for (size_t i = 0; by_dc && i < ring->member_count && len > 0 && (size_t)len < size; i++) {
         if (!is_first_of_dc(ring, i))
@@ -207,12 +210,14 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
         dcs++;
         len += snprintf(text + len, size - (size_t)len, ", '%.*s': %u", BASE_SLICE_ARG(dc), n);
     }
+
     if (!by_dc && len > 0) {
         unsigned n = count_replicas(ring, NULL);
         differs = n && !has_replication_factor(keyspace, BASE_SLICE_LIT("replication_factor"), n);
         len += snprintf(text + len, size - (size_t)len, ", 'replication_factor': %u", n);
     }
     differs |= by_dc && (!was_by_dc || keyspace->replication.count != dcs + 1);
+
     if (len <= 0 || (size_t)len + 2 > size)
         /* The statement does not fit, which takes hundreds of data centres. The operator then has
          * to set the replication. */
@@ -321,17 +326,20 @@ static void start_creator(struct node_cluster *cluster)
     struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
     if (!cluster->serves_clients || state->creator)
         return;
+
     struct nodei_system_keyspaces *k = calloc(1, sizeof *k);
     if (!k) {
         base_logf(node->log, BASE_LOG_ERROR, "cannot create the system keyspaces: out of memory");
         return;
     }
+
     node_client_init_on_loop(&k->client, node);
     k->client.internal = true;
     base_arena_init(&k->arena);
     cql_result_init(&k->result, 65536);
     k->timer.fired = on_timer;
     k->wait_ns = SECOND;
+
     state->creator = k;
     net_loop_arm(cluster->loop, &k->timer,
                  repl_ring(cluster->repl)->member_count > 1 ? FIRST_WAIT_NS : 0);

@@ -113,11 +113,13 @@ static bool tag_with_role(struct base_uuid *id, const struct node_client *client
         client->principal ? client->node->cluster->authorizer->get_role(client, &lifetime) : NULL;
     if (!role)
         return false;
+
     const size_t role_len = strlen(role);
     BASE_ASSERT(role_len <= ROLE_LEN_MAX);
     memcpy(input, id->b, NODE_AT);
     base_put_be64(input + NODE_AT, (uint64_t)lifetime);
     memcpy(input + ROLE_AT, role, role_len);
+
     const size_t len =
         base_digest_named(BASE_SLICE_LIT("SHA-256"), base_slice(input, ROLE_AT + role_len), digest);
     BASE_ASSERT(len >= sizeof id->b - NODE_AT);
@@ -211,10 +213,12 @@ int node_trace_begin(struct node_client *client, struct base_slice query, struct
     *id = (struct base_uuid){0};
     if (!trace)
         return base_err_no_memory(err, "trace");
+
     base_arena_init(&trace->arena);
     trace->node = node;
     trace->request = "Execute CQL3 query";
     trace->consistency = trace->serial_consistency = -1;
+
     /* The role's tag replaces the UUID's node field. The clock sequence, which comes from the host
      * ID, still distinguishes the IDs of two nodes. */
     trace->id = nodei_timeuuid(node);
@@ -222,11 +226,13 @@ int node_trace_begin(struct node_client *client, struct base_slice query, struct
     trace->began_ns = base_clock_mono(node->clock).ns;
     trace->began_us = base_clock_wall(node->clock).us;
     trace->events_end = &trace->events;
+
     trace->client_len = nodei_parse_inet(client->address, trace->client);
     if (nodei_split_address(base_slice_str(nodei_cluster_address(node)), host, &port)) {
         trace->coordinator_len = nodei_parse_inet(host, trace->coordinator);
         trace->coordinator_port = port;
     }
+
     trace->query = base_redact_statement(
         &trace->arena,
         base_slice(query.data, query.len < QUERY_LEN_MAX ? query.len : QUERY_LEN_MAX));
@@ -234,12 +240,14 @@ int node_trace_begin(struct node_client *client, struct base_slice query, struct
         trace_free(trace);
         return base_err_no_memory(err, "trace");
     }
+
     client->trace = trace;
     trace->requester = client;
     trace->observer = (struct repl_trace_observer){.on_request = on_replica_request,
                                                    .on_response = on_replica_response};
     repl_trace_observer_begin(node->cluster->repl, &trace->observer);
     *id = trace->id;
+
     char text[256];
     /* Record the first event. There is no matching last one, because clients display "Request
      * complete" themselves. */
@@ -292,9 +300,11 @@ void nodei_trace_replicas(struct node_client *client, const struct model_table *
         keyspace && pkey.len > 8 ? repl_placement(repl, keyspace) : NULL;
     if (!placement)
         return;
+
     int64_t token = model_token_get(pkey.data);
     const struct ring_range *range = ring_placement_find(placement, token);
     const struct ring_set *set = write ? &range->write : &range->read;
+
     len = snprintf(text, sizeof text, "Token %lld of %.*s.%.*s: replicas", (long long)token,
                    BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     for (unsigned i = 0; i < set->count && i < REPLICAS_SHOWN_MAX && len < (int)sizeof text - 1;
@@ -348,11 +358,13 @@ static struct cql_value encode_text_map(struct nodei_trace *trace, const struct 
 {
     size_t size = 4, at = 4;
     uint32_t n = 0;
+
     for (size_t i = 0; i < count; i++)
         size += items[i].value ? 8 + strlen(items[i].name) + strlen(items[i].value) : 0;
     uint8_t *bytes = base_arena_alloc(&trace->arena, size);
     if (!bytes)
         return (struct cql_value){.state = CQL_VALUE_UNSET};
+
     for (size_t i = 0; i < count; i++) {
         const char *const parts[] = {items[i].name, items[i].value};
         for (size_t k = 0; items[i].value && k < 2; k++) {
@@ -363,6 +375,7 @@ static struct cql_value encode_text_map(struct nodei_trace *trace, const struct 
         }
         n += items[i].value != NULL;
     }
+
     BASE_ASSERT(at == size);
     base_put_be32(bytes, n);
     return node_value(bytes, size);
@@ -387,6 +400,7 @@ static void write_session(struct nodei_trace *trace)
 {
     uint8_t started[8];
     base_put_be64(started, (uint64_t)(trace->began_us / 1000));
+
     const struct cql_value values[SESSION_VALUES] = {
         node_value(trace->id.b, sizeof trace->id.b),
         encode_inet(trace->client, trace->client_len),
@@ -397,6 +411,7 @@ static void write_session(struct nodei_trace *trace)
         encode_parameters(trace),
         node_value_text(trace->request),
         node_value(started, sizeof started)};
+
     trace->write.done = finish_write;
     if (node_async_start(&trace->write, trace->node,
                          "INSERT INTO system_traces.sessions (session_id, client, command, "
@@ -432,10 +447,12 @@ static void write_events(struct nodei_trace *trace, int consistency)
     static const char insert[] = "INSERT INTO system_traces.events (session_id, event_id, "
                                  "activity, source, source_port, source_elapsed, "
                                  "thread) VALUES (?, ?, ?, ?, ?, ?, ?)" TTL "; ";
+
     struct base_buf text;
     struct cql_value *values =
         base_arena_alloc(&trace->arena, (trace->event_count + 1) * EVENT_VALUES * sizeof *values);
     size_t n = 0;
+
     base_buf_init(&text, (EVENTS_MAX + 2) * sizeof insert + 64);
     int rc = values ? base_buf_put(&text, "BEGIN UNLOGGED BATCH ", 21) : BASE_E_NOMEM;
     for (const struct event *e = trace->events; rc == BASE_OK && e; e = e->next) {
@@ -453,6 +470,7 @@ static void write_events(struct nodei_trace *trace, int consistency)
     }
     if (rc == BASE_OK)
         rc = base_buf_put(&text, "APPLY BATCH", sizeof "APPLY BATCH"); /* includes the NUL */
+
     trace->write.done = handle_events_result;
     if (rc == BASE_OK && trace->event_count > 0) {
         if (node_async_start(&trace->write, trace->node, (const char *)text.data, values, n,
@@ -484,10 +502,12 @@ static void export_spans(struct node_client *client, struct nodei_trace *trace)
                                  .query = trace->query,
                                  .server = base_slice_str(nodei_cluster_address(trace->node)),
                                  .client = base_slice_str(client->address)};
+
     if (trace->consistency >= 0)
         request.consistency = base_slice_str(base_consistency_name(trace->consistency));
     base_put_le64(request.id, base_random_u64(node_get_random(trace->node)) | 1);
     nodei_span_enqueue(cluster, &request);
+
     for (const struct on_request *a = trace->on_request; a; a = a->next) {
         struct nodei_span span = {.parent = trace->parent,
                                   .name = a->verb,
@@ -507,22 +527,26 @@ void node_trace_end(struct node_client *client)
     struct node_cluster *cluster = client->node->cluster;
     if (!trace)
         return;
+
     client->trace = NULL;
     if (cluster->repl) /* NULL if the cluster is closing along with its clients */
         repl_trace_observer_end(cluster->repl, &trace->observer);
     trace->duration_us = clamp_to_int32(elapsed_us(trace));
     if (trace->has_parent && node_is_span_export_enabled(cluster))
         export_spans(client, trace);
+
     if (trace->is_export_only) {
         trace_free(trace);
         return;
     }
+
     if (nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight >= WRITES_IN_FLIGHT_MAX) {
         base_logf(trace->node->log, BASE_LOG_WARN,
                   "dropped a trace: %d traces are already being written", WRITES_IN_FLIGHT_MAX);
         trace_free(trace);
         return;
     }
+
     nodei_system_keyspaces_get_state(cluster)->trace_writes_in_flight++;
     write_events(trace, BASE_CL_QUORUM);
 }

@@ -65,9 +65,11 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
         return backend->refresh_schema(node, session, force, err);
     if (backend != &nodei_backend_cluster || nodei_cluster_is_on_loop(node->cluster))
         return BASE_OK;
+
     struct repl_schema_check check = {.since_ns = base_clock_mono(node->clock).ns, .force = force};
     if (!force && check.since_ns < atomic_load(&node->cluster->schema_recheck_ns))
         return BASE_OK;
+
     unsigned poll_us = POLL_US_MIN;
     while (node_run_on_loop(node, check_schema_on_loop, &check, NULL) == BASE_OK && check.pending) {
         const uint64_t now_ns = base_clock_mono(node->clock).ns;
@@ -84,6 +86,7 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
         usleep(poll_us);
         poll_us = poll_us < SCHEMA_POLL_US_MAX ? 2 * poll_us : poll_us;
     }
+
     if (check.is_cluster_replaced) {
         atomic_store(&node->is_cluster_replaced, true);
         return base_err_set(err, BASE_E_UNAVAILABLE,
@@ -103,6 +106,7 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                       .token = model_token_get(pkey.data),
                                       .consistency = consistency,
                                       .check_all_ranges = out->all_partitions};
+
     BASE_TRY(nodei_cluster_wait(session->node, session, err));
     for (unsigned poll_us = POLL_US_MIN;; poll_us *= 2) {
         BASE_TRY(node_run_on_loop(session->node, check_available_on_loop, &check, err));
@@ -113,6 +117,7 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
                                 "interrupted while waiting for the cluster; nothing was written");
         usleep(poll_us);
     }
+
     if (check.outcome.rc != BASE_OK)
         return base_err_set(err, BASE_E_UNAVAILABLE, "%s", check.outcome.err.text);
     out->all_partitions = check.all_ranges;

@@ -148,6 +148,7 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
     struct node_cluster *cluster = node->cluster;
     if (BASE_LIKELY(atomic_load_explicit(&cluster->stage, memory_order_relaxed) == REPL_MEMBER))
         return BASE_OK;
+
     const uint64_t now = base_clock_mono(node->clock).ns,
                    end = now + node->settings.metadata_timeout_ns;
     bool interrupted =
@@ -161,12 +162,14 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
                             node->dir);
     if (is_unconnected && lacks_credentials(node, err))
         return BASE_E_UNAVAILABLE;
+
     interrupted = interrupted || !wait_for_start(node, session, end);
     if (atomic_load(&cluster->stage) == REPL_MEMBER)
         return BASE_OK;
     if (interrupted)
         return base_err_set(err, BASE_E_INTERRUPTED,
                             "interrupted while waiting for the cluster; nothing was done");
+
     char why[512];
     nodei_cluster_get_refusal(node, why, sizeof why);
     if (why[0])
@@ -245,11 +248,13 @@ static int retain_write_bytes(struct repl_write *write, const struct model_write
         write->spec.bytes = base_shared_acquire(spec->bytes);
         return BASE_OK;
     }
+
     write->spec.bytes = NULL;
     base_buf_init_shared(&bytes, SIZE_MAX / 2);
     int rc = base_buf_reserve(&bytes, spec->mutations.len + spec->condition.len);
     if (rc != BASE_OK)
         return base_err_explain(err, rc, "write");
+
     rc = base_buf_put_slice(&bytes, spec->mutations);
     write->spec.mutations = base_buf_view(&bytes);
     if (rc == BASE_OK)
@@ -282,10 +287,13 @@ static int write_once(struct node_session *session, const struct model_table *ta
         call = session->write_call = write_call_new(cluster);
     if (!call)
         return base_err_no_memory(err, "write");
+
     base_buf_reset(&call->current);
     call->write = (struct repl_write){
         .admission.epoch = session->admitted_epoch, .timeout_ns = timeout_ns, .done = write_done};
     BASE_TRY(retain_write_bytes(&call->write, spec, err));
+
+    /* The loop holds its own reference, so that an interrupted caller can abandon the call. */
     discard_signals(&call->done);
     atomic_fetch_add(&call->refs, 1);
     net_loop_post_awaited(cluster->loop, &call->task);
@@ -299,6 +307,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
                                 ? "may update the counter twice"
                                 : "with the same values is safe");
     }
+
     base_shared_release(call->write.spec.bytes);
     call->write.spec.bytes = NULL;
     int rc = nodei_copy_error(&call->write.outcome, err);
@@ -383,6 +392,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
                    "node_async_write.space is too small for struct async");
     if (!node->cluster)
         return base_err_set(err, BASE_E_INVALID, "this node does not belong to a cluster");
+
     BASE_TRY(nodei_cluster_wait(node, NULL, err));
     *async = (struct async){
         .task.run = async_start,
@@ -390,6 +400,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
         .parent = write,
         .write = {.spec = write->spec, .done = async_done},
     };
+
     if (nodei_cluster_is_on_loop(node->cluster))
         async_start(&async->task);
     else
@@ -608,6 +619,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
                      struct base_err *err)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
+
     for (bool repeats = true; repeats;) {
         submit_reads(p->session);
         if (!await_signal(&p->done, p->cluster, p->session))
@@ -621,6 +633,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
         if (repeats)
             request_first_page(p);
     }
+
     *page = p->read.page;
     *more = p->read.more;
     const int rc = nodei_copy_error(&p->read.outcome, err);
@@ -686,21 +699,25 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (!p)
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
+
     BASE_ASSERT(!p->open);
     p->cmd = *cmd;
     p->cmd.row_limit = UINT64_MAX;
     p->cmd.partition_row_limit = session->txn.count ? UINT64_MAX : cmd->partition_row_limit;
     if (session->txn.count || stream->raw || cmd->times)
         p->cmd.columns = NULL; /* the reader merges the rows, or needs the times of all cells */
+
     bool filtered = cmd->filter_count > 0;
     p->read.table = table;
     p->read.consistency = nodei_get_read_consistency(table, cmd, consistency);
     p->read.page_rows_max = !filtered && cmd->row_limit < PAGE_ROWS ? cmd->row_limit : PAGE_ROWS;
+
     p->is_grouped = session->read_group.is_open;
     p->is_extra = p->is_grouped && session->open_reads >= READS_AHEAD;
     p->size_bytes_max = cmd->size_bytes_max;
     if (p->is_extra && cmd->size_bytes_max > LAST_PAGE_BYTES)
         p->cmd.size_bytes_max = LAST_PAGE_BYTES;
+
     p->taken_count = 0;
     p->may_fetch_ahead = cmd->row_limit == UINT64_MAX;
     p->is_fetching_ahead = false;
@@ -776,10 +793,12 @@ static struct log_batch *new_log_batch(struct node_cluster *cluster,
     struct log_batch *batch = calloc(1, sizeof *batch + count * sizeof batch->calls[0]);
     if (!batch)
         return NULL;
+
     batch->task.run = start_log_calls;
     batch->cluster = cluster;
     sem_init(&batch->done, 0, 0);
     atomic_init(&batch->refs, 1);
+
     for (size_t i = 0; i < count; i++) {
         struct posted_log_call *posted = &batch->calls[batch->count++];
         base_buf_init(&posted->request, SIZE_MAX / 2);
@@ -820,11 +839,14 @@ static int call_logs_once(struct node_session *session, struct node_log_call *ca
     uint64_t epoch = 0;
     if (!batch)
         return base_err_no_memory(err, NULL);
+
+    /* The loop holds its own reference, so that an interrupted caller can abandon the batch. */
     atomic_fetch_add(&batch->refs, 1);
     node_cluster_post(batch->cluster, &batch->task);
     int rc = await_signal(&batch->done, batch->cluster, session)
                  ? BASE_OK
                  : base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         const struct repl_log_call *call = &batch->calls[i].call;
         calls[i].rc = call->rc;
@@ -835,6 +857,7 @@ static int call_logs_once(struct node_session *session, struct node_log_call *ca
                                                       : base_slice_str(call->err.text)) != BASE_OK)
             rc = base_err_no_memory(err, NULL);
     }
+
     release_log_batch(batch);
     return rc == BASE_OK ? await_epoch(session, epoch, err) : rc;
 }

@@ -100,6 +100,7 @@ static int write_group(struct node_session *session, const struct model_write *s
     struct node *node = session->node;
     uint64_t left = node->settings.write_request_timeout_ns;
     enum lsm_durability durability = durable ? LSM_DURABLE_LOG : LSM_DURABLE_MEMORY;
+
     for (;;) {
         uint64_t slice = left < WAIT_SLICE_NS ? left : WAIT_SLICE_NS;
         BASE_TRY(nodei_store_enter(session, err));
@@ -108,6 +109,7 @@ static int write_group(struct node_session *session, const struct model_write *s
             node_leave_store(session);
             return nodei_write_with_views(session, spec, durable, err);
         }
+
         atomic_fetch_add(&node->shared_state->write_count, 1);
         int rc = nodei_check_admitted(session, NULL, spec->mutations, err);
         if (BASE_LIKELY(rc == BASE_OK))
@@ -116,6 +118,7 @@ static int write_group(struct node_session *session, const struct model_write *s
         node_leave_store(session);
         if (BASE_LIKELY(rc == BASE_OK))
             return BASE_OK;
+
         left -= slice;
         if (rc != BASE_E_OVERLOADED || left == 0)
             return rc;
@@ -247,11 +250,13 @@ static int evaluate_condition(struct node_session *session, const struct model_t
     struct model_read cmd = MODEL_READ_INIT;
     struct base_buf unused;
     int level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
+
     base_arena_init(&rows.arena);
     base_buf_init_in_arena(&unused, &rows.arena, SIZE_MAX / 2);
     cmd.table_id = table->id;
     cmd.epoch = node_schema_epoch(session->node);
     cmd.pkey = pkey;
+
     int rc = model_conditions_compute_slices(&rows.arena, spec->condition, (struct base_slice){0},
                                              &cmd.slices, err);
     if (rc == BASE_OK && cmd.slices.count)
@@ -261,6 +266,7 @@ static int evaluate_condition(struct node_session *session, const struct model_t
      * has to be read separately. */
     if (rc == BASE_OK && rows.live.count == 0 && table->static_count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
+
     if (rc == BASE_OK)
         rc = model_conditions_evaluate(spec->condition, table, rows.live.items, rows.live.count,
                                        is_met, current ? current : &unused, err);
@@ -337,12 +343,14 @@ static int apply_counter_update(struct counter_write *c, const struct model_muta
     if (!model_table_has_counters(table))
         return base_err_set(c->err, BASE_E_INVALID,
                             "Counter and non-counter mutations cannot exist in the same batch");
+
     base_arena_reset(&c->arena);
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     cmd.now_s = node_now_s(node);
     BASE_TRY(model_counters_compute_slices(&c->arena, m, &cmd.slices, c->err));
     BASE_TRY(read_counters(c, table, &cmd, &source));
+
     const size_t at = c->group.len;
     /* The increments go to this node's shard of each counter, which node->counter_id identifies.
      * `counts` records that the id has been used, so that a clean shutdown saves it for reuse. */
@@ -367,21 +375,25 @@ static int write_counters(struct node_session *session, const struct model_write
     if (spec->condition.len)
         return base_err_set(err, BASE_E_INVALID,
                             "Conditional updates are not supported on counter tables");
+
     base_arena_init(&c.arena);
     base_buf_init(&c.group, SIZE_MAX / 4);
     c.schema = node_schema(node);
     c.results = spec->mutation_count > 1 ? lsm_overlay_new() : NULL;
     int rc = spec->mutation_count > 1 && !c.results ? base_err_no_memory(err, "counters") : BASE_OK;
+
     while (rc == BASE_OK && base_reader_left(&in)) {
         bool read = model_mutation_decode(&in, &m);
         BASE_ASSERT(read); /* nodei_commit_init() has already decoded it */
         rc = apply_counter_update(&c, &m);
     }
+
     const struct model_write results = {.mutations = base_buf_view(&c.group),
                                         .mutation_count = spec->mutation_count,
                                         .keeps_timestamps = true};
     if (rc == BASE_OK)
         rc = write_validated(session, results, durable, err);
+
     if (c.results)
         lsm_overlay_release(c.results);
     model_schema_release(c.schema);
@@ -573,6 +585,7 @@ static int open_store_read(struct node_session *session, const struct model_tabl
     struct model_source *reuse = stream->source;
     struct node_table_ref ref;
     struct lsm_read_snapshot *snapshot = NULL;
+
     int rc = BASE_UNLIKELY(table->view != NULL) ? ensure_view_built(session, table, err) : BASE_OK;
     if (rc == BASE_OK && session->txn_state && !session->commit)
         rc = nodei_store_txn_update(session, table, &snapshot, err);
@@ -584,6 +597,7 @@ static int open_store_read(struct node_session *session, const struct model_tabl
             own->ops->close(own);
         return rc;
     }
+
     uint64_t removal_epoch = 0;
     rc = node_table_find(session, table, &ref, err);
     if (rc == BASE_OK) {
@@ -790,6 +804,7 @@ static int change_schema_now(struct node *node, const struct model_change *reque
                              struct base_err *err)
 {
     struct model_schema *after;
+
     pthread_mutex_lock(&node->ddl_mutex);
     struct model_schema *before = model_schema_acquire(node->schema);
     const struct model_change completed = complete_change(node->schema, *requested),
@@ -799,12 +814,14 @@ static int change_schema_now(struct node *node, const struct model_change *reque
             ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
             : model_change_check_guardrails(node->schema, change,
                                             nodei_settings_forbidden_changes(&node->settings), err);
+
     if (rc == BASE_OK)
         rc = model_check_truncate_fence(node->schema, change, err);
     /* A migration copies values and then drops or truncates their source, which may be a column, a
      * table or a keyspace. A schema change is durable at once, so the copies must be too. */
     if (rc == BASE_OK && !node->temporary && model_change_can_remove_data(change))
         rc = lsm_sync(node->store, err);
+
     if (rc == BASE_OK)
         rc = model_schema_apply(node->schema, change, &after, err);
     if (rc == BASE_OK) {

@@ -218,6 +218,7 @@ static void write_as_transaction(struct node_cluster *cluster, struct repl_write
         write->done(write);
         return;
     }
+
     p->transaction = (struct repl_transaction){
         .spec = &p->spec, .admission = write->admission, .done = transaction_done};
     p->spec = (struct model_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
@@ -226,11 +227,13 @@ static void write_as_transaction(struct node_cluster *cluster, struct repl_write
                                          .ctx = p};
     p->cluster = cluster;
     p->write = write;
+
     base_arena_init(&p->arena);
     base_buf_init(&p->mutations, SIZE_MAX / 2);
     p->count = write->spec.mutation_count;
     p->partitions = base_arena_alloc(&p->arena, p->count * sizeof *p->partitions);
     p->spec.partitions = p->partitions;
+
     write->outcome.rc =
         p->partitions ? node_sort_mutations(&write->spec, &p->arena, &p->all) : BASE_E_NOMEM;
     if (write->outcome.rc == BASE_OK)

@@ -23,6 +23,7 @@ static int create_default_keyspace(struct node_session *session, const struct mo
     if (!node_is_standalone(node))
         return session->explain_missing_keyspace ? session->explain_missing_keyspace(session, err)
                                                  : BASE_E_NOTFOUND;
+
     const struct model_option replication[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
         {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("1")}};
@@ -34,6 +35,7 @@ static int create_default_keyspace(struct node_session *session, const struct mo
                                         .expected_epoch = schema->epoch,
                                         .keyspace = keyspace.name,
                                         .keyspace_new = &keyspace};
+
     base_err_clear(err);
     BASE_TRY(node_prepare_write(session, err));
     BASE_TRY(node->backend->change(node, &change, err));
@@ -87,6 +89,7 @@ int nodei_await_indexes(struct node_session *session, struct base_slice keyspace
     const struct model_table *table = model_schema_table(schema, keyspace, name);
     bool is_building = table != NULL;
     int rc = BASE_OK;
+
     /* The session leaves the store between polls, so that it delays no DROP and no handover. */
     for (bool is_flushed = false; is_building && rc == BASE_OK; is_flushed = true) {
         struct node_table_ref ref;
@@ -100,6 +103,7 @@ int nodei_await_indexes(struct node_session *session, struct base_slice keyspace
         if (rc == BASE_OK && is_building && nodei_interrupted(session))
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     }
+
     model_schema_release(schema);
     if (rc == BASE_OK)
         return BASE_OK;

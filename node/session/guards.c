@@ -74,6 +74,7 @@ static int write_with_guards(struct node_session *session, const struct model_ta
     const bool is_unlogged = node_session_is_batch_unlogged(session);
     if (is_unlogged)
         BASE_TRY(node_txn_apply(session, err));
+
     const bool is_first_alone = guards[count - 1].must_be_alone && !must_be_alone(txn);
     if (is_first_alone && (nodei_has_validated_reads(session) ||
                            !is_one_partition(spec->mutations, spec->mutations) ||
@@ -81,11 +82,13 @@ static int write_with_guards(struct node_session *session, const struct model_ta
         return report_not_alone(err);
     if (is_unlogged)
         return commit_by_partition(session, spec, guards, count, err);
+
     if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->guard_count + count,
                            sizeof *txn->guards) != BASE_OK)
         return base_err_no_memory(err, "conditional write");
     BASE_TRY(nodei_write(session, table, spec, NULL, err));
     txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
+
     /* The write may have spilled the buffer, so its offset is known only now. */
     const size_t offset = nodei_txn_get_buffer(txn).len - spec->mutations.len;
     for (size_t i = 0; i < count; i++) {
@@ -124,6 +127,7 @@ int nodei_guard_rows(struct node_session *session, const struct model_table *tab
     struct nodei_target target;
     size_t count = 0;
     BASE_ASSERT(spec->mutation_count <= BASE_COUNT(guards));
+
     for (size_t offset = 0; offset < spec->mutations.len; offset += target.bytes.len) {
         nodei_decode_target(spec->mutations, offset, node_now_s(session->node), &target);
         const bool is_whole =
@@ -137,6 +141,7 @@ int nodei_guard_rows(struct node_session *session, const struct model_table *tab
         if (depends)
             guards[count++] = (struct nodei_guard){.offset = offset, .must_be_alone = true};
     }
+
     BASE_TRY(count ? write_with_guards(session, table, spec, guards, count, err)
                    : nodei_write(session, table, spec, NULL, err));
     if (node_session_is_batch_unlogged(session))
@@ -213,6 +218,7 @@ static int write_partition(struct node_session *session, const struct model_tabl
     base_buf_init_in_arena(&merged, &arena, SIZE_MAX / 2);
     base_buf_init_in_arena(&list, &arena, SIZE_MAX / 2);
     base_buf_init_in_arena(&conditions, &arena, SIZE_MAX / 2);
+
     struct model_mutation *all = base_arena_alloc(&arena, count * sizeof *all);
     int rc = all ? BASE_OK : BASE_E_NOMEM;
     nodei_begin_conditions(session);
@@ -222,12 +228,14 @@ static int write_partition(struct node_session *session, const struct model_tabl
         if (items[i]->guard)
             rc = put_conditions(session, table, items[i], &list, &condition_count);
     }
+
     if (rc == BASE_OK)
         rc = model_mutation_put_merged(&merged, all, count, &arena);
     if (rc == BASE_OK && condition_count)
         rc = base_buf_put_varint(&conditions, condition_count);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&conditions, base_buf_view(&list));
+
     spec.mutations = base_buf_view(&merged);
     spec.condition = base_buf_view(&conditions);
     if (rc != BASE_OK)
@@ -236,6 +244,7 @@ static int write_partition(struct node_session *session, const struct model_tabl
         rc = session->node->backend->check_conditional(session, &spec, err);
     else
         rc = nodei_write_now(session, table, &spec, err);
+
     base_arena_fini(&arena);
     return rc;
 }
@@ -270,13 +279,17 @@ static int write_partitions(struct node_session *session, const struct model_wri
     const struct model_write levels = {
         .mutation_count = 1, .consistency = spec->consistency, .local_serial = spec->local_serial};
     size_t written = 0;
+
     int rc = session->values ? node_refresh_schema(session, false, err) : BASE_OK;
     struct model_schema *schema = node_schema(session->node);
     for (size_t i = 0; i < count; i++)
         items[i].is_written = false;
+
     for (struct item *item = items; rc == BASE_OK && item < items + count; item++) {
         if (!item->guard || item->is_written)
             continue;
+
+        /* The mutations of one partition are adjacent in `sorted`. */
         struct item **from = bsearch(&item, sorted, count, sizeof *sorted, compare_items);
         struct item **upto = from;
         while (from > sorted && nodei_compare_partitions(&from[-1]->mutation, &item->mutation) == 0)
@@ -284,6 +297,7 @@ static int write_partitions(struct node_session *session, const struct model_wri
         while (upto < sorted + count &&
                nodei_compare_partitions(&upto[0]->mutation, &item->mutation) == 0)
             upto++;
+
         const struct model_table *table;
         rc = find_table(schema, item->mutation.table_id, &table, err);
         if (rc == BASE_OK)
@@ -292,12 +306,14 @@ static int write_partitions(struct node_session *session, const struct model_wri
         written += rc == BASE_OK && !is_dry_run ? (size_t)(upto - from) : 0;
     }
     model_schema_release(schema);
+
     if (rc == BASE_E_CONDITION && written == 0)
         return report_race(err);
     if (rc == BASE_E_CONDITION)
         (void)base_err_set(err, rc, "another connection wrote the next row first");
     if (rc == BASE_OK && !is_dry_run)
         rc = write_unguarded(session, spec, items, err);
+
     if (rc == BASE_OK || written == 0)
         return rc;
     return base_err_wrap(err, node_code_after_partial_write(rc),
@@ -312,6 +328,7 @@ static int commit_by_partition(struct node_session *session, const struct model_
     struct base_reader in = base_reader(spec->mutations);
     struct item *items = calloc(count, sizeof *items), **sorted = calloc(count, sizeof *sorted);
     int rc = items && sorted ? BASE_OK : base_err_no_memory(err, NULL);
+
     for (size_t i = 0, next_guard = 0; rc == BASE_OK && i < count; i++) {
         const uint8_t *start = in.p;
         const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
@@ -323,11 +340,13 @@ static int commit_by_partition(struct node_session *session, const struct model_
     }
     if (rc == BASE_OK)
         qsort(sorted, count, sizeof *sorted, compare_items);
+
     /* A refusal that can be foreseen must not leave earlier partitions written. */
     if (rc == BASE_OK && guard_count > 1 && session->node->backend->check_conditional)
         rc = write_partitions(session, spec, items, sorted, true, err);
     if (rc == BASE_OK)
         rc = write_partitions(session, spec, items, sorted, false, err);
+
     free(sorted);
     free(items);
     return rc;

@@ -67,6 +67,8 @@ static int read_summary(struct node_session *session, const struct model_table *
         !model_overwrite_extends_list(table, m) &&
         !(session->txn.count && nodei_may_have_written(session, m->pkey)))
         return BASE_OK;
+
+    /* The read is repeated if the store changes owners during it. */
     BASE_TRY(make_read(session, m, arena, &cmd, err));
     int rc = BASE_OK;
     do {
@@ -146,17 +148,20 @@ int nodei_write_above_stored(struct node_session *session, const struct model_ta
     struct model_write raised = *spec;
     struct base_arena arena;
     int rc = BASE_OK;
+
     base_arena_init(&arena);
     raised.condition = (struct base_slice){0};
     if (!table->options.transactional && !session->node->backend->evaluates_remotely)
         rc = raise_own_times(session, table,
                              spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
                              &arena, &raised.mutations, err);
+
     if (raised.mutations.data != spec->mutations.data)
         raised.bytes = NULL;
     const bool is_raised = raised.mutations.data != spec->mutations.data &&
                            !base_slice_equal(raised.mutations, spec->mutations);
     session->txn.has_given_timestamps |= is_raised;
+
     if (rc == BASE_OK)
         rc = nodei_write_dated(session, table, &raised, is_raised, NULL, err);
     base_arena_fini(&arena);
@@ -229,12 +234,14 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
                        .commit_us = issue_commit_timestamp(session->node)};
     struct base_arena arena, scratch;
     struct model_mutation *all = NULL;
+
     base_arena_init(&arena);
     base_arena_init(&scratch);
     int rc = node_sort_mutations(&spec, &arena, &all);
     rc = describe_failure(rc == BASE_OK ? list_reads(&c, t, &arena) : rc, err);
     for (size_t i = 0; rc == BASE_OK && i < spec.mutation_count; i++)
         c.is_serializable |= is_transactional(c.schema, all[i].table_id);
+
     *count = 0;
     for (size_t i = 0; rc == BASE_OK && i < spec.mutation_count; ++*count) {
         const struct model_transaction_partition partition = {all[i].table_id, all[i].pkey};
@@ -249,6 +256,7 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
         if (rc == BASE_OK)
             rc = describe_failure(base_buf_put_slice(out, mutation), err);
     }
+
     base_arena_fini(&scratch);
     base_arena_fini(&arena);
     model_schema_release(c.schema);
@@ -310,6 +318,7 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
     struct base_buf stamped;
     int rc = BASE_OK;
     base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
+
     while (rc == BASE_OK && base_reader_left(&in)) {
         const uint8_t *start = in.p;
         struct model_mutation m;
@@ -321,6 +330,7 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
         if (rc == BASE_OK)
             rc = describe_failure(base_buf_put_slice(&stamped, mutation), err);
     }
+
     model_schema_release(schema);
     spec->mutations = base_buf_view(&stamped);
     spec->bytes = NULL;

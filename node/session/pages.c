@@ -85,12 +85,14 @@ static int pages_partition(struct model_source *src, struct model_partition *out
         pages->has_pending = false;
         return copy_partition_header(pages, out, err);
     }
+
     for (;;) {
         bool end = false;
         if (!pages->page)
             BASE_TRY(next_page(pages, &end, err));
         if (!end)
             BASE_TRY(pages->page->ops->partition(pages->page, out, err));
+
         if (out->pkey.len == 0) { /* the page is exhausted */
             if (end || !pages->more) {
                 base_buf_reset(&pages->pkey);
@@ -111,6 +113,7 @@ static int pages_next(struct model_source *src, struct model_item *out, struct b
         int rc = pages->page->ops->next(pages->page, out, err);
         if (rc != BASE_OK || out->kind != MODEL_ITEM_END)
             return rc;
+
         /* The partition ended on this page. It continues if the next page begins with the same
          * key. */
         struct model_partition partition;
@@ -122,6 +125,7 @@ static int pages_next(struct model_source *src, struct model_item *out, struct b
                 return BASE_OK;
             BASE_TRY(pages->page->ops->partition(pages->page, &partition, err));
         }
+
         pages->pending = partition;
         pages->has_pending = !base_slice_equal(partition.pkey, base_buf_view(&pages->pkey));
     }
@@ -212,9 +216,11 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
     cmd->no_index |= own != NULL;
     cmd->live_only = cmd->pkey.len && !own && !stream->raw && !cmd->tombstones;
     cmd->takes_batches &= !own && !stream->raw;
+
     int rc = request_next(session, table, cmd, consistency, stream, err);
     if (rc == BASE_OK && stream->recorder)
         nodei_recorder_add_command(stream->recorder, cmd);
+
     if (rc == BASE_OK) {
         stream->pages->node = session->node;
         stream->pages->table = table;
@@ -222,6 +228,7 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
         stream->pages->recorder = stream->recorder;
         return open_merge(stream, cmd, own, err);
     }
+
     if (own)
         own->ops->close(own);
     return rc;

@@ -221,10 +221,12 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     struct node *node = session->node;
     bool needs_validation = false;
     BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
+
     if (BASE_UNLIKELY(table->options.transactional))
         BASE_TRY(nodei_prepare_transactional_access(session, table, false, &needs_validation, err));
     else if (BASE_UNLIKELY(table->view != NULL))
         BASE_TRY(check_view_readable(session, table, err));
+
     /* Unlogged mode checks the rows of a scan one by one, so that there may be any number. */
     if (needs_validation && !read->cmd.pkey.len && node_session_is_batch_unlogged(session))
         needs_validation = node_is_standalone(node) || node_txn_uses_guards(session);
@@ -253,6 +255,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     read->age = node->age;
     read->has_page = read->stream.values = false;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
+
     if (needs_validation) {
         read->cmd.rank = NULL;
         free_stream(read);
@@ -261,6 +264,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
         read->has_page = rc == BASE_OK;
         return rc;
     }
+
     if (is_checked) {
         BASE_TRY(nodei_begin_recording(session, table, &read->cmd, consistency, trail,
                                        &read->recorder, err));
@@ -269,6 +273,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
         if (read->has_page)
             return BASE_OK;
     }
+
     if (BASE_UNLIKELY(session->txn.count > 0))
         return open_with_writes(read, table, consistency, err);
     return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
@@ -291,6 +296,7 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
     BASE_TRY(nodei_check_consistency(consistency, false, err));
     BASE_ASSERT(!read || (read->session == session && !read->open));
     BASE_ASSERT(base_uuid_equal(cmd->table_id, table->id));
+
     if (!read) {
         read = calloc(1, sizeof *read);
         if (!read)
@@ -299,6 +305,7 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
         read->poll.ops = &poll_ops;
         *read_io = read;
     }
+
     read->cmd = *cmd;
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
@@ -317,6 +324,7 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                              BASE_SLICE_ARG(table->name));
+
     bool may_skip = read->cmd.pkey.len == 0 || read->cmd.filter_count > 0;
     model_rows_open(&read->rows, &read->cmd, table, may_skip ? &read->poll : read->stream.source);
     read->is_lookup = read->tracks_expiry && cmd->pkey.len &&
@@ -443,12 +451,14 @@ void node_read_close(struct node_read *read)
     if (!read || !read->open)
         return;
     read->open = false;
+
     if (node_is_forked(read->session->node))
         return;
     if (is_inherited(read)) {
         end_recording(read);
         return;
     }
+
     /* Prevent model_rows_close from closing the stream, which is kept for reuse. */
     read->rows.source = &read->poll;
     model_rows_close(&read->rows);
@@ -456,6 +466,7 @@ void node_read_close(struct node_read *read)
         free_stream(read);
     else
         read->backend->release_stream(&read->stream);
+
     end_recording(read);
     BASE_ASSERT(read->session->open_reads > 0);
     read->session->open_reads--;

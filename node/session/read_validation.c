@@ -303,11 +303,13 @@ static int record_read(struct nodei_checked_reads *reads, struct read_list *list
             base_slice_equal(known->command, read.command))
             return read.has_digest && read.digest != known->digest ? conflict(err) : BASE_OK;
     }
+
     if (list->count == READS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
                             "a transaction can make at most %u different reads of transactional "
                             "tables: split it into smaller ones",
                             READS_MAX);
+
     if (base_array_reserve((void **)&list->all, &list->cap, list->count + 1, sizeof read) !=
             BASE_OK ||
         base_arena_copy(&reads->arena, read.command, &read.command) != BASE_OK)
@@ -338,6 +340,7 @@ static int read_scan(struct node_session *session, const struct model_table *tab
     struct node_stream stream = {0};
     struct model_command decoded;
     struct base_arena arena;
+
     base_arena_init(&arena);
     int rc = model_command_decode(command, &arena, &decoded, err);
     if (rc == BASE_OK) {
@@ -348,6 +351,7 @@ static int read_scan(struct node_session *session, const struct model_table *tab
         rc = backend->read(session, table, &decoded.cmd, BASE_CL_QUORUM, &stream, err);
         nodei_txn_resume(session, suspended);
     }
+
     /* Replicas may return further rows, which depend on the index that they have chosen. */
     struct model_filtered matching;
     struct model_transaction_read read = {.cmd = &decoded.cmd, .rows = &matching.source};
@@ -357,6 +361,7 @@ static int read_scan(struct node_session *session, const struct model_table *tab
             rc = serialize_rows(&read, page, err);
         model_filtered_fini(&matching);
     }
+
     nodei_stream_fini(&stream);
     base_arena_fini(&arena);
     return rc != BASE_E_LIMIT
@@ -474,9 +479,11 @@ static int handle_read_result(struct node_session *session, int rc, struct base_
         rc = base_err_set(err, BASE_E_CONFLICT,
                           "the end of the previous transaction could not be detected, and its "
                           "reads count towards the limit: ROLLBACK, and run this one again");
+
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     if (!may_have_earlier_reads || rc != BASE_E_CONFLICT)
         return rc;
+
     /* Announce a write to the callback. That makes the SQL layer join SQLite's transaction, which
      * opens session->txn and guarantees that its end is reported. If that fails, discard the
      * record. */
@@ -503,6 +510,7 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
     int rc = !cmd->pkey.len && cmd->filter_count ? read_filtered(session, table, *cmd, page, err)
                                                  : read_and_record(session, table, cmd, page, err);
     rc = handle_read_result(session, rc, err);
+
     if (rc == BASE_OK)
         rc = nodei_txn_open_source_above(session, cmd, base_buf_view(page), &sources[1], err);
     if (rc == BASE_OK) {
@@ -510,6 +518,7 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
         if (rc != BASE_OK && sources[1])
             sources[1]->ops->close(sources[1]);
     }
+
     const struct model_merge_options options = {
         .reversed = cmd->reversed,
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
@@ -517,6 +526,7 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
         rc = model_merge_open(sources, 2, &options, out, err);
     else if (rc == BASE_OK)
         *out = sources[0]; /* the page is already the result of a merge */
+
     if (rc != BASE_OK)
         base_buf_fini(page);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_message(err, rc));

@@ -71,9 +71,11 @@ int nodei_find_own_write(struct node_session *session, const struct model_read *
     struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
     struct model_item item = {.kind = MODEL_ITEM_END};
     *out = (struct nodei_own_write){0};
+
     BASE_TRY(nodei_txn_open_source(session, cmd, &own, err));
     if (!own)
         return BASE_OK;
+
     int rc = own->ops->partition(own, &partition, err);
     if (rc == BASE_OK && partition.pkey.len && (rc = own->ops->next(own, &item, err)) == BASE_OK) {
         const struct base_slice row = !cmd->slices.count            ? partition.static_row
@@ -84,6 +86,7 @@ int nodei_find_own_write(struct node_session *session, const struct model_read *
         out->has_row = is_deleted || row.len;
         out->has_column = is_deleted || replaces_column(row, column);
     }
+
     own->ops->close(own);
     return rc;
 }
@@ -174,6 +177,7 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
     struct base_buf scratch;
     if (!value)
         return base_err_no_memory(err, "read");
+
     struct model_condition_operand *operand = &value->operand;
     base_buf_init(&scratch, SIZE_MAX / 2);
     int rc = BASE_OK;
@@ -187,6 +191,7 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
         rc = base_err_no_memory(err, "read");
     base_buf_fini(&scratch);
     BASE_TRY(rc);
+
     value->column = column->id;
     value->next = row->values;
     row->values = value;
@@ -205,11 +210,13 @@ static int note_column(struct node_session *session, const struct model_table *t
     const uint32_t id = column ? column->id : 0;
     if (!is_static && !ckey.len)
         return BASE_OK; /* the partition has only static values */
+
     if (all->size_bytes > SIZE_BYTES_MAX)
         return note_overflow(all, table->id, id, err);
     struct noted_row *row = find_row(all, table->id, live->pkey, ckey);
     if (has_value(row, id))
         return BASE_OK;
+
     const struct model_range range = {ckey, ckey};
     struct nodei_own_write own;
     struct model_read cmd = MODEL_READ_INIT;
@@ -219,6 +226,7 @@ static int note_column(struct node_session *session, const struct model_table *t
     BASE_TRY(nodei_find_own_write(session, &cmd, id, &own, err));
     if (own.has_column)
         return BASE_OK;
+
     if (!row && !(row = add_row(all, table->id, live->pkey, ckey)))
         return base_err_no_memory(err, "read");
     if (!row->next_column_id)
@@ -309,8 +317,10 @@ int nodei_test_dependence(struct node_session *session, const struct model_mutat
     split_mutation(all, m, parts);
     const struct noted_row *whole = is_whole ? parts[ROW_PART].noted : NULL;
     *depends = whole && (whole->values || whole->exists);
+
     if (all && is_whole && is_unnoted(all, m->table_id, 0))
         return report_overflow(err);
+
     for (size_t i = 0; all && i < PART_COUNT; i++) {
         struct model_row row;
         struct model_cell cell;

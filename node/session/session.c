@@ -139,11 +139,13 @@ int nodei_check_consistency(int consistency, bool is_write, struct base_err *err
     case BASE_CL_EACH_QUORUM:
     case BASE_CL_LOCAL_ONE:
         return BASE_OK;
+
     case BASE_CL_ANY:
         if (is_write)
             return BASE_OK;
         return base_err_set(err, BASE_E_INVALID,
                             "ANY ConsistencyLevel is only supported for writes");
+
     case BASE_CL_SERIAL:
     case BASE_CL_LOCAL_SERIAL:
         if (!is_write)
@@ -153,5 +155,6 @@ int nodei_check_consistency(int consistency, bool is_write, struct base_err *err
             "consistency level %s is only for conditional writes; it cannot be used for this one",
             base_consistency_name(consistency));
     }
+
     return base_err_set(err, BASE_E_INVALID, "unknown consistency level code %d", consistency);
 }

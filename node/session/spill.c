@@ -167,6 +167,7 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
     struct nodei_txn *txn = &session->txn;
     struct base_reader in = base_reader(base_buf_view(&txn->buf));
     size_t position = txn->spilled_count, next_savepoint = 0;
+
     while (base_reader_left(&in)) {
         const size_t first = position;
         const uint8_t *start = in.p;
@@ -174,6 +175,7 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
             next_savepoint++;
         const uint64_t end =
             next_savepoint < savepoints->count ? savepoints->positions[next_savepoint] : txn->count;
+
         for (; position < end && (size_t)(in.p - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
              position++) {
             struct model_mutation m;
@@ -183,6 +185,7 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
             BASE_TRY(lsm_spill_stage(txn->spill, &m, index < txn->given_count && txn->given[index],
                                      err));
         }
+
         BASE_ASSERT(position > first);
         BASE_TRY(lsm_spill_flush(txn->spill, first, err));
     }
@@ -194,6 +197,7 @@ int nodei_spill_buffer(struct node_session *session, struct base_err *err)
     struct nodei_txn *txn = &session->txn;
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     struct savepoints savepoints;
+
     int rc = check_buffered_tables(session, err);
     if (rc == BASE_OK)
         rc = list_savepoints(session, &savepoints, err);
@@ -202,6 +206,7 @@ int nodei_spill_buffer(struct node_session *session, struct base_err *err)
         rc = lsm_spill_compact(txn->spill, savepoints.positions, savepoints.count, &wait, err);
     if (rc == BASE_OK)
         rc = write_runs(session, &savepoints, err);
+
     if (rc == BASE_OK)
         txn->spilled_count = txn->count;
     else
@@ -226,10 +231,12 @@ int nodei_spill_if_needed(struct node_session *session, const struct model_table
     struct nodei_txn *txn = &session->txn;
     const size_t size_max = txn->buf.len_max / (txn->spill ? NODEI_SPILL_DIVISOR : 1);
     const bool is_full = txn->buf.len > 0 && txn->buf.len + len > size_max;
+
     int rc = txn->spill ? check_can_continue(session, table, err) : BASE_OK;
     *has_spilled = false;
     if (rc != BASE_OK || !(is_full || (!txn->spill && should_spill_early(session))))
         return rc;
+
     if (!txn->spill)
         rc = nodei_spill_begin(session, table, err);
     if (rc == BASE_OK)
@@ -237,6 +244,8 @@ int nodei_spill_if_needed(struct node_session *session, const struct model_table
     *has_spilled = rc == BASE_OK;
     if (rc == BASE_OK || rc == BASE_E_INTERRUPTED)
         return rc;
+
+    /* An early spill is optional, so the transaction continues in memory after its failure. */
     if (!is_full) {
         txn->stays_in_memory = true;
         base_err_clear(err);

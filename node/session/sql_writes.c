@@ -117,6 +117,7 @@ int node_write_rows(struct node_session *session, const struct model_table *tabl
     if (flags & NODE_WRITE_GIVEN_TIMESTAMP)
         session->txn.has_given_timestamps = session->txn.sets_writetime = true;
     session->txn.needs_empty_table |= (flags & NODE_WRITE_EMPTY_TABLE) != 0;
+
     if (session->txn.open && !(flags & NODE_WRITE_GIVEN_TIMESTAMP) && is_checked(session)) {
         struct nodei_target target;
         /* Under last-write-wins, the statement's own lookup of a new key was not recorded. */
@@ -129,6 +130,7 @@ int node_write_rows(struct node_session *session, const struct model_table *tabl
                    ? write_checked(session, table, spec, NULL, err)
                    : nodei_write(session, table, spec, NULL, err);
     }
+
     const bool may_need_guard =
         session->values || (flags & NODE_WRITE_NEW_ROW && !node_is_standalone(session->node));
     return BASE_UNLIKELY(may_need_guard) && !table->options.transactional

@@ -46,8 +46,10 @@ int nodei_write_with_views(struct node_session *session, const struct model_writ
     struct model_view_partition *partition;
     struct model_view_writer w = {
         .now_s = base_clock_wall_s(node->clock), .out = &group, .size_max = UPDATES_MAX};
+
     base_arena_init(&arena);
     base_buf_init(&group, GROUP_MAX);
+
     pthread_mutex_lock(&node->views_mutex);
     struct model_schema *schema = node_schema(node);
     int rc = base_buf_put_slice(&group, spec->mutations);
@@ -57,9 +59,11 @@ int nodei_write_with_views(struct node_session *session, const struct model_writ
         (void)base_err_explain(err, rc, "materialized views");
     for (; rc == BASE_OK && partition; partition = partition->next)
         rc = add_updates(session, partition, &arena, &w, err);
+
     if (rc == BASE_OK)
         rc = nodei_store_write(session, base_buf_view(&group), spec->mutation_count + w.count,
                                durable, err);
+
     model_schema_release(schema);
     pthread_mutex_unlock(&node->views_mutex);
     base_buf_fini(&group);
@@ -113,12 +117,14 @@ static int build_page(struct node_session *session, const struct model_schema *s
     struct model_source *source;
     struct model_read cmd = MODEL_READ_INIT;
     bool end = false;
+
     base_buf_init(&group, GROUP_MAX);
     cmd.table_id = view->view->table_id;
     struct model_view_writer w = {.table = model_schema_table_by_id(schema, cmd.table_id),
                                   .only = view,
                                   .now_s = base_clock_wall_s(node->clock),
                                   .out = &group};
+
     int rc = model_view_scan_prepare_read(scan, after, upto, &cmd);
     if (rc == BASE_OK)
         rc = nodei_read_stored(session, &cmd, true, &source, err);
@@ -126,11 +132,13 @@ static int build_page(struct node_session *session, const struct model_schema *s
         rc = model_view_scan_rows(scan, &w, source, PAGE_BYTES, &end, err);
         source->ops->close(source);
     }
+
     int64_t until = end || rc != BASE_OK ? upto : model_token_get(scan->pkey.data) - 1;
     if (rc == BASE_OK && until > after)
         rc = repl_view_progress_add(&p->found, after, until);
     p->found.done = end;
     p->found.rows = scan->rows;
+
     if (rc == BASE_OK)
         rc = repl_view_progress_put(&group, view->id, &p->found,
                                     node_table_timestamp(node, repl_views_table_id));
@@ -174,12 +182,14 @@ static int build_remaining(struct node_session *session, const struct model_sche
     BASE_TRY(read_progress(session, p, err));
     if (!repl_view_progress_find_unbuilt(&p->found, full_token_range, 1, &after, &upto))
         return BASE_OK;
+
     wait_for_earlier_writes(session->node, schema);
     p->found.done = false;
     session->write_epoch = schema->epoch;
     int rc = BASE_OK;
     while (rc == BASE_OK && !p->found.done)
         rc = build_page(session, schema, view, &scan, p, after, upto, err);
+
     /* The base table was truncated during the build. No old rows remain to be copied, and every
      * later write updates the view itself, so the view is complete. */
     if (rc == BASE_E_STALE) {
@@ -198,6 +208,7 @@ static int build_if_incomplete(struct node_session *session, const struct model_
     struct node *node = session->node;
     struct progress p = {.view_id = view->id};
     int64_t after, upto;
+
     int rc = read_progress(session, &p, err);
     if (rc == BASE_OK &&
         repl_view_progress_find_unbuilt(&p.found, full_token_range, 1, &after, &upto)) {
@@ -211,6 +222,7 @@ static int build_if_incomplete(struct node_session *session, const struct model_
         atomic_fetch_add(&node->view_builds, 1);
         pthread_mutex_unlock(&node->build_mutex);
     }
+
     repl_view_progress_fini(&p.found);
     return rc;
 }

@@ -199,6 +199,7 @@ static int send_buffer(struct node_session *session, struct base_slice mutations
                                      .local_serial = txn->is_local_serial,
                                      .logged = !node_session_is_batch_unlogged(session) &&
                                                txn->count > 1};
+
     const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
                                     : nodei_write_unguarded(session, &spec, err);
     if (rc != BASE_OK && txn->counts)
@@ -459,6 +460,8 @@ static int write_plain(struct node_session *session, const struct model_table *t
 {
     bool durable = false;
     struct nodei_txn *txn = &session->txn;
+
+    /* The check is repeated if the store changes owners during it. */
     int rc = nodei_check_consistency(spec->consistency, true, err);
     for (const struct node_backend *backend = NULL;
          rc == BASE_OK || (rc == BASE_E_CLOSED && backend != session->node->backend);) {
@@ -469,6 +472,7 @@ static int write_plain(struct node_session *session, const struct model_table *t
     }
     if (rc != BASE_OK)
         return nodei_reject_write(session, rc, err);
+
     session->needs_flush |= !durable;
     bool bypasses_buffer = !txn->open;
     if (!bypasses_buffer && node_session_is_batch_unlogged(session)) {
@@ -479,6 +483,7 @@ static int write_plain(struct node_session *session, const struct model_table *t
             BASE_TRY(nodei_txn_send_chunk(session, err));
         bypasses_buffer |= txn->was_raised; /* invariant 4 of checked_commit.c */
     }
+
     if (bypasses_buffer) {
         rc = nodei_begin_isolated_commit(session, false, err);
         session->order =
@@ -490,6 +495,7 @@ static int write_plain(struct node_session *session, const struct model_table *t
         session->order.flags = 0;
         return report_unlogged_failure(session, nodei_end_isolated_commit(session, rc), err);
     }
+
     rc = BASE_UNLIKELY(needs_stamping(session, table, spec))
              ? append_stamped(session, table, *spec, durable, err)
              : append_write(session, table, spec, durable, err);
@@ -672,16 +678,19 @@ void node_txn_rollback_to(struct node_session *session, int level)
     if (txn->savepoint_count ? txn->savepoints[txn->savepoint_count - 1].is_passed : txn->has_sent)
         nodei_abort_transaction(session, BASE_E_INVALID,
                                 "the rows of a large new table cannot be rolled back in part");
+
     if (txn->savepoint_count == 0) {
         discard_writes(session);
         return;
     }
+
     const struct nodei_savepoint *mark = &txn->savepoints[txn->savepoint_count - 1];
     BASE_ASSERT(mark->len <= txn->buf.len);
     if (txn->overlay && txn->overlay_upto > mark->len) {
         lsm_overlay_rollback(txn->overlay, mark->overlay_mark);
         txn->overlay_upto = mark->len;
     }
+
     nodei_truncate_written_tokens(session, mark->len);
     txn->buf.len = mark->len;
     txn->count = mark->count;
@@ -689,6 +698,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
         nodei_spill_rollback(session, mark->count);
         nodei_written_index_discard(session);
     }
+
     if (txn->given_count > txn->count - txn->spilled_count)
         txn->given_count = txn->count - txn->spilled_count;
     while (txn->guard_count && txn->guards[txn->guard_count - 1].offset >= mark->len)
@@ -766,8 +776,10 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
 {
     size_t next_mark = 0;
     BASE_ASSERT(!txn->first && txn->overlay_upto <= txn->buf.len); /* invariants 2 and 5 */
+
     while (next_mark < txn->savepoint_count && txn->savepoints[next_mark].len < txn->overlay_upto)
         next_mark++;
+
     while (txn->overlay_upto < txn->buf.len) {
         mark_overlay(txn, &next_mark);
         struct base_reader reader = {txn->buf.data + txn->overlay_upto,
@@ -780,6 +792,7 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
         BASE_TRY(lsm_overlay_apply(txn->overlay, base_slice(from, len), err));
         txn->overlay_upto += len;
     }
+
     mark_overlay(txn, &next_mark);
     return BASE_OK;
 }
@@ -813,13 +826,16 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
         return BASE_OK;
     if (node_session_is_batch_unlogged(session))
         return nodei_txn_send_chunk(session, err);
+
     if (cmd->pkey.len && !nodei_may_have_written(session, cmd->pkey))
         return BASE_OK;
     if (BASE_UNLIKELY(cmd->row_keys.len) && !session->node->foreign)
         return nodei_open_writes_by_key(session, cmd, out, err);
+
     if (copy_first_to_buffer(txn) != BASE_OK ||
         (!txn->overlay && !(txn->overlay = lsm_overlay_new())))
         return base_err_no_memory(err, "read the transaction's writes");
+
     bool is_needed = true;
     int rc = update_overlay(txn, err);
     /* A read that merges a source cannot use an index, so it gets none that would be empty. */
@@ -827,6 +843,7 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
         rc = find_writes(txn, cmd, &is_needed, err);
     if (rc == BASE_OK && is_needed)
         rc = open_writes(txn, cmd, out, err);
+
     if (rc == BASE_OK && *out && txn->read_shift_us &&
         model_overwrite_shift(out, txn->read_shift_us) != BASE_OK) {
         (*out)->ops->close(*out);

@@ -59,6 +59,8 @@ bool nodei_may_have_written(struct node_session *session, struct base_slice pkey
     const size_t mutation_count = session->txn.count;
     if (session->txn.spill)
         return true;
+
+    /* The set is brought up to date with the mutations that were buffered since the last call. */
     while (set->upto < buffer.len) {
         if (2 * set->count == set->cap && !grow(set, mutation_count))
             return true;
@@ -66,11 +68,13 @@ bool nodei_may_have_written(struct node_session *session, struct base_slice pkey
         struct model_mutation m;
         const bool is_decoded = model_mutation_decode(&in, &m);
         BASE_ASSERT(is_decoded); /* this process encoded it */
+
         uint64_t *slot = find_slot(set, get_entry(m.pkey));
         set->count += *slot == 0;
         *slot = get_entry(m.pkey);
         set->upto = (size_t)(in.p - buffer.data);
     }
+
     return set->count && *find_slot(set, get_entry(pkey)) != 0;
 }
 

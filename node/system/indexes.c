@@ -90,6 +90,7 @@ static void put_column_index(const struct listed_index *listed, const struct lsm
 {
     struct nodei_fill *fill = listed->fill;
     const unsigned analysis = listed->index->analysis;
+
     put_names(listed);
     if (analysis || listed->index->named_options)
         nodei_fill_printf(
@@ -101,6 +102,7 @@ static void put_column_index(const struct listed_index *listed, const struct lsm
         nodei_fill_text(fill, "analyzer", "DelimiterAnalyzer");
     else
         nodei_fill_text(fill, "analyzer", "NoOpAnalyzer");
+
     nodei_fill_bool(fill, "is_building", stats->is_building);
     nodei_fill_bool(fill, "is_queryable", stats->is_built);
     nodei_fill_bool(fill, "is_string", has_string_terms(listed));

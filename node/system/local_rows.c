@@ -122,6 +122,7 @@ static void put_own_addresses(struct nodei_fill *fill, int self)
     struct repl_peer_info info = {0};
     char host[64];
     uint16_t port;
+
     nodei_fill_inet(fill, "listen_address", resolve_localhost(s->listen_address));
     nodei_fill_int(fill, "listen_port", (int32_t)s->storage_port);
     if (self >= 0 &&
@@ -135,6 +136,7 @@ static void put_own_addresses(struct nodei_fill *fill, int self)
             resolve_localhost(s->broadcast_address[0] ? s->broadcast_address : s->listen_address));
         nodei_fill_int(fill, "broadcast_port", (int32_t)s->storage_port);
     }
+
     if (self >= 0)
         repl_peer_get(fill->repl, (size_t)self, &info);
     nodei_fill_inet(fill, "rpc_address", advertised_address(node));
@@ -146,6 +148,7 @@ static void fill_local(struct nodei_fill *fill)
 {
     const struct node *node = fill->node;
     int self = self_index(fill);
+
     nodei_fill_text(fill, "key", "local");
     nodei_fill_text(fill, "bootstrapped",
                     fill->repl && repl_stage(fill->repl) < REPL_MEMBER ? "IN_PROGRESS"
@@ -154,12 +157,14 @@ static void fill_local(struct nodei_fill *fill)
     nodei_fill_text(fill, "cql_version", NODEI_CQL_VERSION);
     nodei_fill_text(fill, "data_center", node_snitch_dc(&node->settings));
     nodei_fill_text(fill, "rack", node_snitch_rack(&node->settings));
+
     nodei_fill_text(fill, "native_protocol_version", NODEI_PROTOCOL_VERSION);
     nodei_fill_text(fill, "partitioner", NODEI_PARTITIONER);
     nodei_fill_text(fill, "release_version", NODEI_CASSANDRA_VERSION);
     nodei_fill_uuid(fill, "schema_version",
                     node_schema_version(nodei_cluster_name(fill),
                                         fill->repl ? repl_epoch(fill->repl) : fill->schema->epoch));
+
     if (!node->coordinator_only) {
         nodei_fill_uuid(fill, "host_id", node->identity.host_id);
         nodei_fill_int(fill, "gossip_generation",
@@ -306,19 +311,24 @@ static void put_estimates(struct nodei_fill *fill, const struct model_table *tab
     double owned_fraction = 1;
     if (!nodei_fill_may_select_partition(fill, table->keyspace))
         return;
+
     if (fill->repl && keyspace) {
         const struct ring_placement *placement = repl_placement(fill->repl, keyspace);
         owned_fraction =
             placement ? ring_placement_get_ownership(placement, fill->node->identity.host_id) : 0;
     }
+
+    /* The partitions are assumed to be spread evenly over the tokens that this node owns. */
     struct estimate e = {.type = type, .mean_bytes = stats->partition_size_mean};
     if (owned_fraction > 0)
         e.partitions_per_token =
             (double)stats->partition_estimate / (owned_fraction * 18446744073709551616.0);
+
     if (self < 0) {
         put_estimate(fill, table, &e, INT64_MIN, INT64_MIN);
         return;
     }
+
     const struct ring_state *ring = fill->ring;
     for (size_t i = 0; i < ring->ring_count; i++) {
         int64_t after = ring->ring[i ? i - 1 : ring->ring_count - 1].token,
@@ -354,11 +364,13 @@ static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table 
 {
     struct lsm_task tasks[LSM_TASKS_MAX];
     size_t count = lsm_table_get_tasks(stored, tasks);
+
     for (size_t i = 0; i < count; i++) {
         struct base_uuid id = table->id;
         /* The column is a timeuuid, so mark the id as a version 1 UUID. */
         id.b[6] = (uint8_t)(0x10 | (tasks[i].kind & 0x0F));
         id.b[8] = (uint8_t)(0x80 | (id.b[8] & 0x3F));
+
         nodei_fill_table_name(fill, table);
         nodei_fill_uuid(fill, "task_id", id);
         nodei_fill_double(fill, "completion_ratio",

@@ -105,6 +105,7 @@ static void put_table_options(struct nodei_fill *fill, const struct model_table_
         union model_table_option_ref at = model_table_option_get_ref(o, row);
         if (row->in_schema == MODEL_OPTION_UNLESS_DEFAULT && is_default(row, at))
             continue;
+
         switch (row->kind) {
         case MODEL_OPTION_I32:
             nodei_fill_int(fill, row->name, *at.i32);
@@ -126,6 +127,7 @@ static void put_table_options(struct nodei_fill *fill, const struct model_table_
             break;
         }
     }
+
     if (o->transactional) /* a table is never in migration between modes */
         nodei_fill_put(fill, "transactional_migration_from", BASE_SLICE_LIT("none"));
     /* Drivers still select these options of older Cassandra versions. */
@@ -139,8 +141,10 @@ static void put_tables(struct nodei_fill *fill, const struct model_keyspace *key
         const struct model_table *table = keyspace->tables[i];
         if (table->view)
             continue;
+
         nodei_fill_table_name(fill, table);
         nodei_fill_uuid(fill, "id", table->id);
+
         /* Without "compound", drivers assume COMPACT STORAGE and hide columns. */
         if (!table->options.compact || table->clustering_count > 1)
             nodei_fill_add_element(fill, BASE_SLICE_LIT("compound"));
@@ -149,6 +153,7 @@ static void put_tables(struct nodei_fill *fill, const struct model_keyspace *key
         if (table->options.compact && table->clustering_count)
             nodei_fill_add_element(fill, BASE_SLICE_LIT("dense"));
         nodei_fill_collection(fill, "flags");
+
         put_table_options(fill, &table->options);
         nodei_fill_finish_row(fill);
     }
@@ -200,6 +205,7 @@ static void put_column(struct nodei_fill *fill, const struct model_table *table,
         [MODEL_COLUMN_REGULAR] = "regular",
     };
     const bool is_key = model_column_is_key(column);
+
     nodei_fill_table_name(fill, table);
     nodei_fill_put(fill, "column_name", column->name);
     nodei_fill_text(fill, "clustering_order",
@@ -294,6 +300,7 @@ static void put_dropped_columns(struct nodei_fill *fill, const struct model_keys
                         table->dropped[m].id > dropped->id;
             if (later)
                 continue;
+
             nodei_fill_table_name(fill, table);
             nodei_fill_put(fill, "column_name", dropped->name);
             nodei_fill_bigint(fill, "dropped_time", dropped->dropped_us / 1000);
@@ -371,9 +378,11 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
         const struct model_table *table = keyspace->tables[i];
         for (size_t k = 0; k < table->index_count; k++) {
             const struct model_index *index = &table->indexes[k];
+
             nodei_fill_table_name(fill, table);
             nodei_fill_put(fill, "index_name", index->name);
             nodei_fill_text(fill, "kind", index->index_class.len ? "CUSTOM" : "COMPOSITES");
+
             if (index->index_class.len) {
                 add_index_options(fill, index, "", "class_name"); /* a map is sorted by key */
                 nodei_fill_add_element(fill, BASE_SLICE_LIT("class_name"));
@@ -385,6 +394,7 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
                 nodei_fill_add_element(fill, BASE_SLICE_LIT("similarity_function"));
                 nodei_fill_add_element(fill, model_index_spell_metric(index, metric));
             }
+
             add_target_option(fill, table, index);
             add_index_options(fill, index, "target", "\xff");
             nodei_fill_collection(fill, "options");

@@ -84,6 +84,7 @@ static int add_table(struct model_schema **schema, const struct nodei_system_tab
              "comment = '%s' AND gc_grace_seconds = %d AND memtable_flush_period_in_ms = %d",
              def->comment, strcmp(def->keyspace, "system_schema") == 0 ? 7 * 86400 : 0,
              is_virtual_keyspace(base_slice_str(def->keyspace)) ? 0 : 3600000);
+
     const struct cql_context context = {
         .schema = *schema, .new_id = make_name_uuid(name, strlen(name)), .internal = true};
     base_arena_init(&arena);
@@ -191,9 +192,11 @@ static void for_each_table(struct nodei_fill *fill, const struct nodei_system_ta
     fill->rc = node_session_internal_new(fill->node, &session, fill->err);
     if (fill->rc != BASE_OK)
         return;
+
     /* Tables that are in the schema now stay in the store until node_leave_store(). */
     node_enter_store(session);
     struct model_schema *schema = node_schema(fill->node);
+
     for (size_t i = 0; i < schema->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(fill->node->store, schema->tables_by_id[i]->id);
         struct lsm_table_stats stats;
@@ -206,6 +209,7 @@ static void for_each_table(struct nodei_fill *fill, const struct nodei_system_ta
         lsm_table_get_stats(stored, &stats);
         def->put_stats(fill, schema->tables_by_id[i], &stats);
     }
+
     model_schema_release(schema);
     node_leave_store(session);
     node_session_internal_free(session);
@@ -222,6 +226,7 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct model_t
             err, BASE_E_INVALID,
             "system_views describes one node, and a connection over http:// belongs to none; query "
             "the node over cassandra:// or with `ringlet shell`");
+
     struct model_schema *schema =
         repl ? model_schema_acquire(repl_schema(repl)) : node_schema(node);
     struct nodei_fill fill = {
@@ -232,6 +237,7 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct model_t
         .table = table,
         .cmd = cmd,
     };
+
     struct model_source *rows = NULL;
     int rc = nodei_fill_begin(&fill, err);
     if (rc == BASE_OK && def->fill)
@@ -241,6 +247,7 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct model_t
     else if (rc == BASE_OK && (def->put_stats || def->put_stored))
         for_each_table(&fill, def);
     rc = fill.rc;
+
     if (rc == BASE_OK)
         rc = lsm_overlay_read(fill.overlay, cmd, &rows, err);
     if (rc == BASE_OK) {
@@ -248,6 +255,7 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct model_t
                                                     .purge.now_s = cmd->now_s};
         rc = model_merge_open(&rows, 1, &options, out, err);
     }
+
     nodei_fill_fini(&fill);
     model_schema_release(schema);
     return rc;

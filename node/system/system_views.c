@@ -69,6 +69,7 @@ static void fill_snapshots(struct nodei_fill *fill)
     struct node_backups *b = fill->node->backups;
     if (!b)
         return;
+
     pthread_mutex_lock(&b->list_mutex);
     for (size_t i = 0; i < b->snapshots.count; i++) {
         const struct node_table_snapshot *s = &b->snapshots.items[i];
@@ -175,6 +176,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
         nodei_fill_discard_row(fill);
         return;
     }
+
     nodei_fill_int(fill, "generation", (int32_t)info->generation);
     nodei_fill_int(fill, "heartbeat", (int32_t)info->version);
     put_text_state(fill, "status", info->version, status);
@@ -182,12 +184,14 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
     put_state(fill, "dc", info->version, m->dc);
     put_state(fill, "rack", info->version, m->rack);
     put_state(fill, "internal_address_and_port", info->version, m->address);
+
     snprintf(text, sizeof text, "%llu", (unsigned long long)info->load_bytes);
     put_text_state(fill, "load", info->version, text);
     base_uuid_print(m->host_id, id);
     put_text_state(fill, "host_id", info->version, id);
     base_uuid_print(node_schema_version(nodei_cluster_name(fill), info->epoch), id);
     put_text_state(fill, "schema", info->version, id);
+
     put_text_state(fill, "rpc_ready", info->version, info->native.address_len ? "true" : "false");
     if (info->native.release[0])
         put_text_state(fill, "release_version", info->version, info->native.release);
@@ -199,6 +203,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
                  text, info->native.port);
         put_text_state(fill, "native_address_and_port", info->version, endpoint);
     }
+
     nodei_fill_int(fill, "tokens_version", (int32_t)info->version);
     nodei_fill_finish_row(fill);
 }
@@ -223,10 +228,12 @@ static int put_outbound(void *ctx, const struct net_internode_peer_stats *peer)
         completed += peer->lane_completed[i];
         dropped += peer->lane_dropped[i];
     }
+
     if (member < 0 || !put_address(fill, base_slice_str(peer->address))) {
         nodei_fill_discard_row(fill);
         return fill->rc;
     }
+
     nodei_fill_put(fill, "dc", fill->ring->members[member].dc);
     nodei_fill_put(fill, "rack", fill->ring->members[member].rack);
     nodei_fill_count(fill, "pending_count", queued);
@@ -256,17 +263,20 @@ static void put_client(void *ctx, const struct node_native_client *client)
     struct nodei_fill *fill = ctx;
     if (!nodei_fill_inet(fill, "address", client->address))
         return;
+
     nodei_fill_int(fill, "port", client->port);
     nodei_fill_text(fill, "hostname", client->address);
     nodei_fill_text(fill, "username", client->username);
     nodei_fill_text(fill, "connection_stage", client->stage);
     nodei_fill_int(fill, "protocol_version", client->protocol_version);
+
     if (client->driver_name[0])
         nodei_fill_text(fill, "driver_name", client->driver_name);
     if (client->driver_version[0])
         nodei_fill_text(fill, "driver_version", client->driver_version);
     if (client->keyspace[0])
         nodei_fill_text(fill, "keyspace_name", client->keyspace);
+
     nodei_fill_count(fill, "request_count", client->request_count);
     nodei_fill_bool(fill, "ssl_enabled", client->tls);
     nodei_fill_finish_row(fill);
