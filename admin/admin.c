@@ -132,6 +132,7 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
     struct base_json_writer w;
     base_json_writer_init(&w, json);
     base_json_open_array(&w, NULL);
+
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < admini_command_count; i++) {
         const struct admini_command *command = &admini_commands[i];
@@ -147,6 +148,7 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
         base_json_close_object(&w);
     }
     base_json_close_array(&w);
+
     if (rc == BASE_OK)
         rc = base_json_finish(&w);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
@@ -186,6 +188,7 @@ static int run_command(struct admini_call *call, const struct admini_command *co
     base_json_writer_init(&call->json, json);
     if (!(command->flags & WRITES_ROOT))
         base_json_open_object(&call->json, NULL);
+
     if (command->flags & USES_TABLES)
         node_enter_store(call->session);
     call->schema = node_schema(call->node);
@@ -194,6 +197,7 @@ static int run_command(struct admini_call *call, const struct admini_command *co
         node_leave_store(call->session);
     model_schema_release(call->schema);
     admini_snapshot_close(&call->cluster);
+
     base_arena_fini(&call->arena);
     if (rc == BASE_OK) {
         if (!(command->flags & WRITES_ROOT))
@@ -231,6 +235,7 @@ static int run_locally(struct node *node, const struct node_session *caller, con
         BASE_TRY(admin_refuse_cassandra_option(command, args[i], err));
     BASE_TRY(admin_check_usage(command, arg_count, err));
     const struct admini_command *entry = find_command(command);
+
     if (node->is_secondary && (entry->flags & (CHANGES_STATE | RUNS_READ_ONLY)) == CHANGES_STATE)
         return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
                             command);
@@ -239,6 +244,7 @@ static int run_locally(struct node *node, const struct node_session *caller, con
             err, BASE_E_INVALID,
             "cannot run %s: this connection stores no data; run it on a node: %s %s", command,
             node->foreign ? "nodetool" : "ringlet --host HOST", command);
+
     struct admini_call call = {
         .node = node, .caller = caller, .args = args, .arg_count = arg_count, .err = err};
     /* The session holds no reference to the node. The HTTP API also runs commands while the node is
@@ -247,6 +253,7 @@ static int run_locally(struct node *node, const struct node_session *caller, con
     int rc = node_begin_request(call.session, err);
     if (rc == BASE_OK)
         rc = run_command(&call, entry, json);
+
     node_session_free(call.session);
     return rc == BASE_OK ? BASE_OK : prefix_error(command, rc, err);
 }

@@ -25,8 +25,10 @@ int admini_checkpoint(struct admini_call *call)
     const char *step = call->args[first], *id = call->args[first + 1];
     const char *flag = call->arg_count > 2 ? call->args[first ? 0 : 2] : NULL;
     uint64_t epoch = 0;
+
     if (strcmp(step, "write") == 0 && !flag)
         return backup_checkpoint_write(call->node, id, &call->json, call->err);
+
     const bool begins = strcmp(step, "begin") == 0;
     if (begins && (!flag || strcmp(flag, "--hold") == 0))
         BASE_TRY(backup_checkpoint_begin(call->node, id, flag != NULL, &epoch, call->err));
@@ -41,6 +43,7 @@ int admini_checkpoint(struct admini_call *call)
     else
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "unknown step or flag; see `ringlet help checkpoint`");
+
     base_json_open_object(&call->json, NULL);
     admini_put_str(call, "checkpoint", id);
     if (begins)

@@ -69,10 +69,12 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     struct ring_state *ring = repl_ring(repl);
     if (!allocate_members(snapshot, ring->member_count))
         return;
+
     snapshot->ring = ring_state_acquire(ring);
     copy_members(snapshot, ring, snapshot_task->self);
     for (size_t i = 0; i < ring->member_count; i++)
         repl_peer_get(repl, i, &snapshot->members[i].info);
+
     snapshot->epoch = repl_epoch(repl);
     snapshot->version = repl_version(repl);
     snapshot->stage = repl_stage(repl);
@@ -80,6 +82,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     repl_get_degraded(repl, &snapshot->degraded);
     snapshot->hints_enabled = repl_hints_enabled(repl);
     snapshot->hints_paused = repl_hints_paused(repl);
+
     snapshot->stats = *repl_get_stats(repl);
     net_internode_get_stats(node_internode(snapshot_task->node), &snapshot->internode);
     repl_streaming_get(repl, &snapshot->streaming);
@@ -93,9 +96,11 @@ static void fill_standalone_snapshot(struct node *node, struct admini_snapshot *
     snapshot->stage = REPL_MEMBER;
     if (!node->coordinator_only)
         lsm_report_degraded(node->store, &snapshot->degraded);
+
     snapshot->epoch = node_schema_epoch(node);
     snapshot->version = node_versions().greatest;
     node_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
+
     snapshot->members[0] = (struct admini_member){
         .host_id = node->identity.host_id,
         .address = base_slice_str(snapshot->own_address),
@@ -122,6 +127,7 @@ static int compare_naturally(struct base_slice a, struct base_slice b)
             x = x * 10 + (uint64_t)(a.data[i] - '0');
         for (; k < b.len && k - from_k < 18 && b.data[k] >= '0' && b.data[k] <= '9'; k++)
             y = y * 10 + (uint64_t)(b.data[k] - '0');
+
         if (i == from_i || k == from_k) { /* at least one side is not a number */
             x = a.data[from_i];
             y = b.data[from_k];
@@ -158,6 +164,7 @@ int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, st
     struct snapshot_task snapshot_task = {.snapshot = snapshot, .node = node};
     if (!node->coordinator_only)
         snapshot_task.self = node->identity.host_id;
+
     if (snapshot->clustered) {
         BASE_TRY(node_run_on_loop(node, copy_cluster_state, &snapshot_task, err));
         if (!snapshot->ring)
@@ -167,11 +174,13 @@ int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, st
     } else {
         return base_err_no_memory(err, NULL);
     }
+
     sort_members(snapshot);
     for (size_t i = 0; i < snapshot->member_count; i++) {
         struct lsm_stats stats;
         const uint64_t since_ns = snapshot->members[i].info.down_since_ns;
         snapshot->members[i].down_ns = since_ns && now_ns > since_ns ? now_ns - since_ns : 0;
+
         if (node->coordinator_only || !snapshot->members[i].self)
             continue;
         snapshot->members[i].info.epoch = snapshot->epoch;
@@ -213,6 +222,7 @@ static const struct model_options *common_replication(const struct model_schema 
     *kind = OWNS_EFFECTIVE;
     if (keyspace)
         return &keyspace->replication;
+
     const struct model_options *common = NULL;
     for (size_t i = 0; i < schema->keyspace_count; i++) {
         const struct model_options *own = &schema->keyspaces[i].replication;
@@ -225,6 +235,7 @@ static const struct model_options *common_replication(const struct model_schema 
         }
         common = own;
     }
+
     if (!common)
         *kind = OWNS_TOKENS;
     return common;
@@ -262,6 +273,7 @@ static void put_messaging_versions(struct admini_call *call)
     char text[512];
     admini_put_u64(call, "messages_version", call->cluster.version);
     base_json_open_object(&call->json, "messages_versions");
+
     for (unsigned version = call->cluster.version; version <= UINT8_MAX; version++) {
         bool first = true;
         for (size_t i = 0; i < call->cluster.member_count; i++) {
@@ -278,6 +290,7 @@ static void put_messaging_versions(struct admini_call *call)
             base_json_close_array(&call->json);
     }
     base_json_close_object(&call->json);
+
     base_json_open_array(&call->json, "features_waiting");
     for (size_t i = 0; call->cluster.ring && i < REPL_FEATURE_COUNT; i++) {
         const struct repl_feature_info *feature = &repl_features[i];
@@ -305,6 +318,7 @@ static void put_degraded(struct admini_call *call, const struct admini_member *m
                                                  : 0;
     if (!states)
         return;
+
     base_json_open_array(&call->json, "degraded");
     for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
         const struct base_degraded_info *info = &base_degraded_states[state];
@@ -326,6 +340,7 @@ static void put_member(struct admini_call *call, const struct admini_member *mem
 {
     const char *state = member->joining ? "Joining" : member->leaving ? "Leaving" : "Normal";
     const char code[] = {member->info.alive ? 'U' : 'D', state[0], 0};
+
     base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "datacenter", member->dc);
     admini_put_slice(call, "rack", member->rack);
@@ -333,6 +348,7 @@ static void put_member(struct admini_call *call, const struct admini_member *mem
     admini_put_str(call, "code", code);
     admini_put_str(call, "status", member->info.alive ? "Up" : "Down");
     admini_put_str(call, "state", state);
+
     admini_put_u64(call, "load_bytes", member->info.load_bytes);
     admini_put_u64(call, "tokens", member->token_count);
     admini_put_double(call, "owns", owns); /* NaN is written as null */
@@ -340,6 +356,7 @@ static void put_member(struct admini_call *call, const struct admini_member *mem
     admini_put_u64(call, "epoch", member->info.epoch);
     admini_put_bool(call, "voter", member->voter);
     admini_put_u64(call, "messages_version", member->version);
+
     put_clock_offset(call, member);
     put_degraded(call, member);
     admini_put_bool(call, "left_out", member->excluded);
@@ -372,6 +389,7 @@ static int put_members(struct admini_call *call)
         [OWNS_TOKENS] = "tokens", [OWNS_EFFECTIVE] = "effective", [OWNS_UNKNOWN] = "unknown"};
     const struct model_keyspace *keyspace = NULL;
     enum ownership kind;
+
     if (call->arg_count && !(keyspace = admini_find_keyspace(call, base_slice_str(call->args[0]))))
         return BASE_E_NOTFOUND;
     const struct model_options *replication = common_replication(call->schema, keyspace, &kind);
@@ -380,11 +398,13 @@ static int put_members(struct admini_call *call)
         BASE_TRY(ring_placement_new(call->cluster.ring,
                                     keyspace ? keyspace->name : (struct base_slice){0}, replication,
                                     call->cluster.members[0].host_id, &placement, call->err));
+
     admini_put_slice(call, "cluster_name", cluster_name(call));
     admini_put_u64(call, "epoch", call->cluster.epoch);
     if (keyspace)
         admini_put_slice(call, "keyspace", keyspace->name);
     admini_put_str(call, "ownership", kinds[kind]);
+
     base_json_open_array(&call->json, "nodes");
     for (size_t i = 0; i < call->cluster.member_count; i++) {
         const double owns =
@@ -392,6 +412,7 @@ static int put_members(struct admini_call *call)
         put_member(call, &call->cluster.members[i], kind == OWNS_UNKNOWN ? (double)NAN : owns);
     }
     base_json_close_array(&call->json);
+
     ring_placement_release(placement);
     return BASE_OK;
 }
@@ -426,20 +447,24 @@ static int put_warnings(struct admini_call *call)
     struct base_buf text;
     if (!topology.dcs)
         return base_err_no_memory(call->err, NULL);
+
     for (size_t i = 0; i < call->cluster.member_count; i++)
         if (!call->cluster.members[i].leaving)
             backup_topology_add(&topology, call->cluster.members[i].dc, false);
+
     base_buf_init_in_arena(&text, &call->arena, SIZE_MAX / 2);
     base_json_open_array(&call->json, "warnings");
     for (size_t i = 0; i < call->schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[i];
         if (call->arg_count && !base_slice_equal(keyspace->name, base_slice_str(call->args[0])))
             continue;
+
         base_buf_reset(&text);
         if (backup_replication_put_warning(keyspace, &topology, &text) != BASE_OK)
             return base_err_no_memory(call->err, NULL);
         if (!text.len)
             continue;
+
         base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "keyspace", keyspace->name);
         admini_put_slice(call, "message", base_buf_view(&text));
@@ -506,6 +531,7 @@ static void put_schema_versions(struct admini_call *call)
         down += !m->info.alive;
         if (!first)
             continue;
+
         admini_format_schema_version(call, m->info.epoch, text);
         /* Epoch 0 means that the member has not reported its epoch yet. A coordinator-only node
          * never receives these reports. */
@@ -513,6 +539,7 @@ static void put_schema_versions(struct admini_call *call)
                       call->cluster.clustered && m->info.epoch == 0 ? "UNKNOWN" : text);
         put_addresses_at_epoch(call, m->info.epoch, true);
     }
+
     if (down) {
         base_json_key(&call->json, "UNREACHABLE");
         put_addresses_at_epoch(call, 0, false);
@@ -560,11 +587,13 @@ int admini_describecluster(struct admini_call *call)
 {
     uint64_t live = 0, joining = 0, leaving = 0;
     BASE_TRY(admini_read_cluster(call));
+
     for (size_t i = 0; i < call->cluster.member_count; i++) {
         live += call->cluster.members[i].info.alive;
         joining += call->cluster.members[i].joining;
         leaving += call->cluster.members[i].leaving;
     }
+
     admini_put_slice(call, "name", cluster_name(call));
     admini_put_str(call, "snitch",
                    node_snitch_class(&call->node->settings) + strlen(NODE_SNITCH_PACKAGE));
@@ -573,10 +602,12 @@ int admini_describecluster(struct admini_call *call)
     admini_put_u64(call, "epoch", call->cluster.epoch);
     put_messaging_versions(call);
     put_schema_versions(call);
+
     admini_put_u64(call, "live", live);
     admini_put_u64(call, "joining", joining);
     admini_put_u64(call, "leaving", leaving);
     admini_put_u64(call, "unreachable", call->cluster.member_count - live);
+
     put_datacenters(call);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     put_keyspaces(call);
@@ -589,6 +620,7 @@ int admini_gossipinfo(struct admini_call *call)
 {
     char text[37];
     BASE_TRY(admini_read_cluster(call));
+
     base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < call->cluster.member_count; i++) {
         const struct admini_member *m = &call->cluster.members[i];
@@ -597,6 +629,7 @@ int admini_gossipinfo(struct admini_call *call)
         admini_put_u64(call, "generation", m->info.generation);
         admini_put_u64(call, "heartbeat", m->info.version);
         admini_put_str(call, "status", m->joining ? "JOINING" : m->leaving ? "LEAVING" : "NORMAL");
+
         admini_put_bool(call, "alive", m->info.alive);
         admini_put_double(call, "phi", m->info.phi);
         admini_put_u64(call, "down_seconds", m->down_ns / 1000000000);
@@ -604,10 +637,12 @@ int admini_gossipinfo(struct admini_call *call)
         admini_put_u64(call, "epoch", m->info.epoch);
         admini_format_schema_version(call, m->info.epoch, text);
         admini_put_str(call, "schema", text);
+
         admini_put_slice(call, "datacenter", m->dc);
         admini_put_slice(call, "rack", m->rack);
         admini_put_uuid(call, "host_id", m->host_id);
         admini_put_u64(call, "tokens", m->token_count);
+
         admini_put_double(call, "latency_ms", m->info.latency_ms);
         admini_put_u64(call, "messages_version", m->version);
         put_clock_offset(call, m);
@@ -615,6 +650,7 @@ int admini_gossipinfo(struct admini_call *call)
         admini_put_u64(call, "hints_bytes", m->info.hints_bytes);
         base_json_close_object(&call->json);
     }
+
     base_json_close_array(&call->json);
     return BASE_OK;
 }
@@ -674,6 +710,8 @@ static int compute_token_of_args(struct admini_call *call, const struct model_ta
     if (table->partition_key_count > KEY_PARTS_MAX || count > KEY_PARTS_MAX)
         return base_err_set(call->err, BASE_E_LIMIT, "partition key has more than %d columns",
                             KEY_PARTS_MAX);
+
+    /* A composite key is given as one argument per column, or as one argument with colons. */
     memcpy(parts, call->args + 2, count * sizeof parts[0]);
     if (count == 1 && table->partition_key_count > 1) {
         char *text = base_arena_strdup(&call->arena, base_slice_str(parts[0]));
@@ -681,12 +719,14 @@ static int compute_token_of_args(struct admini_call *call, const struct model_ta
             return base_err_no_memory(call->err, NULL);
         count = split_key(text, parts);
     }
+
     if (count != table->partition_key_count)
         return base_err_set(
             call->err, BASE_E_INVALID,
             "the partition key of %.*s.%.*s has %zu column%s, not %zu (a:b, or one argument each)",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
             table->partition_key_count, table->partition_key_count == 1 ? "" : "s", count);
+
     BASE_TRY(serialize_key(call, table, parts, &pk));
     *token = model_token(base_buf_view(&pk));
     return BASE_OK;
@@ -701,6 +741,7 @@ static int put_endpoints(const struct admini_snapshot *snapshot,
     if (snapshot->ring && snapshot->member_count)
         BASE_TRY(ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
                                     snapshot->members[0].host_id, &placement, err));
+
     base_json_open_array(json, NULL);
     if (placement) {
         const struct ring_range *range = ring_placement_find(placement, token);
@@ -750,6 +791,7 @@ int admin_endpoints(struct node *node, const struct model_schema *schema,
         return base_err_set(
             err, BASE_E_INVALID,
             "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
+
     base_json_writer_init(&writer, json);
     int rc = admini_snapshot_open(node, &snapshot, err);
     if (rc == BASE_OK)

@@ -56,15 +56,19 @@ struct admini_loss admini_estimate_loss(struct ring_state *ring,
         ring_placement_new(ring, keyspace->name, &keyspace->replication, no_host, &placement,
                            NULL) != BASE_OK)
         return loss;
+
     for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
         unsigned lost_replicas = 0, replica_count = range->read.count;
         for (unsigned k = 0; k < replica_count; k++)
             lost_replicas += admini_hosts_contain(lost, lost_count,
                                                   ring->members[range->read.members[k]].host_id);
+
+        /* A range is lost if all of its replicas are. */
         if (replica_count && lost_replicas == replica_count)
             loss.share += ((double)range->upto - (double)after) / 18446744073709551616.0;
         after = range->upto;
+
         if (lost_replicas == replica_count)
             continue;
         loss.one |= lost_replicas >= 1;
@@ -73,6 +77,7 @@ struct admini_loss admini_estimate_loss(struct ring_state *ring,
         loss.quorum |= lost_replicas >= replica_count / 2 + 1;
         loss.local_quorum |= loses_local_quorum(ring, &range->read, lost, lost_count);
     }
+
     ring_placement_release(placement);
     return loss;
 }

@@ -100,6 +100,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
                                  "invalid response: block_cache or commitlog is missing");
         return;
     }
+
     admini_put_members(l, json, "ID                     : {id}\n");
     admini_put(l, "%-23s: %s\n", "Gossip active",
                admini_is_true(json, "gossip_active") ? "true" : "false");
@@ -116,6 +117,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
                        "Rack                   : {rack}\n"
                        "Schema epoch           : {schema_epoch}\n"
                        "Tables                 : {tables:#} ({sstables:#} SSTable{sstables:s})\n");
+
     show_caches(l, json);
     admini_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
@@ -127,6 +129,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
         l, log,
         "Commit Log             : {size_bytes:size} in {segments:#} segment{segments:s}, "
         "{records:#} record{records:s}, {syncs:#} sync{syncs:s}\n");
+
     show_last_backup(l, json);
     if (admini_is_true(json, "disk_full"))
         admini_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
@@ -135,6 +138,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
         admini_put(l,
                    "%-23s: STOPPED after a failed write; see the log, fix the disk and restart\n",
                    "Writes");
+
     const struct base_slice tokens = base_json_member(json, "tokens");
     if (!tokens.len)
         return;
@@ -234,32 +238,39 @@ int admini_info(struct admini_call *call)
         return base_err_set(call->err, BASE_E_SYNTAX, "usage: info [-T]");
     if (call->arg_count)
         BASE_TRY(put_tokens(call));
+
     lsm_get_stats(node->store, &s);
     admini_put_uuid(call, "id", node->identity.host_id);
     admini_put_str(call, "cluster_name", node->identity.cluster_name);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_str(call, "data_directory", node->dir);
     admini_put_u64(call, "process_id", (uint64_t)getpid());
+
     admini_put_u64(call, "load_bytes", s.disk_bytes);
     admini_put_u64(call, "generation", atomic_load(&node->shared_state->generation));
     admini_put_u64(call, "uptime_seconds",
                    (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
     admini_put_u64(call, "resident_bytes", resident_bytes());
     admini_put_u64(call, "memtable_bytes", s.memtable_bytes);
+
     admini_put_bool(call, "gossip_active", node_is_clustered(node));
     admini_put_str(call, "data_center", node_snitch_dc(&node->settings));
     admini_put_str(call, "rack", node_snitch_rack(&node->settings));
+
     admini_put_u64(call, "schema_epoch", call->schema->epoch);
     admini_put_u64(call, "tables", call->schema->table_count);
     admini_put_u64(call, "sstables", s.sstable_count);
     admini_put_u64(call, "flushes", s.flushes);
     admini_put_u64(call, "compactions", s.compactions);
+
     put_last_backup(call);
     base_json_bool(&call->json, "writes_stopped", s.stopped);
     base_json_bool(&call->json, "disk_full", s.disk_full);
+
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++)
         put_cache(call, which);
     put_store_stats(call, &s);
+
     base_json_open_object(&call->json, "options");
     int rc = node_settings_each(&node->settings, put_option, call);
     base_json_close_object(&call->json);

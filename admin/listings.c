@@ -31,6 +31,7 @@ static void put_ranges(struct admini_call *call, const struct ring_placement *pl
 {
     const struct ring_range *ranges = placement->ranges;
     size_t count = placement->range_count;
+
     /* A placement cuts the range that wraps around the ring in two. They are shown as one, unless
      * their replicas differ. */
     const struct ring_set first = ranges[0].read, last = ranges[count - 1].read;
@@ -38,6 +39,7 @@ static void put_ranges(struct admini_call *call, const struct ring_placement *pl
     for (size_t i = 0; wraps && i < first.count; i++)
         wraps = first.members[i] == last.members[i];
     count -= wraps;
+
     base_json_open_array(&call->json, "ranges");
     for (size_t i = 0; i < count; i++) {
         base_json_open_object(&call->json, NULL);
@@ -152,6 +154,7 @@ static void add_client(void *ctx, const struct node_native_client *client)
     count_connection(list, client->username);
     if (!list->lists_all)
         return;
+
     snprintf(address, sizeof address, strchr(client->address, ':') ? "[%s]:%u" : "%s:%u",
              client->address, client->port);
     base_json_open_object(&call->json, NULL);
@@ -180,12 +183,14 @@ int admini_clientstats(struct admini_call *call)
     struct client_list list = {.call = call, .lists_all = call->arg_count > 0};
     if (list.lists_all && strcmp(call->args[0], "--all") != 0)
         return base_err_set(call->err, BASE_E_SYNTAX, "usage: clientstats [--all]");
+
     if (list.lists_all)
         base_json_open_array(&call->json, "clients");
     if (node_is_clustered(call->node))
         BASE_TRY(node_run_on_loop(call->node, list_clients, &list, call->err));
     if (list.lists_all)
         base_json_close_array(&call->json);
+
     admini_put_u64(call, "connections", list.count);
     base_json_open_array(&call->json, "users");
     for (const struct user *user = list.users; user; user = user->next) {
@@ -232,11 +237,13 @@ int admini_compactionhistory(struct admini_call *call)
 {
     struct lsm_compaction_record records[LSM_HISTORY_MAX];
     const size_t count = lsm_get_compaction_history(call->node->store, records);
+
     base_json_open_array(&call->json, "CompactionHistory");
     for (const struct lsm_compaction_record *r = records; r < records + count; r++) {
         const struct model_table *table = model_schema_table_by_id(call->schema, r->table_id);
         if (!table)
             continue;
+
         base_json_open_object(&call->json, NULL);
         admini_put_uuid(call, "id", r->id);
         admini_put_slice(call, "keyspace_name", table->keyspace);

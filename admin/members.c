@@ -63,6 +63,7 @@ static int check_enough_replicas(struct admini_call *call, const struct ring_mem
         const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
         if (is_loss_tolerated(keyspace))
             continue;
+
         bool simple = base_slice_equal(model_options_get(&keyspace->replication, "class"),
                                        BASE_SLICE_LIT("SimpleStrategy"));
         unsigned remaining = 0, rf = get_replication_factor(&call->cluster, keyspace, leaving->dc);
@@ -71,6 +72,7 @@ static int check_enough_replicas(struct admini_call *call, const struct ring_mem
             remaining +=
                 m != leaving && m->token_count && (simple || base_slice_equal(m->dc, leaving->dc));
         }
+
         if (remaining < rf && !(keyspace->grows && remaining > 0))
             return base_err_set(
                 call->err, BASE_E_INVALID,

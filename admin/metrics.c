@@ -97,6 +97,7 @@ static void put_samples(struct admini_metrics *sink, const struct table_sample *
          offsetof(struct lsm_table_stats, compactions_pending)},
         {"ringlet_table_compacted_bytes_total", offsetof(struct lsm_table_stats, compacted_bytes)},
     };
+
     for (size_t m = 0; m < BASE_COUNT(metrics); m++) {
         for (size_t i = 0; i < count; i++) {
             uint64_t value;
@@ -109,10 +110,12 @@ static void put_samples(struct admini_metrics *sink, const struct table_sample *
 static void put_tables(struct admini_metrics *sink, struct node *node, struct node_session *session)
 {
     size_t count = 0, sampled = 0;
+
     node_enter_store(session);
     struct model_schema *schema = node_schema(node);
     for (size_t k = 0; k < schema->keyspace_count; k++)
         count += schema->keyspaces[k].table_count;
+
     struct table_sample *samples = calloc(count + 1, sizeof *samples);
     for (size_t k = 0; samples && k < schema->keyspace_count; k++)
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++) {
@@ -123,6 +126,7 @@ static void put_tables(struct admini_metrics *sink, struct node *node, struct no
         }
     model_schema_release(schema);
     node_leave_store(session);
+
     if (samples)
         put_samples(sink, samples, sampled);
     else if (sink->rc == 0)
@@ -140,6 +144,7 @@ static void put_caches(struct admini_metrics *sink, struct node *node, const str
     struct lsm_cache_stats c[LSM_CACHE_COUNT];
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++)
         lsm_cache_get_stats(node->store, which, &c[which]);
+
     put_u64(sink, "ringlet_block_cache_bytes", "", s->cache_bytes);
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++)
         put_u64(sink, "ringlet_cache_bytes", labels[i], c[i].size_bytes);
@@ -149,6 +154,7 @@ static void put_caches(struct admini_metrics *sink, struct node *node, const str
     put_u64(sink, "ringlet_block_cache_entries", "", s->cache_entries);
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++)
         put_u64(sink, "ringlet_cache_entries", labels[i], c[i].entries);
+
     put_u64(sink, "ringlet_block_cache_hits_total", "", s->cache_hits);
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++)
         put_u64(sink, "ringlet_cache_hits_total", labels[i], c[i].hits);
@@ -165,8 +171,10 @@ static void put_store(struct admini_metrics *sink, struct node *node)
     put_u64(sink, "ringlet_commitlog_segments", "", s.commitlog_segments);
     put_u64(sink, "ringlet_commitlog_syncs_total", "", s.commitlog_syncs);
     put_u64(sink, "ringlet_commitlog_records_total", "", s.commitlog_records);
+
     put_u64(sink, "ringlet_memtable_bytes", "", s.memtable_bytes);
     put_caches(sink, node, &s);
+
     put_u64(sink, "ringlet_flushed_bytes_total", "", s.flushed_bytes);
     put_u64(sink, "ringlet_flushes_total", "", s.flushes);
     put_u64(sink, "ringlet_compaction_read_bytes_total", "", s.compacted_bytes_read);
@@ -175,18 +183,21 @@ static void put_store(struct admini_metrics *sink, struct node *node)
     put_u64(sink, "ringlet_expired_sstable_bytes_total", "", s.expired_bytes);
     put_u64(sink, "ringlet_expired_sstables_total", "", s.expired_sstables);
     put_u64(sink, "ringlet_columnar_rows_read_total", "", s.batch_rows);
+
     put_u64(sink, "ringlet_tables", "", s.table_count);
     put_u64(sink, "ringlet_sstables", "", s.sstable_count);
     put_u64(sink, "ringlet_disk_bytes", "", s.disk_bytes);
     put_u64(sink, "ringlet_store_stopped", "", s.stopped);
     put_u64(sink, "ringlet_store_disk_full", "", s.disk_full);
     put_u64(sink, "ringlet_store_writes_refused_disk_full_total", "", s.writes_refused_full);
+
     struct lsm_changes_stats changes;
     lsm_changes_get_stats(node->store, &changes);
     put_u64(sink, "ringlet_cdc_bytes", "", changes.size_bytes);
     put_u64(sink, "ringlet_cdc_capacity_bytes", "", node->settings.cdc_total_space);
     put_u64(sink, "ringlet_cdc_discarded_bytes_total", "", changes.discarded_bytes);
     put_u64(sink, "ringlet_cdc_writes_refused_total", "", changes.refused_writes);
+
     struct lsm_scrubber_stats scrubber;
     lsm_scrubber_get_stats(node->store, &scrubber);
     put_u64(sink, "ringlet_store_corrupt_files_total", "", scrubber.corrupt_files);
@@ -220,6 +231,7 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
     /* The session holds no reference to the node; see admin_run(). */
     BASE_TRY(node_check_usable(node, NULL));
     BASE_TRY(node_session_internal_new(node, &session, NULL));
+
     put_u64(&sink, "ringlet_build_info", "version=\"" PACKAGE_VERSION "\"", 1);
     put_u64(&sink, "ringlet_uptime_seconds", "",
             (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
@@ -232,6 +244,7 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
             atomic_load_explicit(&node->tombstone_warnings.count, memory_order_relaxed));
     put_guardrails(&sink, "ringlet_guardrail_failures_total", node->guardrails.failures);
     put_guardrails(&sink, "ringlet_guardrail_warnings_total", node->guardrails.warnings);
+
     /* keeps the store open; `remote_owner` is set if another process owns it */
     pthread_rwlock_rdlock(&node->owner_lock);
     if (!node->coordinator_only && !atomic_load(&node->remote_owner)) {
@@ -243,6 +256,7 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
     }
     pthread_rwlock_unlock(&node->owner_lock);
     node_session_internal_free(session);
+
     int rc = BASE_OK;
     if (sink.rc == 0)
         rc = admini_metrics_emit_cluster(&sink, node);

@@ -33,6 +33,8 @@ static void put_latencies(struct admini_metrics *m, const struct repl_stats *sta
         {"conditional", &stats->conditional_latency},
     };
     char labels[LABEL_LEN_MAX];
+
+    /* Prometheus's buckets are cumulative, so each one reports the running sum. */
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         const struct base_histogram *h = kinds[k].latency;
         uint64_t sum = 0;
@@ -47,11 +49,13 @@ static void put_latencies(struct admini_metrics *m, const struct repl_stats *sta
         snprintf(labels, sizeof labels, "type=\"%s\",le=\"+Inf\"", kinds[k].name);
         admini_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)h->count);
     }
+
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
         admini_metric_emit(m, "ringlet_request_latency_seconds_sum", labels,
                            (double)kinds[k].latency->sum / 1e6);
     }
+
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
         admini_metric_emit(m, "ringlet_request_latency_seconds_count", labels,
@@ -69,6 +73,7 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
     admini_metric_emit(m, requests, "type=\"write\"", (double)s->writes);
     admini_metric_emit(m, requests, "type=\"batch\"", (double)s->batches);
     admini_metric_emit(m, requests, "type=\"conditional\"", (double)s->conditional_writes);
+
     const struct {
         const char *name;
         uint64_t read, write;
@@ -81,11 +86,13 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
         admini_metric_emit(m, errors[i].name, "type=\"read\"", (double)errors[i].read);
         admini_metric_emit(m, errors[i].name, "type=\"write\"", (double)errors[i].write);
     }
+
     put_count(m, "ringlet_requests_overloaded_total", s->overloaded);
     put_count(m, "ringlet_requests_in_flight", s->requests_in_flight);
     put_count(m, "ringlet_requests_in_flight_bytes", s->requests_in_flight_bytes);
     put_count(m, "ringlet_read_memory_reserved_bytes", s->read_reserved_bytes);
     put_count(m, "ringlet_read_memory_waiters", s->reads_waiting);
+
     put_count(m, "ringlet_digest_mismatches_total", s->digest_mismatches);
     put_count(m, "ringlet_read_repairs_total", s->read_repairs);
     put_count(m, "ringlet_repaired_ranges_total", s->repaired_ranges);
@@ -96,6 +103,7 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
     put_count(m, "ringlet_repair_compared_bytes_total", s->repair_bytes);
     put_count(m, "ringlet_speculative_retries_total", s->speculative_retries);
     put_count(m, "ringlet_short_reads_total", s->short_reads);
+
     put_count(m, "ringlet_hints_bytes", s->hints_bytes);
     put_count(m, "ringlet_hints_created_total", s->hints_created);
     put_count(m, "ringlet_hints_dispatched_total", s->hints_dispatched);
@@ -104,12 +112,14 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
     put_count(m, "ringlet_hints_refused_total", s->hints_refused);
     put_count(m, "ringlet_batches_kept", s->batches_kept);
     put_count(m, "ringlet_batches_replayed_total", s->batches_replayed);
+
     put_count(m, "ringlet_gossip_rounds_total", s->gossip_rounds);
     put_count(m, "ringlet_gossip_bytes_total", s->gossip_bytes);
     put_count(m, "ringlet_messages_sent_total", s->messages_sent);
     put_count(m, "ringlet_messages_received_total", s->messages_received);
     put_count(m, "ringlet_messages_expired_total", s->messages_expired);
     put_count(m, "ringlet_messages_stale_total", s->stale_epochs);
+
     put_count(m, "ringlet_metadata_proposals_total", s->metadata_proposals);
     put_count(m, "ringlet_metadata_conflicts_total", s->metadata_conflicts);
     put_count(m, "ringlet_metadata_fetches_total", s->metadata_fetches);
@@ -214,6 +224,7 @@ static void put_peers(struct admini_metrics *m, const struct admini_snapshot *vi
                   {"ringlet_peer_latency_seconds", peer_latency},
                   {"ringlet_peer_clock_offset_seconds", peer_clock_offset},
                   {"ringlet_peer_hints_bytes", peer_hints_bytes}};
+
     char labels[LABEL_LEN_MAX];
     for (size_t k = 0; k < BASE_COUNT(values); k++) {
         for (size_t i = 0; i < view->member_count; i++) {
@@ -247,6 +258,7 @@ static void put_certificates(struct admini_metrics *m,
 {
     static const char *const file_names[NET_TLS_FILE_COUNT] = {"certificate", "ca"};
     char labels[LABEL_LEN_MAX];
+
     for (enum node_listener i = 0; i < NODE_LISTENER_COUNT; i++) {
         for (enum net_tls_file file = 0; file < NET_TLS_FILE_COUNT; file++) {
             if (!listeners[i].files[file].path)
@@ -257,6 +269,7 @@ static void put_certificates(struct admini_metrics *m,
                                (double)listeners[i].files[file].not_after_s);
         }
     }
+
     for (enum node_listener i = 0; i < NODE_LISTENER_COUNT; i++) {
         if (!listeners[i].files[NET_TLS_CERTIFICATE].path)
             continue;
@@ -292,10 +305,12 @@ static void put_cluster_gauges(struct admini_metrics *m, const struct admini_sna
         alive += view->members[i].info.alive;
         joining += view->members[i].joining;
     }
+
     admini_metric_emit(m, "ringlet_serving", "", view->stage == REPL_MEMBER);
     put_count(m, "ringlet_metadata_epoch", view->epoch);
     admini_metric_emit(m, "ringlet_messages_version", "", view->version);
     admini_metric_emit(m, "ringlet_clock_offset_seconds", "", clock);
+
     put_count(m, "ringlet_members", view->member_count);
     put_count(m, "ringlet_members_alive", alive);
     put_count(m, "ringlet_members_joining", joining);
@@ -303,6 +318,7 @@ static void put_cluster_gauges(struct admini_metrics *m, const struct admini_sna
                        view->ring ? (double)ring_repaired_s(view->ring) : 0);
     /* The member that has been down the longest holds up repair. */
     admini_metric_emit(m, "ringlet_members_down_seconds_max", "", (double)down_ns / 1e9);
+
     admini_metric_emit(m, "ringlet_hints_enabled", "", view->hints_enabled);
     admini_metric_emit(m, "ringlet_hints_paused", "", view->hints_paused);
 }
@@ -333,6 +349,7 @@ int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node)
     struct admini_snapshot view;
     if (!node_is_clustered(node))
         return BASE_OK;
+
     int rc = admini_snapshot_open(node, &view, NULL);
     if (rc == BASE_OK)
         rc = node_run_on_loop(node, copy_loop_stats, &loop_stats, NULL);
@@ -351,6 +368,7 @@ int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node)
         }
         put_peers(m, &view);
     }
+
     admini_snapshot_close(&view);
     return rc;
 }

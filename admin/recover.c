@@ -45,6 +45,7 @@ static void put_result(struct admini_call *call, const struct repl_quorum_recove
 {
     admini_put_bool(call, "done", !quorum_recovery->dry);
     admini_put_u64(call, "epoch", call->cluster.epoch);
+
     for (int lost = 0; lost < 2; lost++) {
         base_json_open_array(&call->json, lost ? "lost" : "living");
         for (size_t i = 0; i < call->cluster.member_count; i++) {
@@ -60,6 +61,7 @@ static void put_result(struct admini_call *call, const struct repl_quorum_recove
         }
         base_json_close_array(&call->json);
     }
+
     base_json_open_array(&call->json, "keyspaces");
     for (size_t i = 0; i < call->schema->keyspace_count; i++)
         put_keyspace_loss(call, &call->schema->keyspaces[i], quorum_recovery);
@@ -132,12 +134,14 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
     admini_put(l, "These members are up and %s the new metadata group:\n",
                done ? "are" : "would be");
     show_members(l, base_json_member(json, "living"));
+
     admini_put(
         l,
         "These nodes do not respond. They %s removed permanently; one that returns exits and "
         "can only join as a new node:\n",
         done ? "are" : "would be");
     show_members(l, base_json_member(json, "lost"));
+
     admini_put_members(l, json,
                        "Data lost with these nodes:\n  schema and membership changes after epoch "
                        "{epoch:#} that only they had received\n");
@@ -146,6 +150,7 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
         struct base_slice levels = base_json_member(k.value, "writes_at_risk");
         if (share <= 0 && levels.len <= 2)
             continue;
+
         admini_put_members(l, k.value, "  keyspace {name}");
         if (share > 0)
             admini_put(l, ": %.1f%% of its rows have no live replica", 100 * share);

@@ -117,6 +117,7 @@ static int parse_arguments(struct admini_call *call, struct repair_call *r)
         else
             return BASE_E_NOTFOUND;
     }
+
     if (r->repair.after >= r->repair.upto)
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "empty token range: -st must be less than -et");

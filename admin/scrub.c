@@ -147,6 +147,7 @@ static int process_tables(struct admini_call *call, const char *const *options,
     BASE_TRY(skip_options(call, options, &progress->has_consent));
     /* a misspelt name must fail before any loss is accepted */
     BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
+
     base_json_open_array(&call->json, ranges_key);
     for (size_t i = 0; i < tables.count; i++) {
         progress->keyspace = tables.items[i].table->keyspace;
@@ -158,6 +159,7 @@ static int process_tables(struct admini_call *call, const char *const *options,
     if (fn == scrub_table && call->arg_count == 0 && !node_is_clustered(call->node))
         BASE_TRY(scrub_local_tables(progress));
     base_json_close_array(&call->json);
+
     admini_put_u64(call, "tables", tables.count);
     admini_put_u64(call, "sstables", progress->report.sstables);
     admini_put_u64(call, "index_files", progress->report.index_files);
@@ -217,6 +219,7 @@ static void show_findings(struct admini_renderer *l, struct base_slice json, con
     admini_put(l, "%s %.0f table%s: %.0f SSTable%s, %.0f index file%s, %s\n", verb,
                ADMINI_COUNT_ARG(json, "tables"), ADMINI_COUNT_ARG(json, "sstables"),
                ADMINI_COUNT_ARG(json, "index_files"), admini_get_size(json, "bytes").text);
+
     double sstables = admini_get_number(json, "corrupt_sstables");
     double index_files = admini_get_number(json, "corrupt_index_files");
     if (sstables > 0)
@@ -224,6 +227,7 @@ static void show_findings(struct admini_renderer *l, struct base_slice json, con
     if (index_files > 0)
         admini_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
                    index_files);
+
     ADMINI_FOREACH (l, range, base_json_member(json, ranges_key)) {
         admini_put(l, "%s: ", label);
         admini_put_members(l, range.value, "{keyspace}.{table}");

@@ -240,6 +240,7 @@ static int apply_audit_flag(struct admini_call *call, size_t *at, struct node_se
                                            {"--max-log-size", "max_log_size"},
                                            {"--max-queue-weight", "max_queue_weight"},
                                            {"--roll-cycle", "roll_cycle"}};
+
     const char *word = call->args[*at];
     const struct base_slice flag = base_slice(word, strcspn(word, "="));
     char name[64];
@@ -250,6 +251,7 @@ static int apply_audit_flag(struct admini_call *call, size_t *at, struct node_se
         return base_err_set(call->err, BASE_E_SYNTAX, "unknown option %s", word);
     if (!word[flag.len] && ++*at == call->arg_count)
         return base_err_set(call->err, BASE_E_SYNTAX, "option %s requires a value", word);
+
     snprintf(name, sizeof name, NODE_AUDIT_OPTION_PREFIX "%s", flags[i][1]);
     const char *value = word[flag.len] ? word + flag.len + 1 : call->args[*at];
     return node_settings_set(settings, name, value, call->err) == BASE_OK

@@ -152,6 +152,7 @@ static int select_tables(struct admini_call *call, const struct operands *keyspa
                             "--kt-list cannot be combined with keyspaces or --table");
     if (table_name && keyspaces->count != 1)
         return base_err_set(call->err, BASE_E_SYNTAX, "--table requires exactly one keyspace");
+
     if (list)
         return select_listed_tables(call, list, selection);
     if (table_name) {
@@ -161,6 +162,7 @@ static int select_tables(struct admini_call *call, const struct operands *keyspa
             select_table(selection, table);
         return table ? BASE_OK : BASE_E_NOTFOUND;
     }
+
     for (size_t i = 0; keyspaces->count == 0 && i < call->schema->table_count; i++)
         if (!model_table_is_claims(call->schema->tables_by_id[i])) /* an import rebuilds them */
             selection->ids[selection->count++] = call->schema->tables_by_id[i]->id;
@@ -208,6 +210,7 @@ int admini_snapshot(struct admini_call *call)
     struct base_err warning = {0};
     if (!selection.ids)
         return base_err_no_memory(call->err, NULL);
+
     snprintf(default_tag, sizeof default_tag, "%lld",
              (long long)(base_clock_wall(call->node->clock).us / 1000));
     int rc = parse_arguments(call, options, &keyspaces);
@@ -215,6 +218,7 @@ int admini_snapshot(struct admini_call *call)
         rc = parse_duration(call, "--ttl", ttl, &request.ttl_ns);
     if (rc == BASE_OK && ttl && request.ttl_ns < TTL_MIN_NS)
         rc = base_err_set(call->err, BASE_E_SYNTAX, "ttl for snapshot must be at least 60 seconds");
+
     if (rc == BASE_OK)
         rc = select_tables(call, &keyspaces, table, list, &selection);
     if (rc == BASE_OK && !skip_flush)
@@ -224,6 +228,7 @@ int admini_snapshot(struct admini_call *call)
     request.skips_memtables = skip_flush != NULL;
     if (rc == BASE_OK)
         rc = backup_snapshots_create(call->node, &request, &warning, call->err);
+
     if (rc == BASE_OK) {
         base_json_open_object(&call->json, NULL);
         admini_put_str(call, "tag", request.tag);
@@ -234,6 +239,7 @@ int admini_snapshot(struct admini_call *call)
         put_optional(call, "warning", warning.code ? warning.text : NULL);
         base_json_close_object(&call->json);
     }
+
     free(keyspaces.words);
     free(selection.ids);
     return rc;
@@ -298,11 +304,13 @@ int admini_listsnapshots(struct admini_call *call)
     struct node_snapshot_list list = {0};
     struct operands operands;
     uint64_t true_size_bytes = 0;
+
     int rc = parse_arguments(call, options, &operands);
     if (rc == BASE_OK && operands.count)
         rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument %s", operands.words[0]);
     if (rc == BASE_OK)
         rc = backup_snapshots_list(call->node, &list, &true_size_bytes, call->err);
+
     base_json_open_object(&call->json, NULL);
     base_json_open_array(&call->json, "snapshots");
     for (size_t i = 0; rc == BASE_OK && i < list.count; i++)
@@ -311,6 +319,7 @@ int admini_listsnapshots(struct admini_call *call)
     base_json_close_array(&call->json);
     admini_put_u64(call, "true_size", true_size_bytes);
     base_json_close_object(&call->json);
+
     free(list.items);
     free(operands.words);
     return rc;
@@ -357,6 +366,7 @@ void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json
     size_t widths[BASE_COUNT(columns)] = {0}, count = 0;
     admini_put(l, "Snapshot Details: \n");
     const size_t start = l->out->len;
+
     for (int pass = 0; pass < 2; pass++) { /* the first only finds the widths */
         struct base_json_walk walk;
         l->out->len = start;
@@ -365,6 +375,7 @@ void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json
         for (count = 0; admini_next_member(l, &walk); count++)
             show_line(l, walk.value, widths);
     }
+
     if (count == 0) {
         l->out->len = start;
         admini_put(l, "There are no snapshots\n");
@@ -422,11 +433,13 @@ int admini_clearsnapshot(struct admini_call *call)
                                      {{"--older-than-timestamp"}, true, &c.time},
                                      {.value = NULL}};
     size_t count = 0;
+
     int rc = parse_arguments(call, options, &c.keyspaces);
     if (rc == BASE_OK)
         rc = check_clearing(call, &c);
     if (rc == BASE_OK)
         rc = backup_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err);
+
     base_json_open_object(&call->json, NULL);
     put_words(call, "requested", &c.keyspaces);
     put_optional(call, "tag", c.tag);
@@ -500,6 +513,7 @@ int admini_import(struct admini_call *call)
                                      {.value = NULL}};
     struct backup_import import = {0};
     struct operands operands;
+
     int rc = parse_arguments(call, options, &operands);
     if (rc == BASE_OK && operands.count < 3)
         rc = base_err_set(call->err, BASE_E_SYNTAX, "name a keyspace, a table and a directory");
@@ -508,16 +522,19 @@ int admini_import(struct admini_call *call)
         if (operands.words[i][0] != '/')
             rc = base_err_set(call->err, BASE_E_SYNTAX, "the directory %s is not an absolute path",
                               operands.words[i]);
+
     if (rc == BASE_OK)
         rc = begin_import(call, operands.words, &import);
     import.skips_verification = no_verify != NULL;
     import.accepts_future = keep_timestamps != NULL;
     import.accepts_losses = yes != NULL;
+
     if (rc == BASE_OK)
         rc = backup_import_snapshots(call->session, &import, operands.words + 2, operands.count - 2,
                                      call->err);
     if (rc == BASE_OK)
         put_import(call, &import, NULL);
+
     free(operands.words);
     return rc;
 }

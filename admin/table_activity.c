@@ -75,10 +75,12 @@ static void show_table_histograms(struct admini_renderer *l, struct base_slice t
                    {"sstables_per_read", 2},
                    {"partition_size_bytes", 0},
                    {"cell_count", 0}};
+
     admini_put_members(l, table, "{keyspace}/{table}");
     admini_put(l, " histograms\n%-10s%18s%18s%18s%18s%18s\n", "Percentile", "Read Latency",
                "Write Latency", "SSTables", "Partition Size", "Cell Count");
     admini_put(l, "%-10s%18s%18s%18s%18s\n", "", "(micros)", "(micros)", "", "(bytes)");
+
     for (size_t row = 0; row < BASE_COUNT(points); row++) {
         admini_put(l, "%-10s", points[row].label);
         for (size_t i = 0; i < BASE_COUNT(columns); i++)
@@ -231,6 +233,8 @@ static int run_sampling(struct admini_call *call, struct lsm_sample *sample, uin
     if (lsm_sampler_begin(sampler, sample) != BASE_OK)
         return base_err_set(call->err, BASE_E_BUSY,
                             "another sampling is running; wait for it, or end it with --stop");
+
+    /* The wait is divided into short sleeps, so that it can end early. */
     const uint64_t end_ns = base_clock_mono(node->clock).ns + duration_ms * 1000000;
     int rc = BASE_OK;
     for (uint64_t now_ns; rc == BASE_OK && (now_ns = base_clock_mono(node->clock).ns) < end_ns &&
@@ -241,6 +245,7 @@ static int run_sampling(struct admini_call *call, struct lsm_sample *sample, uin
                   NULL);
         rc = check_sampling_may_continue(call);
     }
+
     lsm_sampler_end(sampler, sample);
     return rc;
 }
@@ -269,6 +274,7 @@ static void put_partition(struct admini_call *call, const struct model_table *ta
 {
     struct base_buf text;
     base_buf_init(&text, KEY_TEXT_SIZE_MAX);
+
     base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", table->keyspace);
     admini_put_slice(call, "table", table->name);
@@ -280,6 +286,7 @@ static void put_partition(struct admini_call *call, const struct model_table *ta
         snprintf(token, sizeof token, "(token %lld)", (long long)p->token);
         admini_put_str(call, "partition", token);
     }
+
     base_json_i64(&call->json, "token", p->token);
     admini_put_u64(call, "count", p->count);
     admini_put_u64(call, "error", p->error);
@@ -316,6 +323,7 @@ int admini_toppartitions(struct admini_call *call)
         admini_put_bool(call, "stopped", lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
         return BASE_OK;
     }
+
     struct lsm_sample sample = {.capacity = (size_t)r.capacity};
     const size_t size = sample.capacity * sizeof **sample.partitions;
     if (r.keyspace)
@@ -324,6 +332,7 @@ int admini_toppartitions(struct admini_call *call)
         if ((r.kinds >> kind & 1) &&
             !(sample.partitions[kind] = base_arena_zalloc(&call->arena, size)))
             return base_err_no_memory(call->err, NULL);
+
     BASE_TRY(run_sampling(call, &sample, r.duration_ms));
     put_sample(call, &sample, r.top_count);
     return BASE_OK;
@@ -352,10 +361,12 @@ static void show_partitions(struct admini_renderer *l, struct base_slice list)
         name_width = name_len > name_width ? name_len : name_width;
         key_width = key_len > key_width ? key_len : key_width;
     }
+
     if (name_width == 0) {
         admini_put(l, "\tNothing recorded during sampling period...\n");
         return;
     }
+
     name_width = name_width < 5 ? 5 : name_width;
     admini_put(l, "\t%-*s %-*s %10s %10s\n", name_width, "Table", key_width, "Partition", "Count",
                "+/-");

@@ -66,10 +66,12 @@ int admini_select_tables(struct admini_call *call, const char *const *names, siz
             BASE_TRY(add_keyspace(call, &call->schema->keyspaces[k], out));
         return BASE_OK;
     }
+
     const char *dot = strchr(names[0], '.');
     if (dot && name_count == 1)
         return add_named_table(call, base_slice(names[0], (size_t)(dot - names[0])),
                                base_slice_str(dot + 1), out);
+
     const struct model_keyspace *keyspace = admini_find_keyspace(call, base_slice_str(names[0]));
     if (!keyspace)
         return BASE_E_NOTFOUND;
@@ -231,11 +233,14 @@ static int find_index_ids(struct admini_call *call, const struct model_table *ta
         while (at < table->index_count &&
                !base_slice_equal(table->indexes[at].name, base_slice_str(call->args[i])))
             at++;
+
         if (at == table->index_count)
             return base_err_set(call->err, BASE_E_NOTFOUND,
                                 "table %.*s.%.*s has no index \"%s\"; tablestats lists its indexes",
                                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
                                 call->args[i]);
+
+        /* An index that is named twice is listed once. */
         while (seen < *count && ids[seen] != table->indexes[at].id)
             seen++;
         if (seen == *count)
@@ -256,13 +261,16 @@ int admini_rebuild_index(struct admini_call *call)
     const struct lsm_wait wait = {should_continue_rebuild, call};
     struct admini_tables tables = {0};
     size_t count;
+
     BASE_TRY(add_named_table(call, keyspace, base_slice_str(take_argument(call)), &tables));
     struct lsm_table *stored = tables.items[0].stored;
     uint32_t *ids = base_arena_alloc(&call->arena, call->arg_count * sizeof *ids);
     if (!ids)
         return base_err_no_memory(call->err, "list the indexes");
+
     BASE_TRY(find_index_ids(call, tables.items[0].table, ids, &count));
     BASE_TRY(explain_interrupt(call, lsm_index_rebuild(stored, ids, count, &wait, call->err)));
+
     uint64_t bytes = 0;
     for (size_t i = 0; i < count; i++)
         lsm_index_list_files(stored, ids[i], add_file_size, &bytes);
@@ -306,11 +314,13 @@ int admini_stop(struct admini_call *call)
         {"INDEX_SUMMARY", 0},
         {"RELOCATE", 0},
     };
+
     const char *name = call->args[0];
     size_t i = 0, count = 0;
     int rc = BASE_OK;
     while (i < BASE_COUNT(types) && strcasecmp(name, types[i].name) != 0)
         i++;
+
     const bool is_verify = i < BASE_COUNT(types) && types[i].kinds == 1u << LSM_TASK_VERIFY;
     if (is_verify)
         lsm_scrubber_cancel(call->node->store);
@@ -326,6 +336,7 @@ int admini_stop(struct admini_call *call)
     else
         rc = base_err_set(call->err, BASE_E_SYNTAX,
                           "cannot stop \"%s\": unknown type; see `ringlet help stop`", name);
+
     if (count == 0 && strcasecmp(name, "INDEX_BUILD") == 0)
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "cannot stop %s: no rebuild_index is running, and queries need the "
@@ -343,6 +354,7 @@ static int report_auto_compaction(struct admini_call *call, bool lists_tables)
     struct admini_tables tables;
     size_t enabled = 0;
     BASE_TRY(admini_select_tables(call, call->args, call->arg_count, &tables));
+
     if (lists_tables)
         base_json_open_array(&call->json, "tables");
     for (size_t i = 0; i < tables.count; i++) {
@@ -358,6 +370,7 @@ static int report_auto_compaction(struct admini_call *call, bool lists_tables)
     }
     if (lists_tables)
         base_json_close_array(&call->json);
+
     const char *otherwise = enabled ? "partially running" : "not running";
     admini_put_str(call, "status", enabled == tables.count ? "running" : otherwise);
     return BASE_OK;
@@ -421,6 +434,7 @@ static void put_indexes(struct admini_call *call, const struct model_table *tabl
     count = count < BASE_COUNT(index_stats) ? count : BASE_COUNT(index_stats);
     if (count == 0)
         return;
+
     uint64_t space = 0, built = 0;
     base_json_open_object(&call->json, "secondary_indexes");
     for (size_t i = 0; i < count; i++) {
@@ -429,6 +443,7 @@ static void put_indexes(struct admini_call *call, const struct model_table *tabl
         for (size_t k = 0; k < table->index_count; k++)
             if (table->indexes[k].id == s->id)
                 name = table->indexes[k].name;
+
         base_json_key_slice(&call->json, name);
         base_json_open_object(&call->json, NULL);
         admini_put_bool(call, "built", s->is_built);
@@ -436,10 +451,12 @@ static void put_indexes(struct admini_call *call, const struct model_table *tabl
         admini_put_u64(call, "entries", s->entry_count);
         admini_put_u64(call, "sstables_built", s->sstables_built);
         base_json_close_object(&call->json);
+
         space += s->disk_bytes;
         built += s->is_built;
     }
     base_json_close_object(&call->json);
+
     admini_put_u64(call, "secondary_indexes_built", built);
     admini_put_u64(call, "space_used_by_secondary_indexes", space);
 }
@@ -449,6 +466,7 @@ static void put_table(struct admini_call *call, const struct model_table *table,
 {
     struct lsm_table_stats s;
     lsm_table_get_stats(stored, &s);
+
     base_json_key_slice(&call->json, table->name);
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "sstable_count", s.sstable_count);
@@ -458,18 +476,21 @@ static void put_table(struct admini_call *call, const struct model_table *table,
             base_json_u64(&call->json, NULL, s.sstables_per_level[i]);
         base_json_close_array(&call->json);
     }
+
     admini_put_u64(call, "space_used_live", s.disk_bytes);
     admini_put_u64(call, "space_used_total", s.disk_bytes);
     admini_put_ratio(call, "sstable_compression_ratio", s.disk_bytes, s.data_bytes_uncompressed);
     admini_put_u64(call, "number_of_partitions_estimate", s.partition_estimate);
     admini_put_u64(call, "number_of_rows_estimate", s.row_count_estimate);
     admini_put_u64(call, "tombstone_count", s.tombstone_count);
+
     admini_put_u64(call, "memtable_row_count", s.memtable_rows);
     admini_put_u64(call, "memtable_data_size", s.memtable_bytes);
     admini_put_u64(call, "memtable_switch_count", s.memtable_switches);
     admini_put_u64(call, "local_read_count", s.reads);
     admini_put_u64(call, "local_write_count", s.writes);
     admini_put_ratio(call, "local_read_write_ratio", s.reads, s.writes);
+
     admini_put_u64(call, "pending_compactions", s.compactions_pending);
     admini_put_u64(call, "compacted_bytes", s.compacted_bytes);
     admini_put_u64(call, "bloom_filter_checks", s.bloom_checks);
@@ -477,6 +498,7 @@ static void put_table(struct admini_call *call, const struct model_table *table,
     admini_put_ratio(call, "bloom_filter_false_ratio", s.bloom_false_positives, s.bloom_checks);
     admini_put_u64(call, "compacted_partition_maximum_bytes", s.partition_size_max);
     admini_put_u64(call, "compacted_partition_mean_bytes", s.partition_size_mean);
+
     admini_put_u64(call, "fenced_ranges", s.fence_count);
     put_indexes(call, table, stored);
     base_json_close_object(&call->json);
@@ -494,11 +516,13 @@ static int put_keyspace(struct admini_call *call, const struct model_keyspace *k
         tables.count = 0;
         BASE_TRY(add_named_table(call, keyspace->name, only, &tables));
     }
+
     base_json_key_slice(&call->json, keyspace->name);
     base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "read_count", sum.reads);
     admini_put_u64(call, "write_count", sum.writes);
     admini_put_u64(call, "space_used_total", sum.disk_bytes);
+
     base_json_open_object(&call->json, "tables");
     for (size_t i = 0; i < tables.count; i++)
         put_table(call, tables.items[i].table, tables.items[i].stored);
@@ -539,6 +563,7 @@ static size_t put_tasks(struct admini_call *call, const struct model_table *tabl
                                         [LSM_TASK_GARBAGE_COLLECTION] = "Remove deleted data",
                                         [LSM_TASK_UPGRADE] = "Upgrade sstables",
                                         [LSM_TASK_REQUIRED_COMPACTION] = "Compaction"};
+
     struct lsm_task tasks[LSM_TASKS_MAX];
     size_t count = lsm_table_get_tasks(stored, tasks);
     for (size_t i = 0; i < count; i++) {

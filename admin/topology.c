@@ -19,15 +19,19 @@ static int add_members(struct backup_topology *topology, struct base_slice membe
     bool has_more;
     size_t capacity = topology->dc_count + 1;
     int rc;
+
+    /* The first pass counts the members, because each may add a data centre. */
     base_json_walk_begin(&walk, members);
     while ((rc = base_json_walk_next(&walk, &has_more, err)) == BASE_OK && has_more)
         capacity++;
+
     struct cql_datacenter *dcs = base_arena_alloc(arena, capacity * sizeof *dcs);
     if (!dcs)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < topology->dc_count; i++)
         dcs[i] = topology->dcs[i];
     topology->dcs = dcs;
+
     base_json_walk_begin(&walk, members);
     while (rc == BASE_OK && (rc = base_json_walk_next(&walk, &has_more, err)) == BASE_OK &&
            has_more) {
@@ -35,6 +39,7 @@ static int add_members(struct backup_topology *topology, struct base_slice membe
                                 status = base_json_member(walk.value, "status");
         struct base_buf dc;
         base_buf_init_in_arena(&dc, arena, RESPONSE_SIZE_MAX);
+
         /* Cassandra may list a peer without a data centre, which owns no data. */
         if (base_slice_equal(base_json_member(walk.value, "datacenter"), BASE_SLICE_LIT("null")) ||
             base_slice_equal(state, BASE_SLICE_LIT("\"Leaving\"")))
@@ -64,6 +69,7 @@ int admin_get_topology(struct node_session *session, struct base_arena *arena,
     const struct node *node = node_session_node(session);
     int rc = BASE_OK;
     *out = (struct backup_topology){0};
+
     if (node_is_foreign(node)) {
         rc = add_rows(out, session, "peers_v2", arena, err);
         if (rc == BASE_E_INVALID) /* ScyllaDB lacks that table. */
@@ -77,6 +83,7 @@ int admin_get_topology(struct node_session *session, struct base_arena *arena,
         if (rc == BASE_OK)
             rc = add_members(out, base_json_member(base_buf_view(&status), "nodes"), arena, err);
     }
+
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "list the members of the cluster: %s",
                                         base_err_message(err, rc));
@@ -92,20 +99,25 @@ static int suggest_default_keyspace(struct node_session *session, struct base_er
     base_arena_init(&arena);
     base_buf_init_in_arena(&map, &arena, RESPONSE_SIZE_MAX);
     base_buf_init_in_arena(&quoted, &arena, RESPONSE_SIZE_MAX);
+
     int rc = admin_get_topology(session, &arena, &topology, NULL);
     if (rc == BASE_OK)
         rc = backup_replication_get_default(&topology, &arena, &replication);
     if (rc == BASE_OK)
         rc = cql_describe_map(&replication, &map);
+
+    /* Quotes are doubled, because the statement appears inside an SQL string. */
     for (size_t i = 0; rc == BASE_OK && i < map.len; i++)
         rc = map.data[i] == '\'' ? base_buf_put_str(&quoted, "''")
                                  : base_buf_put_u8(&quoted, map.data[i]);
+
     if (rc == BASE_OK) /* Otherwise the original message stays. */
         base_err_set(err, BASE_E_NOTFOUND,
                      "Keyspace '" NODE_DEFAULT_KEYSPACE "' doesn't exist in this cluster; "
                      "name another keyspace, or create it: SELECT ringlet_cql('CREATE "
                      "KEYSPACE " NODE_DEFAULT_KEYSPACE " WITH replication = %.*s')",
                      BASE_SLICE_ARG(base_buf_view(&quoted)));
+
     base_arena_fini(&arena);
     return BASE_E_NOTFOUND;
 }

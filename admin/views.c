@@ -35,6 +35,7 @@ int admini_viewbuildstatus(struct admini_call *call)
     char text[TEXT_MAX];
     if (!view)
         return BASE_E_NOTFOUND;
+
     base_buf_init_in_arena(&rows, &call->arena, RESULT_MAX);
     snprintf(
         text, sizeof text,
@@ -43,6 +44,7 @@ int admini_viewbuildstatus(struct admini_call *call)
         BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
     if (call->node->cluster) /* on a standalone node, a view that exists is already built */
         BASE_TRY(node_cql(call->session, base_slice_str(text), &rows, call->err));
+
     admini_put_slice(call, "keyspace", view->keyspace);
     admini_put_slice(call, "view", view->name);
     base_json_raw(&call->json, "hosts", rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));

@@ -44,6 +44,7 @@ int admini_tpstats(struct admini_call *call)
     struct node_stage_stats pool;
     BASE_TRY(admini_read_cluster(call));
     const struct repl_stats *s = &call->cluster.stats;
+
     base_json_open_array(&call->json, "pools");
     if (call->cluster.clustered) {
         pool = (struct node_stage_stats){.name = "ClientRequest",
@@ -58,11 +59,13 @@ int admini_tpstats(struct admini_call *call)
             put_pool(call, &pool, 0);
         }
     }
+
     for (int i = 0; i < BASE_LANE_COUNT && !call->node->coordinator_only; i++) {
         node_get_lane_stats(call->node, i, &pool);
         put_pool(call, &pool, 0);
     }
     base_json_close_array(&call->json);
+
     put_drops(call);
     return BASE_OK;
 }
@@ -95,6 +98,7 @@ static int put_peer(void *ctx, const struct net_internode_peer_stats *peer)
         completed += peer->lane_completed[i];
         dropped += peer->lane_dropped[i];
     }
+
     base_json_open_object(&peers->json, NULL);
     base_json_str(&peers->json, "address", peer->address);
     base_json_bool(&peers->json, "connected", peer->connected);
@@ -134,6 +138,7 @@ static void put_traffic(struct admini_call *call, const struct peers *peers)
     admini_put_u64(call, "attempted", call->cluster.stats.digest_mismatches);
     admini_put_u64(call, "blocking", call->cluster.stats.read_repairs);
     base_json_close_object(&call->json);
+
     base_json_open_array(&call->json, "pools");
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         base_json_open_object(&call->json, NULL);
@@ -144,6 +149,7 @@ static void put_traffic(struct admini_call *call, const struct peers *peers)
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
+
     admini_put_u64(call, "posts_sent", call->cluster.internode.posts_sent);
     admini_put_u64(call, "frames_sent", call->cluster.internode.frames_sent);
     admini_put_u64(call, "frames_received", call->cluster.internode.frames_received);
@@ -163,6 +169,7 @@ static void put_stream(struct admini_call *call, const struct repl_stream *strea
     if (table)
         snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                  BASE_SLICE_ARG(table->name));
+
     base_json_open_object(&call->json, NULL);
     admini_put_str(call, "direction", stream->sends ? "out" : "in");
     admini_put_slice(call, "peer",
@@ -173,6 +180,7 @@ static void put_stream(struct admini_call *call, const struct repl_stream *strea
     admini_put_u64(call, "bytes", stream->bytes);
     admini_put_u64(call, "bytes_done", stream->bytes_done);
     base_json_close_object(&call->json);
+
     model_schema_release(schema);
 }
 
@@ -291,11 +299,13 @@ int admini_statushandoff(struct admini_call *call)
 int admini_listpendinghints(struct admini_call *call)
 {
     BASE_TRY(admini_read_cluster(call));
+
     base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < call->cluster.member_count; i++) {
         const struct admini_member *m = &call->cluster.members[i];
         if (m->info.hint_count == 0)
             continue;
+
         base_json_open_object(&call->json, NULL);
         admini_put_uuid(call, "host_id", m->host_id);
         admini_put_slice(call, "address", m->address);
@@ -306,6 +316,7 @@ int admini_listpendinghints(struct admini_call *call)
         admini_put_u64(call, "hints_bytes", m->info.hints_bytes);
         base_json_close_object(&call->json);
     }
+
     base_json_close_array(&call->json);
     return BASE_OK;
 }
@@ -449,11 +460,13 @@ int admini_drain(struct admini_call *call)
 {
     bool idle = false;
     BASE_TRY(node_run_on_loop(call->node, start_drain, NULL, call->err));
+
     for (int i = 0; !idle && i < DRAIN_POLLS_MAX; i++) {
         BASE_TRY(node_run_on_loop(call->node, check_idle, &idle, call->err));
         if (!idle)
             nanosleep(&(struct timespec){.tv_nsec = DRAIN_POLL_NS}, NULL);
     }
+
     node_enter_store(call->session);
     model_schema_release(call->schema);
     /* the schema may have changed before node_enter_store() */
@@ -461,6 +474,7 @@ int admini_drain(struct admini_call *call)
     int rc = admini_flush_all(call);
     lsm_save_caches(call->node->store);
     node_leave_store(call->session);
+
     admini_put_bool(call, "drained", true);
     admini_put_bool(call, "idle", idle);
     return rc;

@@ -170,9 +170,11 @@ static int print_lines(struct admini_inspect *in)
     struct base_file *file;
     size_t got = 0;
     BASE_TRY(base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err));
+
     char *text = malloc(TEXT_MAX);
     int rc = text ? base_file_read(file, 0, text, TEXT_MAX, &got, in->err)
                   : base_err_no_memory(in->err, in->path);
+
     for (size_t at = 0; at < got && rc == BASE_OK;) {
         const char *end = memchr(text + at, '\n', got - at);
         size_t len = end ? (size_t)(end - text) - at : got - at;
@@ -181,6 +183,7 @@ static int print_lines(struct admini_inspect *in)
         rc = admini_line_end(&in->rows.line, in->err);
         at += len + 1;
     }
+
     base_file_close(file);
     free(text);
     return rc;
@@ -224,6 +227,7 @@ static int find_kind(struct admini_inspect *in, const struct kind **out, uint64_
     struct file_sample file_sample = {0};
     struct base_file *file;
     size_t head_len = 0, tail_len = 0;
+
     int rc = base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err);
     if (rc == BASE_OK)
         rc = base_file_size(file, &file_sample.size, in->err);
@@ -233,8 +237,11 @@ static int find_kind(struct admini_inspect *in, const struct kind **out, uint64_
         rc = base_file_read(file, file_sample.size - sizeof tail, tail, sizeof tail, &tail_len,
                             in->err);
     base_file_close(file);
+
     file_sample.head = base_slice(head, head_len);
     file_sample.tail = base_slice(tail, tail_len);
+
+    /* The last kind has no test, and matches every file. */
     *out = kinds;
     while ((*out)->matches && !(*out)->matches(&file_sample))
         ++*out;
@@ -276,10 +283,12 @@ static int inspect_directory(struct admini_inspect *in, const char *path, int de
     const char **sorted = calloc(count + 1, sizeof *sorted);
     if (rc == BASE_OK && !sorted)
         rc = base_err_no_memory(in->err, path);
+
     for (size_t i = 0; i < count && sorted; i++)
         sorted[i] = base_listing_next(&listing);
     if (sorted)
         qsort(sorted, count, sizeof *sorted, compare_names);
+
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
         char child_path[NODE_PATH_LEN_MAX];
         if (snprintf(child_path, sizeof child_path, "%s/%s", path, sorted[i]) >=
@@ -294,6 +303,7 @@ static int inspect_directory(struct admini_inspect *in, const char *path, int de
         if (rc == BASE_E_NOTFOUND) /* a running node has removed it since the listing */
             rc = BASE_OK;
     }
+
     free(sorted);
     base_listing_fini(&listing);
     return rc;

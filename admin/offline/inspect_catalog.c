@@ -75,6 +75,7 @@ static int print_schema(struct admini_inspect *in, const struct model_schema *sc
     struct base_buf cql;
     int rc = BASE_OK;
     base_buf_init(&cql, 1u << 30);
+
     for (size_t k = 0; k < schema->keyspace_count && rc == BASE_OK; k++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
         rc = print_cql(in, cql_describe_keyspace(keyspace, &cql), &cql);
@@ -87,6 +88,7 @@ static int print_schema(struct admini_inspect *in, const struct model_schema *sc
                 rc = print_cql(in, cql_describe_index(table, &table->indexes[i], &cql), &cql);
         }
     }
+
     base_buf_fini(&cql);
     return rc;
 }
@@ -111,12 +113,14 @@ static int print_ring(struct admini_inspect *in, struct base_slice value)
     struct admini_line *line = &in->rows.line;
     struct ring_state *ring;
     BASE_TRY(ring_state_decode(value, &ring, in->err));
+
     admini_line_begin(line, "ring");
     admini_line_u64(line, "epoch", ring->epoch);
     admini_line_uuid(line, "cluster_id", ring->cluster_id);
     admini_line_text(line, "cluster_name", ring->cluster_name);
     admini_line_u64(line, "members", ring->member_count);
     int rc = admini_line_end(line, in->err);
+
     for (size_t i = 0; i < ring->member_count && rc == BASE_OK; i++) {
         const struct ring_member *m = &ring->members[i];
         admini_line_begin(line, "member");
@@ -127,6 +131,7 @@ static int print_ring(struct admini_inspect *in, struct base_slice value)
         put_location(line, m->address, m->dc, m->rack, m->token_count);
         rc = admini_line_end(line, in->err);
     }
+
     for (size_t g = 0; g < ring->moves_count && rc == BASE_OK; g++) {
         const struct ring_moves *moves = &ring->moves[g];
         admini_line_begin(line, "moves");
@@ -135,6 +140,7 @@ static int print_ring(struct admini_inspect *in, struct base_slice value)
         admini_line_u64(line, "ranges", moves->count);
         rc = admini_line_end(line, in->err);
     }
+
     ring_state_release(ring);
     return rc;
 }
@@ -154,11 +160,13 @@ static int put_topology(struct admini_inspect *in, struct base_arena *arena,
         [RING_CHANGE_RECOVER] = "recover",   [RING_CHANGE_EXCLUDE] = "left_out",
         [RING_CHANGE_REBUILD] = "rebuild",
     };
+
     struct admini_line *line = &in->rows.line;
     struct ring_change change;
     BASE_TRY(ring_change_decode(arena, bytes, &change, in->err));
     admini_line_str(line, "member", kinds[change.kind]);
     admini_line_uuid(line, "host_id", change.host_id);
+
     if (change.address.len)
         put_location(line, change.address, change.dc, change.rack, change.token_count);
     if (change.kind == RING_CHANGE_REPLACE || change.kind == RING_CHANGE_VOTER)
@@ -187,16 +195,19 @@ static int put_change(struct admini_inspect *in, struct base_arena *arena,
         [MODEL_CHANGE_TOPOLOGY] = "topology",
         [MODEL_CHANGE_TABLES_REPLACE] = "replace_tables",
     };
+
     struct admini_line *line = &in->rows.line;
     admini_line_str(line, "change", kinds[change->kind]);
     if (!base_uuid_equal(change->proposal, (struct base_uuid){{0}}))
         admini_line_uuid(line, "proposal", change->proposal);
+
     if (change->kind == MODEL_CHANGE_TOPOLOGY)
         return put_topology(in, arena, change->topology);
     if (change->kind == MODEL_CHANGE_TABLES_REPLACE) {
         admini_line_u64(line, "parts", change->part_count);
         return BASE_OK;
     }
+
     admini_line_text(line, "keyspace", change->keyspace);
     if (change->name.len)
         admini_line_text(line, "name", change->name);
@@ -204,6 +215,7 @@ static int put_change(struct admini_inspect *in, struct base_arena *arena,
         admini_line_uuid(line, "table_id", change->table_id);
     if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE)
         admini_line_time_us(line, "time", change->time_us);
+
     if (!change->table_new && !change->keyspace_new)
         return BASE_OK;
     struct base_buf cql;
@@ -265,6 +277,7 @@ static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
     int rc;
     snprintf(where, sizeof where, "key %.*s", key.len < 40 ? (int)key.len : 40,
              (const char *)key.data);
+
     if (begins_with(key, "log/") && key.len == 12) {
         uint64_t epoch = base_get_be64(key.data + 4);
         snprintf(where, sizeof where, "key log/%llu", (unsigned long long)epoch);
@@ -283,6 +296,7 @@ static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
     } else {
         rc = print_raw_pair(in, key, value);
     }
+
     return admini_inspect_report_if_corrupt(in, rc, where);
 }
 

@@ -55,12 +55,14 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
         [LSM_EDIT_FENCE] = "fence",     [LSM_EDIT_UNFENCE] = "unfence",
         [LSM_EDIT_BOUNDS] = "bounds",
     };
+
     struct admini_line *line = &r->in->rows.line;
     struct base_reader in = base_reader(payload);
     while (base_reader_left(&in)) {
         struct lsm_edit edit;
         if (!lsm_edit_next(&in, &edit))
             return base_err_set(r->in->err, BASE_E_CORRUPT, "malformed manifest edit");
+
         admini_line_begin(line, names[edit.kind]);
         switch (edit.kind) {
         case LSM_EDIT_ADD:
@@ -87,12 +89,14 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
         case LSM_EDIT_DROP:
             break;
         }
+
         if (edit.kind == LSM_EDIT_ADD)
             admini_line_u64(line, "size", edit.file_size);
         if (edit.kind == LSM_EDIT_ADD || edit.kind == LSM_EDIT_FLUSHED ||
             edit.kind == LSM_EDIT_DROP || edit.kind == LSM_EDIT_FENCE ||
             edit.kind == LSM_EDIT_UNFENCE)
             admini_rows_put_table(&r->in->rows, edit.table);
+
         BASE_TRY(admini_line_end(line, r->in->err));
     }
     return BASE_OK;
@@ -104,6 +108,7 @@ static int print_record(void *ctx, uint64_t offset, const struct lsm_record *rec
     struct admini_line *line = &r->in->rows.line;
     char where[40];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
+
     admini_line_begin(line, kind_name(record->kind));
     admini_line_u64(line, "offset", offset);
     admini_line_u64(line, "size", record->payload.len);
@@ -116,6 +121,7 @@ static int print_record(void *ctx, uint64_t offset, const struct lsm_record *rec
     if (record->kind == LSM_RECORD_CANCEL && record->payload.len == 8)
         put_position(line, "group", base_get_le64(record->payload.data));
     int rc = admini_line_end(line, r->in->err);
+
     if (rc == BASE_OK && record->kind == LSM_RECORD_GROUP)
         rc = admini_rows_print_mutations(&r->in->rows, record->payload, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_EDIT)

@@ -27,6 +27,7 @@ void admini_sstable_put_statistics(struct admini_line *line, const struct lsm_ss
     base_uuid_print(info->host_id, ids[1]);
     base_uuid_print(info->pending_repair, ids[2]);
     const char *compressor = base_compressor_name((enum base_compressor)info->compressor);
+
     const struct statistic {
         const char *key, *label; /* the name in structured output, and the one in plain text */
         uint64_t u64;            /* each statistic sets one of these three */
@@ -66,6 +67,7 @@ void admini_sstable_put_statistics(struct admini_line *line, const struct lsm_ss
         {"repaired_at_ms", "Repaired at", .i64 = info->repaired_at_ms},
         {"pending_repair", "Pending repair", .text = ids[2]},
     };
+
     for (const struct statistic *m = members; m < members + BASE_COUNT(members); m++) {
         if (m->i64)
             snprintf(number, sizeof number, "%" PRId64, m->i64);
@@ -146,6 +148,7 @@ static const struct model_type *get_term_type(const struct sstable_printer *s)
         const struct model_column *column = model_table_column_by_id(table, index->column);
         if (index->id != s->index_id || !column)
             continue;
+
         const struct model_type *type = column->type;
         switch (index->target) {
         case MODEL_INDEX_VALUE:
@@ -174,22 +177,26 @@ static int print_index_entry(struct sstable_printer *s, struct base_slice ckey)
     uint8_t position;
     if (!lsm_index_get_row_key(ckey, &row_key))
         return base_err_set(s->in->err, BASE_E_CORRUPT, "malformed row key");
+
     base_buf_init(&term, MODEL_PKEY_LEN_MAX);
     base_buf_init(&value, MODEL_PKEY_LEN_MAX);
     int rc = model_pkey_decode(rows->partition.pkey, &term, s->in->err);
     struct base_reader reader = base_reader(base_buf_view(&term));
+
     admini_line_begin(&rows->line, "entry");
     if (rc == BASE_OK && type &&
         model_ckey_get(type, false, &reader, &value, &empty, &position, NULL) == BASE_OK)
         admini_line_value(&rows->line, "term", type, base_buf_view(&value));
     else /* the type is unknown, or a long term was truncated */
         admini_line_hex(&rows->line, "term", base_buf_view(&term));
+
     if (row_key.pkey.len)
         admini_rows_put_key(rows, row_key.pkey);
     else
         admini_line_i64(&rows->line, "token", row_key.token);
     if (row_key.ckey.len)
         admini_rows_put_clustering(rows, row_key.ckey, (struct base_slice){0});
+
     base_buf_fini(&term);
     base_buf_fini(&value);
     return rc == BASE_OK ? admini_line_end(&rows->line, s->in->err) : rc;

@@ -283,6 +283,7 @@ void admini_line_value(struct admini_line *line, const char *name, const struct 
         put_str(line, "=");
         line->omits_next_name = true;
     }
+
     base_buf_reset(&line->scratch);
     if (type && value.len == 0 && !is_text) {
         admini_line_str(line, name, line->is_json ? "" : "''");

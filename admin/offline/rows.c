@@ -88,6 +88,7 @@ void admini_rows_put_clustering(struct admini_rows *r, struct base_slice ckey,
         admini_line_hex(&r->line, "clustering", ckey);
         return;
     }
+
     admini_line_open_list(&r->line, "clustering");
     for (size_t i = 0; i < r->table->clustering_count; i++) {
         const struct model_column *column = &r->table->columns[r->table->partition_key_count + i];
@@ -101,6 +102,7 @@ void admini_rows_put_clustering(struct admini_rows *r, struct base_slice ckey,
         }
         if (position)
             break;
+
         bool has_original = originals.len && base_get_bytes(&originals_reader, &original);
         admini_line_value(&r->line, NULL, column->type,
                           has_original ? original : base_buf_view(&r->scratch));
@@ -131,6 +133,8 @@ static const struct model_type *put_column_name(struct admini_rows *r, uint32_t 
         admini_line_label(&r->line, "name", column->name);
         return column->type;
     }
+
+    /* Otherwise the cell may belong to a column that has been dropped. */
     for (size_t i = 0; r->table && i < r->table->dropped_count; i++)
         if (r->table->dropped[i].id == id) {
             admini_line_label(&r->line, "name", r->table->dropped[i].name);
@@ -138,6 +142,7 @@ static const struct model_type *put_column_name(struct admini_rows *r, uint32_t 
                 admini_line_flag(&r->line, "dropped");
             return r->table->dropped[i].type;
         }
+
     char text[32];
     int len =
         snprintf(text, sizeof text, r->line.is_json ? "column %u" : "column_%u", (unsigned)id);
@@ -152,6 +157,7 @@ static const struct model_type *put_path(struct admini_rows *r, const struct mod
     struct base_slice element;
     uint16_t field;
     const struct model_type *value_type = NULL;
+
     admini_line_open_list(&r->line, "path");
     base_buf_reset(&r->scratch);
     if (type && type->kind == MODEL_TYPE_UDT && model_path_get_field(cell->path, &field) &&
@@ -172,6 +178,7 @@ static const struct model_type *put_path(struct admini_rows *r, const struct mod
     } else {
         admini_line_hex(&r->line, NULL, cell->path);
     }
+
     admini_line_close_list(&r->line);
     return value_type;
 }
@@ -192,8 +199,10 @@ static void put_cell(struct admini_rows *r, const struct model_row *row,
         admini_line_close_object(&r->line);
         return;
     }
+
     if (cell->path.len)
         type = put_path(r, type, cell);
+
     if (cell->flags & MODEL_CELL_DEAD) {
         admini_line_open_object(&r->line, "deletion_info");
         admini_line_time_s(&r->line, "local_delete_time", cell->local_s);
@@ -202,6 +211,7 @@ static void put_cell(struct admini_rows *r, const struct model_row *row,
         admini_line_value(&r->line, "value", cell->flags & MODEL_CELL_COUNTER ? NULL : type,
                           cell->value);
     }
+
     /* Text mode omits a timestamp that equals the row's, which is printed before the cells. */
     if (r->line.is_json || cell->ts != model_row_liveness_ts(row))
         admini_line_time_us(&r->line, "tstamp", cell->ts);
@@ -247,14 +257,17 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
     uint64_t created, count;
     if (model_cells_next(&cells, &cell) != 1)
         return base_err_set(err, BASE_E_CORRUPT, "malformed cells in row");
+
     if (cell.flags & MODEL_CELL_DEAD) {
         begin_line(r, "row");
         return admini_line_end(&r->line, err);
     }
+
     struct base_reader in = base_reader(cell.value);
     struct base_slice pkey = r->partition.pkey;
     if (!base_get_u64le(&in, &created) || !base_get_varint(&in, &count))
         return base_err_set(err, BASE_E_CORRUPT, "malformed hint or batchlog entry");
+
     base_buf_init(&id, MODEL_PKEY_LEN_MAX);
     admini_line_begin(&r->line, is_hint ? "hint" : "batch");
     if (model_pkey_decode(pkey, &id, NULL) == BASE_OK && id.len == 16) {
@@ -265,11 +278,13 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
         admini_line_hex(&r->line, "key", pkey);
     }
     base_buf_fini(&id);
+
     admini_line_time_us(&r->line, "created", (int64_t)created);
     admini_line_u64(&r->line, "mutations", count);
     if (cell.flags & MODEL_CELL_EXPIRING)
         put_expiry(r, cell.ttl, cell.local_s);
     BASE_TRY(admini_line_end(&r->line, err));
+
     /* Save the table and partition. The copy shares the buffers with `r`. */
     struct admini_rows outer = *r;
     r->is_in_deferred_mutation = true;
@@ -289,10 +304,13 @@ static int print_row(struct admini_rows *r, struct base_slice ckey, struct base_
     struct model_row row;
     if (!model_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "malformed row");
+
+    /* The rows of the hints and batchlog tables contain mutations, which are printed too. */
     bool is_hint = base_uuid_equal(r->table_id, repl_hints_table_id);
     if (!r->is_in_deferred_mutation &&
         (is_hint || base_uuid_equal(r->table_id, repl_batches_table_id)))
         return print_deferred_mutations(r, &row, is_hint, err);
+
     begin_line(r, ckey.len ? "row" : "static_block");
     if (ckey.len)
         admini_rows_put_clustering(r, ckey, row.originals);
@@ -303,6 +321,7 @@ static int print_row(struct admini_rows *r, struct base_slice ckey, struct base_
             put_expiry(r, row.ttl, row.expires_s);
         admini_line_close_object(&r->line);
     }
+
     put_deletion(r, "deletion_info", row.deletion);
     BASE_TRY(put_cells(r, &row, err));
     return admini_line_end(&r->line, err);
@@ -358,18 +377,21 @@ static int print_mutation(struct admini_rows *r, struct model_mutation *m, struc
     admini_rows_set_table(r, m->table_id);
     r->prints_table_name = true;
     int rc = admini_rows_begin_partition(r, &partition, err);
+
     for (uint64_t i = 0; i < m->range_count && rc == BASE_OK; i++) {
         struct model_range_deletion range;
         rc = model_mutation_next_range(&m->ranges, &range)
                  ? print_range_tombstone(r, &range, err)
                  : base_err_set(err, BASE_E_CORRUPT, "malformed range tombstone in mutation");
     }
+
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct model_item row = {.kind = MODEL_ITEM_ROW};
         rc = model_mutation_next_row(&m->rows, &row.ckey, &row.row)
                  ? admini_rows_print_item(r, &row, err)
                  : base_err_set(err, BASE_E_CORRUPT, "malformed row in mutation");
     }
+
     r->prints_table_name = false;
     return rc;
 }

@@ -46,17 +46,20 @@ size_t admin_count_members(const char *dir)
     struct ring_state *ring;
     struct base_buf bytes;
     size_t count = 0;
+
     if (node_resolve_path(dir, true, resolved, NULL) != BASE_OK)
         return 0;
     snprintf(file, sizeof file, "%s/catalog/data.mdb", resolved);
     if (cat_open_file(node_posix_fs(), file, &catalog, NULL) != BASE_OK)
         return 0;
+
     base_buf_init(&bytes, SIZE_MAX);
     if (cat_ring_load(catalog, &bytes, NULL) == BASE_OK &&
         ring_state_decode(base_buf_view(&bytes), &ring, NULL) == BASE_OK) {
         count = ring->member_count;
         ring_state_release(ring);
     }
+
     base_buf_fini(&bytes);
     cat_close(catalog);
     return count;

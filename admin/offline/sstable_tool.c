@@ -71,12 +71,14 @@ static int process_file(struct tool *tool, const char *path, file_fn fn)
 static int process_directory(struct tool *tool, const char *dir, file_fn fn)
 {
     char path[NODE_PATH_LEN_MAX];
+
     base_buf_init(&tool->names, 64u << 20);
     int rc = base_fs_list(node_posix_fs(), dir, collect_file_name, tool, tool->in.err);
     size_t n = tool->names.len / sizeof(struct file_name);
     struct file_name *files = (struct file_name *)(void *)tool->names.data;
     if (n)
         qsort(files, n, sizeof *files, compare_file_ids);
+
     for (size_t i = 0; i < n && rc == BASE_OK; i++) {
         int len = snprintf(path, sizeof path, "%s/%s", dir, files[i].name);
         if (len < 0 || len >= (int)sizeof path)
@@ -86,6 +88,7 @@ static int process_directory(struct tool *tool, const char *dir, file_fn fn)
         if (rc == BASE_E_NOTFOUND) /* a running node has removed it by compaction */
             rc = BASE_OK;
     }
+
     base_buf_fini(&tool->names);
     return rc;
 }
@@ -107,11 +110,13 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
     if (stat(argument, &st) != 0)
         return base_err_set(tool->in.err, BASE_E_NOTFOUND, "%s: no such file or directory",
                             argument);
+
     BASE_TRY(admini_resolve_argument(argument, path, tool->in.err));
     tool->schema = admini_load_enclosing_schema(path);
     tool->in.rows.schema = tool->schema;
     if (!S_ISDIR(st.st_mode))
         return process_file(tool, path, fn);
+
     for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
         if (!join_path(dir, path, subdirectories[i]) || lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
             continue;
@@ -207,6 +212,7 @@ int admin_sstable_command(const char *command, const char *path, bool json,
         {"dump", dump_file}, {"metadata", print_file_metadata}, {"verify", verify_file}};
     const struct admini_printer printer = {print_fn, ctx};
     struct tool tool = {.in.err = err};
+
     file_fn fn = NULL;
     for (size_t i = 0; i < BASE_COUNT(commands); i++)
         if (strcmp(command, commands[i].name) == 0)
@@ -217,10 +223,12 @@ int admin_sstable_command(const char *command, const char *path, bool json,
         return base_err_set(err, BASE_E_NOTFOUND,
                             "unknown command \"sstable %s\"; expected dump, metadata or verify",
                             command);
+
     admini_rows_init(&tool.in.rows, NULL, &printer, json || fn == dump_file);
     int rc = process_argument(&tool, path, fn);
     admini_rows_fini(&tool.in.rows);
     model_schema_release(tool.schema);
+
     if (rc == BASE_OK && tool.in.corruption_count)
         rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are corrupt",
                           tool.in.corruption_count, tool.file_count);

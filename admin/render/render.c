@@ -362,6 +362,7 @@ void admini_show_compactionstats(struct admini_renderer *l, struct base_slice js
                        "{compactions_completed:#10}\n");
     admini_put(l, "data compacted %23s\n",
                format_bytes(l, admini_get_number(json, "data_compacted"), " bytes").text);
+
     base_json_walk_begin(&task, base_json_member(json, "tasks"));
     for (bool first = true; admini_next_member(l, &task); first = false) {
         double completed = admini_get_number(task.value, "completed"),

@@ -234,10 +234,12 @@ static void put_ring_datacenter(struct admini_renderer *l, struct base_slice dc,
     struct base_slice ring = base_json_member(t->json, "ring"), last = {0};
     struct base_json_walk entry;
     int indent = (int)(t->w.address + t->w.rack + t->w.load) + 6 + 7 + (t->effective ? 16 : 8) + 12;
+
     put_title(l, dc);
     admini_put(l, "%-*s  %-*s  Status  %-7s  %-*s  %-*s  Token\n", (int)t->w.address, "Address",
                (int)t->w.rack, "Rack", "State", (int)t->w.load, "Load", t->effective ? 16 : 8,
                t->effective ? "Owns (effective)" : "Owns");
+
     /* The first pass prints the last token, where the first range begins. The second prints the
      * rows. */
     for (int pass = 0; pass < 2; pass++) {
@@ -336,9 +338,11 @@ void admini_show_describecluster(struct admini_renderer *l, struct base_slice js
     admini_put(l, "\tDynamicEndPointSnitch: %s\n",
                admini_is_true(json, "dynamic_snitch") ? "enabled" : "disabled");
     admini_put_members(l, json, "\tPartitioner: {partitioner}\n\tEpoch: {epoch}\n");
+
     put_messaging_versions(l, json);
     admini_put(l, "\tSchema versions:\n");
     put_address_groups(l, base_json_member(json, "schema_versions"));
+
     admini_put_members(
         l, json,
         "\nStats for all nodes:\n\tLive: {live:#}\n\tJoining: {joining:#}\n\tMoving: 0\n\tLeaving: "
@@ -347,6 +351,7 @@ void admini_show_describecluster(struct admini_renderer *l, struct base_slice js
         admini_put_key(l, "\t", &walk);
         admini_put_members(l, walk.value, " #Nodes: {nodes:#} #Down: {down:#}\n");
     }
+
     admini_put(l, "\nKeyspaces:\n");
     put_replications(l, base_json_member(json, "keyspaces"));
 }
@@ -417,6 +422,7 @@ void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
 {
     struct base_slice repair = base_json_member(json, "read_repair");
     admini_put_members(l, json, "Mode: {mode}\n");
+
     struct base_slice streams = base_json_member(json, "streams");
     if (admini_get_number(streams, "ranges_left") > 0)
         admini_put_members(l, streams,
@@ -431,15 +437,18 @@ void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
     if (files.len) /* older nodes do not report files */
         ADMINI_FOREACH (l, walk, files)
             show_stream(l, walk.value);
+
     admini_put_members(
         l, repair,
         "Read Repair Statistics:\nMismatches: {attempted:#}\nRepaired (blocking): {blocking:#}\n");
+
     admini_put(l, "%-24s %10s %10s %14s %10s\n", "Pool Name", "Active", "Pending", "Completed",
                "Dropped");
     ADMINI_FOREACH (l, walk, base_json_member(json, "pools")) {
         admini_put_members(l, walk.value,
                            "{name:24}        n/a {pending:#10} {completed:#14} {dropped:#10}\n");
     }
+
     admini_put_members(l, json,
                        "Sent: {bytes_sent:size}, {frames_sent:#} messages in {posts_sent:#} "
                        "requests; received: {bytes_received:size}, {frames_received:#} messages\n");
@@ -462,6 +471,7 @@ void admini_show_proxyhistograms(struct admini_renderer *l, struct base_slice js
     static const char *const rows[][2] = {{"50%", "50%"}, {"75%", "75%"},    {"95%", "95%"},
                                           {"98%", "98%"}, {"99%", "99%"},    {"Min", "min"},
                                           {"Max", "max"}, {"Count", "count"}};
+
     admini_put(l, "proxy histograms\n%-10s", "Percentile");
     for (size_t i = 0; i < BASE_COUNT(columns); i++)
         admini_put(l, " %18s", columns[i][1]);
@@ -469,6 +479,7 @@ void admini_show_proxyhistograms(struct admini_renderer *l, struct base_slice js
     for (size_t i = 0; i < BASE_COUNT(columns); i++)
         admini_put(l, " %18s", "(micros)");
     admini_put(l, "\n");
+
     for (size_t r = 0; r < BASE_COUNT(rows); r++) {
         admini_put(l, "%-10s", rows[r][0]);
         for (size_t i = 0; i < BASE_COUNT(columns); i++)

@@ -225,6 +225,7 @@ static int end_deletion_run(struct comparison *c)
     int rc = BASE_OK;
     if (deletion_run->count == 0)
         return rc;
+
     if (deletion_run->count > 1) {
         deletion_run->first.data[deletion_run->first.len - 1] = MODEL_KEY_BEFORE;
         deletion_run->last.data[deletion_run->last.len - 1] = MODEL_KEY_AFTER;
@@ -236,6 +237,7 @@ static int end_deletion_run(struct comparison *c)
         rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, MODEL_DELETION_NONE,
                                 (struct base_slice){0}, &range, 1, NULL, 0);
     }
+
     deletion_run->count = 0;
     return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err)
                          : base_err_explain(c->err, rc, "delete range");
@@ -328,6 +330,7 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
     const struct base_slice pkey = is_at_source ? from->pkey : to->pkey, none = {0};
     if (base_slice_equal(pkey, c->pkey))
         return BASE_OK;
+
     BASE_TRY(end_deletion_run(c));
     base_buf_reset(&c->w->scratch);
     if (base_buf_put_slice(&c->w->scratch, pkey) != BASE_OK)
@@ -335,6 +338,7 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
     c->pkey = base_buf_view(&c->w->scratch);
     c->is_target_only = !is_at_source;
     c->is_partition_deleted = false;
+
     const struct base_slice source_row = is_at_source ? from->static_row : none;
     const struct base_slice target_row = is_at_target ? to->static_row : none;
     return source_row.len || target_row.len ? append_difference(c, none, source_row, target_row)
@@ -391,10 +395,12 @@ int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_r
     base_buf_init(&c.values, SIZE_MAX / 2);
     base_buf_init(&c.deletion_run.first, SIZE_MAX / 2);
     base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
+
     if (rc == BASE_OK)
         rc = node_read_open(w->to, copy->target, to, copy->job->consistency, &w->read_to, err);
     if (rc == BASE_OK)
         rc = compare_all(&c);
+
     node_read_close(w->read_from);
     node_read_close(w->read_to);
     base_buf_fini(&c.values);

@@ -205,6 +205,7 @@ static void *work(void *ctx)
     base_buf_init(&w.mutations, SIZE_MAX / 2);
     base_buf_init(&w.scratch, SIZE_MAX / 2);
     base_buf_init(&w.condition, SIZE_MAX / 2);
+
     int rc = open_worker(pool, &w, &err);
     if (rc != BASE_OK)
         finish_part(pool, rc, &err);
@@ -212,6 +213,7 @@ static void *work(void *ctx)
         rc = copy_differences(&w, part, &err);
         finish_part(pool, rc, &err);
     }
+
     close_worker(&w);
     pool->working--;
     return NULL;
@@ -236,11 +238,14 @@ int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err)
     pthread_t threads[BACKUP_COPY_JOBS_MAX];
     unsigned count = 0;
     BASE_ASSERT(copy->job->jobs <= BACKUP_COPY_JOBS_MAX);
+
     copy->rows = 0;
     copy->parts_done = 0;
     copy->different = 0;
     for (int i = 0; i < BACKUP_CAVEAT_COUNT; i++)
         copy->caveats[i] = 0;
+
+    /* The copy proceeds with fewer threads if some cannot be started. */
     pool.working = copy->job->jobs;
     int errnum = 0;
     while (count < copy->job->jobs &&
@@ -249,6 +254,7 @@ int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err)
     pool.working -= copy->job->jobs - count;
     if (count == 0)
         return node_report_thread_failure("copy", errnum, err);
+
     wait_for_workers(&pool);
     while (count)
         pthread_join(threads[--count], NULL);

@@ -386,6 +386,7 @@ static int follow_source(struct backup_copy_job *job, struct base_err *err)
             job->different = !done || pass.kept || pass.skipped;
             break;
         }
+
         last = pass;
         pass = (struct backup_copy_pass){.number = last.number + 1};
         usleep(PAUSE_US);

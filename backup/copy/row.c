@@ -46,11 +46,13 @@ int backupi_row_copy_init(struct backupi_row_copy *copy, const struct backup_tab
                                       .spans = calloc(from->next_column_id, sizeof *copy->spans),
                                       .target_spans =
                                           calloc(to->next_column_id, sizeof *copy->target_spans)};
+
     base_buf_init(&copy->row, SIZE_MAX / 2);
     base_buf_init(&copy->scratch, SIZE_MAX / 2);
     node_random(copy->list_node, sizeof copy->list_node);
     if (!copy->pairs || !copy->spans || !copy->target_spans)
         return base_err_no_memory(err, "copy");
+
     for (size_t i = 0; i < to->column_count; i++) {
         const struct model_column *column = &to->columns[to->columns_by_id[i]];
         if (column->kind != MODEL_COLUMN_STATIC && column->kind != MODEL_COLUMN_REGULAR)
@@ -87,12 +89,14 @@ static bool scan_row(struct base_slice encoded, struct model_row *row,
         return true;
     if (!model_row_decode(encoded, row))
         return false;
+
     struct model_cells it = model_cells_begin(row), before = it;
     struct model_cell cell;
     int more;
     for (; (more = model_cells_next(&it, &cell)) > 0; before = it) {
         if (cell.column >= span_count)
             return false;
+
         struct backupi_cell_span *span = &spans[cell.column];
         if (!span->count++) {
             span->at = before;
@@ -100,11 +104,13 @@ static bool scan_row(struct base_slice encoded, struct model_row *row,
         }
         span->oldest = cell.ts < span->oldest ? cell.ts : span->oldest;
         span->newest = cell.ts > span->newest ? cell.ts : span->newest;
+
         times->has_cells = true;
         if (!(cell.flags & MODEL_CELL_EXPIRING))
             times->has_permanent = true;
         else if (cell.local_s > times->last_to_expire.local_s)
             times->last_to_expire = cell;
+
         times->has_untimed |= cell.ts == MODEL_TS_UNKNOWN && cell.path.len;
         if (cell.ts == MODEL_TS_UNKNOWN)
             continue;

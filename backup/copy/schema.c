@@ -180,20 +180,24 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
     struct backup_topology origin = {0}, topology;
     struct base_arena arena;
     base_arena_init(&arena);
+
     int rc = job->get_topology(job->from.session, &arena, &origin, err);
     if (rc == BASE_OK)
         rc = job->get_topology(job->to.session, &arena, &topology, err);
+
     keyspace.id = (struct base_uuid){{0}};
     keyspace.grows = backup_replication_is_default(source, backup_topology_count_members(&origin));
     if (rc == BASE_OK && keyspace.grows &&
         backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
+
     if (rc == BASE_OK) /* CQL cannot create a keyspace that grows. */
         rc = keyspace.grows && !node_is_foreign(job->to.node)
                  ? auth_create_keyspace(job->to.session, &keyspace, err)
                  : execute_ddl(job, cql_describe_keyspace(&keyspace, text), text, err);
     if (rc == BASE_OK)
         report_replication(job, &keyspace, &topology, text);
+
     base_arena_fini(&arena);
     return rc;
 }
@@ -227,6 +231,7 @@ static int create_keyspace(const struct backup_copy_job *job, const struct model
     struct model_schema *existing = node_schema(job->to.node);
     const struct model_keyspace *found = model_schema_keyspace(existing, keyspace->name);
     int rc = BASE_OK;
+
     if (!found) {
         rc = add_keyspace(job, keyspace, text, err);
         if (rc != BASE_OK)
@@ -235,6 +240,7 @@ static int create_keyspace(const struct backup_copy_job *job, const struct model
                                "it there with suitable replication, then copy again)",
                                BASE_SLICE_ARG(keyspace->name), job->to.name);
     }
+
     if (rc == BASE_OK)
         rc = create_types(job, keyspace, text, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
@@ -245,6 +251,7 @@ static int create_keyspace(const struct backup_copy_job *job, const struct model
         if (rc == BASE_E_INVALID && model_table_has_counters(table))
             rc = BASE_OK; /* some member does not support counters; copy_table() reports it */
     }
+
     model_schema_release(existing);
     return rc;
 }
@@ -269,6 +276,7 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
     const struct model_table *target = model_schema_table(existing, table->keyspace, table->name);
     struct base_buf text;
     base_buf_init(&text, 1u << 20);
+
     for (size_t i = 0; target && i < table->index_count; i++) {
         const struct model_index *index = &table->indexes[i];
         struct base_err err = {0};
@@ -280,6 +288,7 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
             job->notify("cannot create index %.*s in %s: %s\n", BASE_SLICE_ARG(index->name),
                         job->to.name, err.text);
     }
+
     for (size_t i = 0; target && i < table->view_count; i++) {
         const struct model_table *view = table->views[i];
         struct base_err err = {0};
@@ -288,6 +297,7 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
             job->notify("cannot create materialized view %.*s in %s: %s\n",
                         BASE_SLICE_ARG(view->name), job->to.name, err.text);
     }
+
     base_buf_fini(&text);
     model_schema_release(existing);
 }
@@ -410,11 +420,13 @@ static void store_definition(const struct backup_copy_job *job, const struct mod
     const struct base_slice wanted = model_table_get_sql_definition(source),
                             found = model_table_get_sql_definition(target);
     struct base_err err = {0};
+
     if (!wanted.len && !found.len && node_is_owned_table(source))
         job->notify(
             "warning: %.*s.%.*s: its constraints and declared types are only in its database "
             "file; query it there once with this release, and copy it again\n",
             BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name));
+
     if (!wanted.len || base_slice_equal(wanted, found))
         return;
     const int rc = found.len ? base_err_set(&err, BASE_E_EXISTS, "the table there has another one")

@@ -218,11 +218,13 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
         BASE_TRY(node_cluster_check_ready(node, err));
     if (access(path, F_OK) == 0)
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
+
     const size_t written_count = sweep_directories(node);
     /* Other nodes may already be holding their writes, so a hold does not wait. */
     if ((holds_writes ? pthread_mutex_trylock(&node->ddl_mutex)
                       : pthread_mutex_lock(&node->ddl_mutex)) != 0)
         return base_err_set(err, BASE_E_BUSY, "a schema change is in progress; try again");
+
     struct backup_checkpoint *c = calloc(1, sizeof *c);
     if (!c) {
         pthread_mutex_unlock(&node->ddl_mutex);
@@ -230,6 +232,7 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
     }
     snprintf(c->id, sizeof c->id, "%s", id);
     base_buf_init(&c->catalog, SIZE_MAX);
+
     *epoch = atomic_load(&node->schema_epoch);
     pthread_mutex_lock(&b->mutex);
     int rc = admit(node, c, holds_writes, written_count, err);
@@ -241,6 +244,7 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
     }
     pthread_mutex_unlock(&b->mutex);
     pthread_mutex_unlock(&node->ddl_mutex);
+
     if (rc == BASE_OK)
         backupi_schedule_sweep(node);
     else
@@ -304,12 +308,14 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
     struct ring_state *ring = NULL;
     struct base_buf bytes;
     BASE_TRY(cat_schema_load(catalog, &schema, err));
+
     base_buf_init(&bytes, SIZE_MAX);
     base_json_u64(json, "epoch", schema->epoch);
     int rc = BASE_OK;
     if (model_schema_encode(schema, &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
     base_json_hex(json, "schema", base_buf_view(&bytes));
+
     base_buf_reset(&bytes);
     if (rc == BASE_OK && (rc = cat_ring_load(catalog, &bytes, err)) == BASE_OK)
         rc = ring_state_decode(base_buf_view(&bytes), &ring, err);
@@ -320,6 +326,7 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
     base_json_u64(json, "members", ring ? ring->member_count : 1);
     if (rc == BASE_OK && ring)
         base_json_hex(json, "ring", base_buf_view(&bytes));
+
     ring_state_release(ring);
     model_schema_release(schema);
     base_buf_fini(&bytes);
@@ -346,10 +353,12 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
 {
     char path[NODE_PATH_LEN_MAX];
     char host_id[37];
+
     BASE_TRY(
         base_fs_mkdir(node->fs, backupi_join_path(path, node->dir, BACKUP_CHECKPOINTS_DIR), err));
     BASE_TRY(base_fs_mkdir(node->fs, dir, err));
     BASE_TRY(base_fs_mkdir(node->fs, backupi_join_path(path, dir, "store"), err));
+
     base_uuid_print(node->identity.host_id, host_id);
     base_json_open_object(json, NULL);
     base_json_str(json, "directory", dir);
@@ -357,6 +366,7 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
     base_json_str(json, "host_id", host_id);
     base_json_i64(json, "taken_us", c->taken_us);
     BASE_TRY(write_catalog(c, dir, json, err));
+
     base_json_open_array(json, "files");
     struct file_list list = {dir, json, err};
     const struct lsm_snapshot_target target = {.dir = path, .visit = list_store_file, .ctx = &list};
@@ -364,6 +374,7 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
     BASE_TRY(list_file(&list, "catalog/data.mdb"));
     BASE_TRY(backupi_create_lock_file(node->fs, dir, err));
     BASE_TRY(list_file(&list, "LOCK"));
+
     base_json_close_array(json);
     base_json_close_object(json);
     return BASE_OK;
@@ -398,10 +409,12 @@ int backup_checkpoint_read(struct node *node, const char *id, const char *name, 
     BASE_TRY(get_path(node, id, dir, err));
     if (!name[0] || name[0] == '/' || strlen(name) > 100 || strstr(name, ".."))
         return base_err_set(err, BASE_E_SYNTAX, "invalid path of a file in a checkpoint");
+
     if (base_buf_reserve(out, len) != BASE_OK)
         return base_err_no_memory(err, "read a checkpoint");
     if ((rc = node_open_file(backupi_join_path(path, dir, name), O_RDONLY, &fd, err)) != BASE_OK)
         return rc == BASE_E_NOTFOUND && access(dir, F_OK) != 0 ? report_missing(id, err) : rc;
+
     for (ssize_t n; len > 0 && (n = pread(fd, out->data + out->len, len, (off_t)offset)) != 0;) {
         if (n < 0) {
             rc = base_err_errno(err, "read", path);

@@ -129,12 +129,14 @@ int backup_check_directory_name(const char *name, const char *path, struct base_
     struct in_addr ip;
     if (access(path, F_OK) == 0)
         return BASE_OK;
+
     snprintf(first, sizeof first, "%.*s", (int)strcspn(name, "/,?"), name);
     bool is_address = strstr(name, "://") || name[strlen(first)] == ',' ||
                       (first[0] && strncmp(name + strlen(first), "//", 2) == 0) ||
                       inet_pton(AF_INET, first, &ip) == 1;
     for (size_t i = 0; !is_address && i < BASE_COUNT(addresses); i++)
         is_address = fnmatch(addresses[i], first, FNM_CASEFOLD) == 0;
+
     if (!is_address || (first[0] && access(first, F_OK) == 0))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
@@ -262,15 +264,18 @@ int backup_store_copy_open(struct node_session *session, const char *file, const
     *out = NULL;
     if (!c)
         return base_err_no_memory(err, "copy the store");
+
     c->session = session;
     c->fs = node_posix_fs();
     c->staging_fd = -1;
     base_buf_init(&c->response, SIZE_MAX);
+
     int rc = set_paths(c, file, dir_suffix, err);
     if (rc == BASE_OK)
         rc = lock_staging(c, err);
     if (rc == BASE_OK)
         rc = check_names_are_free(c, err);
+
     if (rc == BASE_OK)
         *out = c;
     else
@@ -348,6 +353,7 @@ static int copy_file(struct backup_store_copy *c, const char *source_dir,
     struct base_file *from = NULL, *to = NULL;
     struct base_buf name;
     base_buf_init(&name, PATH_SIZE);
+
     int rc = base_json_get_string(description, "path", &name);
     if (rc != BASE_OK || memmem(name.data, name.len, "..", 2))
         rc = base_err_set(err, BASE_E_CORRUPT, "the checkpoint's list of files is invalid");
@@ -355,15 +361,18 @@ static int copy_file(struct backup_store_copy *c, const char *source_dir,
         rc = format_path(source, source_dir, "/", base_buf_view(&name), err);
     if (rc == BASE_OK)
         rc = format_path(target, c->staged_dir, "/", base_buf_view(&name), err);
+
     if (rc == BASE_OK)
         rc = base_fs_open(c->fs, source, BASE_OPEN_READ, &from, err);
     if (rc == BASE_OK)
         rc = base_fs_open(c->fs, target, BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_STREAM, &to,
                           err);
+
     const bool is_sstable = lsm_verifier_accepts_path(base_buf_view(&name));
     if (rc == BASE_OK && (rc = copy_contents(c, from, to, get_number(description, "size"),
                                              is_sstable, err)) != BASE_OK)
         base_err_wrap(err, rc, "copy %.*s", BASE_SLICE_ARG(base_buf_view(&name)));
+
     base_file_close(from);
     base_file_close(to);
     base_buf_fini(&name);
@@ -397,6 +406,7 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
     BASE_TRY(format_path(source_dir, node_dir(node_session_node(c->session)),
                          "/" BACKUP_CHECKPOINTS_DIR "/", base_slice_str(c->checkpoint), err));
     int rc = for_each_directory(c, base_fs_mkdir, err);
+
     base_json_walk_begin(&files, base_json_member(description, "files"));
     while (rc == BASE_OK && (rc = base_json_walk_next(&files, &more, err)) == BASE_OK && more) {
         rc = copy_file(c, source_dir, files.value, err);

@@ -52,6 +52,7 @@ static int open_sstable(struct base_fs *fs, struct saved_table *saved,
     if (!backupi_is_sstable_name(name))
         return base_err_set(err, BASE_E_CORRUPT,
                             "the snapshot %s lists a file that is not an SSTable", saved->dir);
+
     if (base_array_reserve((void **)&saved->sstables, &saved->sstable_capacity,
                            saved->sstable_count + 1, sizeof(struct lsm_sstable *)) != BASE_OK)
         return base_err_no_memory(err, "open a snapshot");
@@ -61,6 +62,7 @@ static int open_sstable(struct base_fs *fs, struct saved_table *saved,
     if (rc == BASE_E_NOTFOUND)
         return base_err_set(err, BASE_E_CORRUPT, "the snapshot is incomplete: %s is missing", path);
     BASE_TRY(rc);
+
     saved->sstable_count++;
     lsm_sstable_get_info(*sstable, &info);
     if (!base_uuid_equal(info.table_id, saved->schema.table->id))
@@ -215,6 +217,7 @@ static int load_snapshot(struct node_session *session, struct backup_import *imp
                                      .progress = note_progress,
                                      .ctx = &progress};
     const int64_t *bounds = saved->schema.bounds;
+
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < saved->schema.range_count; i++) {
         struct model_source *source;
@@ -228,6 +231,7 @@ static int load_snapshot(struct node_session *session, struct backup_import *imp
         if (rc == BASE_OK && !import->keep_going(import->ctx))
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     }
+
     import->sstable_count += saved->sstable_count;
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc,

@@ -57,12 +57,15 @@ static int check_type(const struct model_column *from, const struct model_column
     /* Another field would change the bytes of a partition key, and so its token. */
     if (backup_load_is_same_type(from->type, to->type, from->kind != MODEL_COLUMN_PARTITION_KEY))
         return BASE_OK;
+
+    /* Both types are printed into one buffer for the error message. */
     struct base_buf text;
     base_buf_init(&text, SIZE_MAX);
     int rc = model_type_print(from->type, &text);
     const size_t len = text.len;
     if (rc == BASE_OK)
         rc = model_type_print(to->type, &text);
+
     if (rc == BASE_OK) {
         const struct base_slice saved = {text.data, len}, live = {text.data + len, text.len - len};
         rc = base_err_set(err, BASE_E_INVALID,
@@ -72,6 +75,7 @@ static int check_type(const struct model_column *from, const struct model_column
     } else {
         rc = base_err_no_memory(err, NULL);
     }
+
     base_buf_fini(&text);
     return rc;
 }
@@ -142,6 +146,7 @@ int backup_load_check_tables(const struct model_table *from, const struct model_
                             "cannot load the rows of the materialized view %.*s.%.*s; load those "
                             "of its base table",
                             BASE_SLICE_ARG(from->keyspace), BASE_SLICE_ARG(from->name));
+
     if (from->partition_key_count != to->partition_key_count ||
         from->clustering_count != to->clustering_count)
         rc = base_err_set(err, BASE_E_INVALID,
@@ -155,6 +160,7 @@ int backup_load_check_tables(const struct model_table *from, const struct model_
                  : check_value_column(from, &from->columns[i], to, err);
     if (rc == BASE_OK && model_table_has_counters(from) != model_table_has_counters(to))
         rc = base_err_set(err, BASE_E_INVALID, "only one of the two has counters");
+
     if (rc != BASE_E_INVALID)
         return rc;
     return base_err_set(err, rc,
@@ -223,10 +229,12 @@ static int map_columns(struct loader *l)
     l->columns = calloc(from->column_count + from->dropped_count, sizeof *l->columns);
     if (!l->columns)
         return BASE_E_NOMEM;
+
     for (size_t i = from->partition_key_count + from->clustering_count; i < from->column_count; i++)
         l->columns[l->column_count++] = (struct column_map){
             from->columns[i].id, model_table_column(l->load->to, from->columns[i].name)->id,
             MODEL_TS_NONE};
+
     const size_t live_count = l->column_count;
     for (size_t i = 0; i < from->dropped_count; i++) {
         size_t at = 0;
@@ -237,6 +245,7 @@ static int map_columns(struct loader *l)
         else
             l->columns[l->column_count++] = (struct column_map){from->dropped[i].id, 0, INT64_MAX};
     }
+
     qsort(l->columns, l->column_count, sizeof *l->columns, compare_maps);
     return BASE_OK;
 }
@@ -267,18 +276,21 @@ static int encode_row(struct loader *l, const struct model_row *row, size_t coun
     struct model_row_builder b;
     if (count > 1)
         qsort(l->cells, count, sizeof *l->cells, compare_cells);
+
     base_buf_reset(&l->converted);
     BASE_TRY(model_row_begin(&b, &l->converted,
                              is_live                           ? row->row_ts
                              : count                           ? l->cells[0].ts
                              : row->flags & MODEL_ROW_DELETION ? row->deletion.ts
                                                                : row->row_ts));
+
     if (is_live)
         BASE_TRY(model_row_put_liveness(&b, row->ttl, row->expires_s));
     if (row->flags & MODEL_ROW_DELETION)
         BASE_TRY(model_row_put_deletion(&b, row->deletion));
     if (row->originals.len)
         BASE_TRY(model_row_put_originals(&b, row->originals));
+
     for (size_t i = 0; i < count; i++)
         BASE_TRY(model_row_put_cell(&b, &l->cells[i]));
     model_row_end(&b);
@@ -296,23 +308,29 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
     bool is_changed = false;
     if (!model_row_check(encoded) || !model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+
     struct model_row head = row; /* the cells are decoded against the original row_ts */
     is_changed |= row.flags & MODEL_ROW_LIVENESS && lower_timestamp(l, &head.row_ts, false);
     is_changed |= lower_timestamp(l, &head.deletion.ts, true);
+
+    /* The cells and the map are both sorted by column id, so one pass suffices. */
     for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;) {
         while (map < end && map->from_id < cell.column)
             map++;
         if (map == end || map->from_id != cell.column)
             return BASE_E_CORRUPT;
+
         is_changed |= cell.ts <= map->dropped_ts || map->to_id != cell.column;
         if (cell.ts <= map->dropped_ts)
             continue;
+
         if (base_array_reserve((void **)&l->cells, &l->cell_cap, count + 1, sizeof cell) != BASE_OK)
             return BASE_E_NOMEM;
         is_changed |= lower_timestamp(l, &cell.ts, cell.flags & MODEL_CELL_COMPLEX_DELETION);
         cell.column = map->to_id;
         l->cells[count++] = cell;
     }
+
     if (l->load->latest_us)
         BASE_TRY(model_overwrite_renumber_lists(l->load->to, l->cells, count, l->ts_max, &l->arena,
                                                 &is_changed));
@@ -479,16 +497,19 @@ static int end_mutation(struct loader *l)
 {
     struct model_partition *p = &l->partition;
     struct model_mutation m;
+
     base_buf_reset(&l->mutation);
     int rc = model_mutation_put(&l->mutation, l->load->to->id, p->pkey, p->deletion, p->static_row,
                                 l->ranges, l->range_count, l->rows, l->row_count);
     struct base_reader in = base_reader(base_buf_view(&l->mutation));
     if (rc == BASE_OK && (!model_mutation_decode(&in, &m) || !model_mutation_check(&m)))
         rc = BASE_E_CORRUPT;
+
     *p = (struct model_partition){.pkey = p->pkey, .deletion = MODEL_DELETION_NONE};
     l->total_rows += l->row_count;
     l->row_count = l->range_count = l->size = 0;
     base_arena_reset(&l->arena);
+
     if (rc != BASE_OK || model_mutation_is_empty(&m))
         return describe_failure(l, rc);
     return l->mutation.len > MODEL_SPLIT_BYTES
@@ -579,12 +600,14 @@ static void init_loader(struct loader *l)
     l->batch_size = is_slow ? SLOW_BATCH_SIZE : BATCH_SIZE;
     if (l->uses_transactions && l->batch_size > size_max)
         l->batch_size = size_max;
+
     l->open_deletion = MODEL_DELETION_NONE;
     l->ts_max = l->load->latest_us;
     for (size_t i = 0; i < to->dropped_count; i++) /* a drop must not hide the lowered cells */
         if (to->dropped[i].dropped_us >= l->ts_max - 1)
             l->ts_max = to->dropped[i].dropped_us < INT64_MAX - 1 ? to->dropped[i].dropped_us + 2
                                                                   : INT64_MAX;
+
     base_arena_init(&l->arena);
     base_buf_init(&l->converted, SIZE_MAX / 2);
     base_buf_init(&l->mutation, SIZE_MAX / 2);

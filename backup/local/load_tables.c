@@ -105,6 +105,7 @@ static int build_replacement(struct node_session *session, struct base_arena *ar
     (void)session;
     if (!parts)
         return base_err_no_memory(err, NULL);
+
     for (size_t i = 0; i < schema->table_count; i++)
         if (is_replaced(r, schema, schema->tables_by_id[i]))
             parts[count++] = make_change(MODEL_CHANGE_TABLE_DROP, schema->tables_by_id[i]);
@@ -112,6 +113,7 @@ static int build_replacement(struct node_session *session, struct base_arena *ar
         BASE_TRY(check_not_renamed(schema, t, err));
         parts[count++] = make_change(MODEL_CHANGE_TABLE_ALTER, t);
     }
+
     *change = (struct model_change){.kind = MODEL_CHANGE_TABLES_REPLACE,
                                     .expected_epoch = schema->epoch,
                                     .parts = parts,

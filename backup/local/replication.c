@@ -56,12 +56,14 @@ int backup_replication_get_default(const struct backup_topology *topology, struc
     struct model_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
     if (!items)
         return BASE_E_NOMEM;
+
     if (backup_topology_count_members(topology) == 1) {
         items[0] = (struct model_option){CLASS_KEY, BASE_SLICE_LIT("SimpleStrategy")};
         items[1] = (struct model_option){FACTOR_KEY, BASE_SLICE_LIT("1")};
         *out = (struct model_options){items, 2};
         return BASE_OK;
     }
+
     items[0] = (struct model_option){CLASS_KEY, BASE_SLICE_LIT("NetworkTopologyStrategy")};
     for (size_t i = 0; i < topology->dc_count; i++) {
         const struct cql_datacenter *dc = &topology->dcs[i];
@@ -105,6 +107,7 @@ int backup_replication_put_warning(const struct model_keyspace *keyspace,
         backup_topology_count_members(topology) == 1 ||
         !has_one_replica(&keyspace->replication, topology->dc_count))
         return BASE_OK;
+
     struct base_arena arena;
     struct model_options replication;
     base_arena_init(&arena);
@@ -117,6 +120,7 @@ int backup_replication_put_warning(const struct model_keyspace *keyspace,
                              BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(keyspace->name));
     if (rc == BASE_OK)
         rc = cql_describe_map(&replication, out);
+
     base_arena_fini(&arena);
     return rc;
 }

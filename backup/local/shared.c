@@ -44,6 +44,7 @@ int backup_local_open(struct node *node, struct base_err *err)
     struct node_backups *b = node->backups = malloc(sizeof *b);
     if (!b)
         return base_err_no_memory(err, "open the node");
+
     *b = (struct node_backups){.node = node,
                                .save_tables = backupi_snapshots_save_tables,
                                .sweep_job = {.step = run_sweep,
@@ -52,13 +53,16 @@ int backup_local_open(struct node *node, struct base_err *err)
                                              .delay_ns = BACKUPI_SWEEP_PERIOD_NS,
                                              .lane = BASE_LANE_COMPACT,
                                              .is_timer = true}};
+
     pthread_mutex_init(&b->mutex, NULL);
     pthread_mutex_init(&b->snapshots_mutex, NULL);
     pthread_mutex_init(&b->list_mutex, NULL);
+
     backupi_snapshots_recover(node);
     int64_t last_backup_s;
     if (cat_local_get_i64(node->catalog, BACKUPI_LAST_BACKUP_KEY, &last_backup_s, NULL) == BASE_OK)
         atomic_store(&b->last_backup_s, last_backup_s);
+
     if (sweep(node))
         backupi_schedule_sweep(node);
     return BASE_OK;

@@ -104,6 +104,7 @@ static void add_owned_ranges(const struct backupi_snapshot_origin *origin,
     struct ring_placement *placement = NULL;
     int64_t all[] = {INT64_MIN, INT64_MAX}, *bounds = all;
     size_t count = 1;
+
     int rc = origin->ring ? ring_placement_new(origin->ring, keyspace->name, &keyspace->replication,
                                                host_id, &placement, NULL)
                           : BASE_OK;
@@ -113,9 +114,11 @@ static void add_owned_ranges(const struct backupi_snapshot_origin *origin,
         rc = BASE_E_NOMEM;
     if (placement && bounds)
         count = ring_placement_get_read_ranges(placement, host_id, bounds);
+
     base_buf_add_varint(out, count);
     for (size_t i = 0; rc == BASE_OK && i < 2 * count; i++)
         base_buf_add_le64(out, (uint64_t)bounds[i]);
+
     if (bounds != all)
         free(bounds);
     ring_placement_release(placement);
@@ -185,6 +188,7 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     uint8_t format;
     if (bytes.len < CHECKSUM_SIZE)
         return BASE_E_CORRUPT;
+
     bytes.len -= CHECKSUM_SIZE;
     struct base_reader in = base_reader(bytes);
     if (base_get_le64(bytes.data + bytes.len) != base_checksum(bytes.data, bytes.len) ||
@@ -192,6 +196,7 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
         return BASE_E_CORRUPT;
     if (format != SCHEMA_FORMAT && format != SCHEMA_FORMAT_WITHOUT_FILES)
         return BASE_E_VERSION;
+
     if (!base_get_raw(&in, sizeof id.b, &id_bytes))
         return BASE_E_CORRUPT;
     memcpy(id.b, id_bytes.data, sizeof id.b);
@@ -199,6 +204,7 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     if (format == SCHEMA_FORMAT &&
         (!base_get_bytes(&in, &out->files) || !is_json_array(out->files)))
         return BASE_E_CORRUPT;
+
     BASE_TRY(model_schema_decode(base_slice(in.p, base_reader_left(&in)), &out->schema, NULL));
     if (!(out->table = model_schema_table_by_id(out->schema, id)))
         return BASE_E_CORRUPT;
@@ -243,6 +249,7 @@ int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
     char path[NODE_PATH_LEN_MAX];
     struct schema_search search = {0};
     *out = (struct backupi_snapshot_schema){0};
+
     BASE_TRY(base_fs_list(fs, dir, note_schema_file, &search, err));
     if (search.count == 0)
         return base_err_set(err, BASE_E_NOTFOUND, "%s has no schema-*.bin", dir);
@@ -252,6 +259,7 @@ int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
             "%s has the files of %zu snapshots; keep each snapshot in a directory of "
             "its own",
             dir, search.count);
+
     BASE_TRY(read_file(fs, backupi_join_path(path, dir, search.name), &out->bytes, err));
     const int rc = decode_schema(base_buf_view(&out->bytes), out);
     if (rc != BASE_OK)
@@ -359,16 +367,19 @@ static int save_rows(const struct backupi_snapshot_origin *origin, const struct 
     struct base_json_writer json;
     struct sstable_list list = {origin->node, dir, &json, err};
     const struct lsm_snapshot_target target = {dir, origin->skips_memtables, add_sstable, &list};
+
     base_json_writer_init(&json, text);
     base_json_open_object(&json, NULL);
     base_json_open_array(&json, "files");
     if (!table->view)
         BASE_TRY(lsm_snapshot_save_table(origin->pinned, table->id, &target, err));
     base_json_close_array(&json);
+
     backup_put_json_time(&json, "created_at", origin->created_ms);
     backup_put_json_time(&json, "expires_at", origin->expires_ms);
     base_json_bool(&json, "ephemeral", false);
     base_json_close_object(&json);
+
     int rc = base_json_finish(&json);
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "cannot encode " BACKUPI_SNAPSHOT_MANIFEST ": %s",
@@ -400,12 +411,14 @@ int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
     char name[BACKUPI_SNAPSHOT_NAME_SIZE];
     base_buf_init(&manifest, FILE_SIZE_MAX);
     base_buf_init(&bytes, FILE_SIZE_MAX);
+
     int rc = save_rows(origin, table, dir, &manifest, err);
     if (rc == BASE_OK) {
         const struct base_slice files = base_json_member(base_buf_view(&manifest), "files");
         rc = encode_schema(origin, keyspace, table, files, &bytes);
         rc = write_file(fs, dir, name_by_contents(name, "schema", &bytes, ".bin"), rc, &bytes, err);
     }
+
     if (rc == BASE_OK) {
         rc = cql_describe_keyspace_script(keyspace, &bytes);
         rc = write_file(fs, dir, name_by_contents(name, "keyspace", &bytes, ".cql"), rc, &bytes,
@@ -416,6 +429,7 @@ int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
                         err);
     if (rc == BASE_OK)
         rc = write_file(fs, dir, BACKUPI_SNAPSHOT_MANIFEST, BASE_OK, &manifest, err);
+
     base_buf_fini(&manifest);
     base_buf_fini(&bytes);
     return rc == BASE_OK ? base_fs_sync_dir(fs, dir, err) : rc;

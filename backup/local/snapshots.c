@@ -351,16 +351,20 @@ static int publish_snapshot(struct scan *scan, const char *dir, const char *name
     if (!second || !parse_names(base_slice(name, (size_t)(first - name)),
                                 base_slice(first + 1, (size_t)(second - first - 1)), second + 1, s))
         return BASE_OK;
+
     if (strlen(s->table) == STAGED_TABLE_LEN_MAX)
         BASE_TRY(read_table_name(scan, backupi_join_path(from, dir, name)));
+
     for (size_t levels = 2; levels < PATH_LEVELS; levels++)
         BASE_TRY(make_directory(node, get_path_prefix(node, s, levels, to), scan->err));
     for (size_t levels = 0; levels < PATH_LEVELS - 1; levels++)
         BASE_TRY(base_fs_sync_dir(node->fs, get_path_prefix(node, s, levels, to), scan->err));
+
     BASE_TRY(base_fs_rename(node->fs, backupi_join_path(from, dir, name),
                             backup_snapshot_get_path(node, s, to), scan->err));
     const char *parent = get_path_prefix(node, s, PATH_LEVELS - 1, to);
     BASE_TRY(base_fs_sync_dir(node->fs, parent, scan->err));
+
     BASE_TRY(examine_snapshot(scan, parent));
     pthread_mutex_lock(&node->backups->list_mutex);
     const int rc = append_snapshot(&node->backups->snapshots, s, scan->err);
@@ -411,12 +415,15 @@ static int write_snapshots(const struct backupi_snapshot_origin *origin,
     struct node *node = origin->node;
     char scratch[NODE_PATH_LEN_MAX], ready[NODE_PATH_LEN_MAX];
     backupi_join_path(scratch, node->dir, SCRATCH_DIR);
+
     pthread_mutex_lock(&node->backups->snapshots_mutex);
     int rc = make_scratch(node, err);
     if (rc == BASE_OK)
         rc = publish_ready_snapshots(node, err); /* those that an earlier failure has left */
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = stage_snapshot(origin, &snapshots[i], scratch, err);
+
+    /* One rename commits the snapshots of all tables together. */
     if (rc == BASE_OK)
         rc = base_fs_sync_dir(node->fs, scratch, err);
     if (rc == BASE_OK)
@@ -426,6 +433,7 @@ static int write_snapshots(const struct backupi_snapshot_origin *origin,
     else
         (void)!remove_scratch(node, NULL); /* otherwise the next snapshot or start does */
     pthread_mutex_unlock(&node->backups->snapshots_mutex);
+
     if (origin->expires_ms)
         backupi_schedule_sweep(node);
     if (rc == BASE_OK && lsm_snapshot_check_complete(origin->pinned, warning) != BASE_OK)
@@ -475,9 +483,11 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
                             "invalid snapshot name: use 1 to %d bytes of text without a slash, "
                             "other than . and ..",
                             NODE_TAG_LEN_MAX);
+
     struct new_snapshot *snapshots = calloc(request->table_count + 1, sizeof *snapshots);
     if (!snapshots)
         return base_err_no_memory(err, "take a snapshot");
+
     int rc = BASE_OK;
     pthread_mutex_lock(&node->ddl_mutex);
     struct model_schema *schema = model_schema_acquire(node->schema);
@@ -494,8 +504,10 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
     if (rc == BASE_OK)
         rc = pin_tables(&origin, snapshots, request->table_count, err);
     pthread_mutex_unlock(&node->ddl_mutex);
+
     if (rc == BASE_OK)
         rc = write_snapshots(&origin, snapshots, request->table_count, warning, err);
+
     unpin_tables(&origin);
     model_schema_release(schema);
     free(snapshots);
@@ -528,12 +540,14 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
     struct new_snapshot *snapshots = calloc(count, sizeof *snapshots);
     if (!snapshots)
         return base_err_no_memory(err, NULL);
+
     origin.schema = node->schema;
     for (size_t i = 0; i < count; i++) {
         const bool is_dropped = !model_schema_table_by_id(after, tables[i]->id);
         snapshots[i] = (struct new_snapshot){
             tables[i], name_auto_snapshot(node, tables[i], is_dropped, origin.created_ms)};
     }
+
     int rc = pin_tables(&origin, snapshots, count, err);
     if (rc == BASE_OK)
         rc = write_snapshots(&origin, snapshots, count, &warning, err);
@@ -541,6 +555,7 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
         base_logf(node->log, BASE_LOG_INFO, "saved table %s.%s in the snapshot %s",
                   snapshots[i].names.keyspace, snapshots[i].names.table,
                   backup_snapshot_get_path(node, &snapshots[i].names, path));
+
     unpin_tables(&origin);
     free(snapshots);
     return rc;
@@ -573,12 +588,15 @@ int backup_snapshots_clear(struct node *node,
     struct node_snapshot_list *list = &b->snapshots;
     uint64_t true_size_bytes;
     *count = 0;
+
+    /* The list is traversed backwards, because a removal moves its last element. */
     pthread_mutex_lock(&b->snapshots_mutex);
     int rc = reload_list(node, &true_size_bytes, err);
     for (size_t i = list->count; rc == BASE_OK && i-- > 0;) {
         if (!selects(ctx, &list->items[i]) ||
             (rc = remove_snapshot(node, &list->items[i], err)) != BASE_OK)
             continue;
+
         ++*count;
         pthread_mutex_lock(&b->list_mutex);
         list->items[i] = list->items[--list->count];
@@ -600,12 +618,14 @@ bool backupi_snapshots_sweep(struct node *node)
     /* The store's clock shows 0 until the peers have confirmed the time. */
     int64_t now_ms = base_clock_wall(&node->store_clock).us / 1000;
     size_t ttl_count = 0, expired_count = 0, removed_count = 0;
+
     pthread_mutex_lock(&b->list_mutex);
     for (size_t i = 0; i < b->snapshots.count; i++) {
         ttl_count += b->snapshots.items[i].expires_ms != 0;
         expired_count += has_expired(&now_ms, &b->snapshots.items[i]);
     }
     pthread_mutex_unlock(&b->list_mutex);
+
     if (expired_count &&
         backup_snapshots_clear(node, has_expired, &now_ms, &removed_count, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN, "cannot remove an expired snapshot: %s", err.text);

@@ -112,15 +112,19 @@ static int put_object(struct backup_objects *store, const char *key,
     const size_t root_len = strlen(get_root(store));
     snprintf(partial, sizeof partial, "%s/" PARTIAL_DIR "/%016" PRIx64, get_root(store),
              base_random_u64(node_real_random()));
+
     BASE_TRY(get_path(store, key, path, err));
     BASE_TRY(create_parents(partial, root_len, err));
     BASE_TRY(create_parents(path, root_len, err));
+
     const int fd = open(partial, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return base_err_errno(err, "create", path);
     int rc = write_contents(fd, path, input, err);
     if (close(fd) != 0 && rc == BASE_OK)
         rc = base_err_errno(err, "write", path);
+
+    /* The object appears under its key only when it is complete. */
     if (rc == BASE_OK && rename(partial, path) != 0)
         rc = base_err_errno(err, "create", path);
     if (rc != BASE_OK)
@@ -133,16 +137,19 @@ static int get_object(struct backup_objects *store, const char *key, backup_obje
 {
     char path[PATH_SIZE];
     struct stat st;
+
     BASE_TRY(get_path(store, key, path, err));
     const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC); /* a FIFO must not block */
     if (fd < 0)
         return base_err_errno(err, "open", path);
+
     uint8_t *chunk = malloc(CHUNK_SIZE);
     int rc = BASE_OK;
     if (!chunk)
         rc = base_err_no_memory(err, path);
     else if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode))
         rc = base_err_set(err, BASE_E_CORRUPT, "%s is not a regular file", path);
+
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     for (ssize_t n; rc == BASE_OK && (n = read(fd, chunk, CHUNK_SIZE)) != 0;) {
         if (n > 0)
@@ -150,6 +157,7 @@ static int get_object(struct backup_objects *store, const char *key, backup_obje
         else if (errno != EINTR)
             rc = base_err_errno(err, "read", path);
     }
+
     free(chunk);
     close(fd);
     return rc;
@@ -169,6 +177,7 @@ static int list_directory(struct listing *l, struct base_err *err)
     DIR *dir = opendir(l->path);
     if (!dir)
         return errno == ENOENT ? BASE_OK : base_err_errno(err, "list", l->path);
+
     int rc = BASE_OK;
     for (struct dirent *entry; rc == BASE_OK && (errno = 0, entry = readdir(dir)) != NULL;) {
         struct stat st;
@@ -176,6 +185,7 @@ static int list_directory(struct listing *l, struct base_err *err)
         const char *key = l->path + l->key_offset;
         if (!backup_objects_is_valid_key(key))
             continue;
+
         if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
             rc = errno == ENOENT ? BASE_OK : base_err_errno(err, "examine", l->path);
         } else if (S_ISDIR(st.st_mode)) {
@@ -186,6 +196,7 @@ static int list_directory(struct listing *l, struct base_err *err)
                           &(struct backup_object_info){key, (uint64_t)st.st_size, st.st_mtime});
         }
     }
+
     l->path[len] = 0;
     if (rc == BASE_OK && errno != 0)
         rc = base_err_errno(err, "list", l->path);
@@ -244,11 +255,13 @@ int backup_objects_open_directory(const char *path, bool creates, struct backup_
     *out = NULL;
     if (!path[0] || strlen(path) >= NODE_PATH_LEN_MAX - BACKUP_OBJECTS_KEY_LEN_MAX)
         return base_err_set(err, BASE_E_INVALID, "the path of the backups is empty or too long");
+
     snprintf(with_slash, sizeof with_slash, "%s/", path);
     if (creates && stat(path, &st) != 0)
         BASE_TRY(create_parents(with_slash, 0, err));
     if (stat(with_slash, &st) != 0)
         return base_err_errno(err, "open directory", path);
+
     struct directory *d = calloc(1, sizeof *d);
     if (!d)
         return base_err_no_memory(err, path);

@@ -15,9 +15,11 @@ int backup_get_ranges(const struct backup_set *backup, const struct backup_node 
     struct ring_placement *placement = NULL;
     *bounds = NULL;
     *count = 0;
+
     if (backup->member_count != 1)
         BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
                                     node->host_id, &placement, err));
+
     *bounds = calloc(placement ? placement->range_count + 1 : 1, 2 * sizeof **bounds);
     int rc = BASE_OK;
     if (!*bounds) {
@@ -31,6 +33,7 @@ int backup_get_ranges(const struct backup_set *backup, const struct backup_node 
         if (member >= 0 && !backup->ring->members[member].excluded)
             *count = ring_placement_get_read_ranges(placement, node->host_id, *bounds);
     }
+
     ring_placement_release(placement);
     return rc;
 }
@@ -45,6 +48,7 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
         const struct ring_range *range = &placement->ranges[i];
         unsigned replicas = 0, missing = 0;
         names[0] = 0;
+
         for (uint16_t k = 0; k < range->write.count; k++) {
             const uint16_t index = range->write.members[k];
             const struct ring_member *m = &placement->state->members[index];
@@ -58,6 +62,7 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
             snprintf(names + len, size - len, "%s%.*s%s", missing++ ? ", " : "",
                      BASE_SLICE_ARG(m->address), m->excluded ? " (excluded from repair)" : "");
         }
+
         const unsigned rf = dc ? dc->rf : placement->rf_total;
         if (missing > (replicas < rf ? replicas : rf) / 2)
             return true;
@@ -73,12 +78,14 @@ static int check_keyspace(const struct backup_set *backup, const struct model_ke
     struct ring_placement *placement;
     BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
                                 backup->nodes[0].host_id, &placement, err));
+
     int rc = BASE_OK;
     if (find_missing_quorum(placement, is_present, NULL, names, sizeof names))
         rc = base_err_set(err, BASE_E_UNAVAILABLE,
                           "without %s, the backup could lack writes to keyspace %.*s that were "
                           "acknowledged at QUORUM; make these nodes available and repeat it",
                           names, BASE_SLICE_ARG(keyspace->name));
+
     for (size_t i = 0; rc == BASE_OK && warn && i < placement->dc_count; i++) {
         if (!find_missing_quorum(placement, is_present, &placement->dcs[i], names, sizeof names))
             continue;
@@ -88,6 +95,7 @@ static int check_keyspace(const struct backup_set *backup, const struct model_ke
                  names, BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(placement->dcs[i].dc));
         warn(ctx, text);
     }
+
     ring_placement_release(placement);
     return rc;
 }

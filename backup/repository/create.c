@@ -49,6 +49,7 @@ int backup_new(struct backup_objects *store, const char *source, struct backup_s
     int64_t id_ms = base_clock_wall(node_real_clock()).us / 1000;
     *out = NULL;
     BASE_TRY(store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err));
+
     const time_t id_s = (time_t)(id_ms / 1000);
     struct tm tm;
     struct backup_set *b = calloc(1, sizeof *b);
@@ -60,6 +61,7 @@ int backup_new(struct backup_objects *store, const char *source, struct backup_s
         backup_free(b);
         return base_err_no_memory(err, "begin a backup");
     }
+
     const size_t len = strftime(b->id, sizeof b->id, ID_TIME_FORMAT, gmtime_r(&id_s, &tm));
     snprintf(b->id + len, sizeof b->id - len, "%03d%05x", (int)(id_ms % 1000),
              (unsigned)(base_random_u64(node_real_random()) & 0xfffff));
@@ -82,6 +84,7 @@ static int64_t choose_time(const struct backup_set *b)
 {
     const int64_t own_us = base_clock_wall(node_real_clock()).us;
     int64_t low_us = INT64_MAX, high_us = INT64_MIN; /* of the one or two clocks in the middle */
+
     for (size_t i = 0; i < b->node_count; i++) {
         const int64_t us = b->nodes[i].taken_us;
         size_t earlier_count = 0, later_count = 0;
@@ -94,6 +97,7 @@ static int64_t choose_time(const struct backup_set *b)
             high_us = us > high_us ? us : high_us;
         }
     }
+
     if (b->node_count == 1)
         return own_us;
     return own_us < low_us ? low_us : own_us > high_us ? high_us : own_us;
@@ -106,18 +110,21 @@ int backup_add_node(struct backup_set *backup, const char *name, struct base_sli
     const int rc = backupi_checkpoint_decode(description, backup, &node, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the checkpoint of %s", name);
+
     if (!backup->nodes) {
         backup->nodes = base_arena_alloc(&backup->arena, backup->member_count * sizeof node);
         backup->source_id = identify_source(backup, node.host_id);
     }
     if (!backup->nodes || !node.name)
         return base_err_no_memory(err, name);
+
     bool is_new = backup->node_count < backup->member_count;
     for (size_t i = 0; i < backup->node_count; i++)
         is_new = is_new && !base_uuid_equal(backup->nodes[i].host_id, node.host_id);
     if (!is_new)
         return base_err_set(err, BASE_E_STALE, "%s is not the expected member of the cluster",
                             name);
+
     backup->nodes[backup->node_count++] = node;
     return BASE_OK;
 }
@@ -171,6 +178,8 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
     struct backupi_listing stored;
     base_uuid_print(node->host_id, host_id);
     snprintf(key, sizeof key, BACKUPI_FILES_PREFIX "%s/", host_id);
+
+    /* A file is reused only if an earlier backup has stored both its object and its sidecar. */
     int rc = backupi_listing_read(&stored, c->store, key, err);
     for (size_t i = 0; rc == BASE_OK && i < node->file_count; i++) {
         struct backup_file *file = &node->files[i];
@@ -178,6 +187,7 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
         const struct backup_object_info *object = backupi_listing_find(&stored, key);
         const bool has_sidecar =
             backupi_listing_find_sidecar(&stored, key, &file->checksum) != NULL;
+
         if (has_sidecar && object && object->size_bytes == file->size_bytes && !c->copy->is_full) {
             c->nodes[index].reused_bytes += file->size_bytes;
         } else if (base_array_reserve((void **)&c->transfers, &c->transfer_capacity,
@@ -188,6 +198,7 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
             rc = base_err_no_memory(err, "plan the backup");
         }
     }
+
     backupi_listing_fini(&stored);
     return rc;
 }
@@ -245,10 +256,12 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
     const struct backup_object_input input = {t->file->size_bytes, read_source, w};
     char key[BACKUPI_KEY_SIZE];
     backupi_get_file_key(c->backup, node, t->file, key);
+
     w->transfer = t;
     w->offset = 0;
     w->verifier = NULL;
     XXH3_64bits_reset(w->hash);
+
     int rc = BASE_OK;
     if (lsm_verifier_accepts_path(base_slice_str(t->file->path)))
         rc = lsm_verifier_open(t->file->size_bytes, read_at, w, &w->verifier, err);
@@ -258,6 +271,8 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
     lsm_verifier_close(w->verifier);
     if (w->has_source_error)
         return base_err_wrap(err, rc, "read %s of %s", t->file->path, node->name);
+
+    /* The sidecar is an empty object whose key records the file's checksum. */
     t->file->checksum = XXH3_64bits_digest(w->hash);
     if (rc == BASE_OK && t->file->tag && !t->has_sidecar) {
         const size_t len = strlen(key);
@@ -292,11 +307,13 @@ static void *run_worker(void *ctx)
     struct worker *w = ctx;
     struct copier *c = w->copier;
     node_thread_lower_priority(WORKER_NICENESS); /* the source may run on this machine */
+
     for (size_t i; !c->has_failed && (i = c->next_transfer++) < c->transfer_count;) {
         const struct transfer *t = &c->transfers[i];
         struct base_err err = {0};
         if (c->nodes[t->node].is_dropped || send_file(w, t, &err) == BASE_OK)
             continue;
+
         pthread_mutex_lock(&c->mutex);
         if (!c->has_failed && !c->nodes[t->node].is_dropped &&
             !(w->has_source_error && drop_node(c, t->node, &err))) {
@@ -305,6 +322,7 @@ static void *run_worker(void *ctx)
         }
         pthread_mutex_unlock(&c->mutex);
     }
+
     pthread_mutex_lock(&c->mutex);
     c->running_count--;
     pthread_cond_signal(&c->finished);
@@ -329,6 +347,7 @@ static int run_workers(struct copier *c, struct base_err *err)
     const size_t wanted_count = choose_worker_count(c->store);
     size_t count = 0;
     int rc = BASE_OK;
+
     pthread_mutex_lock(&c->mutex);
     while (rc == BASE_OK && count < wanted_count) {
         struct worker *w = &workers[count];
@@ -341,6 +360,8 @@ static int run_workers(struct copier *c, struct base_err *err)
         else
             XXH3_freeState(w->hash);
     }
+
+    /* The wait ends at least once a second, so that `tick` runs regularly. */
     for (c->running_count = count; c->running_count > 0;) {
         struct timespec until;
         clock_gettime(CLOCK_MONOTONIC, &until);
@@ -351,10 +372,12 @@ static int run_workers(struct copier *c, struct base_err *err)
         pthread_mutex_lock(&c->mutex);
     }
     pthread_mutex_unlock(&c->mutex);
+
     for (size_t i = 0; i < count; i++) {
         pthread_join(workers[i].thread, NULL);
         XXH3_freeState(workers[i].hash);
     }
+
     if (count == 0)
         return rc;
     base_err_copy(err, &c->err);

@@ -92,6 +92,8 @@ static int check_other_lock(const struct backup_lock *lock, const struct backup_
     if (sscanf(other->key, BACKUPI_LOCKS_PREFIX "%7[a-z].%16[0-9a-f].%9[0-9]", kind, machine,
                pid_text) != 3)
         return BASE_OK; /* not a lock */
+
+    /* A lock is stale if its lease has expired, or if its process on this machine has exited. */
     const pid_t pid = (pid_t)strtol(pid_text, NULL, 10);
     const bool is_local = strtoull(machine, NULL, 16) == lock->machine;
     if (other->modified_s < store_now_s - LEASE_S ||
@@ -99,10 +101,13 @@ static int check_other_lock(const struct backup_lock *lock, const struct backup_
         (void)lock->store->ops->remove(lock->store, other->key, NULL);
         return BASE_OK;
     }
+
+    /* Creating and reading backups conflict only with pruning. */
     const bool is_read = strcmp(kind, kind_names[BACKUP_LOCK_READ]) == 0;
     if (lock->kind != BACKUP_LOCK_PRUNE &&
         (is_read || strcmp(kind, kind_names[BACKUP_LOCK_CREATE]) == 0))
         return BASE_OK;
+
     const char *command = is_read ? "verify` or `ringlet restore" : kind;
     if (is_local)
         return base_err_set(err, BASE_E_BUSY,
@@ -146,6 +151,7 @@ int backup_lock_acquire(struct backup_objects *store, enum backup_lock_kind kind
     *out = NULL;
     if (!lock)
         return base_err_no_memory(err, "lock the destination");
+
     lock->store = store;
     lock->kind = kind;
     lock->machine = identify_machine();
@@ -154,12 +160,16 @@ int backup_lock_acquire(struct backup_objects *store, enum backup_lock_kind kind
              kind_names[kind], lock->machine, (int)getpid(), base_random_u64(node_real_random()));
     pthread_mutex_init(&lock->mutex, NULL);
     backupi_init_monotonic_cond(&lock->released);
+
+    /* The lock is written before the others are checked, so that of two conflicting processes at
+     * least one sees the other. */
     int rc = write_lock(lock, err);
     if (rc == BASE_OK)
         rc = check_other_locks(lock, err);
     if (rc == BASE_OK)
         rc = node_thread_start(&lock->renewer, "ringlet-backup", BACKUPI_STACK_SIZE, renew_lock,
                                lock, err);
+
     if (rc == BASE_OK)
         *out = lock;
     else

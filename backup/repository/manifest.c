@@ -122,6 +122,7 @@ static void decode_node(struct decoder *d, struct base_slice object, bool has_ch
     struct base_json_walk walk;
     check_member(d, base_uuid_parse(base_slice_str(get_text(d, object, "host_id")), &node->host_id),
                  "host_id");
+
     node->file_count = begin_array(d, object, "files", BACKUPI_MANIFEST_SIZE_MAX / 64, &walk);
     node->files = allocate(d, node->file_count * sizeof *node->files);
     for (size_t i = 0; i < node->file_count && get_next_object(d, &walk, "files"); i++) {
@@ -175,10 +176,12 @@ static void decode_backup(struct decoder *d, struct base_slice object)
     const char *id = get_text(d, object, "id");
     check_member(d, backupi_is_valid_id(id), "id");
     snprintf(b->id, sizeof b->id, "%s", id);
+
     b->source = get_text(d, object, "source");
     b->source_id = get_hash(d, object, "source_id");
     b->taken_us = (int64_t)get_number(d, object, "taken_us", INT64_MAX);
     decode_metadata(d, object);
+
     b->node_count = begin_array(d, object, "nodes", b->member_count, &walk);
     b->nodes = allocate(d, b->node_count * sizeof *b->nodes);
     for (size_t i = 0; i < b->node_count && get_next_object(d, &walk, "nodes"); i++) {
@@ -220,9 +223,11 @@ static void put_node(struct base_json_writer *w, const struct backup_node *node)
 {
     char host_id[37];
     base_uuid_print(node->host_id, host_id);
+
     base_json_open_object(w, NULL);
     base_json_str(w, "host_id", host_id);
     base_json_str(w, "name", node->name);
+
     base_json_open_array(w, "files");
     for (size_t i = 0; i < node->file_count; i++) {
         const struct backup_file *file = &node->files[i];
@@ -243,6 +248,7 @@ static int encode_backup(const struct backup_set *b, struct base_buf *out)
     struct base_json_writer w;
     struct base_buf bytes;
     base_buf_init(&bytes, BACKUPI_MANIFEST_SIZE_MAX);
+
     base_json_writer_init(&w, out);
     base_json_open_object(&w, NULL);
     base_json_str(&w, "id", b->id);
@@ -250,6 +256,7 @@ static int encode_backup(const struct backup_set *b, struct base_buf *out)
     put_hash(&w, "source_id", b->source_id);
     base_json_str(&w, "cluster_name", b->cluster_name);
     base_json_i64(&w, "taken_us", b->taken_us);
+
     int rc = model_schema_encode(b->schema, &bytes);
     if (rc == BASE_OK)
         base_json_hex(&w, "schema", base_buf_view(&bytes));
@@ -257,6 +264,7 @@ static int encode_backup(const struct backup_set *b, struct base_buf *out)
     if (rc == BASE_OK && b->ring && (rc = ring_state_encode(b->ring, &bytes)) == BASE_OK)
         base_json_hex(&w, "ring", base_buf_view(&bytes));
     base_buf_fini(&bytes);
+
     base_json_open_array(&w, "nodes");
     for (size_t i = 0; i < b->node_count; i++)
         put_node(&w, &b->nodes[i]);

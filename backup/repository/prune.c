@@ -86,6 +86,7 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
             "cannot determine which files backup %s uses: %s; to remove that backup, "
             "give its ID",
             summary->id, summary->error);
+
     const int rc = backup_load(p->store, summary->id, &b, err);
     for (size_t i = 0; rc == BASE_OK && i < b->node_count; i++) {
         for (size_t k = 0; k < b->nodes[i].file_count; k++) {
@@ -94,6 +95,7 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
             mark_object(p, backupi_listing_find_sidecar(&p->files, key, &checksum));
         }
     }
+
     backup_free(b);
     return rc;
 }
@@ -139,14 +141,18 @@ static int remove_selected(struct pruner *p, struct base_err *err)
     uint64_t bytes = 0;
     BASE_ASSERT(!p->lock == p->prune->is_dry_run);
     int rc = BASE_OK;
+
     for (size_t i = 0; i < p->files.count; i++)
         bytes += p->is_used[i] ? 0 : p->files.objects[i].size_bytes;
     p->prune->meter->expect(p->prune->meter, bytes);
+
+    /* The manifests are removed first, so that no remaining backup lacks a file. */
     for (size_t i = 0; rc == BASE_OK && i < p->backup_count; i++) {
         backupi_get_manifest_key(p->backups[i].id, key);
         if (p->is_removed[i] && (rc = remove_object(p, key, 0, err)) == BASE_OK)
             p->prune->report(p->prune->ctx, &p->backups[i]);
     }
+
     for (size_t i = 0; rc == BASE_OK && i < p->files.count; i++)
         if (!p->is_used[i])
             rc = remove_object(p, p->files.objects[i].key, p->files.objects[i].size_bytes, err);

@@ -168,8 +168,10 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
     *out = NULL;
     if (!backup)
         return base_err_no_memory(err, "read a manifest");
+
     base_arena_init(&backup->arena);
     base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
+
     backupi_get_manifest_key(id, key);
     int rc = backupi_is_valid_id(id) ? store->ops->get(store, key, append_to_manifest, &text, err)
                                      : BASE_E_NOTFOUND;
@@ -179,10 +181,12 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
     if (rc == BASE_OK && strcmp(backup->id, id) != 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "it belongs to backup %s", backup->id);
     base_buf_fini(&text);
+
     if (rc == BASE_OK) {
         *out = backup;
         return BASE_OK;
     }
+
     backup_free(backup);
     if (rc == BASE_E_NOTFOUND)
         return backupi_report_missing(id, err);
@@ -277,9 +281,11 @@ int backup_list(struct backup_objects *store, struct base_arena *arena, struct b
     struct backupi_listing listing;
     *out = NULL;
     *count = 0;
+
     int rc = backupi_listing_read(&listing, store, BACKUPI_MANIFESTS_PREFIX, err);
     if (rc == BASE_OK && !(*out = base_arena_zalloc(arena, (listing.count + 1) * sizeof **out)))
         rc = base_err_no_memory(err, "list the backups");
+
     for (size_t i = 0; rc == BASE_OK && i < listing.count; i++) {
         struct backup_summary *summary = &(*out)[*count];
         if (!backupi_parse_manifest_key(listing.objects[i].key, summary->id))
@@ -290,6 +296,7 @@ int backup_list(struct backup_objects *store, struct base_arena *arena, struct b
         if (rc == BASE_E_NOTFOUND) /* it was pruned after the listing */
             rc = BASE_OK;
     }
+
     backupi_listing_fini(&listing);
     return rc;
 }
@@ -309,10 +316,13 @@ int backup_load_newest(struct backup_objects *store, struct backup_set **out, st
     struct backup_summary *all;
     size_t count;
     *out = NULL;
+
     base_arena_init(&arena);
     int rc = backup_list(store, &arena, &all, &count, err);
     if (rc == BASE_OK && count == 0)
         rc = base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
+
+    /* The last backup is not chosen if it is uncertain which one the user wants. */
     for (size_t i = 0; rc == BASE_OK && i < count && !all[count - 1].error; i++)
         if (!all[i].error && all[i].source_id != all[count - 1].source_id)
             rc = base_err_set(err, BASE_E_INVALID,
@@ -324,6 +334,7 @@ int backup_load_newest(struct backup_objects *store, struct backup_set **out, st
                               "backup %s is dated by a clock that was ahead, and %s was stored "
                               "later; choose one of `ringlet backup list` with --backup ID",
                               all[count - 1].id, all[i].id);
+
     if (rc == BASE_OK)
         rc = backup_load(store, all[count - 1].id, out, err);
     base_arena_fini(&arena);
@@ -363,8 +374,10 @@ static int receive_bytes(void *ctx, struct base_slice bytes, struct base_err *er
     if (bytes.len > f->file->size_bytes - f->done_bytes)
         return base_err_set(err, BASE_E_CORRUPT, "it is larger than %" PRIu64 " bytes",
                             f->file->size_bytes);
+
     XXH3_64bits_update(f->hash, bytes.data, bytes.len);
     f->done_bytes += bytes.len;
+
     if (f->fd >= 0 && !backupi_write_fully(f->fd, bytes))
         rc = base_err_errno(err, "write", f->path);
     if (f->fd >= 0 && f->done_bytes - f->written_back_bytes >= WRITEBACK_SIZE) {
@@ -372,6 +385,7 @@ static int receive_bytes(void *ctx, struct base_slice bytes, struct base_err *er
                               SYNC_FILE_RANGE_WRITE);
         f->written_back_bytes += WRITEBACK_SIZE;
     }
+
     if (rc == BASE_OK && f->meter)
         rc = f->meter->advance(f->meter, bytes.len, err);
     f->has_local_error = rc != BASE_OK;

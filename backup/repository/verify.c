@@ -56,6 +56,7 @@ static int verify_backup(struct verifier *v, const char *id, struct base_err *er
         verify->report(verify->ctx, id, cause.text);
         rc = BASE_OK;
     }
+
     for (size_t i = 0; backup && i < backup->node_count; i++) {
         const struct backup_node *node = &backup->nodes[i];
         for (size_t k = 0; rc == BASE_OK && k < node->file_count; k++) {
@@ -70,6 +71,7 @@ static int verify_backup(struct verifier *v, const char *id, struct base_err *er
             }
         }
     }
+
     backup_free(backup);
     if (rc != BASE_OK)
         base_err_copy(err, &cause);

@@ -64,11 +64,13 @@ static int note_edits(void *ctx, uint64_t offset, const struct lsm_record *recor
          base_reader_left(&in) > 0 && lsm_edit_next(&in, &edit);) {
         if (edit.kind != LSM_EDIT_ADD)
             continue;
+
         bool is_needed = backupi_restore_is_selected(needed->restore, edit.table);
         for (size_t i = 0; i < BASE_COUNT(backupi_internal_tables); i++)
             is_needed |= base_uuid_equal(edit.table, *backupi_internal_tables[i].id);
         if (!is_needed)
             continue;
+
         if (base_array_reserve((void **)&needed->numbers, &needed->capacity, needed->count + 1,
                                sizeof *needed->numbers) != BASE_OK)
             return BASE_E_NOMEM;
@@ -107,6 +109,7 @@ static int add_sstables(struct fetcher *f, size_t index)
     struct needed needed = {.restore = f->restore};
     const struct lsm_records_visitor visitor = {ignore_head, note_edits, ignore_gap, &needed};
     char path[NODE_PATH_LEN_MAX];
+
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < node->file_count; i++)
         if (has_prefix(&node->files[i], MANIFEST_PREFIX))
@@ -117,6 +120,7 @@ static int add_sstables(struct fetcher *f, size_t index)
     if (rc != BASE_OK)
         base_err_set(f->err, rc, "read the list of SSTables of %s: %s", node->name,
                      base_err_message(f->err, rc));
+
     if (needed.count > 1)
         qsort(needed.numbers, needed.count, sizeof *needed.numbers, base_compare_u64);
     for (size_t i = 0; rc == BASE_OK && i < node->file_count; i++)
@@ -190,17 +194,21 @@ static int run_jobs(struct fetcher *f)
     pthread_t threads[WORKER_COUNT - 1];
     size_t thread_count = 0;
     uint64_t total_bytes = 0;
+
     for (size_t i = 0; i < f->job_count; i++)
         total_bytes += f->jobs[i].file->size_bytes;
     meter->expect(meter, total_bytes);
     if (f->job_count > 1)
         qsort(f->jobs, f->job_count, sizeof *f->jobs, compare_sizes);
+
+    /* The calling thread works too, so the jobs run even if no thread can be started. */
     f->next_job = 0;
     while (thread_count < BASE_COUNT(threads) &&
            node_thread_start(&threads[thread_count], "ringlet-fetch", WORKER_STACK_SIZE, run_worker,
                              f, NULL) == BASE_OK)
         thread_count++;
     run_worker(f);
+
     while (thread_count > 0)
         pthread_join(threads[--thread_count], NULL);
     f->job_count = 0;
@@ -213,6 +221,7 @@ int backup_restore_fetch(struct backup_restore *r, struct base_err *err)
     const bool is_copy = r->target[0];
     struct fetcher f = {.restore = r, .meter = {.advance = advance}, .err = err};
     int rc = BASE_OK;
+
     for (size_t n = 0; n < backup->node_count; n++)
         for (size_t i = 0; rc == BASE_OK && i < backup->nodes[n].file_count; i++) {
             const struct backup_file *file = &backup->nodes[n].files[i];
@@ -221,6 +230,8 @@ int backup_restore_fetch(struct backup_restore *r, struct base_err *err)
         }
     if (rc == BASE_OK)
         rc = run_jobs(&f);
+
+    /* A node's manifest, which has now been fetched, shows which SSTables are needed. */
     for (size_t n = 0; rc == BASE_OK && !is_copy && n < backup->node_count; n++)
         rc = add_sstables(&f, n);
     if (rc == BASE_OK && !is_copy)
@@ -234,6 +245,7 @@ int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *ou
 {
     const struct backup_node *node = r->input.backup->nodes;
     *out = INT64_MIN;
+
     for (const struct backup_file *file = node->files; file < node->files + node->file_count;
          file++) {
         char path[NODE_PATH_LEN_MAX];
@@ -241,6 +253,7 @@ int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *ou
         struct lsm_sstable_info info;
         if (!has_prefix(file, SSTABLE_PREFIX) || !strstr(file->path, ".sst"))
             continue;
+
         backupi_join_path(path, r->nodes->dir, file->path);
         BASE_TRY(lsm_sstable_open_file(node_posix_fs(), path, &sst, err));
         lsm_sstable_get_info(sst, &info);

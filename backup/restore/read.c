@@ -209,12 +209,14 @@ static int recover_mutations(struct backup_restore *r, struct base_err *err)
                                          .is_replica = is_replica,
                                          .apply = store_mutation,
                                          .ctx = r};
+
     int rc = repaired_s && dcs ? describe_ring(backup, repaired_s, dcs, err)
                                : base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
         rc = repl_offline_replay_deferred(&cluster, err);
     if (rc == BASE_OK)
         rc = repl_offline_complete_paxos(&cluster, err);
+
     free(repaired_s);
     free(dcs);
     return rc == BASE_OK ? rc
@@ -299,6 +301,7 @@ static int open_source(const struct backup_restore *r, struct lsm_store *store,
     struct store_source *s = malloc(sizeof *s);
     if (!s)
         return base_err_no_memory(err, "read the backup");
+
     *s = (struct store_source){.source = {&ops},
                                .cmd = MODEL_READ_INIT,
                                .owned = owned,
@@ -307,6 +310,7 @@ static int open_source(const struct backup_restore *r, struct lsm_store *store,
     s->cmd.table_id = table_id;
     s->cmd.slices = model_slices_all;
     s->cmd.spares_cache = true; /* now_s is 0, so that expiring cells stay as they are */
+
     const int rc =
         lsm_read(lsm_table_find(store, table_id), &s->cmd, true, NULL, 0, NULL, &s->rows, err);
     if (rc == BASE_OK)
@@ -338,6 +342,7 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
         return base_err_set(err, BASE_E_NOTFOUND,
                             "the files of table %.*s.%.*s were not fetched; repeat the restore",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+
     struct model_source **sources = calloc(node_count + 1, sizeof *sources);
     size_t count = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read the backup");
@@ -350,6 +355,7 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
         rc = open_source(r, r->recovered, table->id, NULL, &sources[count], err);
         count += rc == BASE_OK;
     }
+
     const bool is_live = rows == BACKUP_RESTORE_LIVE;
     const struct model_merge_options options = {
         .keep_tombstones = !is_live,
@@ -361,6 +367,7 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
     else
         while (count > 0)
             close_source(sources[--count]);
+
     free(sources);
     return rc;
 }

@@ -107,6 +107,7 @@ static int claim_staging(struct backup_restore *r, struct base_err *err)
     if (mkdir(r->staging, 0700) != 0 && errno != EEXIST)
         return base_err_errno(err, "create directory", r->staging);
     BASE_TRY(node_open_directory(r->staging, O_RDONLY, &fd, err));
+
     int rc = BASE_OK;
     if (flock(fd, LOCK_EX | LOCK_NB) != 0 || fstat(fd, &st) != 0 || st.st_nlink == 0)
         rc = base_err_set(err, BASE_E_BUSY,
@@ -119,6 +120,7 @@ static int claim_staging(struct backup_restore *r, struct base_err *err)
         close(fd);
         return rc;
     }
+
     r->staging_fd = fd;
     return base_fs_list(node_posix_fs(), r->staging, remove_entry,
                         &(struct tree){r, r->staging, err}, err);
@@ -289,10 +291,12 @@ int backup_restore_publish(struct backup_restore *r, struct base_err *err)
     char from[NODE_PATH_LEN_MAX], to[NODE_PATH_LEN_MAX];
     BASE_ASSERT(r->target[0]);
     BASE_ASSERT(r->staging_fd >= 0);
+
     backupi_restore_close_stores(r);
     BASE_TRY(check_target_is_new(r, err));
     if (chmod(r->target, 0700) != 0)
         return base_err_errno(err, "restrict the permissions of", r->target);
+
     for (size_t i = 0; i < BASE_COUNT(moved_names); i++) {
         BASE_TRY(sync_entry(&(struct tree){r, r->nodes[0].dir, err}, moved_names[i]));
         BASE_TRY(base_fs_rename(node_posix_fs(),
@@ -300,6 +304,7 @@ int backup_restore_publish(struct backup_restore *r, struct base_err *err)
                                 backupi_join_path(to, r->target, moved_names[i]), err));
     }
     BASE_TRY(sync_path(r, r->target, err));
+
     BASE_TRY(node_remove_tree(r->staging, err));
     r->is_published = true;
     return mark_data_directory(r, err);

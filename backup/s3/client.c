@@ -66,6 +66,7 @@ static int parse_url(struct backup_s3 *s3, const char *url, struct base_err *err
         return base_err_set(err, BASE_E_CONFIG,
                             "invalid S3 URL: expected s3://BUCKET or s3://BUCKET/PREFIX, without "
                             "credentials; set AWS_ENDPOINT_URL to choose a server");
+
     prefix += *prefix == '/';
     const size_t prefix_len = trim_slashes(prefix);
     if (!(s3->bucket = strndup(bucket, bucket_len)) || !(s3->prefix = calloc(prefix_len + 2, 1)))
@@ -73,6 +74,7 @@ static int parse_url(struct backup_s3 *s3, const char *url, struct base_err *err
     memcpy(s3->prefix, prefix, prefix_len);
     if (prefix_len)
         s3->prefix[prefix_len] = '/';
+
     if (prefix_len > PREFIX_LEN_MAX || !is_valid_prefix(s3->prefix))
         return base_err_set(
             err, BASE_E_CONFIG,
@@ -138,6 +140,7 @@ static int read_endpoint(struct backup_s3 *s3, struct base_err *err)
         return base_err_set(err, BASE_E_CONFIG,
                             "%s is invalid: expected https://HOST[:PORT] or http://HOST[:PORT]",
                             name);
+
     if (endpoint)
         len = asprintf(&url, "%.*s/%s", (int)trim_slashes(endpoint), endpoint, s3->bucket);
     else if (consists_of(s3->bucket, LOWER_CASE_NAME))
@@ -204,9 +207,11 @@ int backup_objects_open_s3(const char *url, int (*check_cancelled)(struct base_e
     *out = NULL;
     if (!s3)
         return base_err_no_memory(err, "open the bucket");
+
     s3->base = (struct backup_objects){.ops = &ops, .is_remote = true};
     pthread_mutex_init(&s3->mutex, NULL);
     s3->check_cancelled = check_cancelled;
+
     const int rc = read_settings(s3, url, err);
     if (rc == BASE_OK)
         *out = &s3->base;

@@ -83,6 +83,7 @@ int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy, struct bas
                                               {"Message", message, sizeof message}};
     const struct backupi_s3_document document = {
         .root = "Error", .fields = fields, .field_count = BASE_COUNT(fields)};
+
     long status = 0;
     curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
     /* CompleteMultipartUpload sends the status 200 before it knows the outcome. */
@@ -94,6 +95,8 @@ int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy, struct bas
         backupi_s3_copy_header(easy, "x-amz-bucket-region", region, sizeof region);
     for (size_t i = 0; i < BASE_COUNT(fields); i++)
         censor(s3, fields[i].value);
+
+    /* A wrong region or clock explains the failure better than the server's error code does. */
     struct cause cause = find_cause(code, status);
     const int64_t skew_s = measure_clock_skew(easy);
     snprintf(remedy, sizeof remedy, "%s", cause.remedy ? cause.remedy : "");
@@ -107,6 +110,7 @@ int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy, struct bas
                  "correct this machine's clock, which is %lld minutes %s the server's",
                  (llabs(skew_s) + 30) / 60, skew_s > 0 ? "ahead of" : "behind");
     }
+
     *is_temporary = cause.is_temporary;
     return base_err_set(err, cause.rc, "HTTP %ld%s%s%s%.300s%s%s%s", status, code[0] ? " " : "",
                         code, message[0] ? " (" : "", message, message[0] ? ")" : "",
@@ -122,6 +126,7 @@ int backupi_s3_explain_transfer(const struct backup_s3 *s3, CURLcode code, const
     *is_temporary = false;
     if (neti_transfer_explain_tls_files(code, url, &s3->tls, err))
         return base_err_wrap(err, BASE_E_CONFIG, "AWS_CA_BUNDLE");
+
     switch (code) {
     case CURLE_OUT_OF_MEMORY:
         return base_err_no_memory(err, url);

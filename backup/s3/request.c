@@ -109,6 +109,7 @@ static int build_url(struct exchange *x)
         put_encoded(&x->url, x->s3->prefix, "/");
         put_encoded(&x->url, request->key, "/");
     }
+
     char separator = '?';
     for (size_t i = 0; i < BACKUPI_S3_PARAMETERS_MAX; i++) {
         const struct backupi_s3_parameter *p = &request->query[i];
@@ -119,6 +120,7 @@ static int build_url(struct exchange *x)
         put_encoded(&x->url, p->value, "");
         separator = '&';
     }
+
     base_buf_add_u8(&x->url, 0);
     const int rc = base_buf_end(&x->url);
     return base_err_explain(x->err, rc, "build the URL");
@@ -267,11 +269,13 @@ static void set_transfer_options(struct exchange *x)
     curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_TIMEOUT_MS);
     curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, x->request->is_cleanup ? CLEANUP_TIMEOUT_MS : 0L);
     curl_easy_setopt(easy, CURLOPT_BUFFERSIZE, (long)TRANSFER_BUFFER_BYTES);
+
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_receive);
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, x);
     curl_easy_setopt(easy, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(easy, CURLOPT_XFERINFODATA, x);
     curl_easy_setopt(easy, CURLOPT_NOPROGRESS, 0L);
+
     if (strcmp(method, "HEAD") == 0)
         curl_easy_setopt(easy, CURLOPT_NOBODY, 1L);
     if (strcmp(method, "PUT") == 0 || strcmp(method, "POST") == 0) {
@@ -299,6 +303,7 @@ static CURLcode set_request_options(struct exchange *x)
                    {CURLOPT_USERNAME, s3->access_key},
                    {CURLOPT_PASSWORD, s3->secret_key},
                    {CURLOPT_AWS_SIGV4, scope}};
+
     CURLcode code = CURLE_OK;
     for (size_t i = 0; code == CURLE_OK && i < BASE_COUNT(options); i++)
         code = curl_easy_setopt(x->easy, options[i].option, options[i].value);

@@ -134,6 +134,7 @@ int backupi_s3_put(struct backup_objects *store, const char *key,
                        .part_bytes = choose_part_bytes(size_bytes)};
     const bool is_multipart = size_bytes > u.part_bytes;
     BASE_TRY(backupi_objects_check_key(key, err));
+
     int rc;
     if (size_bytes > OBJECT_BYTES_MAX)
         rc = base_err_set(err, BASE_E_LIMIT, "the object is larger than S3's limit of 5 TiB");
@@ -143,6 +144,7 @@ int backupi_s3_put(struct backup_objects *store, const char *key,
         rc = upload_multipart(&u, err);
     else
         rc = send_part(&u, (struct backupi_s3_request){.method = "PUT", .key = key}, NULL, err);
+
     free(u.part);
     return backupi_s3_wrap_error(u.s3, rc, "upload", key, err);
 }

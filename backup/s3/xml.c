@@ -49,17 +49,20 @@ static void on_start(void *ctx, const char *name, const char **attributes)
     const size_t len = strlen(p->path);
     (void)attributes;
     p->field = NULL;
+
     if (!p->is_in_root) {
         p->is_in_root = true;
         if (strcmp(name, document->root) != 0)
             reject(p, "it is not the expected S3 document; check AWS_ENDPOINT_URL");
         return;
     }
+
     if (len + 1 + strlen(name) >= sizeof p->path) {
         reject(p, "its elements are nested too deeply");
         return;
     }
     snprintf(p->path + len, sizeof p->path - len, "/%s", name);
+
     if (is_at(p, document->record))
         clear_fields(document, document->record);
     for (size_t i = 0; i < document->field_count; i++)
@@ -114,17 +117,20 @@ int backupi_s3_parse_xml(struct base_slice text, const struct backupi_s3_documen
     struct parse p = {.document = document, .err = err};
     BASE_ASSERT(text.len <= INT_MAX);
     clear_fields(document, "");
+
     /* Some servers keep the connection alive with white space before the XML declaration. */
     while (text.len && text.data[0] <= ' ')
         text = base_slice(text.data + 1, text.len - 1);
     if (!text.len)
         return base_err_set(err, BASE_E_IO, "invalid response: it is empty");
+
     if (!(p.parser = XML_ParserCreate(NULL)))
         return base_err_no_memory(err, "parse the response");
     XML_SetUserData(p.parser, &p);
     XML_SetElementHandler(p.parser, on_start, on_end);
     XML_SetCharacterDataHandler(p.parser, on_text);
     XML_SetStartDoctypeDeclHandler(p.parser, on_doctype);
+
     if (XML_Parse(p.parser, (const char *)text.data, (int)text.len, XML_TRUE) != XML_STATUS_OK &&
         p.rc == BASE_OK)
         p.rc = base_err_set(err, BASE_E_IO, "invalid response: %s",

@@ -94,6 +94,7 @@ static int start_request(const struct backup_source *s, struct http *http, struc
         BASE_TRY(net_http_client_new(http->loop, &http->client, err));
     if (r->call.response_body.len_max == 0)
         base_buf_init(&r->call.response_body, RESPONSE_SIZE_MAX);
+
     http->check_cancelled = s->check_cancelled;
     r->http = http;
     r->call = (struct net_http_call){.method = token ? "POST" : "GET",
@@ -104,6 +105,7 @@ static int start_request(const struct backup_source *s, struct http *http, struc
                                      .body_size_max = RESPONSE_SIZE_MAX,
                                      .done = on_done,
                                      .response_body = r->call.response_body};
+
     int rc = net_http_client_start(http->client, &r->call, err);
     http->pending_count += rc == BASE_OK;
     return rc;
@@ -138,12 +140,14 @@ static int get_outcome(const struct request *r, struct base_err *err)
     }
     if (status == 200)
         return BASE_OK;
+
     const int rc = status == 403   ? BASE_E_UNAUTHORIZED
                    : status == 404 ? BASE_E_NOTFOUND
                    : status == 409 ? BASE_E_BUSY
                    : status == 503 ? BASE_E_UNAVAILABLE
                    : status == 504 ? BASE_E_TIMEOUT
                                    : BASE_E_INVALID;
+
     struct base_buf text;
     base_buf_init(&text, 2 * BASE_ERR_TEXT_SIZE);
     if (base_json_get_string(base_buf_view(&r->call.response_body), "error", &text) == BASE_OK)
@@ -227,14 +231,17 @@ static void set_up_member(struct backup_source *s, size_t index, struct base_sli
     struct endpoint *e = &s->connections->endpoints[index];
     struct node_endpoint at = *contact;
     struct base_buf address;
+
     base_buf_init(&address, sizeof e->name - 1);
     if (base_json_get_string(entry, "address", &address) == BASE_OK && address.len > 0)
         memcpy(e->name, address.data, address.len);
     base_buf_fini(&address);
     m->name = e->name;
+
     if (!base_slice_equal(base_json_member(entry, "self"), BASE_SLICE_LIT("true")))
         m->rc = net_address_parse(e->name, at.host, &at.port, &m->err);
     format_url(s, &at, e->url);
+
     if (m->rc == BASE_OK && s->log_in && !is_down(entry))
         m->rc = s->log_in(s->ctx, e->url, e->token, &m->err);
     else if (m->rc == BASE_OK &&
@@ -269,6 +276,7 @@ static int open_cluster(struct backup_source *s, struct base_err *err)
     struct request r = {0};
     char url[96];
     int rc = BASE_E_UNAVAILABLE;
+
     for (size_t i = 0; i < location->endpoint_count && !s->members; i++) {
         format_url(s, &location->endpoints[i], url);
         snprintf(r.url, sizeof r.url, "%s/api/v1/status", url);
@@ -280,6 +288,7 @@ static int open_cluster(struct backup_source *s, struct base_err *err)
             break;
         base_err_wrap(err, rc, "ask %s for the members of its cluster", url);
     }
+
     base_buf_fini(&r.call.response_body);
     return rc;
 }
@@ -301,6 +310,7 @@ void backup_source_close(struct backup_source *source)
 {
     if (!source->connections)
         return;
+
     for (size_t i = 0; i < BACKUP_WORKERS; i++) {
         struct reader *reader = &source->connections->readers[i];
         if (reader->fd >= 0)
@@ -309,6 +319,7 @@ void backup_source_close(struct backup_source *source)
         base_buf_fini(&reader->request.call.response_body);
     }
     close_http(&source->connections->http);
+
     for (size_t i = 0; i < source->member_count; i++) {
         struct endpoint *e = &source->connections->endpoints[i];
         if (source->log_out && e->token[0])
@@ -316,6 +327,7 @@ void backup_source_close(struct backup_source *source)
         base_buf_fini(&source->members[i].response);
         base_buf_fini(&e->request.call.response_body);
     }
+
     backup_free(source->backup);
     free(source->members);
     free(source->connections->endpoints);
@@ -350,6 +362,7 @@ static int run_on_cluster(struct backup_source *s, const struct backupi_command 
         const size_t len = strlen(query);
         snprintf(query + len, sizeof query - len, "%s%s", i ? "," : "?args=", command->args[i]);
     }
+
     for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
         struct endpoint *e = &s->connections->endpoints[i];
         snprintf(e->request.url, sizeof e->request.url, "%.95s/api/v1/%s%s", e->url, command->name,
@@ -358,10 +371,13 @@ static int run_on_cluster(struct backup_source *s, const struct backupi_command 
             rc = start_request(s, &s->connections->http, &e->request, e->token, command->timeout_ms,
                                err);
     }
+
     if (rc == BASE_OK)
         rc = wait_for_requests(&s->connections->http, command->ignores_cancellation, err);
     else
         close_http(&s->connections->http);
+
+    /* Each response is moved to its member by exchanging the buffers. */
     for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
         struct backup_member *m = &s->members[i];
         struct request *r = &s->connections->endpoints[i].request;
@@ -403,6 +419,7 @@ static int read_from_directory(struct backup_source *s, struct reader *reader,
         reader->file = file;
         (void)posix_fadvise(reader->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     }
+
     for (size_t done = 0; done < len;) {
         const ssize_t n = pread(reader->fd, buf + done, len - done, (off_t)(offset + done));
         if (n <= 0)
@@ -444,6 +461,7 @@ int backupi_source_read(void *ctx, size_t worker, const struct backup_node *node
     const struct base_buf *piece = &reader->request.call.response_body;
     if (source->session)
         return read_from_directory(source, reader, file, offset, buf, len, err);
+
     for (size_t done = 0; done < len;) {
         const uint64_t at = offset + done;
         if (reader->file != file || at < reader->piece_offset ||
@@ -454,6 +472,7 @@ int backupi_source_read(void *ctx, size_t worker, const struct backup_node *node
                                  file->size_bytes <= PIECE_SIZE ? 0 : at, err));
             reader->file = file;
         }
+
         const size_t skip = (size_t)(at - reader->piece_offset);
         const size_t n = piece->len - skip < len - done ? piece->len - skip : len - done;
         memcpy((uint8_t *)buf + done, piece->data + skip, n);

@@ -45,6 +45,7 @@ static int run_step(struct backup_source *s, const char *step, const char *flag,
 static int probe_members(struct backup_source *s, struct base_err *err)
 {
     BASE_TRY(run_step(s, "end", NULL, PROBE_TIMEOUT_MS, err));
+
     for (size_t i = 0; i < s->member_count; i++) {
         struct backup_member *m = &s->members[i];
         if (m->is_left_out)
@@ -110,15 +111,18 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
         m->has_begun = m->has_begun || !m->is_left_out;
     }
     BASE_TRY(rc);
+
     BASE_TRY(check_step(s, holds, err));
     BASE_TRY(check_epochs(s, err));
     if (holds) {
         BASE_TRY(run_step(s, "resume", NULL, PROBE_TIMEOUT_MS, err));
         BASE_TRY(check_step(s, true, err));
     }
+
     s->renewed_ns = base_clock_mono(node_real_clock()).ns;
     BASE_TRY(run_step(s, "write", NULL, WRITE_TIMEOUT_MS, err));
     BASE_TRY(check_step(s, false, err));
+
     for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
         const struct backup_member *m = &s->members[i];
         if (!m->is_left_out)
@@ -143,6 +147,7 @@ static int take_checkpoints(struct backup_source *s, struct backup_objects *dest
     BASE_TRY(probe_members(s, err));
     BASE_TRY(backupi_source_run(s, &flush, err));
     BASE_TRY(probe_members(s, err));
+
     uint64_t backoff_ms = BACKOFF_FIRST_MS;
     int rc;
     for (int attempt = 1; (rc = try_checkpoints(s, err)) == BASE_E_BUSY; attempt++) {
@@ -153,6 +158,7 @@ static int take_checkpoints(struct backup_source *s, struct backup_objects *dest
         BASE_TRY(begin_backup(s, dest, err));
         backoff_ms = 2 * backoff_ms < BACKOFF_MAX_MS ? 2 * backoff_ms : BACKOFF_MAX_MS;
     }
+
     if (rc == BASE_OK && count_present(s) == 0)
         rc = base_err_set(err, BASE_E_UNAVAILABLE, "cannot back up %s: %s", s->members[0].name,
                           s->members[0].err.text);
@@ -198,10 +204,12 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
                                             .timeout_ms = PROBE_TIMEOUT_MS,
                                             .ignores_cancellation = true,
                                             .is_for_left_out = true};
+
     char text[2 * BASE_ERR_TEXT_SIZE];
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)
         return;
+
     for (size_t i = 0; is_backed_up && i < s->member_count; i++) {
         const struct backup_member *m = &s->members[i];
         if (m->is_left_out || m->rc == BASE_OK)
@@ -246,6 +254,7 @@ int backup_source_save(struct backup_source *s, struct backup_objects *dest,
                                    .ctx = s,
                                    .meter = s->meter,
                                    .is_full = is_full};
+
     int rc = take_checkpoints(s, dest, err);
     if (rc == BASE_OK) {
         for (size_t i = 0; i < s->member_count; i++)
@@ -256,10 +265,12 @@ int backup_source_save(struct backup_source *s, struct backup_objects *dest,
         s->begin_phase("copying", 0);
         rc = backup_write(dest, lock, s->backup, &s->copy, err);
     }
+
     if (rc == BASE_OK) /* the backup exists, so only the warnings matter */
         (void)!backup_check_coverage(s->backup, s->warn, s->ctx, NULL);
     for (size_t i = 0; rc == BASE_OK && i < s->backup->schema->table_count; i++)
         backup_warn_if_incomplete(s->backup->schema->tables_by_id[i], s->warn, s->ctx);
+
     if (s->backup)
         end_checkpoints(s, rc == BASE_OK);
     return rc;

@@ -70,12 +70,14 @@ static int read_database(const char *path, struct base_buf *records, struct back
     const size_t first = s->record_count;
     sqlite3 *db = NULL;
     sqlite3_stmt *query = NULL;
+
     int code = sqlite3_open_v2(path, &db, SQLITE_OPEN_READONLY, NULL);
     if (code == SQLITE_OK) {
         sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL); /* the file is untrusted */
         sqlite3_busy_timeout(db, BUSY_TIMEOUT_MS);
         code = sqlite3_exec(db, "BEGIN", NULL, NULL, NULL);
     }
+
     if (code == SQLITE_OK) {
         code = sqlite3_prepare_v2(
             db, "SELECT id, name FROM ringlet_owned_tables WHERE state = 'live'", -1, &query, NULL);
@@ -83,6 +85,7 @@ static int read_database(const char *path, struct base_buf *records, struct back
     }
     if (query)
         code = read_records(query, records);
+
     s->records = (const struct backupi_registry_record *)records->data;
     s->record_count = records->len / sizeof *s->records;
     for (size_t i = 0; query && i < schema->table_count; i++) {
@@ -91,9 +94,11 @@ static int read_database(const char *path, struct base_buf *records, struct back
         s->may_repeat_drop |= node_is_owned_table(schema->tables_by_id[i]) &&
                               (!record || record < s->records + first);
     }
+
     sqlite3_finalize(query);
     sqlite3_close(db);
     s->has_database |= code == SQLITE_OK;
+
     if (code == SQLITE_OK || s->has_new_name)
         return BASE_OK;
     return base_err_set(err, code == SQLITE_BUSY ? BASE_E_BUSY : BASE_E_IO,
@@ -141,12 +146,14 @@ void backup_warn_of_uncommitted(const char *dir, const struct backup_set *backup
     struct base_arena arena;
     base_arena_init(&arena);
     const bool is_read = read_registry(dir, &arena, &s, NULL) == BASE_OK && s.has_database;
+
     for (size_t i = 0; is_read && i < backup->schema->table_count; i++) {
         const struct model_table *table = backup->schema->tables_by_id[i];
         char text[256 + 2 * MODEL_NAME_LEN_MAX];
         /* A restored table lacks a record if its definition was dropped before the restore. */
         if (!node_is_owned_table(table) || node_is_restored_table(table) || find_record(&s, table))
             continue;
+
         snprintf(text, sizeof text,
                  "the database file has no committed record of " BACKUP_NAME_FMT "; if a "
                  "migration is in progress, the backup may lack that table's rows, so make a new "
@@ -219,6 +226,7 @@ int backupi_follow_renames(struct backupi_selection *s, struct base_err *err)
                                          "to " BACKUP_NAME_FMT,
                          BACKUP_NAME_ARG(t->from), BACKUP_NAME_ARG(t));
         }
+
         record = find_definition(s, t);
         if (record && (rc = check_taker(s, t, record->id, err)) != BASE_OK)
             base_err_wrap(err, rc, "restore table " BACKUP_NAME_FMT, BACKUP_NAME_ARG(t));

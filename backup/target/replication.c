@@ -46,11 +46,13 @@ int backupi_fit_replication(const struct model_options *from,
     size_t count = 0;
     if (!items)
         return BASE_E_NOMEM;
+
     for (const struct model_option *o = from->items; o < from->items + from->count; o++) {
         const unsigned factor = base_slice_equal(o->key, CLASS_KEY) ? 0 : parse_factor(o->value);
         factor_max = factor > factor_max ? factor : factor_max;
         has_all_dcs &= factor == 0 || backup_topology_find(topology, o->key);
     }
+
     items[count++] =
         (struct model_option){CLASS_KEY, is_simple ? BASE_SLICE_LIT("SimpleStrategy") : class};
     for (size_t i = 0; i < topology->dc_count; i++) {
@@ -65,6 +67,7 @@ int backupi_fit_replication(const struct model_options *from,
     }
     if (is_simple)
         BASE_TRY(put_factor(FACTOR_KEY, factor_max, member_count, arena, &items[count++]));
+
     qsort(items, count, sizeof *items, compare_options);
     *out = (struct model_options){items, count};
     return BASE_OK;
@@ -105,6 +108,7 @@ int backupi_check_quorum(const struct model_options *replication,
         replica_count += factor;
         down_count += down_members < factor ? down_members : factor;
     }
+
     if (down_count == 0 || replica_count - down_count > replica_count / 2)
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE,

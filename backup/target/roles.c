@@ -123,6 +123,7 @@ static int decode_value(const struct model_live_row *row, const struct model_col
     bool is_null = false;
     int rc;
     base_buf_reset(scratch);
+
     if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
         rc = model_pkey_decode(row->pkey, scratch, err);
     } else if (column->kind == MODEL_COLUMN_CLUSTERING) {
@@ -134,6 +135,7 @@ static int decode_value(const struct model_live_row *row, const struct model_col
         rc = model_row_get_column(row->row, column->id, column->type, scratch, &out->bytes,
                                   &is_null, err);
     }
+
     if (model_column_is_key(column))
         out->bytes = base_buf_view(scratch);
     out->state = is_null ? CQL_VALUE_NULL : CQL_VALUE_SET;
@@ -153,9 +155,12 @@ static int decode_row(struct auth_restore *r, const struct model_table *table,
     *out = (struct row){0};
     if (!model_row_check(row->row) || !model_row_decode(row->row, &head))
         return base_err_set(r->err, BASE_E_CORRUPT, "a role or grant in the backup is malformed");
+
+    /* The row gets the shortest remaining TTL of its cells. */
     for (struct model_cells it = model_cells_begin(&head); model_cells_next(&it, &cell) > 0;)
         if (cell.flags & MODEL_CELL_EXPIRING && (!out->ttl_s || cell.local_s - now_s < out->ttl_s))
             out->ttl_s = cell.local_s > now_s ? cell.local_s - now_s : 1;
+
     base_buf_init(&scratch, SIZE_MAX);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         const struct model_column *column = model_table_column(table, base_slice_str(names[i]));
@@ -169,6 +174,7 @@ static int decode_row(struct auth_restore *r, const struct model_table *table,
                  base_arena_copy(&r->arena, value->bytes, &value->bytes) != BASE_OK)
             rc = base_err_no_memory(r->err, "restore roles");
     }
+
     base_buf_fini(&scratch);
     return rc;
 }
@@ -184,14 +190,17 @@ static int read_rows(struct auth_restore *r, const struct model_table *table,
     struct model_read cmd = MODEL_READ_INIT;
     cmd.slices = model_slices_all;
     cmd.now_s = node_now_s(node_session_node(r->session));
+
     BASE_TRY(backup_restore_read(r->files, table, BACKUP_RESTORE_LIVE, &source, r->err));
     model_rows_open(&rows, &cmd, table, source);
+
     int rc = BASE_OK;
     while (rc == BASE_OK && (rc = model_rows_next(&rows, &live, r->err)) == BASE_OK &&
            live.pkey.len)
         if ((rc = decode_row(r, table, &live, names, count, &row)) == BASE_OK &&
             base_buf_put(out, &row, sizeof row) != BASE_OK)
             rc = base_err_no_memory(r->err, "restore roles");
+
     model_rows_close(&rows);
     return rc;
 }
@@ -237,18 +246,22 @@ static int run_query(struct auth_restore *r, const char *text, const struct cql_
                                                BASE_CL_SERIAL, .page_size = 0};
     const struct cql_result *result;
     struct node_query *query;
+
     int rc = node_query_prepare(r->session, base_slice_str(text), &query, r->err);
     if (rc == BASE_OK)
         rc = node_query_run(query, values, count, &options, &result, r->err);
     if (rc == BASE_OK && width)
         rc = keep_result(r, result, width);
     node_query_free(query);
+
+    /* A write that has not reached all replicas is repeated at QUORUM. */
     if (waits_for_all &&
         (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN)) {
         r->notes->has_missed_replica = true;
         base_err_clear(r->err);
         return run_query(r, text, values, count, width);
     }
+
     return rc == BASE_OK || count == 0
                ? rc
                : base_err_wrap(r->err, rc, "restore role %.*s", BASE_SLICE_ARG(values[0].bytes));
@@ -397,11 +410,13 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
     struct base_buf text;
     if (cause.kind == CQL_RESOURCE_ALL_TABLES)
         cause.kind = CQL_RESOURCE_KEYSPACE;
+
     base_buf_init(&text, SIZE_MAX);
     int rc = base_buf_printf(
         &text, "a grant was not restored, because %s %s; if it should apply, run: GRANT ",
         cql_resource_format(&cause, name),
         exists ? "is not the one in the backup" : "does not exist");
+
     if (rc == BASE_OK)
         rc = permissions ? put_permissions(permissions, resource, &text)
                          : cql_put_identifier(resource->name, &text);
@@ -410,6 +425,7 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
     if (rc == BASE_OK && limit && (rc = base_buf_printf(&text, " WHERE ")) == BASE_OK &&
         (rc = cql_put_identifier(limit->name, &text)) == BASE_OK)
         rc = base_buf_printf(&text, " = CURRENT_ROLE");
+
     if (rc == BASE_OK && (rc = base_buf_put(&text, "", 1)) == BASE_OK)
         r->selection->target->warn(r->selection->target->ctx, (const char *)text.data);
     base_buf_fini(&text);
@@ -621,12 +637,14 @@ static int restore_grant(struct auth_restore *r, struct row grant)
     const struct row *holder = find_holder(r, &grant, &resource);
     if (!holder)
         return BASE_OK;
+
     const enum fate fate = is_in_schema(&resource) ? follow_restore(r, &resource) : FATE_UNSELECTED;
     if (fate == FATE_UNSELECTED && !is_written(r, holder) && !is_displaced(r, holder))
         return BASE_OK;
     if (is_displaced(r, holder) ||
         (resource.kind == CQL_RESOURCE_ROLE && is_displaced(r, find_role(r, resource.name))))
         return warn_of_grant(r, holder, &grant, &resource, true);
+
     if (!is_in_schema(&resource))
         return write_grant(r, &grant, 0);
     const int rc =
@@ -634,11 +652,13 @@ static int restore_grant(struct auth_restore *r, struct row grant)
     if (rc == BASE_E_NOTFOUND)
         return warn_of_grant(r, holder, &grant, &resource, false);
     BASE_TRY(rc);
+
     if (base_arena_copy(&r->arena, base_slice_str(cql_resource_encode(&resource, name)),
                         &values[RESOURCE_AT].bytes) != BASE_OK)
         return base_err_no_memory(r->err, "restore roles");
     if (fate != FATE_CREATED && !has_id(&values[RESOURCE_ID_AT], resource.id))
         return warn_unless_held(r, holder, &grant, &resource);
+
     values[RESOURCE_ID_AT].bytes = base_slice(resource.id.b, sizeof resource.id.b);
     return write_grant(r, &grant, epoch);
 }

@@ -183,11 +183,13 @@ static const struct model_type *move_type(struct editor *e, const struct model_t
         base_arena_alloc(&e->arena, type->param_count * sizeof *params);
     if (!moved || !params)
         return NULL;
+
     *moved = *type;
     if (type->kind == MODEL_TYPE_UDT) { /* its fields are resolved by its name */
         moved->keyspace = keyspace;
         return moved;
     }
+
     moved->params = params;
     for (uint32_t i = 0; i < type->param_count; i++)
         if (!(params[i] = move_type(e, type->params[i], keyspace)))
@@ -241,9 +243,11 @@ static int add_definition(struct editor *e, struct model_table table)
     table.columns = columns;
     if (!has_memory || (e->is_staging && stage_definition(e, &table) != BASE_OK))
         return base_err_no_memory(e->err, NULL);
+
     BASE_TRY(e->target->check_cancelled(e->err));
     if (!e->is_dry_run)
         return reload_schema(e, backup_load_create_table(e->session, &table, e->err));
+
     const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
                                         .expected_epoch = e->schema->epoch,
                                         .keyspace = table.keyspace,
@@ -353,6 +357,7 @@ static int write_mark(struct editor *e, const struct backup_target_table *t, str
     BASE_TRY(get_table(e, t, &table));
     if (base_slice_equal(backup_get_mark(table), mark))
         return BASE_OK;
+
     struct model_options extensions = table->options.extensions;
     int rc = replace_mark(e, &extensions, mark);
     if (rc == BASE_OK && !model_table_get_sql_definition(table).len)
@@ -362,6 +367,7 @@ static int write_mark(struct editor *e, const struct backup_target_table *t, str
         rc = node_merge_sequence_mark(&e->arena, t->from, table, &extensions);
     if (rc == BASE_OK && !mark.len)
         rc = link_outbox(e, t, table->id, &extensions);
+
     if (rc == BASE_OK)
         rc = put_command(e, "ALTER TABLE", table);
     const bool becomes_transactional =
@@ -458,9 +464,11 @@ static int create_keyspace(struct editor *e, const struct backupi_target_keyspac
         if (rc == BASE_OK && !e->is_dry_run)
             backupi_report_replication(e->selection, k->from, &keyspace, &e->topology);
     }
+
     if (rc == BASE_OK && e->is_dry_run)
         rc = backupi_check_quorum(&model_schema_keyspace(e->schema, k->name)->replication,
                                   &e->topology, e->err);
+
     for (size_t i = 0; rc == BASE_OK && k->is_whole && i < k->from->type_count; i++)
         rc = create_types(e, k->name, k->from->types[i].type);
     return rc == BASE_OK
@@ -676,6 +684,7 @@ static int clear_tables(struct editor *e)
 {
     const struct backupi_selection *s = e->selection;
     int rc = BASE_OK;
+
     for (const struct backup_target_table *t = s->tables;
          rc == BASE_OK && t < s->tables + s->table_count; t++) {
         const struct model_table *table = find_table(e, t);
@@ -827,12 +836,14 @@ static int check_is_empty(struct editor *e, const struct model_table *table)
     cmd.table_id = table->id;
     cmd.slices = model_slices_all;
     cmd.row_limit = 1;
+
     int rc = node_read_open(e->session, table, &cmd, BASE_CL_QUORUM, &read, e->err);
     const bool has_rows =
         rc == BASE_OK && (rc = node_read_next(read, &row, e->err)) == BASE_OK && row.pkey.len > 0;
     node_read_free(read);
     if (!has_rows)
         return rc;
+
     const struct base_slice mark = backup_get_mark(table);
     const uint8_t *id_end = mark.len ? memchr(mark.data, ' ', mark.len) : NULL;
     if (id_end)

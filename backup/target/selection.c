@@ -45,6 +45,7 @@ static void add_keyspace(struct backupi_selection *s, const struct model_keyspac
                                            BASE_SLICE_LIT("role_permissions"));
         return;
     }
+
     struct backupi_target_keyspace *k = s->keyspaces;
     while (k < s->keyspaces + s->keyspace_count && k->from != keyspace)
         k++;
@@ -52,6 +53,7 @@ static void add_keyspace(struct backupi_selection *s, const struct model_keyspac
         s->keyspaces[s->keyspace_count++] =
             (struct backupi_target_keyspace){.from = keyspace, .name = keyspace->name};
     k->is_whole |= !table;
+
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (table ? keyspace->tables[i] == table
                   : !keyspace->tables[i]->view && !backup_is_staged(keyspace->tables[i]) &&
@@ -66,6 +68,7 @@ static int report_missing_table(const struct backupi_selection *s,
 {
     char names[200] = "no tables", rest[32] = "";
     size_t len = 0, omitted_count = 0;
+
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
         if (table->view)
@@ -76,6 +79,7 @@ static int report_missing_table(const struct backupi_selection *s,
             len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len ? ", " : "",
                                     BASE_SLICE_ARG(table->name));
     }
+
     if (omitted_count > 0)
         snprintf(rest, sizeof rest, " and %zu more", omitted_count);
     return base_err_set(err, BASE_E_NOTFOUND,
@@ -92,6 +96,7 @@ static int add_name(struct backupi_selection *s, const char *text, struct base_e
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, keyspace_name);
     const struct model_table *table =
         keyspace && name.data ? model_schema_table(schema, keyspace->name, name) : NULL;
+
     if (keyspace && name.data && !table)
         return report_missing_table(s, keyspace, text, err);
     if (!keyspace)
@@ -109,6 +114,7 @@ static int add_name(struct backupi_selection *s, const char *text, struct base_e
             "%s is a materialized view; restore its base table " BACKUP_NAME_FMT
             ", which brings the view back",
             text, BACKUP_NAME_ARG(model_schema_table_by_id(schema, table->view->table_id)));
+
     add_keyspace(s, keyspace, table);
     return BASE_OK;
 }
@@ -117,12 +123,14 @@ static int apply_new_name(struct backupi_selection *s, const char *text, struct 
 {
     if (s->keyspace_count == 0)
         return base_err_set(err, BASE_E_INVALID, "roles cannot be restored under another name");
+
     struct backupi_target_keyspace *k = &s->keyspaces[0];
     struct base_slice table, keyspace = split_name(text, &table);
     if (!k->is_whole && !table.data) {
         table = keyspace;
         keyspace = k->name;
     }
+
     if (!model_short_name_valid(keyspace) ||
         (k->is_whole ? table.data != NULL : !model_name_valid(table)))
         return base_err_set(err, BASE_E_INVALID,
@@ -132,6 +140,7 @@ static int apply_new_name(struct backupi_selection *s, const char *text, struct 
                             MODEL_NAME_LEN_MAX, text);
     if (base_slice_equal(keyspace, BACKUPI_AUTH_KEYSPACE) || model_keyspace_is_diagnostic(keyspace))
         return base_err_set(err, BASE_E_INVALID, "--as cannot name a system keyspace");
+
     k->name = keyspace;
     for (size_t i = 0; i < s->table_count; i++) {
         s->tables[i].keyspace = keyspace;
@@ -171,6 +180,7 @@ int backupi_select(const struct backup_target *target, const struct backup_targe
         .tables = base_arena_alloc(arena, (schema->table_count + 1) * sizeof *s->tables)};
     if (!s->keyspaces || !s->tables)
         return base_err_no_memory(err, "select the tables");
+
     for (size_t i = 0; q->name_count == 0 && i < schema->keyspace_count; i++)
         if (!model_keyspace_is_diagnostic(schema->keyspaces[i].name))
             add_keyspace(s, &schema->keyspaces[i], NULL);
@@ -179,6 +189,8 @@ int backupi_select(const struct backup_target *target, const struct backup_targe
     if (q->new_name)
         BASE_TRY(apply_new_name(s, q->new_name, err));
     add_outboxes(s);
+
+    /* The hash identifies the selected tables and their names in the target. */
     for (size_t i = 0; i < s->table_count; i++) {
         const struct backup_target_table *t = &s->tables[i];
         s->hash = base_checksum_seeded(&t->from->id, sizeof t->from->id, s->hash);

@@ -44,6 +44,7 @@ static int fetch_files(struct restore *r, struct base_err *err)
                                          .work_dir = r->is_copy ? NULL : r->request.work_dir};
     if (!tables)
         return base_err_no_memory(err, "select the tables");
+
     for (size_t i = 0; i < s->table_count; i++)
         if (s->tables[i].state != BACKUP_TARGET_LOADED)
             tables[input.table_count++] = s->tables[i].from;
@@ -54,6 +55,7 @@ static int fetch_files(struct restore *r, struct base_err *err)
         tables[input.table_count++] = s->roles;
     if (s->grants)
         tables[input.table_count++] = s->grants;
+
     int rc = backup_restore_open(&input, &r->files, err);
     r->target->begin_phase("fetching", 0);
     if (rc == BASE_OK)
@@ -100,6 +102,7 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
         .notes = &r->notes,
         .progress = count_rows,
         .ctx = r};
+
     struct model_source *source = NULL;
     int rc = load.to
                  ? backup_restore_read(r->files, t->from,
@@ -108,6 +111,7 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
                  : base_err_set(err, BASE_E_NOTFOUND,
                                 "table " BACKUP_NAME_FMT " was dropped during the restore",
                                 BACKUP_NAME_ARG(t));
+
     if (rc == BASE_OK) {
         r->row_count = 0;
         t->loaded_id = load.to->id;
@@ -118,12 +122,14 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
         source->ops->close(source);
         t->row_count = r->row_count;
     }
+
     if (rc == BASE_OK && r->notes.has_lowered_timestamps)
         backupi_warn(&r->selection,
                      "write times in " BACKUP_NAME_FMT " were ahead of the clock and have been "
                      "lowered to it, so that UPDATE and DELETE take effect; if they were intended, "
                      "restore again with --keep-timestamps --overwrite",
                      BACKUP_NAME_ARG(t));
+
     /* The store advises an application, which could write less or consume its feed. */
     if (rc == BASE_E_NOSPACE && load.to->options.cdc)
         base_err_set(err, rc,
@@ -172,9 +178,11 @@ static int check_copied_timestamps(struct restore *r, struct base_err *err)
     int rc = backup_restore_find_newest_write(r->files, &newest_us, err);
     if (rc != BASE_OK || newest_us <= now_us)
         return rc;
+
     const bool continues = !r->request.backup->ring && (rc = open_copy(r, err)) == BASE_OK &&
                            newest_us <= node_timestamp(node_session_node(r->session));
     close_target(r);
+
     if (continues)
         backupi_warn(&r->selection,
                      "the backup has write times that are ahead of the clock; the embedded "
@@ -265,11 +273,13 @@ static int abandon_staging(struct restore *r, int rc, bool was_replacing, struct
     const struct backup_target_table *first = r->selection.tables;
     const bool is_disturbed = rc == BASE_E_CONFLICT || rc == BASE_E_NOTFOUND || rc == BASE_E_STALE;
     const bool is_clean = backupi_drop_staged(r->session, &r->selection, NULL) == BASE_OK;
+
     struct model_schema *schema = node_schema(node_session_node(r->session));
     const struct model_table *table = model_schema_table(schema, first->keyspace, first->name);
     const bool is_replaced = table && base_uuid_equal(table->id, first->loaded_id);
     const bool has_remains = backupi_has_marks(schema, &r->selection);
     model_schema_release(schema);
+
     if (is_replaced) {
         base_err_clear(err);
         return BASE_OK;
@@ -291,12 +301,14 @@ static int write_target(struct restore *r, struct base_err *err)
     total_bytes += s->grants ? backup_restore_get_size(r->files, s->grants) : 0;
     for (size_t i = 0; i < s->table_count; i++)
         total_bytes += backup_restore_get_size(r->files, s->tables[i].from);
+
     int rc = backupi_create_schema(r->session, s, err);
     r->target->begin_phase("loading", total_bytes);
     if (rc == BASE_OK && !s->may_overwrite)
         rc = write_roles(r, err);
     if (rc == BASE_OK)
         rc = load_tables(r, err);
+
     const bool is_loaded = rc == BASE_OK;
     if (is_loaded)
         rc = backupi_finish_tables(r->session, s, err);
@@ -304,6 +316,7 @@ static int write_target(struct restore *r, struct base_err *err)
         return rc;
     if (rc == BASE_OK && s->may_overwrite)
         rc = write_roles(r, err);
+
     struct model_schema *schema = node_schema(node_session_node(r->session));
     r->is_changed |= backupi_has_marks(schema, s);
     model_schema_release(schema);

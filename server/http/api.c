@@ -100,12 +100,15 @@ static void respond_to_command(struct net_task *task)
 {
     struct command *command = BASE_CONTAINER(task, struct command, response_task);
     struct serveri_api *api = command->api;
+
     pthread_mutex_lock(&api->lock);
     BASE_ASSERT(api->unanswered > 0);
     api->unanswered--;
     pthread_mutex_unlock(&api->lock);
+
     api->progress_ns = net_loop_now(api->loop).ns;
     serveri_audit_end(&command->call, command->route->language, command->rc);
+
     if (command->rc == BASE_OK)
         net_http_respond(command->call.request, 200,
                          command->route->content_type ? command->route->content_type
@@ -115,6 +118,7 @@ static void respond_to_command(struct net_task *task)
         respond_with_usage_error(command);
     else
         net_http_respond_error(command->call.request, &command->call.err);
+
     free_command(command);
 }
 
@@ -137,25 +141,30 @@ static struct command *dequeue_command(struct serveri_api *api)
 static void *run_worker(void *ctx)
 {
     struct serveri_api *api = ctx;
+
     pthread_mutex_lock(&api->lock);
     for (;;) {
         struct command *command;
+
         api->idle_workers++;
         while ((command = dequeue_command(api)) == NULL && !api->stopping)
             pthread_cond_wait(&api->changed, &api->lock);
         api->idle_workers--;
         if (!command)
             break;
+
         bool is_long = command->is_long;
         pthread_mutex_unlock(&api->lock);
         command->rc = check_access(command, &command->call.err);
         if (command->rc == BASE_OK)
             command->rc = command->route->run(&command->call);
         net_loop_post(api->loop, &command->response_task);
+
         pthread_mutex_lock(&api->lock);
         /* No signal is needed: this worker rechecks the queue for a waiting long command. */
         api->long_running -= is_long;
     }
+
     pthread_mutex_unlock(&api->lock);
     return NULL;
 }
@@ -175,6 +184,7 @@ static int start_worker(struct serveri_api *api, struct base_err *err)
 static int queue_command(struct serveri_api *api, struct command *command, struct base_err *err)
 {
     int rc = BASE_OK;
+
     pthread_mutex_lock(&api->lock);
     if (api->stopping) {
         rc = base_err_set(err, BASE_E_CLOSED, "the node is stopping");
@@ -184,6 +194,7 @@ static int queue_command(struct serveri_api *api, struct command *command, struc
     } else if (api->idle_workers <= api->queued && api->worker_count < WORKERS_MAX) {
         rc = start_worker(api, err);
     }
+
     if (rc == BASE_OK) {
         *api->queue_end = command;
         api->queue_end = &command->next;
@@ -191,6 +202,7 @@ static int queue_command(struct serveri_api *api, struct command *command, struc
         api->unanswered++;
         pthread_cond_broadcast(&api->changed); /* not every worker may be able to take it */
     }
+
     pthread_mutex_unlock(&api->lock);
     return rc;
 }
@@ -206,6 +218,8 @@ static int split_args(struct command *command, struct base_slice text, struct ba
                             sizeof command->args_text - 1);
     if (text.len)
         memcpy(command->args_text, text.data, text.len);
+
+    /* The arguments are unescaped in place, which is safe because the text only shrinks. */
     char *out = command->args_text;
     for (const char *at = command->args_text; text.len && at;) {
         if (command->call.arg_count == SERVERI_ARGS_MAX)
@@ -267,8 +281,10 @@ static void dispatch_command(struct auth_role_wait *wait)
     struct serveri_call *call = &command->call;
     struct serveri_api *api = command->api;
     struct base_err err = {0};
+
     if (call->sender.has_secret || call->sender.principal)
         net_http_set_connection_kind(call->request, NET_HTTP_AUTHENTICATED);
+
     int rc = resolve_command(command, &err);
     call->is_audited =
         route->access == ADMIN_ACCESS_PUBLIC || command->access == ADMIN_ACCESS_PUBLIC;
@@ -276,6 +292,7 @@ static void dispatch_command(struct auth_role_wait *wait)
         rc = check_access(command, &err);
     if (rc == BASE_OK)
         rc = begin_audit(command, &err);
+
     const bool runs_here = rc == BASE_OK && !(route->is_forwardable &&
                                               serveri_try_forward(&api->forwards, call->request,
                                                                   call->name, command->access));
@@ -287,6 +304,7 @@ static void dispatch_command(struct auth_role_wait *wait)
         if (rc == BASE_OK && (rc = queue_command(api, command, &err)) == BASE_OK)
             return;
     }
+
     if (rc != BASE_OK) {
         call->err = err;
         serveri_audit_end(call, route->language, rc);
@@ -303,6 +321,7 @@ static int create_command(struct serveri_api *api, struct net_http_request *requ
     const struct serveri_route *route = serveri_route_find(path);
     const struct base_slice name = serveri_route_get_name(path);
     struct command *command;
+
     *out = NULL;
     if (!base_slice_equal(method, BASE_SLICE_LIT("GET")) &&
         !base_slice_equal(method, BASE_SLICE_LIT("POST")))
@@ -312,11 +331,14 @@ static int create_command(struct serveri_api *api, struct net_http_request *requ
         return base_err_set(err, BASE_E_NOTFOUND,
                             "path %.*s not found; try /, /healthz, /metrics or /api/v1/info",
                             BASE_SLICE_ARG(path));
+
     if (!(*out = command = calloc(1, sizeof *command)))
         return base_err_no_memory(err, "request");
+
     command->api = api;
     command->route = route;
     command->response_task.run = respond_to_command;
+
     command->call.node = api->node;
     command->call.logins = api->logins;
     command->call.history = &api->history;
@@ -384,6 +406,7 @@ static bool stop_api(struct serveri_api *api)
 {
     serveri_logins_stop(api->logins);
     serveri_forwards_stop(&api->forwards);
+
     pthread_mutex_lock(&api->lock);
     api->stopping = true;
     struct command *queue = api->queue;
@@ -392,11 +415,13 @@ static bool stop_api(struct serveri_api *api)
     api->queued = 0;
     pthread_cond_broadcast(&api->changed);
     pthread_mutex_unlock(&api->lock);
+
     for (struct command *next; queue; queue = next) {
         next = queue->next;
         queue->rc = base_err_set(&queue->call.err, BASE_E_CLOSED, "the node is stopping");
         respond_to_command(&queue->response_task);
     }
+
     pthread_mutex_lock(&api->lock);
     bool idle = api->unanswered == 0;
     pthread_mutex_unlock(&api->lock);

@@ -67,26 +67,31 @@ void serveri_audit_cql(struct serveri_call *call, const struct auth_audit_statem
 void serveri_audit_end(struct serveri_call *call, enum serveri_language language, int rc)
 {
     struct auth_audit *audit = auth_audit_get(call->node);
+
     if (call->is_audited || !auth_audit_is_enabled(audit))
         return;
+
     if (language == SERVERI_NO_LANGUAGE) {
         char text[COMMAND_TEXT_SIZE];
         const struct auth_audit_command command = describe_command(call, text);
         auth_audit_record_command_end(audit, &command, rc, &call->err);
         return;
     }
+
     const struct base_slice body = call->body;
     struct base_buf query, keyspace;
     base_buf_init(&query, BODY_LEN_MAX);
     base_buf_init(&keyspace, BODY_LEN_MAX);
     if (body.len <= BODY_LEN_MAX && base_json_get_string(body, "query", &query) == BASE_OK)
         (void)!base_json_get_string(body, "keyspace", &keyspace);
+
     const struct auth_audit_statement statement = {base_buf_view(&query), base_buf_view(&keyspace),
                                                    NULL};
     if (language == SERVERI_CQL)
         serveri_audit_cql(call, &statement, rc, &call->err);
     else
         serveri_audit_sql_end(call, statement.text, rc);
+
     base_buf_fini(&keyspace);
     base_buf_fini(&query);
 }

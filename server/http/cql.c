@@ -130,6 +130,7 @@ static int parse_body(struct request *r, struct base_slice body, struct base_err
     struct base_json_walk walk;
     bool more;
     int rc;
+
     base_json_walk_begin(&walk, body);
     while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more) {
         struct base_slice key = walk.key.text;
@@ -154,6 +155,7 @@ static int parse_body(struct request *r, struct base_slice body, struct base_err
                               BASE_SLICE_ARG(key));
         BASE_TRY(rc);
     }
+
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "the request body must be a JSON object");
     return r->text.len
@@ -168,10 +170,12 @@ static int bind_values(struct request *r, struct base_err *err)
     struct base_json_walk walk;
     bool more = false;
     size_t count = cql_prepared_binds(node_query_prepared(r->query), &specs), *starts;
+
     r->bound_values = base_arena_zalloc(&r->arena, (count + 1) * sizeof *r->bound_values);
     starts = base_arena_zalloc(&r->arena, (count + 1) * sizeof *starts);
     if (!r->bound_values || !starts)
         return base_err_no_memory(err, NULL);
+
     int rc = BASE_OK;
     base_json_walk_begin(&walk, r->values_json.len ? r->values_json : BASE_SLICE_LIT("[]"));
     while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more &&
@@ -186,6 +190,7 @@ static int bind_values(struct request *r, struct base_err *err)
             return base_err_wrap(err, rc, "value %zu", r->bound_count + 1);
         r->bound_count++;
     }
+
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "\"values\" must be a JSON array");
     if (more || r->bound_count != count)
@@ -193,6 +198,8 @@ static int bind_values(struct request *r, struct base_err *err)
             err, BASE_E_INVALID,
             "the statement has %zu bind markers; \"values\" must have the same number of elements",
             count);
+
+    /* The slices are made last, because appending a value may move the buffer. */
     starts[count] = r->values.len;
     for (size_t i = 0; i < count; i++)
         r->bound_values[i].bytes =
@@ -255,8 +262,10 @@ static int put_result(struct request *r, const struct cql_result *result, struct
                       struct base_err *err)
 {
     struct base_json_writer w;
+
     base_json_writer_init(&w, json);
     base_json_open_object(&w, NULL);
+
     if (result->kind == CQL_RESULT_ROWS) {
         BASE_TRY(put_columns(result, &w, err));
         BASE_TRY(put_rows(result, &w, err));
@@ -267,12 +276,14 @@ static int put_result(struct request *r, const struct cql_result *result, struct
         BASE_TRY(node_query_text(r->query, result, &r->text, err));
         base_json_string(&w, "result", base_buf_view(&r->text));
     }
+
     put_warnings(r->query, &w);
     if (r->client.traced) {
         char id[37];
         base_uuid_print(r->client.trace_id, id);
         base_json_str(&w, "trace_id", id);
     }
+
     base_json_close_object(&w);
     return base_err_explain(err, base_json_finish(&w), "cannot encode the response");
 }
@@ -313,9 +324,11 @@ int serveri_http_cql(struct serveri_call *call)
                                     .page_size = PAGE_ROWS,
                                     .result_bytes_max = json->len_max}};
     const struct cql_result *result;
+
     base_arena_init(&r.arena);
     base_buf_init(&r.text, CQL_TEXT_LEN_MAX);
     base_buf_init(&r.values, json->len_max);
+
     /* The session holds no reference to the node. Shutdown may begin at any time, but it waits for
      * this call to return. */
     int rc = node_check_usable(node, err);
@@ -330,12 +343,14 @@ int serveri_http_cql(struct serveri_call *call)
     if (rc == BASE_OK)
         rc = run_statement(&r, &result, err);
     audit_statement(call, &r, rc);
+
     /* The limit has been applied to the rows, where the error can name one. */
     json->len_max *= JSON_EXPANSION_MAX;
     if (rc == BASE_OK) {
         *call->result_bytes_total += call->result_bytes = result->rows.len;
         rc = put_result(&r, result, json, err);
     }
+
     node_query_free(r.query);
     node_session_free(r.session);
     base_buf_fini(&r.values);

@@ -100,27 +100,32 @@ static int start_forward(struct serveri_forwards *forwards, struct net_http_requ
 {
     const bool post = access == ADMIN_ACCESS_SUPERUSER;
     char text[RING_ADDRESS_LEN_MAX + 1];
+
     if (forwards->count >= FORWARDS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED,
                             "%d requests for other members are in flight; try again later",
                             FORWARDS_MAX);
+
     if (!forwards->client)
         BASE_TRY(net_http_client_new(forwards->cluster->loop, &forwards->client, err));
     struct serveri_forward *f = calloc(1, sizeof *f);
     if (!f)
         return base_err_no_memory(err, "forward");
+
     f->parent = forwards;
     f->request = request;
     LIST_INSERT_HEAD(&forwards->in_flight, f, link);
     forwards->count++;
     base_buf_init(&f->url, URL_SIZE_MAX);
     base_buf_init(&f->call.response_body, RESPONSE_SIZE_MAX);
+
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(member->address));
     int rc = build_url(f, member, command);
     if (rc != BASE_OK)
         base_err_set(err, rc, "the arguments are too long");
     if (rc == BASE_OK && post)
         rc = set_bearer_token(f, text, err);
+
     if (rc == BASE_OK) {
         f->call.method = post ? "POST" : "GET";
         f->call.url = (const char *)f->url.data;
@@ -130,6 +135,7 @@ static int start_forward(struct serveri_forwards *forwards, struct net_http_requ
         f->call.done = relay_response;
         rc = net_http_client_start(forwards->client, &f->call, err);
     }
+
     if (rc != BASE_OK)
         forward_free(f);
     return rc;
@@ -144,18 +150,22 @@ static int find_member(struct serveri_forwards *forwards, struct base_slice name
     char text[RING_ADDRESS_LEN_MAX + 1];
     const struct ring_state *ring = repl ? repl_ring(repl) : NULL;
     struct repl_peer_info info;
+
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(name));
     *member = ring && name.len < sizeof text ? ring_member_find_by_name(ring, text) : -1;
+
     if (forwards->stopping)
         return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
     if (*member < 0)
         return base_err_set(err, BASE_E_NOTFOUND,
                             "%s is not a member of the cluster; see `ringlet status`", text);
+
     if (base_uuid_equal(ring->members[*member].host_id,
                         forwards->cluster->node->identity.host_id)) {
         *member = -1;
         return BASE_OK;
     }
+
     repl_peer_get(repl, (size_t)*member, &info);
     return info.alive ? BASE_OK
                       : base_err_set(err, BASE_E_UNAVAILABLE, "%s is down according to %s", text,
@@ -177,6 +187,7 @@ bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_requ
     struct base_slice name = net_http_param(request, "node");
     struct base_err err = {0};
     int member;
+
     if (is_for_other_host(forwards->cluster, request)) {
         base_err_set(&err, BASE_E_UNAVAILABLE,
                      "the member is no longer at %s; try again when status shows its new address",
@@ -184,8 +195,10 @@ bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_requ
         net_http_respond_error(request, &err);
         return true;
     }
+
     if (!name.len)
         return false;
+
     int rc = find_member(forwards, name, &member, &err);
     if (rc == BASE_OK && member < 0)
         return false;

@@ -27,6 +27,7 @@ static void put_interval(struct base_json_writer *w, const struct serveri_histor
     base_json_u64(w, "duration_ms", (end->time.ns - start->time.ns) / 1000000);
     base_json_u64(w, "reads", end->reads - start->reads);
     base_json_u64(w, "writes", end->writes - start->writes);
+
     base_json_open_array(w, "buckets");
     for (size_t i = 0; i < BASE_HISTOGRAM_BUCKETS; i++) {
         if (end->latencies[i] == start->latencies[i])
@@ -40,6 +41,7 @@ static void put_interval(struct base_json_writer *w, const struct serveri_histor
         base_json_close_array(w);
     }
     base_json_close_array(w);
+
     base_json_close_object(w);
 }
 

@@ -204,8 +204,10 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     const enum auth_rights rights = get_rights(sender);
     struct base_buf json;
     struct base_json_writer w;
+
     base_buf_init(&json, 4096);
     base_json_writer_init(&w, &json);
+
     base_json_open_object(&w, NULL);
     if (token)
         base_json_str(&w, "token", token);
@@ -215,6 +217,7 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
                   sender->principal && rights != AUTH_RIGHTS_NONE ? sender->principal->role : "");
     base_json_bool(&w, "roles_log_in", node_auth_is_required(logins->cluster->node));
     base_json_close_object(&w);
+
     if (base_json_finish(&w) == BASE_OK) {
         net_http_respond(request, 200, "application/json", base_buf_view(&json));
     } else {
@@ -222,6 +225,8 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
         base_err_no_memory(&err, "login");
         net_http_respond_error(request, &err);
     }
+
+    /* The response may contain a session token. */
     if (json.len)
         explicit_bzero(json.data, json.len);
     base_buf_fini(&json);
@@ -273,8 +278,10 @@ static void login_done(struct auth_login *login_result)
     const struct serveri_sender sender = {.principal = login_result->principal};
     const struct session *session =
         login_result->rc == BASE_OK ? add_session(pending->logins, login_result->principal) : NULL;
+
     BASE_ASSERT(pending->logins->in_flight > 0);
     pending->logins->in_flight--;
+
     if (session) {
         net_http_set_connection_kind(pending->request, NET_HTTP_AUTHENTICATED);
         respond_with_session(pending->logins, pending->request, &sender, session->token);
@@ -286,6 +293,7 @@ static void login_done(struct auth_login *login_result)
                          SESSIONS_MAX);
         net_http_respond_error(pending->request, &login_result->err);
     }
+
     auth_principal_release(login_result->principal);
     free(pending);
 }
@@ -296,15 +304,18 @@ static int copy_string_member(struct base_slice body, const char *key, char *out
                               struct base_err *err)
 {
     struct base_buf text;
+
     base_buf_init(&text, size - 1);
     int rc = base_json_get_string(body, key, &text);
     if (rc == BASE_OK && (text.len == 0 || memchr(text.data, 0, text.len)))
         rc = BASE_E_INVALID;
     if (rc == BASE_OK)
         memcpy(out, text.data, text.len);
+
     if (text.len)
         explicit_bzero(text.data, text.len);
     base_buf_fini(&text);
+
     if (rc == BASE_E_NOMEM)
         return base_err_no_memory(err, "login");
     return rc == BASE_OK
@@ -323,6 +334,7 @@ void serveri_handle_login(struct serveri_call *call)
     struct base_buf body;
     struct pending_login *pending = calloc(1, sizeof *pending);
     int rc = pending ? BASE_OK : base_err_no_memory(&err, "login");
+
     net_http_take_body(request, &body);
     if (rc == BASE_OK && logins->stopping)
         rc = base_err_set(&err, BASE_E_CLOSED, "the node is stopping");
@@ -331,15 +343,19 @@ void serveri_handle_login(struct serveri_call *call)
             &err, BASE_E_INVALID,
             "this node does not use password login (authenticator: AllowAllAuthenticator); use the "
             "token in the data directory's \"token\" file instead");
+
     if (rc == BASE_OK)
         rc = copy_string_member(base_buf_view(&body), "user", pending->attempt.user,
                                 sizeof pending->attempt.user, &err);
     if (rc == BASE_OK)
         rc = copy_string_member(base_buf_view(&body), "password", pending->attempt.password,
                                 sizeof pending->attempt.password, &err);
+
+    /* The body contains the password. */
     if (body.len)
         explicit_bzero(body.data, body.len);
     base_buf_fini(&body);
+
     if (rc != BASE_OK) {
         report_failure(logins, request, AUTH_LOGIN_DASHBOARD, pending ? pending->attempt.user : "",
                        base_err_describe(rc));
@@ -349,6 +365,7 @@ void serveri_handle_login(struct serveri_call *call)
         net_http_respond_error(request, &err);
         return;
     }
+
     pending->logins = logins;
     pending->request = request;
     pending->attempt.method = AUTH_LOGIN_DASHBOARD;

@@ -32,9 +32,11 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
                                                      "_seconds_count"};
     struct exposition *e = ctx;
     size_t len = strlen(name), family = len;
+
     for (size_t i = 0; i < sizeof histogram_suffixes / sizeof histogram_suffixes[0]; i++)
         if (ends_with(name, len, histogram_suffixes[i]))
             family = len - strlen(histogram_suffixes[i]) + strlen("_seconds");
+
     if (strlen(e->family) != family || memcmp(e->family, name, family) != 0) {
         snprintf(e->family, sizeof e->family, "%.*s", (int)family, name);
         const char *help = admin_metric_help(e->family);
@@ -44,6 +46,7 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
                                  : ends_with(name, len, "_total") ? "counter"
                                                                   : "gauge"));
     }
+
     return labels && labels[0] ? base_buf_printf(&e->text, "%s{%s} %.17g\n", name, labels, value)
                                : base_buf_printf(&e->text, "%s %.17g\n", name, value);
 }

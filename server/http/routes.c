@@ -43,11 +43,13 @@ static void respond_to_health(struct serveri_call *call, bool ready)
     struct base_err err = {0};
     struct base_degraded report;
     const char *state = NULL;
+
     int rc =
         ready ? node_cluster_check_ready(call->node, &err) : node_check_health(call->node, &err);
     if (rc != BASE_OK && call->node->cluster &&
         atomic_load(&call->node->cluster->stage) == REPL_DRAINED)
         state = "drained";
+
     if (rc == BASE_OK && ready) {
         repl_get_degraded(call->node->cluster->repl, &report);
         rc = base_degraded_check_ready(&report, &err);
@@ -59,6 +61,7 @@ static void respond_to_health(struct serveri_call *call, bool ready)
     if (rc == BASE_OK && ready && !repl_is_seen_by_peers(call->node->cluster->repl))
         rc = base_err_set(&err, BASE_E_STOPPED,
                           "this node has started, and other members have not marked it UP yet");
+
     if (rc == BASE_OK)
         net_http_respond(call->request, 200, "text/plain", BASE_SLICE_LIT("ok\n"));
     else if (state && rc == BASE_E_STOPPED)

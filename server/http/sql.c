@@ -48,8 +48,10 @@ static int parse_body(struct sql_job *s, struct base_slice body, struct base_err
     struct base_buf text;
     bool more;
     int rc;
+
     base_buf_init_in_arena(&text, &s->arena, body.len + 1);
     base_json_walk_begin(&walk, body);
+
     while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more) {
         struct base_slice key = walk.key.text;
         const char **value = base_slice_equal(key, BASE_SLICE_LIT("query"))      ? &s->query
@@ -57,12 +59,14 @@ static int parse_body(struct sql_job *s, struct base_slice body, struct base_err
                              : base_slice_equal(key, BASE_SLICE_LIT("consistency"))
                                  ? &s->consistency
                                  : NULL;
+
         base_buf_reset(&text);
         if (!value || walk.first.kind != BASE_JSON_STRING)
             return base_err_set(err, BASE_E_INVALID,
                                 "invalid field \"%.*s\": expected query, keyspace or consistency, "
                                 "each with a string value",
                                 BASE_SLICE_ARG(key));
+
         if (base_json_unescape(&walk.first, &text) != BASE_OK ||
             !(*value = base_arena_strdup(&s->arena, base_buf_view(&text))))
             return base_err_no_memory(err, "request body");
@@ -70,6 +74,7 @@ static int parse_body(struct sql_job *s, struct base_slice body, struct base_err
             return base_err_set(err, BASE_E_INVALID, "field \"%.*s\" contains a NUL character",
                                 BASE_SLICE_ARG(key));
     }
+
     if (rc == BASE_OK && !s->query)
         return base_err_set(err, BASE_E_INVALID, "the request body has no \"query\" field");
     return rc;
@@ -131,6 +136,7 @@ static int spawn_child(struct sql_job *s, const char *program, const char *dir,
 {
     char *argv[16] = {"ringlet", "--json", "sql", "--safe", "--rows", ROWS_MAX};
     int argc = 6, pipe_ends[2];
+
     if (s->keyspace) {
         argv[argc++] = "--keyspace";
         argv[argc++] = (char *)(uintptr_t)s->keyspace;
@@ -141,31 +147,38 @@ static int spawn_child(struct sql_job *s, const char *program, const char *dir,
     }
     argv[argc++] = "--";
     argv[argc++] = (char *)(uintptr_t)dir;
+
     if (pipe2(pipe_ends, O_CLOEXEC) != 0)
         return base_err_set(err, base_err_from_errno(errno), "cannot create a pipe: %s",
                             strerror(errno));
     s->output = pipe_ends[0];
+
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attributes;
     sigset_t none, all;
     sigemptyset(&none);
     sigfillset(&all);
+
     posix_spawn_file_actions_init(&files);
     posix_spawn_file_actions_adddup2(&files, s->input, STDIN_FILENO);
     posix_spawn_file_actions_adddup2(&files, pipe_ends[1], STDOUT_FILENO);
     posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
     posix_spawnattr_setsigmask(&attributes, &none); /* worker threads block all signals */
     posix_spawnattr_setsigdefault(&attributes, &all);
+
     char *environment[BASE_COUNT(inherited_variables) + 1];
     select_environment(environment);
     int errnum = add_close_actions(&files);
     if (errnum == 0)
         errnum = posix_spawn(&s->pid, program, &files, &attributes, argv, environment);
+
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&files);
     close(pipe_ends[1]);
+
     if (errnum != 0)
         s->pid = 0;
     return errnum == 0 ? BASE_OK
@@ -182,12 +195,14 @@ static int read_output(struct sql_job *s, struct base_clock *clock, const atomic
     while (base_clock_mono(clock).ns < end_ns) {
         struct pollfd ready = {.fd = s->output, .events = POLLIN};
         int count = poll(&ready, 1, POLL_MS);
+
         if (atomic_load(stopping))
             return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
         int rc = auth_principal_check(s->principal, AUTH_RIGHTS_SUPERUSER, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc,
                                  "the statements were stopped, and some may have taken effect");
+
         if (count <= 0)
             continue;
         rc = base_buf_reserve(out, READ_SIZE);
@@ -199,6 +214,7 @@ static int read_output(struct sql_job *s, struct base_clock *clock, const atomic
             return BASE_OK;
         out->len += (size_t)n;
     }
+
     return base_err_set(
         err, BASE_E_TIMEOUT,
         "the statements timed out after %d s; use `ringlet sql` in a terminal for longer ones",
@@ -270,12 +286,15 @@ int serveri_http_sql(struct serveri_call *call)
     struct base_err *err = &call->err;
     struct sql_job s = {.input = -1, .output = -1, .principal = call->sender.principal};
     struct base_buf lines;
+
     if (!cluster->program)
         return base_err_set(err, BASE_E_NOTFOUND,
                             "the SQL console requires a node started with `ringlet node`; this "
                             "node is embedded in an application, which runs SQL itself");
+
     base_arena_init(&s.arena);
     base_buf_init(&lines, json->len_max / 2);
+
     int rc = parse_body(&s, call->body, err);
     const struct base_slice text = base_slice_str(s.query ? s.query : "");
     if (rc == BASE_OK)
@@ -288,8 +307,10 @@ int serveri_http_sql(struct serveri_call *call)
         rc = read_output(&s, cluster->node->clock, call->stopping, &lines, err);
     if (rc == BASE_OK)
         rc = check_exit_status(&s, err);
+
     serveri_audit_sql_end(call, text, rc);
     sql_job_fini(&s);
+
     if (rc == BASE_OK)
         rc = put_results(base_buf_view(&lines), json, err);
     base_buf_fini(&lines);

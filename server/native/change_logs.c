@@ -125,14 +125,17 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
 {
     struct serveri_native_request *r = relay->request;
     size_t response_size = 0;
+
     relay->count = r->options.value_count;
     if (relay->count < 1 || relay->count > NODE_RELAY_CALLS_MAX)
         return base_err_set(err, BASE_E_INVALID, NODE_RELAY_CALLS " takes 1 to %d values",
                             NODE_RELAY_CALLS_MAX);
+
     for (size_t i = 0; i < relay->count; i++) {
         struct repl_log_call *call = &relay->calls[i];
         struct base_reader in = base_reader(r->options.values[i].bytes);
         struct repl_log_request request;
+
         *call = (struct repl_log_call){
             .response = &relay->responses[i], .done = on_call_done, .ctx = relay};
         base_buf_init(call->response, r->rows.len_max);
@@ -141,19 +144,23 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
         call->request = base_slice(in.p, base_reader_left(&in));
         if (!has_host || !repl_log_request_get(call->request, &request))
             return base_err_set(err, BASE_E_INVALID, "the change log request is malformed");
+
         const struct model_table *table = model_schema_table_by_id(r->schema, request.table_id);
         if (!table) { /* The epoch in the row lets the client find out which. */
             call->rc = base_err_set(&call->err, BASE_E_UNAVAILABLE,
                                     "the table was dropped, or this node does not know it yet");
             continue;
         }
+
         const int rc = authorize_verb(r->client->principal, request.verb, table, err);
         serveri_audit_change_logs(r, table, request.verb == REPL_LOG_TRIM, rc, err);
         BASE_TRY(rc);
+
         response_size += request.flags & REPL_LOG_READ_LARGE
                              ? r->client->node->settings.transaction_size_max
                              : request.size_max;
     }
+
     serveri_limits_charge(r->conn, SERVERI_POOL_RESPONSES, &r->response_charged_bytes,
                           response_size);
     return BASE_OK;
@@ -163,6 +170,7 @@ static void relay_calls(struct serveri_native_request *r)
 {
     struct base_err err = {0};
     struct relay *relay = base_arena_alloc(&r->arena, sizeof *relay);
+
     if (relay)
         relay->request = r;
     const int rc = relay ? prepare_calls(relay, &err) : base_err_no_memory(&err, "change logs");
@@ -170,6 +178,7 @@ static void relay_calls(struct serveri_native_request *r)
         finish_request(r, 0, rc, &err);
         return;
     }
+
     relay->pending = 1; /* keeps the request alive during the loop */
     for (size_t i = 0; i < relay->count; i++) {
         if (relay->calls[i].rc != BASE_OK)
@@ -177,6 +186,7 @@ static void relay_calls(struct serveri_native_request *r)
         relay->pending++;
         repl_log_call_start(r->client->node->cluster->repl, &relay->calls[i]);
     }
+
     count_finished_call(relay);
 }
 

@@ -60,6 +60,7 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
         native->stats.connections_refused++;
         return NULL;
     }
+
     size_t frame_max = native->node->settings.native_frame_size_max;
     conn->native = native;
     conn->refs = 1;
@@ -67,10 +68,12 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     conn->port = peer->port;
     conn->opened_ns = net_loop_now(native->loop).ns;
     conn->typical_response_size = POOLED_BUFFER_MAX; /* initial estimate */
+
     node_client_init_on_loop(&conn->client, native->node);
     conn->reader.may_read = serveri_conn_may_read;
     conn->client.reader = &conn->reader;
     snprintf(conn->client.address, sizeof conn->client.address, "%s", peer->address);
+
     cql_wire_in_init(&conn->in, false, (uint32_t)frame_max);
     conn->in.skip_oversized = conn->in.stops_at_size = true;
     serveri_conn_update_message_limit(conn);
@@ -80,6 +83,7 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     native->conn_count++;
     conn->address->connections++;
     native->stats.connections_total++;
+
     if (!native->sweep.armed)
         net_loop_arm(native->loop, &native->sweep, 1);
     return &conn->stream;
@@ -123,8 +127,10 @@ static void wipe_input(struct serveri_native_conn *conn)
 void serveri_conn_close(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
+
     if (conn->is_closed)
         return;
+
     serveri_limits_dequeue(conn);
     conn->is_closed = true;
     net_stream_close(&conn->stream);
@@ -136,16 +142,19 @@ void serveri_conn_close(struct serveri_native_conn *conn)
     native->conn_count--;
     conn->address->connections--;
     native->closed_conn_count++;
+
     serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->output_charged_bytes, 0);
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->input_charged_bytes, 0);
     if (conn->reserved)
         serveri_limits_count_admitted(conn, -1);
     conn->reserved = 0;
+
     if (conn->stage != SERVERI_NATIVE_READY) /* the input may contain credentials */
         wipe_input(conn);
     cql_wire_in_fini(&conn->in);
     cql_wire_out_fini(&conn->out);
     base_buf_fini(&conn->unread);
+
     serveri_requests_abandon(conn);
     serveri_conn_release(conn);
 }
@@ -336,20 +345,24 @@ static bool write_some(struct serveri_native_conn *conn)
 void serveri_conn_flush(struct serveri_native_conn *conn)
 {
     struct base_buf *buf = &conn->out.bytes;
+
     if (conn->is_closed)
         return;
+
     bool ok = cql_wire_flush(&conn->out) == BASE_OK && write_some(conn);
     size_t left = buf->len - conn->sent;
     if (!ok || (left == 0 && conn->closing && LIST_EMPTY(&conn->requests) && !conn->login)) {
         serveri_conn_close(conn);
         return;
     }
+
     if (left == 0) {
         conn->sent = conn->event_bytes = 0;
         return_out_buffer(conn);
     } else {
         compact_output(conn);
     }
+
     set_write_deadline(conn, left);
     charge_output(conn);
     if (conn->is_paused)

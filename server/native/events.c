@@ -196,6 +196,7 @@ static void publish_schema_changes(struct serveri_native *native)
     struct node_cluster *cluster = native->node->cluster;
     const struct model_schema *schema = repl_schema(cluster->repl);
     struct object_list now;
+
     if (e->has_baseline && schema->epoch == e->schema_epoch)
         return;
     if (collect_objects(&now, schema) != BASE_OK) {
@@ -203,8 +204,10 @@ static void publish_schema_changes(struct serveri_native *native)
                   "cannot notify clients of a schema change: out of memory");
         return;
     }
+
     if (e->has_baseline)
         push_schema_differences(native, &now);
+
     base_arena_fini(&e->arena);
     e->arena = now.arena;
     e->objects = now.objects;
@@ -274,13 +277,16 @@ static void publish_member_change(struct serveri_native *native, const struct ri
     struct serveri_native_events *e = &native->events;
     struct serveri_member_seen *m = get_member_state(e, member->host_id);
     bool up = info->alive && info->native.address_len && member->state != RING_MEMBER_JOINING;
+
     if (!m)
         return;
     m->present = true;
+
     if (m->up && !up && info->alive)
         push_node_event(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
     else if (m->up && !up)
         push_departure(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
+
     if (m->native.address_len && info->native.address_len &&
         !is_same_endpoint(&m->native, &info->native)) {
         push_departure(native, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", &m->native);
@@ -288,6 +294,7 @@ static void publish_member_change(struct serveri_native *native, const struct ri
     }
     if (info->native.address_len)
         m->native = info->native;
+
     if (!e->has_baseline)
         m->known = member->state != RING_MEMBER_JOINING;
     else if (up && !m->known)
@@ -303,8 +310,10 @@ static void publish_member_changes(struct serveri_native *native)
     struct serveri_native_events *e = &native->events;
     struct repl *repl = native->node->cluster->repl;
     const struct ring_state *ring = repl_ring(repl);
+
     for (size_t i = 0; i < e->member_count; i++)
         e->members[i].present = false;
+
     for (size_t i = 0; i < ring->member_count; i++) {
         struct repl_peer_info info;
         if (base_uuid_equal(ring->members[i].host_id, native->node->identity.host_id))
@@ -312,6 +321,8 @@ static void publish_member_changes(struct serveri_native *native)
         repl_peer_get(repl, i, &info);
         publish_member_change(native, &ring->members[i], &info);
     }
+
+    /* The members that were not marked above have left the ring. */
     for (size_t i = e->member_count; i-- > 0;) {
         if (e->members[i].present)
             continue;

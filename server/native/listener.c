@@ -78,9 +78,11 @@ static int check(struct node_cluster *cluster, struct base_err *err)
     const struct node *node = cluster->node;
     const struct node_settings *s = &node->settings;
     const char *host = rpc_host(s);
+
     cluster->serves_clients = is_wanted(node, cluster->is_daemon);
     if (!cluster->serves_clients)
         return BASE_OK;
+
     if (s->client_encryption && (!s->client_certificate[0] || !s->client_key[0]))
         return base_err_set(err, BASE_E_CONFIG,
                             "client_encryption_options requires .certificate and .key (PEM files)");
@@ -88,6 +90,7 @@ static int check(struct node_cluster *cluster, struct base_err *err)
         return base_err_set(
             err, BASE_E_CONFIG,
             "client_encryption_options.require_client_auth requires .ca (a PEM file)");
+
     if (allows_remote_anonymous(node) && !s->allow_all_beyond_loopback)
         return base_err_set(err, BASE_E_CONFIG,
                             "cannot serve CQL on %s: a non-loopback address requires "
@@ -99,6 +102,7 @@ static int check(struct node_cluster *cluster, struct base_err *err)
                             "cannot serve CQL on %s: clients cannot connect to a wildcard address; "
                             "set broadcast_rpc_address",
                             host);
+
     const struct net_stream_server_config config = server_config(node);
     return net_stream_probe(&config, err);
 }
@@ -229,6 +233,7 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
     struct serveri_native *native = calloc(1, sizeof *native);
     if (!native)
         return base_err_no_memory(err, "native protocol");
+
     native->node = node;
     native->loop = node->cluster->loop;
     native->audit = auth_audit_get(node);
@@ -237,14 +242,17 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
     native->sweep.fired = close_timed_out_conns;
     native->resume_timer.fired = on_resume_timer;
     native->wait_limit_ns = TRANSFER_TIMEOUT_NS;
+
     base_buf_init(&native->receive, RECEIVE_SIZE);
     base_buf_init(&native->spare_assembly, DECODED_MAX);
     base_buf_init(&native->spare_plain, DECODED_MAX);
     base_arena_init(&native->events.arena);
+
     struct net_stream_server_config config = server_config(node);
     config.ctx = native;
     serveri_limits_init(&native->limits, &node->settings);
     serveri_prepared_cache_init(&native->prepared, node->settings.prepared_statements_size);
+
     int rc = BASE_OK;
     if (base_buf_reserve(&native->receive, RECEIVE_SIZE) != BASE_OK)
         rc = base_err_no_memory(err, "native protocol");
@@ -254,9 +262,11 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
         free_native(native);
         return rc;
     }
+
     uint16_t port = net_stream_server_port(native->server);
     serveri_events_publish(native);
     node_native_announce(node, node->cluster->repl, port);
+
     base_logf(node->log, BASE_LOG_INFO, "serving CQL on %s:%u%s", config.host, port,
               config.tls.certificate ? config.tls_optional ? " (TLS optional)" : " (TLS)" : "");
     if (allows_remote_anonymous(node))
@@ -264,6 +274,7 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
                   "allow_all_beyond_loopback: any client that reaches port %u can read and write "
                   "all tables",
                   port);
+
     node_certificates_watch(node->cluster, NODE_LISTENER_CLIENT,
                             net_stream_server_get_tls(native->server));
     *out = native;
@@ -287,6 +298,7 @@ static void close_listener(struct serveri_native *native)
 {
     if (!native)
         return;
+
     stop_listener(native);
     native->closed = true;
     native->closed_conn_count++; /* keeps the last connection from freeing `native` */
@@ -296,10 +308,12 @@ static void close_listener(struct serveri_native *native)
         if (LIST_FIRST(&native->conns) == c)
             serveri_conn_close(c);
     }
+
     node_certificates_watch(native->node->cluster, NODE_LISTENER_CLIENT, NULL);
     net_stream_server_close(native->server);
     native->server = NULL;
     native->closed_conn_count--;
+
     net_loop_cancel_hook(native->loop, &native->flush);
     net_loop_disarm(native->loop, &native->sweep);
     net_loop_disarm(native->loop, &native->resume_timer);

@@ -10,6 +10,7 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
                              struct serveri_prepared *statement, const struct base_err *err)
 {
     struct base_buf body;
+
     base_buf_init(&body, 64u << 20);
     if (rc == BASE_OK) {
         statement =
@@ -23,6 +24,7 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
         rc = cql_put_prepared(&body, conn->version, &info);
         serveri_prepared_mark_known(&conn->known_prepared, statement);
     }
+
     if (rc == BASE_OK) {
         serveri_conn_respond(conn, CQL_OPCODE_RESULT, stream, base_buf_view(&body));
     } else {
@@ -30,6 +32,7 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
         cql_error_make(rc, err, NULL, &error);
         serveri_conn_respond_error(conn, stream, &error);
     }
+
     serveri_prepared_release(statement);
     base_buf_fini(&body);
 }
@@ -70,6 +73,7 @@ static void offload_prepare(struct serveri_native_request *r)
     struct cql_prepare_request request;
     struct base_err err = {0};
     struct preparation *p = base_arena_zalloc(&r->arena, sizeof *p);
+
     int rc = p ? cql_get_prepare(r->conn->version, base_buf_view(&r->body), &request, &err)
                : base_err_no_memory(&err, NULL);
     if (rc == BASE_OK) {
@@ -77,11 +81,13 @@ static void offload_prepare(struct serveri_native_request *r)
         r->options.keyspace = request.keyspace;
         rc = serveri_request_set_keyspace(r, &err);
     }
+
     if (rc != BASE_OK) {
         serveri_request_respond_error(r, rc, &err, NULL);
         serveri_request_end(r);
         return;
     }
+
     p->r = r;
     p->job.run = run_offloaded_prepare;
     p->job.done = finish_offloaded_prepare;
@@ -99,17 +105,20 @@ void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_m
     struct cql_prepare_request request;
     struct serveri_prepared *statement = NULL;
     struct base_err err = {0};
+
     int rc = cql_get_prepare(conn->version, m->body, &request, &err);
     if (rc != BASE_OK) {
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
+
     if (m->body.len >= SERVERI_LONG_REQUEST) {
         struct serveri_native_request *r = serveri_request_begin(conn, m);
         if (r)
             offload_prepare(r);
         return;
     }
+
     native->stats.requests++;
     const struct base_slice keyspace =
         request.keyspace.data ? request.keyspace : base_slice_str(conn->client.keyspace);

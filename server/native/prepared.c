@@ -228,16 +228,20 @@ int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table
 {
     uint8_t columns_id[BASE_DIGEST_LEN];
     struct cql_column_spec *columns = calloc(table->column_count, sizeof *columns);
+
     if (!columns)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < table->column_count; i++)
         columns[i] = (struct cql_column_spec){table->keyspace, table->name, table->columns[i].name,
                                               table->columns[i].type};
     const int rc = cql_metadata_id(columns, table->column_count, columns_id);
     free(columns);
     BASE_TRY(rc);
+
     BASE_TRY(base_buf_put(buf, table->id.b, sizeof table->id.b));
     BASE_TRY(base_buf_put(buf, columns_id, sizeof columns_id));
+
     const uint32_t numbers[] = {table->next_column_id,
                                 table->next_index_id,
                                 (uint32_t)table->index_count,
@@ -273,12 +277,14 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
 {
     struct cql_statement *statement;
     const struct cql_column_spec *columns, *binds;
+
     BASE_TRY(cql_parse(&p->arena, p->text, &statement, err));
     p->schema = node_schema(node);
     p->epoch = p->schema->epoch;
     const struct cql_context context = {
         .schema = p->schema, .system = node_system_schema(), .keyspace = p->keyspace};
     BASE_TRY(cql_prepare(&p->arena, statement, &context, &p->prepared, err));
+
     size_t column_count = cql_prepared_columns(p->prepared, &columns);
     size_t bind_count = cql_prepared_binds(p->prepared, &binds);
     int rc = cql_metadata_id(columns, column_count, p->metadata_id);
@@ -288,6 +294,7 @@ static int fill_prepared(struct serveri_prepared *p, struct node *node, struct b
         rc = compute_definition_id(p, statement);
     if (rc == BASE_OK)
         rc = compute_id(p, statement);
+
     p->size_bytes = size_without_plan(p) + p->arena.size_bytes;
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
@@ -300,8 +307,10 @@ int serveri_prepared_make(struct node *node, struct base_slice text, struct base
     *out = NULL;
     if (!p)
         return base_err_no_memory(err, "prepare");
+
     p->refs = 1;
     base_arena_init(&p->arena);
+
     uint8_t *texts = (uint8_t *)(p + 1);
     if (text.len)
         memcpy(texts, text.data, text.len);
@@ -309,6 +318,7 @@ int serveri_prepared_make(struct node *node, struct base_slice text, struct base
         memcpy(texts + text.len, keyspace.data, keyspace.len);
     p->text = base_slice(texts, text.len);
     p->keyspace = base_slice(texts + text.len, keyspace.len);
+
     int rc = fill_prepared(p, node, err);
     if (rc != BASE_OK)
         serveri_prepared_release(p);
@@ -342,6 +352,7 @@ struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *
         memcpy(made->role, principal->role, sizeof made->role);
         made->role_since_us = principal->login_since_us;
     }
+
     if (old && old->epoch == made->epoch && !old->is_invalidated) {
         serveri_prepared_release(made);
         made = old;

@@ -54,6 +54,7 @@ void serveri_conn_update_message_limit(struct serveri_native_conn *conn)
 static bool negotiate_version(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     bool known = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
+
     /* A client of version 1 or 2 gets the error in its own version. */
     conn->out.version =
         m->version && m->version <= CQL_WIRE_VERSION_MAX ? m->version : CQL_WIRE_VERSION_MAX;
@@ -61,6 +62,7 @@ static bool negotiate_version(struct serveri_native_conn *conn, const struct cql
         conn->version = m->version;
         return true;
     }
+
     if (m->version == CQL_WIRE_VERSION_MAX + 1 && !(m->flags & CQL_FLAG_USE_BETA))
         serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_PROTOCOL,
@@ -72,6 +74,7 @@ static bool negotiate_version(struct serveri_native_conn *conn, const struct cql
             "Invalid or unsupported protocol version (%u); supported versions "
             "are (3/v3, 4/v4, 5/v5)",
             m->version);
+
     serveri_conn_close_after_flush(conn);
     return false;
 }
@@ -316,9 +319,12 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
         struct base_err err;
         base_err_clear(&err);
         size_t used, wanted;
+
         struct base_slice rest = base_slice(bytes.data + at, bytes.len - at);
         bool pending = rest.len > 0 || conn->in.assembly_at < conn->in.assembly.len;
         size_t need = bytes_needed(conn, rest);
+
+        /* Stop before the next message if the connection has to wait or to yield. */
         if (need > conn->reserved)
             release_reservation(conn);
         enum serveri_capacity capacity =
@@ -338,10 +344,12 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
         }
         if (pending && (wait_for_schema(conn) || wait_for_role(conn)))
             break;
+
         /* Under overload, reject anything longer than a heartbeat. */
         bool refuses = capacity == SERVERI_CAPACITY_SHARED_FULL;
         if (refuses)
             conn->in.frame_size_max = 1;
+
         enum cql_wire_step step = cql_wire_next(&conn->in, rest, &used, &wanted, &m, &err);
         serveri_conn_update_message_limit(conn);
         at += used;
@@ -353,11 +361,13 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
                 break;
             continue; /* the decoder has stopped only to report the message's size */
         }
+
         conn->partial_since_ns = 0;
         serveri_conn_record_transfer(conn, SERVERI_POOL_REQUESTS, SIZE_MAX);
         work += estimate_work(&m);
         if (m.body.len >= LONG_MESSAGE) /* its execution is expensive too */
             conn->native->iteration_work += 4 * estimate_work(&m);
+
         if (step == CQL_WIRE_MESSAGE)
             dispatch_message(conn, &m);
         else if (step == CQL_WIRE_TOO_BIG && refuses)
@@ -366,6 +376,7 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
             reject_too_big(conn, &m, &err);
         else
             reject_malformed(conn, &m, &err);
+
         if (!conn->is_closed)
             release_reservation(conn);
     }
@@ -379,18 +390,21 @@ static void swap_decoder_buffers(struct serveri_native_conn *conn, bool lend)
     struct serveri_native *native = conn->native;
     struct base_buf *own[2] = {&conn->in.assembly, &conn->in.plain},
                     *lent[2] = {&native->spare_assembly, &native->spare_plain};
+
     for (int i = 0; i < 2; i++) {
         struct base_buf *from = lend ? lent[i] : own[i], *to = lend ? own[i] : lent[i];
         bool used =
             !lend && i == 0 && (conn->in.partial || conn->in.assembly_at < conn->in.assembly.len);
         if (used || !from->data || to->data || from->cap > SPARE_BUFFER_MAX)
             continue;
+
         size_t from_max = from->len_max, to_max = to->len_max;
         *to = *from;
         to->len = 0;
         to->len_max = to_max;
         base_buf_init(from, from_max);
     }
+
     if (lend)
         return;
     if (!conn->in.assembly.data) /* the buffer was returned */
@@ -428,21 +442,25 @@ static bool save_unconsumed(struct serveri_native_conn *conn, struct base_slice 
 {
     struct base_buf *unread = &conn->unread;
     struct base_slice rest = base_slice(bytes.data + used, bytes.len - used);
+
     if (rest.len == 0 || conn->closing) {
         base_buf_fini(unread);
         return true;
     }
+
     size_t expected = conn->in.segments ? 0 : cql_wire_next_message_size(&conn->in, rest);
     if (conn->stage != SERVERI_NATIVE_READY)
         expected = UNAUTHENTICATED_MESSAGE_MAX + RECEIVE_SIZE;
     else if (expected > conn->reserved)
         expected = 0; /* it has no reservation */
+
     if (!in_unread) {
         base_buf_reset(unread);
         if (expected > rest.len && base_buf_reserve(unread, expected) != BASE_OK)
             return false;
         return base_buf_put_slice(unread, rest) == BASE_OK;
     }
+
     memmove(unread->data, rest.data, rest.len);
     unread->len = rest.len;
     if (conn->stage != SERVERI_NATIVE_READY)
@@ -455,13 +473,16 @@ static bool save_unconsumed(struct serveri_native_conn *conn, struct base_slice 
 static void process_input(struct serveri_native_conn *conn, struct base_slice bytes, bool in_unread)
 {
     bool may_hold_credentials = conn->stage != SERVERI_NATIVE_READY;
+
     swap_decoder_buffers(conn, true);
     bool ok = !may_hold_credentials || preallocate_assembly(conn);
     size_t used = ok ? dispatch_messages(conn, bytes) : 0;
     if (may_hold_credentials && !(conn->is_closed && in_unread))
         wipe_consumed(conn, bytes, used);
+
     if (conn->is_closed)
         return;
+
     swap_decoder_buffers(conn, false);
     ok = ok && save_unconsumed(conn, bytes, used, in_unread);
     if (may_hold_credentials && !in_unread && bytes.len)
@@ -470,6 +491,7 @@ static void process_input(struct serveri_native_conn *conn, struct base_slice by
         serveri_conn_close(conn);
         return;
     }
+
     bool waits = conn->waits || conn->is_paused,
          partial = conn->unread.len > 0 || conn->in.partial || conn->in.discard;
     if (!partial || waits)
@@ -478,6 +500,7 @@ static void process_input(struct serveri_native_conn *conn, struct base_slice by
         conn->partial_since_ns = net_loop_now(conn->native->loop).ns;
     if (!partial)
         release_reservation(conn);
+
     conn->has_turn &= conn->is_deferred;
     charge_input(conn);
     serveri_conn_update_events(conn);
@@ -491,23 +514,27 @@ static void receive(struct serveri_native_conn *conn)
     size_t read_size = conn->reserved || serveri_limits_is_exempt(conn)
                            ? 0
                            : RECEIVE_SIZE + SERVERI_REQUEST_OVERHEAD;
+
     enum serveri_capacity capacity = serveri_conn_check_capacity(conn, read_size);
     if (must_wait(conn, capacity)) {
         wait_for_capacity(conn, capacity, RECEIVE_SIZE + SERVERI_REQUEST_OVERHEAD);
         serveri_conn_update_events(conn);
         return;
     }
+
     ssize_t n = net_stream_read(&conn->stream, native->receive.data, native->receive.cap);
     if (n <= 0) {
         if (n < 0)
             serveri_conn_close(conn);
         return;
     }
+
     conn->read_ns = net_loop_now(native->loop).ns;
     struct base_slice bytes = base_slice(native->receive.data, (size_t)n);
     bool in_unread = conn->unread.len > 0;
     serveri_conn_record_transfer(conn, SERVERI_POOL_REQUESTS,
                                  in_unread || conn->in.partial ? bytes.len : SIZE_MAX);
+
     if (in_unread) {
         int rc = base_buf_put_slice(&conn->unread, bytes);
         if (conn->stage != SERVERI_NATIVE_READY)
@@ -518,6 +545,7 @@ static void receive(struct serveri_native_conn *conn)
         }
         bytes = base_buf_view(&conn->unread);
     }
+
     process_input(conn, bytes, in_unread);
 }
 

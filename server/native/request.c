@@ -88,10 +88,12 @@ static void unbind(struct serveri_native_request *r)
         recycle_buffer(&r->paging_state);
     }
     r->exec.result = (struct cql_result){0};
+
     serveri_prepared_release(r->entry);
     for (size_t i = 0; r->batch_entries && i < r->batch.statement_count; i++)
         serveri_prepared_release(r->batch_entries[i]);
     model_schema_release(r->schema);
+
     r->entry = NULL;
     r->batch_entries = NULL;
     r->batch_items = NULL;
@@ -136,20 +138,26 @@ void serveri_request_end(struct serveri_native_request *r)
 {
     struct serveri_native_conn *conn = r->conn;
     struct serveri_native *native = conn->native;
+
     serveri_audit_request(r, AUTH_AUDIT_CANCELLED, NULL);
     node_trace_end(r->client);
     if (r->client != &conn->client &&
         r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
         memcpy(conn->client.keyspace, r->client->keyspace, sizeof conn->client.keyspace);
+
+    /* Keep a moving average of the result sizes, from which the memory of future responses is
+     * estimated. */
     conn->typical_response_size -= conn->typical_response_size / 4;
     conn->typical_response_size += (uint32_t)(r->exec.result.rows.len / 4);
     unbind(r);
     LIST_REMOVE(r, link);
     BASE_ASSERT(conn->request_count > 0);
     conn->request_count--;
+
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes, 0);
     serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->response_charged_bytes, 0);
     serveri_limits_count_admitted(conn, -1);
+
     recycle_buffer(&r->body);
     if (r->arena.size_bytes > LARGE_BYTES)
         free_arena_in_background(conn, &r->arena);
@@ -157,12 +165,14 @@ void serveri_request_end(struct serveri_native_request *r)
         base_arena_fini(&r->arena);
     else
         base_arena_reset(&r->arena);
+
     if (native->spare_request_count < POOL_MAX) {
         LIST_INSERT_HEAD(&native->spare_requests, r, link);
         native->spare_request_count++;
     } else {
         free_request(r);
     }
+
     if (conn->closing && LIST_EMPTY(&conn->requests))
         serveri_conn_schedule_flush(conn);
     serveri_conn_release(conn);
@@ -194,8 +204,10 @@ static int order_values(struct serveri_native_request *r, const struct cql_value
     const struct cql_column_spec *specs;
     size_t n = cql_prepared_binds(r->prepared, &specs);
     struct cql_value *ordered = base_arena_alloc(&r->arena, (n + 1) * sizeof *ordered);
+
     if (!ordered)
         return base_err_no_memory(err, NULL);
+
     for (size_t i = 0; i < n; i++) {
         size_t at = 0;
         while (at < o->value_count && !base_slice_equal(o->names[at], specs[i].name))
@@ -206,6 +218,7 @@ static int order_values(struct serveri_native_request *r, const struct cql_value
                                 BASE_SLICE_ARG(specs[i].name));
         ordered[i] = o->values[at];
     }
+
     *out = ordered;
     *count = n;
     return BASE_OK;
@@ -242,13 +255,16 @@ static int find_prepared_entries(struct serveri_native_request *r, struct base_s
         r->prepared = r->entry->prepared;
         r->keyspace = r->entry->keyspace;
     }
+
     if (r->opcode != CQL_OPCODE_BATCH)
         return BASE_OK;
+
     size_t count = r->batch.statement_count + 1;
     r->batch_entries = base_arena_zalloc(&r->arena, count * sizeof *r->batch_entries);
     r->batch_items = base_arena_zalloc(&r->arena, count * sizeof *r->batch_items);
     if (!r->batch_entries || !r->batch_items)
         return base_err_no_memory(err, NULL);
+
     for (size_t i = 0; i < r->batch.statement_count; i++) {
         const struct cql_batch_statement *s = &r->batch.statements[i];
         r->batch_items[i] =
@@ -357,12 +373,14 @@ static int init_exec(struct serveri_native_request *r, struct base_err *err)
         .done = on_done,
         .ctx = r,
     };
+
     cql_result_init(&r->exec.result, RESULT_SIZE_MAX);
     r->exec.result.rows = r->rows;
     r->exec.result.rows.len_max = get_result_size_max(&r->conn->native->node->settings);
     r->exec.result.paging_state = r->paging_state;
     base_buf_init(&r->rows, RESULT_SIZE_MAX);
     base_buf_init(&r->paging_state, 1 << 20);
+
     return o->names && r->prepared ? order_values(r, &r->exec.values, &r->exec.value_count, err)
                                    : BASE_OK;
 }
@@ -479,6 +497,7 @@ static void run_deferred(struct offloaded *offloaded)
 {
     struct serveri_native_request *r = offloaded->r;
     struct cql_ports *ports = &offloaded->client.ports;
+
     if (offloaded->write) {
         if (ports->ops->write(ports, offloaded->write) == CQL_DONE)
             offloaded->write->ready(offloaded->write);
@@ -525,8 +544,10 @@ static bool offload_request(struct serveri_native_request *r)
 {
     struct serveri_native_conn *conn = r->conn;
     struct offloaded *offloaded = base_arena_zalloc(&r->arena, sizeof *offloaded);
+
     if (!offloaded)
         return false;
+
     /* The clock, the RNG and `authorize` work on any thread. */
     offloaded->ops = *conn->client.ports.ops;
     offloaded->ops.read_next = defer_read;
@@ -535,12 +556,14 @@ static bool offload_request(struct serveri_native_request *r)
     offloaded->ops.transact = defer_transaction;
     offloaded->ops.admin = defer_admin;
     offloaded->ops.refresh_permissions = defer_refresh;
+
     offloaded->r = r;
     offloaded->job.run = run_offloaded;
     offloaded->job.done = finish_offloaded;
     offloaded->client = conn->client;
     offloaded->client.ports.ops = &offloaded->ops;
     r->client = &offloaded->client;
+
     if (node_offload_submit(&conn->native->node->cluster->offload, &offloaded->job,
                             &conn->offload_turn))
         return true;
@@ -555,22 +578,26 @@ static bool start_exec(struct serveri_native_request *r)
     struct base_slice unprepared = {0};
     struct base_err err = {0};
     enum cql_progress progress = CQL_DONE;
+
     int rc = find_prepared_entries(r, &unprepared, &err);
     if (rc == BASE_E_NOTFOUND && unprepared.data) {
         serveri_request_respond_unprepared(r, unprepared);
         serveri_request_end(r);
         return false;
     }
+
     size_t capacity = r->charged_bytes + serveri_limits_get_remaining(r->conn),
            most = r->conn->native->limits.share[SERVERI_POOL_REQUESTS];
     r->capacity = r->arena.size_bytes + (capacity < most ? capacity : most);
     /* The count includes this request and the reservation made while it was arriving. */
     r->is_only_request = r->conn->address->use.admitted <= 1u + (r->conn->reserved > 0);
+
     if (rc == BASE_OK && r->is_push)
         rc = serveri_push_admit(r, &err);
     if (rc == BASE_OK && (r->body.len >= SERVERI_LONG_REQUEST || r->is_push) && !r->client->trace &&
         offload_request(r))
         return false;
+
     if (rc == BASE_OK)
         rc = bind_and_start(r, &progress, &err);
     return handle_start_result(r, rc, progress, &err);
@@ -605,12 +632,14 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
 {
     struct serveri_native *native = conn->native;
     struct serveri_native_request *r = alloc_request(native);
+
     if (!r || base_buf_put_slice(&r->body, m->body) != BASE_OK) {
         if (r)
             free_request(r);
         serveri_conn_refuse_overloaded(conn, m->stream);
         return NULL;
     }
+
     r->conn = conn;
     conn->refs++;
     r->stream = m->stream;
@@ -627,6 +656,7 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->options = (struct cql_query_options){0};
     r->batch = (struct cql_batch_request){0};
     r->charged_bytes = r->response_charged_bytes = 0;
+
     /* The memory that a long request needs is known only afterwards, so an estimate is charged
      * now. */
     size_t memory_factor = m->body.len < SERVERI_LONG_REQUEST ? 1
@@ -648,18 +678,21 @@ static int decode_request(struct serveri_native_request *r, struct base_err *err
     struct cql_query query;
     struct cql_execute execute;
     int rc;
+
     switch (r->opcode) {
     case CQL_OPCODE_QUERY:
         rc = cql_get_query(&r->arena, version, body, &query, err);
         r->text = query.text;
         r->options = query.options;
         return rc;
+
     case CQL_OPCODE_EXECUTE:
         rc = cql_get_execute(&r->arena, version, body, &execute, err);
         r->id = execute.id;
         r->metadata_id = execute.result_metadata_id;
         r->options = execute.options;
         return rc;
+
     default:
         rc = cql_get_batch(&r->arena, version, body, &r->batch, err);
         r->options = r->batch.options;
@@ -683,10 +716,13 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     struct serveri_native *native = r->conn->native;
     struct node_client *client = base_arena_alloc(&r->arena, sizeof *client);
     struct base_slice text = r->text;
+
     if (!client)
         return base_err_no_memory(err, NULL);
+
     *client = r->conn->client;
     client->trace = NULL;
+
     if (r->opcode == CQL_OPCODE_EXECUTE) {
         struct serveri_prepared *entry =
             serveri_prepared_find(&native->prepared, native->node, client->principal, r->id);
@@ -696,6 +732,7 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     } else if (r->opcode == CQL_OPCODE_BATCH) {
         text = BASE_SLICE_LIT("BATCH");
     }
+
     BASE_TRY(node_trace_begin(client, text, &r->tracing_id, err));
     node_trace_describe(client,
                         r->opcode == CQL_OPCODE_EXECUTE ? "Execute CQL3 prepared query"
@@ -703,6 +740,7 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
                                                         : "Execute CQL3 query",
                         r->options.consistency, r->options.serial_consistency,
                         r->options.has_page_size ? r->options.page_size : 0);
+
     r->client = client;
     return BASE_OK;
 }
@@ -761,16 +799,19 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     struct node_span_parent parent;
     bool has_parent;
     struct base_err err = {0};
+
     int rc = strip_custom_payload(conn, m, &has_parent, &parent, &err);
     if (rc != BASE_OK) {
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
+
     if (auth_audit_admit(conn->native->audit, &err) != BASE_OK) {
         conn->native->stats.overloaded++;
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_OVERLOADED, "%s", err.text);
         return;
     }
+
     if (m->opcode == CQL_OPCODE_PREPARE) {
         serveri_prepare_handle(conn, m);
         return;
@@ -781,9 +822,11 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
                                     m->opcode);
         return;
     }
+
     struct serveri_native_request *r = serveri_request_begin(conn, m);
     if (!r)
         return;
+
     rc = decode_request(r, &err);
     if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
         rc = serveri_request_set_keyspace(r, &err);
@@ -795,6 +838,7 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
         serveri_request_end(r);
         return;
     }
+
     if (r->opcode == CQL_OPCODE_QUERY && serveri_change_logs_handle(r))
         return;
 

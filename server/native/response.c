@@ -72,6 +72,7 @@ static int put_response(struct serveri_native_request *r)
     struct cql_wire_out *out = &r->conn->out;
     const struct cql_rows_options options = choose_rows_options(r);
     struct base_slice warnings[CQL_WARNINGS_MAX];
+
     /* The tracing id and the warnings precede the result. */
     const struct cql_prefix prefix = {.has_tracing_id = r->has_tracing_id,
                                       .tracing_id = r->tracing_id,
@@ -80,14 +81,17 @@ static int put_response(struct serveri_native_request *r)
                                           r->conn->version >= 4 ? r->exec.warning_count : 0};
     for (size_t i = 0; i < prefix.warning_count; i++)
         warnings[i] = base_slice_str(r->exec.warnings[i]);
+
     BASE_TRY(cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, cql_prefix_flags(&prefix)));
     int rc = cql_put_prefix(&out->bytes, &prefix);
     if (rc == BASE_OK)
         rc = cql_put_result(&out->bytes, out->version, &r->exec.result, &options);
+
     if (rc != BASE_OK) {
         cql_wire_abandon(out);
         return rc;
     }
+
     return cql_wire_end(out);
 }
 

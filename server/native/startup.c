@@ -31,6 +31,7 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
          conn->version >= 5 ? 1 : BASE_COUNT(compressions)},
         {BASE_SLICE_LIT("PROTOCOL_VERSIONS"), versions, BASE_COUNT(versions)},
     };
+
     struct base_buf body;
     base_buf_init(&body, 4096);
     if (cql_wire_put_multimap(&body, entries, BASE_COUNT(entries)) == BASE_OK)
@@ -74,10 +75,12 @@ static char *copy_truncated(struct base_slice s)
 static void respond_to_startup(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     struct base_buf body;
+
     base_buf_init(&body, 256);
     const bool needs_auth = node_auth_is_required(conn->native->node);
     if (needs_auth)
         cql_wire_add_string(&body, base_slice_str(authenticator_class));
+
     if (!needs_auth) {
         conn->stage = SERVERI_NATIVE_READY;
         serveri_conn_update_message_limit(conn);
@@ -88,6 +91,7 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
     } else {
         serveri_conn_close_after_flush(conn);
     }
+
     /* The response itself is neither compressed nor framed in a segment. */
     conn->out.compression = conn->in.compression;
     conn->in.version = conn->version;
@@ -101,11 +105,13 @@ static int handle_startup(struct serveri_native_conn *conn, const struct cql_mes
     struct base_reader r = base_reader(m->body);
     struct cql_wire_pair *pairs;
     size_t count;
+
     if (conn->stage != SERVERI_NATIVE_NEW)
         return base_err_set(err, BASE_E_INVALID,
                             "Unexpected message STARTUP, the connection is already initialized");
     if (!cql_wire_get_string_map(&r, arena, &pairs, &count))
         return base_err_set(err, BASE_E_INVALID, "Truncated or malformed STARTUP message");
+
     struct base_slice version = cql_wire_map_get(pairs, count, "CQL_VERSION");
     if (!version.data)
         return base_err_set(err, BASE_E_INVALID, "Missing value CQL_VERSION in STARTUP message");
@@ -114,11 +120,13 @@ static int handle_startup(struct serveri_native_conn *conn, const struct cql_mes
                             "CQL version %.*s is not supported by the binary protocol "
                             "(supported version are >= 3.0.0)",
                             (int)(version.len < 32 ? version.len : 32), (const char *)version.data);
+
     BASE_TRY(set_compression(conn, cql_wire_map_get(pairs, count, "COMPRESSION"), err));
     conn->throws_on_overload =
         base_slice_equal(cql_wire_map_get(pairs, count, "THROW_ON_OVERLOAD"), BASE_SLICE_LIT("1"));
     conn->driver_name = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_NAME"));
     conn->driver_version = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_VERSION"));
+
     respond_to_startup(conn, m);
     return BASE_OK;
 }
@@ -147,9 +155,11 @@ static void login_done(struct auth_login *ended)
 {
     struct pending_login *pending = BASE_CONTAINER(ended, struct pending_login, attempt);
     struct serveri_native_conn *conn = pending->conn;
+
     BASE_ASSERT(conn->login == ended);
     conn->login = NULL;
     conn->client.principal = ended->principal;
+
     if (ended->rc == BASE_OK && !conn->is_closed) {
         static const uint8_t no_token[4] = {0xff, 0xff, 0xff, 0xff};
         ended->principal->ended = end_connection;
@@ -178,22 +188,27 @@ static bool parse_credentials(struct base_slice token, struct auth_login *login,
     const uint8_t *end = token.data + token.len;
     const uint8_t *user = token.len ? memchr(token.data, 0, token.len) : NULL;
     const uint8_t *password = user ? memchr(user + 1, 0, (size_t)(end - user) - 1) : NULL;
+
     *reason = "Credentials are not in SASL PLAIN format";
     if (!password)
         return false;
+
     size_t user_len = (size_t)(password - user) - 1, password_len = (size_t)(end - password) - 1;
     *reason = "Authentication ID must not be null";
     if (user_len == 0)
         return false;
     memcpy(login->user, user + 1,
            user_len < sizeof login->user ? user_len : sizeof login->user - 1);
+
     *reason = "Password must not be null";
     if (password_len == 0)
         return false;
+
     *reason = "Provided username and/or password are too long";
     if (user_len >= sizeof login->user || password_len >= sizeof login->password ||
         memchr(password + 1, 0, password_len))
         return false;
+
     memcpy(login->password, password + 1, password_len);
     return true;
 }
@@ -204,6 +219,7 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     struct base_slice token;
     const char *reason = "No credentials";
     bool is_null;
+
     if (conn->stage != SERVERI_NATIVE_AUTHENTICATING || conn->login) {
         serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_PROTOCOL,
@@ -222,6 +238,7 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     if (m->body.len)
         explicit_bzero((void *)(uintptr_t)m->body.data,
                        m->body.len); /* our own buffer, which is not read again */
+
     if (!parsed) {
         auth_login_report_failure(conn->native->node, AUTH_LOGIN_NATIVE, conn->client.address,
                                   pending->attempt.user, reason);
@@ -231,6 +248,7 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
         free(pending);
         return;
     }
+
     pending->conn = conn;
     pending->stream = m->stream;
     pending->attempt.method = AUTH_LOGIN_NATIVE;
@@ -238,6 +256,7 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     pending->attempt.done = login_done;
     conn->login = &pending->attempt;
     conn->refs++;
+
     auth_login_start(conn->native->node, &pending->attempt);
 }
 
@@ -250,8 +269,10 @@ static int handle_register(struct serveri_native_conn *conn, const struct cql_me
     struct base_slice *names;
     size_t count;
     uint8_t kinds = 0;
+
     if (!cql_wire_get_string_list(&r, arena, &names, &count))
         return base_err_set(err, BASE_E_INVALID, "Truncated or malformed REGISTER message");
+
     for (size_t i = 0; i < count; i++) {
         int kind = cql_event_by_name(names[i]);
         if (kind < 0)
@@ -260,6 +281,7 @@ static int handle_register(struct serveri_native_conn *conn, const struct cql_me
                                 (const char *)names[i].data);
         kinds |= (uint8_t)(1u << kind);
     }
+
     conn->registered |= kinds;
     serveri_events_publish(conn->native);
     serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
@@ -295,6 +317,7 @@ bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_m
     default:
         break;
     }
+
     if (conn->stage != SERVERI_NATIVE_READY) {
         serveri_conn_respond_errorf(
             conn, m->stream, CQL_ERROR_PROTOCOL, "Unexpected message of opcode %u, expecting %s",
@@ -302,6 +325,7 @@ bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_m
         serveri_conn_close_after_flush(conn);
         return true;
     }
+
     if (m->opcode != CQL_OPCODE_REGISTER)
         return false;
     handle_startup_or_register(conn, m);
