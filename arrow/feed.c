@@ -21,10 +21,12 @@ int ringlet_feed_open(struct ringlet_store *store, const char *table, const char
     char name[RINGLET_NAME_SIZE];
     *out = NULL;
     BASE_TRY(ringlet_find_table(store, table, name, error));
+
     struct ringlet_feed *feed = calloc(1, sizeof *feed);
     if (!feed)
         return arrowi_report(BASE_E_NOMEM, NULL, error);
     base_buf_init(&feed->json, EVENT_BYTES_MAX);
+
     int rc = arrowi_begin(store, &feed->op, &err);
     if (rc == BASE_OK)
         rc = cdc_events_open(feed->op.session, base_slice_str(name),
@@ -50,11 +52,13 @@ static int format_event(struct ringlet_feed *feed, struct base_err *err)
 {
     const struct model_event *event = feed->pending;
     struct base_buf *out = &feed->json;
+
     base_buf_reset(out);
     base_buf_addf(out, "{\"op\": \"%s\", \"cursor\": \"", model_event_get_op_name(event->op));
     BASE_TRY(cdc_events_put_cursor(feed->events, out, err));
     BASE_TRY(put_form(feed, "\", \"id\": \"", MODEL_EVENT_ID, err));
     BASE_TRY(put_form(feed, "\", \"event\": ", MODEL_EVENT_ENVELOPE, err));
+
     if (model_event_has_key(event)) {
         BASE_TRY(put_form(feed, ", \"key\": ", MODEL_EVENT_LOSSLESS_KEY, err));
         base_buf_addf(out, ", \"writetime\": %lld", (long long)event->writetime_us);
@@ -63,6 +67,7 @@ static int format_event(struct ringlet_feed *feed, struct base_err *err)
         BASE_TRY(put_form(feed, ", \"cells\": ", MODEL_EVENT_LOSSLESS_CELLS, err));
     if (event->ttl_s)
         base_buf_addf(out, ", \"ttl\": %d", event->ttl_s);
+
     base_buf_addf(out, "}%c", 0);
     return base_err_explain(err, base_buf_end(out), "cannot format the event");
 }

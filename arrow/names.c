@@ -46,12 +46,14 @@ int arrowi_find_table(const struct arrowi_operation *op, const struct model_sche
     *table = is_valid ? look_up(schema, &folded) : NULL;
     if (!*table && is_valid)
         *table = look_up(schema, &exact);
+
     if (name)
         *name = folded;
     if (name && *table) {
         parse_part((*table)->keyspace, false, name->keyspace);
         parse_part((*table)->name, false, name->table);
     }
+
     if (*table)
         return BASE_OK;
     if (!is_valid)
@@ -73,6 +75,7 @@ int ringlet_find_table(struct ringlet_store *store, const char *table, char out[
     struct arrowi_operation op;
     const struct model_table *found;
     BASE_TRY(arrowi_report(arrowi_begin(store, &op, &err), &err, error));
+
     struct model_schema *schema = node_schema(op.node);
     int rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
     /* Another client may have created the table a moment ago. */
@@ -81,6 +84,7 @@ int ringlet_find_table(struct ringlet_store *store, const char *table, char out[
         schema = node_schema(op.node);
         rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
     }
+
     if (rc == BASE_OK)
         snprintf(out, RINGLET_NAME_SIZE, "\"%.*s\".\"%.*s\"", BASE_SLICE_ARG(found->keyspace),
                  BASE_SLICE_ARG(found->name));

@@ -115,10 +115,12 @@ int arrowi_begin(struct ringlet_store *store, struct arrowi_operation *op, struc
 {
     struct node_session *session;
     *op = (struct arrowi_operation){0};
+
     if (store->stops_on_sigint)
         watch_sigint();
     BASE_TRY(node_session_new(store->node, &session, err));
     store->refs++;
+
     *op = (struct arrowi_operation){.store = store,
                                     .node = store->node,
                                     .session = session,
@@ -126,11 +128,13 @@ int arrowi_begin(struct ringlet_store *store, struct arrowi_operation *op, struc
                                     .keyspace = store->keyspace,
                                     .interrupt_count = count_interrupts(store),
                                     .pid = getpid()};
+
     node_session_on_interrupt(session, is_interrupted, op);
     if (store->is_read_only)
         node_session_on_write(session, refuse_write, store->node);
     node_session_use_default_keyspace(session);
     admin_suggest_default_keyspace(session);
+
     int rc = node_wait_ready(session, err);
     if (rc == BASE_OK)
         rc = node_refresh_schema(session, false, err);
@@ -181,11 +185,13 @@ static int open_path(const char *path, bool is_read_only, struct node **out, str
     struct node_config config = {
         .dir = path, .read_only = is_read_only, .features = &server_features};
     struct stat st;
+
     const bool exists = stat(path, &st) == 0;
     if (!path[0] || strcmp(path, ":memory:") == 0 || (!exists && strncmp(path, "file:", 5) == 0))
         return base_err_set(err, BASE_E_INVALID,
                             "cannot open an in-memory database or a file: URI; give the path of a "
                             "database file or of a data directory");
+
     if (exists ? !S_ISDIR(st.st_mode) : !ends_with(path, "/") && !ends_with(path, STORE_SUFFIX)) {
         const bool is_resolved = realpath(path, file) != NULL; /* as SQLite resolves it */
         if (!is_resolved && (errno != ENOENT || lstat(path, &st) == 0))
@@ -195,6 +201,7 @@ static int open_path(const char *path, bool is_read_only, struct node **out, str
         config.dir = node_allow_list_has_directory(dir) && realpath(dir, target) ? target : dir;
         config.untrusted = true;
     }
+
     if (!exists)
         BASE_TRY(backup_check_directory_name(path, config.dir, err));
     if (is_read_only && stat(config.dir, &st) != 0)
@@ -241,16 +248,19 @@ static int init_store(struct ringlet_store *store, const char *location,
 {
     const char *level = options->consistency ? options->consistency : "LOCAL_QUORUM";
     const char *keyspace = options->keyspace ? options->keyspace : "";
+
     *store = (struct ringlet_store){.refs = 1,
                                     .consistency = base_consistency_parse(base_slice_str(level)),
                                     .is_read_only = options->read_only,
                                     .stops_on_sigint = options->stop_on_sigint};
+
     if (store->consistency < 0)
         return base_err_set(err, BASE_E_INVALID,
                             "%s is not a consistency level, such as ONE, QUORUM or ALL", level);
     if (strlen(keyspace) >= sizeof store->keyspace)
         return base_err_set(err, BASE_E_INVALID, "the keyspace name %s is too long", keyspace);
     strcpy(store->keyspace, keyspace);
+
     const int rc = open_node(store, location, options, err);
     if (rc == BASE_OK || !store->node || !node_is_cluster_replaced(store->node))
         return rc;

@@ -235,6 +235,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
     const struct arrowi_format *format = &type->format;
     struct model_duration duration = {0};
     __int128 ns;
+
     switch (type->cql->kind) {
     case MODEL_TYPE_DECIMAL:
     case MODEL_TYPE_VARINT:
@@ -245,6 +246,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
         if (out && value.len == (size_t)format->width)
             memcpy(out, value.data, value.len);
         return value.len == (size_t)format->width ? FITS : TOO_LARGE;
+
     case MODEL_TYPE_TIMESTAMP:
         ns = (__int128)(int64_t)base_get_be64(value.data) * arrowi_get_timestamp_unit_ns(type->cql);
         break;
@@ -254,6 +256,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
     case MODEL_TYPE_TIME:
         ns = (int64_t)base_get_be64(value.data);
         break;
+
     case MODEL_TYPE_DURATION:
         if (!model_duration_decode(value, &duration))
             return TOO_LARGE;
@@ -266,6 +269,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
             return TOO_LARGE;
         ns = duration.ns;
         break;
+
     default:
         return encode_integer(format, model_varint_to_i64(value), out);
     }

@@ -42,17 +42,20 @@ int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***a
         const struct nodetool_option *option = find_option(base_slice(word, len));
         if (!option)
             return CLI_OK; /* leave it to ringlet's own option parser */
+
         /* The value either follows '=' or is the next argument. */
         const bool takes_next = option->kind != IGNORED && !word[len];
         if (takes_next && *argc == 1)
             return cli_usage(NULL, "option %s requires a value", word);
         char *value = takes_next ? (*argv)[1] : word + len + (word[len] == '=');
+
         if (option->kind == HOST)
             options->host = value;
         if (option->kind == PORT && strcmp(value, JMX_PORT) != 0)
             BASE_TRY(cli_parse_port(value, &options->port));
         if (option->kind == IGNORED_WITH_VALUE) /* it may be a password */
             cli_hide_argument(value, 0);
+
         *argc -= 1 + takes_next;
         *argv += 1 + takes_next;
     }

@@ -222,20 +222,24 @@ static int check_script(struct check *c, struct base_slice rest, struct base_err
         const enum cli_statement_step step = cli_statement_next(&rest, &text);
         if (step == CLI_STATEMENT_NONE)
             break;
+
         if (step ==
             CLI_STATEMENT_INCOMPLETE) { /* The parser decides whether more than ';' is missing. */
             const uint8_t *end = rest.data + rest.len, *start = cli_token_next(&rest).text.data;
             text = base_slice(start, (size_t)(end - start));
             rest.len = 0;
         }
+
         for (; counted < text.data; counted++)
             c->line += *counted == '\n';
+
         struct base_err err = {0};
         const int rc = check_statement(c, text, &err);
         if (rc == BASE_E_NOSPACE || rc == BASE_E_IO)
             return base_err_set(failure, rc,
                                 "the temporary store failed; free some space or set TMPDIR: %s",
                                 base_err_message(&err, rc));
+
         if (rc != BASE_OK)
             report(c, "error", base_err_message(&err, rc));
         c->error_count += rc != BASE_OK;
@@ -304,6 +308,7 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
 {
     static const struct option flags[] = {{"keyspace", required_argument, NULL, 'k'}, {0}};
     const char *keyspace = NULL;
+
     argc++; /* getopt_long() skips the first word */
     argv--;
     optind = 0;
@@ -312,11 +317,13 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
             return cli_reject_option(command, argv);
     if (optind == argc)
         return cli_usage(command, "missing file argument");
+
     struct check c = {.json = options->json, .path = "--keyspace"};
     struct base_err err = {0};
     static const int signals[] = {SIGINT, SIGTERM, SIGPIPE};
     for (size_t i = 0; i < BASE_COUNT(signals); i++)
         cli_catch_signal(signals[i], 0); /* only closing the store removes its directory */
+
     base_buf_init(&c.dropped, FILE_SIZE_MAX);
     int rc = open_store(&c, options, keyspace, &err);
     for (int i = optind; rc == BASE_OK && i < argc; i++)
@@ -324,10 +331,12 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
     if (c.session)
         node_session_free(c.session);
     base_buf_fini(&c.dropped);
+
     if (cli_interrupted)
         rc = base_err_set(&err, BASE_E_INTERRUPTED, "the check was interrupted");
     if (rc != BASE_OK)
         return cli_fail(&err);
+
     if (!c.json)
         printf("statements: %u, errors: %u, warnings: %u, skipped: %u\n", c.statement_count,
                c.error_count, c.warning_count, c.skipped_count);

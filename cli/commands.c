@@ -732,6 +732,7 @@ const struct node_command_flag *cli_find_flag(const struct cli_command *command,
                                               bool *takes_value)
 {
     const struct base_slice name = base_slice(word, strcspn(word, "="));
+
     /* The syntax of a flag is a list of names and an optional value, as in "-f, --file FILE". */
     for (const struct node_command_flag *flag = command->help->flags; flag && flag->syntax;
          flag++) {
@@ -742,6 +743,7 @@ const struct node_command_flag *cli_find_flag(const struct cli_command *command,
             matches |= base_slice_equal(name, base_slice(at, len));
             at += len + strspn(at + len, ", ");
         }
+
         if (matches) {
             *takes_value = *at != 0;
             return flag;

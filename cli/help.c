@@ -60,6 +60,7 @@ static void print_wrapped(const char *text, int indent)
     while (*text) {
         size_t len = strcspn(text, " \n");
         int width = count_columns(text, len);
+
         if (column > indent && column + 1 + width > LINE_COLUMNS_MAX) {
             printf("\n%*s", indent, "");
             column = indent;
@@ -67,6 +68,7 @@ static void print_wrapped(const char *text, int indent)
             putchar(' ');
             column++;
         }
+
         printf("%.*s", (int)len, text);
         column += width;
         if (text[len] == '\n') {

@@ -51,10 +51,12 @@ static void put_line(enum base_log_level level, const char *text)
     struct timespec now;
     struct tm utc;
     char time[40];
+
     clock_gettime(CLOCK_REALTIME, &now);
     gmtime_r(&now.tv_sec, &utc);
     size_t len = strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S", &utc);
     snprintf(time + len, sizeof time - len, ".%03ldZ", now.tv_nsec / 1000000);
+
     if (!state.json) {
         if (state.to_journal)
             fprintf(stderr, "%-5s %s\n", level_names[level], text);
@@ -62,6 +64,7 @@ static void put_line(enum base_log_level level, const char *text)
             fprintf(stderr, "%s %-5s %s\n", time, level_names[level], text);
         return;
     }
+
     base_buf_init(&line, (size_t)1 << 16);
     if (base_buf_printf(&line, "{\"time\": \"%s\", \"level\": \"%s\", \"message\": ", time,
                         level_names[level]) == BASE_OK &&

@@ -78,11 +78,13 @@ static int report_unknown_command(const char *name)
     struct base_err err = {0};
     if (admin_refuse_cassandra_command(name, &err) != BASE_OK)
         return cli_usage(NULL, "%s", base_err_text(&err));
+
     static const struct {
         const char *guess, *command;
     } synonyms[] = {{"cql", "shell"}, {"cqlsh", "shell"}, {"init", "cluster create"},
                     {"query", "sql"}, {"serve", "node"},  {"server", "node"},
                     {"start", "node"}};
+
     struct cli_command all[CLI_COMMANDS_MAX];
     struct base_nearest nearest = base_nearest_begin(base_slice_str(name));
     for (size_t i = 0, n = cli_list_commands(all); i < n; i++)
@@ -91,6 +93,7 @@ static int report_unknown_command(const char *name)
     for (size_t i = 0; i < BASE_COUNT(synonyms); i++)
         if (strcmp(name, synonyms[i].guess) == 0)
             nearest.found = base_slice_str(synonyms[i].command);
+
     if (!nearest.found.len && access(name, F_OK) == 0)
         return cli_usage(NULL, "unknown command \"%s\"; to open a database, run: ringlet sql %s",
                          name, name);
@@ -106,6 +109,7 @@ static int apply_global_option(struct cli_options *options, int code, const char
     for (const struct option *option = global_options; option->name; option++)
         if (option->val == code && option->has_arg && !*value) /* an unset shell variable */
             return cli_usage(NULL, "option --%s requires a value", option->name);
+
     switch (code) {
     case 'h':
         options->host = value;
@@ -191,9 +195,11 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
             return CLI_USAGE;
         if (left == 0 || strcmp(*rest, "--") == 0)
             break;
+
         char *word = take_word(&rest, &left), *value = strchr(word, '=');
         if (command->run == cli_nodetool && strncmp(word, "-D", 2) == 0)
             continue; /* a Java system property */
+
         const struct option *option = find_global_option(word);
         bool takes_value = false;
         if (!option || is_shadowed(command, option, word)) {
@@ -212,6 +218,7 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
             BASE_TRY(apply_global_option(options, option->val, value));
         }
     }
+
     memmove(argv + kept, rest, (size_t)left * sizeof *argv);
     *argc = kept + left;
     argv[*argc] = NULL;
@@ -265,11 +272,13 @@ static int run_command(struct cli_options *options, int argc, char **argv)
         cli_help(options, NULL, 0, NULL);
         return CLI_USAGE;
     }
+
     struct cli_command found, *command = &found;
     if (!find_command(options, argv[0], command))
         return report_unknown_command(argv[0]);
     argc--;
     argv++;
+
     const bool as_cqlsh = command->run == cli_shell && argc > 0; /* cqlsh also accepts -h and -v */
     int request = 0;
     if (as_cqlsh && strcmp(argv[0], "-v") == 0)
@@ -278,18 +287,21 @@ static int run_command(struct cli_options *options, int argc, char **argv)
         request = 'H';
     else if (extract_global_options(options, command, &argc, argv, &request) != CLI_OK)
         return CLI_USAGE;
+
     if (request == 'V')
         return cli_version(options, command, 0, NULL);
     if (request == 'H') {
         cli_print_help(command);
         return CLI_OK;
     }
+
     options->ssl = options->ssl || options->cacert || options->cert;
     if (options->key && !options->cert)
         return cli_usage(NULL, "--key requires --cert");
     if (options->timeout_s && !accepts_timeout(command))
         return cli_usage(command, "%s does not accept --timeout", command->name);
     BASE_TRY(check_role_options(options, command));
+
     return command->run(options, command, argc, argv);
 }
 
@@ -299,12 +311,14 @@ static int run_arguments(struct cli_options *options, int argc, char **argv)
     struct cli_command command;
     bool has_java_property = false;
     opterr = 0;
+
     for (;;) {
         char **rest = argv + optind;
         int left = argc - optind;
         if (options->nodetool && cli_parse_nodetool_options(options, &left, &rest) != CLI_OK)
             return CLI_USAGE;
         optind = argc - left;
+
         const int code = getopt_long(argc, argv, "+h:p:D::", global_options, NULL);
         if (code == -1)
             break;
@@ -317,6 +331,7 @@ static int run_arguments(struct cli_options *options, int argc, char **argv)
             return cli_reject_option(NULL, argv);
         BASE_TRY(apply_global_option(options, code, optarg));
     }
+
     if (has_java_property && optind < argc && find_command(options, argv[optind], &command) &&
         command.run != cli_nodetool && !options->nodetool)
         return cli_usage(&command, "option -D is accepted only by nodetool's commands");

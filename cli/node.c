@@ -50,6 +50,7 @@ static int extract_program_option(const struct cli_command *command, struct argu
                    : cli_usage(command, "--log-format must be text or json, not \"%s\"",
                                last->value);
     }
+
     const char **value = strcmp(last->name, "config") == 0   ? &config->config_file
                          : strcmp(last->name, "data") == 0   ? &config->node.dir
                          : strcmp(last->name, "listen") == 0 ? &config->listen
@@ -59,6 +60,7 @@ static int extract_program_option(const struct cli_command *command, struct argu
         a->count--;
         return CLI_OK;
     }
+
     for (char *c = a->names[a->count - 1]; (c = strchr(c, '-')); c++)
         *c = '_'; /* --cluster-name means cluster_name */
     return CLI_OK;
@@ -144,12 +146,14 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
     struct base_err err = {0};
     const char *only = argc > 0 && argv[0][0] != '-' ? argv[0] : NULL;
     BASE_TRY(parse_options(command, argc - (only != NULL), argv + (only != NULL), &a, &config));
+
     base_buf_init(&text, (size_t)1 << 20);
     base_json_writer_init(&json, &text);
     base_json_open_array(&json, NULL);
     int rc = node_config_list_options(&config, only, options->json ? put_option : print_option,
                                       &json, &err);
     base_json_close_array(&json);
+
     if (rc == BASE_OK && options->json && (rc = base_json_finish(&json)) == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&text)));
     base_buf_fini(&text);

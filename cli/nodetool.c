@@ -158,6 +158,7 @@ static const char *describe_outcome(const char *name, bool changes_state)
         {"upgradesstables", CONTINUES " (`stop UPGRADE_SSTABLES` cancels it)"},
         {"verify", CONTINUES " (`stop VERIFY` cancels it)"},
     };
+
     for (size_t i = 0; i < BASE_COUNT(outcomes); i++)
         if (strcmp(outcomes[i].name, name) == 0)
             return outcomes[i].outcome;
@@ -190,10 +191,12 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
     struct node_config config = {.dir = dir, .features = &server_features};
     struct node *node;
     char store[PATH_MAX];
+
     base_buf_init(json, RESPONSE_SIZE_MAX);
     snprintf(store, sizeof store, "%s/store", dir);
     if (access(store, F_OK) != 0) /* node_open would create it */
         return base_err_errno(err, "open data directory", store);
+
     int rc = node_open(&config, &node, err);
     /* Salvaging a corrupt commit log fences every table, that is, marks it as possibly missing
      * data. Only a scrub of all tables that has consent may therefore do it. */
@@ -203,6 +206,7 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
         config.option_count = 1;
         rc = node_open(&config, &node, err);
     }
+
     if (rc != BASE_OK)
         return rc;
     rc = admin_run(node, NULL, name, (const char *const *)argv, (size_t)argc, json, err);
@@ -281,10 +285,12 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
     BASE_TRY(cli_parse_nodetool_arguments(command, argc, argv, &arguments));
     if (arguments.dir && options->username)
         return cli_usage(command, CLI_NO_ROLE_IN_DIRECTORY);
+
     struct cli_options effective = *options;
     effective.json |= arguments.json;
     struct base_arena arena;
     base_arena_init(&arena);
+
     int rc = fetch_result(&effective, command->name, &arguments, &arena, &json, &err);
     const bool is_usage_error = rc == BASE_E_SYNTAX;
     if (rc == BASE_OK)
@@ -293,8 +299,10 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
     if (rc == BASE_OK && strcmp(command->name, "verify") == 0 &&
         !base_slice_equal(base_json_member(base_buf_view(&json), "ok"), BASE_SLICE_LIT("true")))
         rc = base_err_set(&err, BASE_E_CORRUPT, "verify: found corrupt or missing data");
+
     base_buf_fini(&json);
     base_arena_fini(&arena);
+
     if (rc == BASE_OK)
         return CLI_OK;
     cli_fail(&err);

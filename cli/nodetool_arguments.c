@@ -84,9 +84,11 @@ int cli_parse_nodetool_arguments(const struct cli_command *command, int argc, ch
     struct base_err err = {0};
     int operand_count = 0; /* the operands are collected at the start of argv */
     bool has_separator = false, takes_value;
+
     *out = (struct cli_nodetool_arguments){0};
     if (argc > CLI_NODETOOL_WORDS_MAX / 2) /* --NAME=VALUE becomes two words */
         return cli_usage(command, "too many arguments (limit %d)", CLI_NODETOOL_WORDS_MAX / 2);
+
     for (int i = 0; i < argc; i++) {
         if (!has_separator && strcmp(argv[i], "--") == 0)
             has_separator = true;
@@ -97,8 +99,10 @@ int cli_parse_nodetool_arguments(const struct cli_command *command, int argc, ch
         else
             argv[operand_count++] = argv[i];
     }
+
     for (int i = 0; i < operand_count; i++)
         out->words[out->word_count++] = argv[i];
+
     if (admin_check_usage(command->name, (size_t)out->word_count, &err) == BASE_OK)
         return CLI_OK;
     cli_fail(&err);

@@ -63,18 +63,22 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
             api->mprintf("ringlet is already loaded by another copy of SQLite in this process");
         return SQLITE_ERROR;
     }
+
     if (sqlite3_libversion_number() < 3038000) {
         *message = sqlite3_mprintf("ringlet requires SQLite 3.38 or later (this is %s)",
                                    sqlite3_libversion());
         return SQLITE_ERROR;
     }
+
     if (is_loaded(db))
         return SQLITE_OK_LOAD_PERMANENTLY;
+
     struct vtabi_host *host = vtabi_host_new(db);
     if (!host)
         return SQLITE_NOMEM;
     vtabi_host_acquire(host); /* for the module; on failure SQLite calls the destructor */
     const int rc = register_all(host);
+
     if (rc == SQLITE_OK && sqlite3_get_autocommit(db))
         vtabi_open_temp_database(db);
     if (rc == SQLITE_OK)

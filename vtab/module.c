@@ -50,6 +50,7 @@ static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(st
                                &writer->claimant,
                                &writer->old_row,
                                &writer->claim_mutations};
+
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         apply(bufs[i]);
 }
@@ -65,8 +66,10 @@ static void table_free(struct vtabi_table *table)
     while (*at != table)
         at = &(*at)->next;
     *at = table->next;
+
     vtabi_txn_leave(table);
     vtabi_cursor_free(table->spare_cursor);
+
     vtabi_key_set_clear(&table->updated_keys);
     vtabi_key_set_clear(&table->replaced_keys);
     vtabi_key_set_clear(&table->static_increments);
@@ -74,6 +77,7 @@ static void table_free(struct vtabi_table *table)
     writer_for_each_buffer(&table->writer, base_buf_fini);
     base_arena_fini(&table->arena);
     base_arena_fini(&table->constraint_arena);
+
     sqlite3_free(table->schema);
     sqlite3_free(table->name);
     vtabi_host_release(table->host);
@@ -85,13 +89,16 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
     struct vtabi_table *table = sqlite3_malloc64(sizeof *table);
     if (!table)
         return NULL;
+
     *table = (struct vtabi_table){.host = host, .next = host->tables, .scan_consistency = -1};
     host->tables = table;
     vtabi_host_acquire(host);
+
     base_arena_init(&table->arena);
     base_arena_init(&table->constraint_arena);
     writer_for_each_buffer(&table->writer, writer_buf_init);
     base_buf_init_shared(&table->writer.mutation, VTABI_BUF_MAX);
+
     table->schema = sqlite3_mprintf("%s", argv[1]);
     table->name = sqlite3_mprintf("%s", argv[2]);
     if (!table->schema || !table->name) {
@@ -183,19 +190,23 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
 {
     BASE_TRY(vtabi_link_open(table->link, NULL, 0, true, err));
     BASE_TRY(vtabi_try_expressions(table, &definition, NULL, err));
+
     const bool owns = can_own_table(table, &definition);
     if (owns)
         table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     if (!definition.attach)
         BASE_TRY(translate_columns(table, &definition, &definition.columns, err));
+
     if (owns)
         return vtabi_owned_create(table, &definition, err);
+
     if (table->is_anonymous && !table->is_mirrored && !is_migrated(table))
         BASE_TRY(vtabi_owned_prepare_attach(table, err));
     if (!is_migrated(table))
         BASE_TRY(vtabi_owned_check_alias(table, err));
     if (definition.attach)
         return BASE_OK;
+
     int rc = create_or_compare(table, &definition, err);
     if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
         return base_err_set(
@@ -216,19 +227,23 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
 {
     if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
         return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
+
     BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
     if (table->link->migration && is_migrated(table))
         BASE_TRY(vtabi_migration_connect(table, err));
     if (!table->is_owned && can_own_table(table, definition))
         BASE_TRY(vtabi_owned_find_lost_record(table, err));
+
     if (!table->is_owned)
         return BASE_OK;
+
     table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
     struct model_schema *schema = node_schema(table->link->node);
     const struct model_table *found = vtabi_owned_find(table, table->link, schema);
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
     const bool is_misnamed = found && !base_slice_equal(found->name, base_slice_str(name.text));
     model_schema_release(schema);
+
     if (is_misnamed || !table->link->is_recovered)
         vtabi_owned_recover(table->link, table->schema);
     return BASE_OK;
@@ -300,6 +315,7 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         rc = get_schema_columns(table, definition, &recorded, err);
     if (rc == BASE_OK)
         return rc;
+
     if (create) {
         append_spelling_suggestion(table, definition, err);
     } else if (recorded.count) {
@@ -337,6 +353,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
 {
     struct vtabi_definition definition;
     BASE_TRY(vtabi_definition_parse(&table->arena, argc, argv, &definition, err));
+
     if (create && definition.ignored_text_error)
         return base_err_set(err, BASE_E_SYNTAX, "%s", definition.ignored_text_error);
     for (int i = 0; create && i < definition.column_count; i++) {
@@ -347,6 +364,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     BASE_TRY(vtabi_mirror_resolve(table, &definition, err));
     if (!definition.keyspace.len)
         definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+
     table->keyspace = definition.keyspace;
     table->cql_name = definition.table;
     table->node_spec = definition.node_spec;
@@ -363,13 +381,16 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->is_anonymous =
         definition.omits_keyspace && !definition.names_table && !definition.attach;
     table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
+
     if (!create && table->is_anonymous && !table->is_mirrored)
         BASE_TRY(vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
                                      &table->id, err));
+
     BASE_TRY(find_columns(table, &definition, create, err));
     BASE_TRY(vtabi_declare_table(table, err));
     if (!create)
         return BASE_OK;
+
     BASE_TRY(table->attached ? vtabi_shadow_create(table, err)
                              : vtabi_create_declared_indexes(table, err));
     if (table->definition_to_store.len)
@@ -385,6 +406,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
     *out = NULL;
     if (!table)
         return SQLITE_NOMEM;
+
     int rc = table_setup(table, argc, argv, create, &err);
     if (rc != BASE_OK) {
         *message = sqlite3_mprintf("%s", err.text[0] ? err.text : base_err_describe(rc));
@@ -396,6 +418,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         /* If another connection has changed the database's schema, SQLite must load it again. */
         return !create && rc == BASE_E_STALE ? SQLITE_SCHEMA : vtabi_sqlite_code(rc);
     }
+
     table->is_new = create;
     (void)sqlite3_vtab_config(db, SQLITE_VTAB_CONSTRAINT_SUPPORT, 1);
     if (table->is_direct_only) {
@@ -404,6 +427,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         (void)sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
         table->innocuous_link = table->link;
     }
+
     *out = &table->base;
     return SQLITE_OK;
 }
@@ -494,6 +518,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
                      BASE_SLICE_ARG(table->cql_name));
         return vtabi_report_status(vtab, BASE_E_INVALID, &err);
     }
+
     char *copy = sqlite3_mprintf("%s", name);
     if (!copy)
         return SQLITE_NOMEM;
@@ -504,6 +529,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
         sqlite3_free(copy);
         return vtabi_report_status(vtab, rc, &err);
     }
+
     sqlite3_free(table->name);
     table->name = copy;
     return SQLITE_OK;

@@ -82,11 +82,13 @@ static int init_child(struct arrowi_builder *child, struct base_arena *arena,
     static const char *const units[] = {"months", "days", "nanoseconds"};
     struct arrowi_type *part = parts ? &parts[i] : NULL;
     struct base_buf name;
+
     switch (parent->kind) {
     case MODEL_TYPE_DURATION:
         return arrowi_builder_init(child, arena, base_slice_str(units[i]),
                                    model_type_scalar(i < 2 ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT),
                                    NULL);
+
     case MODEL_TYPE_MAP:
         BASE_TRY(arrowi_builder_init_struct(child, arena, BASE_SLICE_LIT("entries"), 2));
         child = child->children;
@@ -94,12 +96,15 @@ static int init_child(struct arrowi_builder *child, struct base_arena *arena,
         child->is_required = true;
         return arrowi_builder_init(child + 1, arena, BASE_SLICE_LIT("value"), parent->params[1],
                                    part ? part + 1 : NULL);
+
     case MODEL_TYPE_UDT:
         return arrowi_builder_init(child, arena, parent->field_names[i], parent->params[i], part);
+
     case MODEL_TYPE_TUPLE:
         base_buf_init_in_arena(&name, arena, BUFFER_LEN_MAX);
         BASE_TRY(base_buf_printf(&name, "f%zu", i + 1));
         return arrowi_builder_init(child, arena, base_buf_view(&name), parent->params[i], part);
+
     default:
         return arrowi_builder_init(child, arena, BASE_SLICE_LIT("item"), parent->params[0], part);
     }
@@ -203,6 +208,7 @@ static int set_strings(const struct arrowi_builder *b, struct ArrowSchema *out)
     base_buf_init(&text, BUFFER_LEN_MAX);
     if (b->type)
         add_metadata(&text, b->type);
+
     const size_t name_at = text.len;
     base_buf_add_slice(&text, b->name);
     base_buf_add_u8(&text, 0);
@@ -210,8 +216,10 @@ static int set_strings(const struct arrowi_builder *b, struct ArrowSchema *out)
     if (b->shape == ARROWI_SHAPE_VECTOR)
         base_buf_addf(&text, "%u", b->type->dimension);
     base_buf_add_u8(&text, 0);
+
     out->private_data = text.data;
     BASE_TRY(base_buf_end(&text));
+
     out->metadata = b->type ? (const char *)text.data : NULL;
     out->name = (const char *)text.data + name_at;
     out->format = out->name + b->name.len + 1;
@@ -273,6 +281,7 @@ ALWAYS_INLINE int append_fixed(struct arrowi_builder *b, const struct base_slice
     BASE_TRY(base_buf_reserve(&b->data, count * width));
     uint8_t *p = b->data.data + b->data.len;
     b->data.len += count * width;
+
     for (size_t i = 0; i < count; i++, p += width) {
         if (BASE_UNLIKELY(values[i].len != width)) {
             if (values[i].data)
@@ -314,6 +323,7 @@ static int append_strings(struct arrowi_builder *b, const struct base_slice *val
         size += values[i].len;
     BASE_TRY(base_buf_reserve(&b->data, size));
     BASE_TRY(base_buf_reserve(&b->offsets, count * sizeof(int32_t)));
+
     uint8_t *const data = b->data.data, *const offsets = b->offsets.data + b->offsets.len;
     for (size_t i = 0; i < count; i++) {
         const struct base_slice value = values[i];
@@ -323,6 +333,7 @@ static int append_strings(struct arrowi_builder *b, const struct base_slice *val
         end += value.len;
         base_put_le32(offsets + i * sizeof(int32_t), (uint32_t)end);
     }
+
     b->data.len = end;
     b->offsets.len += count * sizeof(int32_t);
     return BASE_OK;
@@ -359,6 +370,7 @@ static int append_elements(struct arrowi_builder *b, struct base_slice value)
     struct model_elements it;
     if (!model_elements_begin(&it, b->type, value))
         return BASE_E_CORRUPT;
+
     const size_t count = b->shape == ARROWI_SHAPE_STRUCT ? b->child_count : it.left;
     for (size_t i = 0, child = 0; i < count; i++) {
         struct base_slice element;
@@ -372,6 +384,7 @@ static int append_elements(struct arrowi_builder *b, struct base_slice value)
         BASE_TRY(arrowi_builder_append(&parent->children[child], &element, 1));
         child = child + 1 < parent->child_count ? child + 1 : 0;
     }
+
     if (parent != b)
         parent->length += count / 2;
     return BASE_OK;
@@ -394,6 +407,7 @@ static int append_other(struct arrowi_builder *b, size_t i, struct base_slice va
     } else {
         BASE_TRY(append_elements(b, value));
     }
+
     if (!has_offsets(b))
         return BASE_OK;
     return base_buf_put_le32(&b->offsets,
@@ -454,6 +468,7 @@ int arrowi_builder_append_words(struct arrowi_builder *b, const struct model_wor
     const size_t len = in->len;
     BASE_TRY(base_buf_reserve(&b->data, count * len + sizeof(uint64_t)));
     uint8_t *const p = b->data.data + b->data.len;
+
     if (b->shape == ARROWI_SHAPE_STRING)
         for (size_t i = 0; i < count; i++)
             base_put_be64(p + i * len, in->words[i]);
@@ -464,6 +479,7 @@ int arrowi_builder_append_words(struct arrowi_builder *b, const struct model_wor
     else
         for (size_t i = 0; i < count; i++)
             base_put_le64(p + i * len, in->words[i] >> (64 - 8 * len));
+
     for (size_t i = 0; i < in->null_count; i++) {
         memset(p + in->nulls[i] * len, 0, len); /* it may be the value of a deleted row */
         BASE_TRY(set_null(b, in->nulls[i]));
@@ -563,12 +579,14 @@ static size_t move_buffer(struct base_buf *buf, struct ArrowArray *array)
 int arrowi_builder_end(struct arrowi_builder *b, struct ArrowArray *out)
 {
     *out = (struct ArrowArray){0};
+
     if (b->null_count)
         BASE_TRY(extend_validity(b, b->length));
     if (has_data(b) && b->shape != ARROWI_SHAPE_ENCODED)
         BASE_TRY(finish_data(b));
     if (has_offsets(b) && b->arrow_type && b->arrow_type->format.code)
         BASE_TRY(widen_offsets(&b->offsets));
+
     struct array_memory *memory =
         malloc(sizeof *memory + b->child_count * (sizeof *out + sizeof out));
     if (!memory)
@@ -579,11 +597,13 @@ int arrowi_builder_end(struct arrowi_builder *b, struct ArrowArray *out)
                                .children = (void *)(memory->children + b->child_count),
                                .release = release_array,
                                .private_data = memory};
+
     move_buffer(&b->validity, out);
     if (has_offsets(b))
         b->expected_offsets_len = move_buffer(&b->offsets, out);
     if (has_data(b))
         b->expected_data_len = move_buffer(&b->data, out);
+
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < b->child_count; i++, out->n_children++) {
         out->children[i] = &memory->children[i];
@@ -591,6 +611,7 @@ int arrowi_builder_end(struct arrowi_builder *b, struct ArrowArray *out)
     }
     if (b->dictionary && (rc = end_dictionary(b, &memory->dictionary)) == BASE_OK)
         out->dictionary = &memory->dictionary;
+
     if (rc != BASE_OK)
         release_array(out);
     return rc;

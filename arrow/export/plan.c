@@ -139,6 +139,7 @@ static int add_inequality(struct arrowi_plan *plan, const struct model_column *c
     struct base_slice value = {0};
     enum model_operand position = MODEL_OPERAND_NONE;
     BASE_TRY(convert_operand(plan, column, operand, &position, &value, err));
+
     if (position == MODEL_OPERAND_ROUNDED_DOWN && op != MODEL_FILTER_NE) {
         op = holds_above ? MODEL_FILTER_GT : MODEL_FILTER_LE;
     } else if (position != MODEL_OPERAND_EXACT) {
@@ -146,6 +147,7 @@ static int add_inequality(struct arrowi_plan *plan, const struct model_column *c
             plan->pkey_count = 0;
         return exclude_nulls(plan, column);
     }
+
     if (model_rank_is_signed_zero(column->type, value)) {
         value.data = zeros[op == MODEL_FILTER_LT || op == MODEL_FILTER_GE];
         if (op == MODEL_FILTER_NE)
@@ -220,6 +222,7 @@ static int find_product(const struct arrowi_plan *plan, const struct model_colum
     if (!(p->factors = base_arena_alloc(plan->arena, count * sizeof *p->factors)) ||
         !(p->tuple = base_arena_alloc(plan->arena, count * sizeof *p->tuple)))
         return BASE_E_NOMEM;
+
     for (; p->column_count < count; p->column_count++) {
         const struct model_column *column = &columns[p->column_count];
         struct model_filter *filter = find_filter(plan, column, MODEL_FILTER_EQ, MODEL_FILTER_IN);
@@ -227,6 +230,7 @@ static int find_product(const struct arrowi_plan *plan, const struct model_colum
         if (!filter || (column->kind == MODEL_COLUMN_PARTITION_KEY &&
                         model_key_contains_decimal(column->type)))
             break;
+
         struct factor *f = &p->factors[p->column_count];
         *f = (struct factor){filter, &filter->operand, 1};
         if (filter->op == MODEL_FILTER_IN)
@@ -254,9 +258,11 @@ static int choose_partitions(struct arrowi_plan *plan)
     struct base_buf pk = make_buffer(plan);
     struct product p;
     size_t count = 0;
+
     BASE_TRY(find_product(plan, plan->table->columns, plan->table->partition_key_count, &p));
     if (p.column_count < plan->table->partition_key_count)
         return BASE_OK;
+
     if (!(plan->pkeys = base_arena_alloc(plan->arena, p.count * sizeof *plan->pkeys)))
         return BASE_E_NOMEM;
     for (size_t i = 0; i < p.count; i++) {
@@ -270,6 +276,7 @@ static int choose_partitions(struct arrowi_plan *plan)
         BASE_TRY(model_pkey_put(base_buf_view(&pk), &pkey));
         plan->pkeys[count++] = base_buf_view(&pkey);
     }
+
     plan->pkey_count = model_values_sort(model_type_scalar(MODEL_TYPE_BLOB), plan->pkeys, count);
     return BASE_OK;
 }
@@ -281,12 +288,14 @@ static int encode_bound(const struct arrowi_plan *plan, const struct product *p,
 {
     const struct model_column *columns = plan->table->columns + plan->table->partition_key_count;
     struct base_buf key = make_buffer(plan);
+
     if (bound) {
         BASE_ASSERT(p->column_count < plan->table->clustering_count);
         p->tuple[p->column_count] = bound->operand;
         is_end ^= !model_filter_accepts_order(bound->op, 0);
         bound->column = 0;
     }
+
     for (size_t i = 0; i < p->column_count + (bound != NULL); i++)
         BASE_TRY(model_ckey_put_bound(columns[i].type, columns[i].descending, p->tuple[i], 0, &key,
                                       NULL));
@@ -303,6 +312,7 @@ static int choose_ranges(struct arrowi_plan *plan)
     struct model_filter *bounds[2] = {NULL, NULL}; /* in clustering order */
     struct product p;
     size_t count = 0;
+
     BASE_TRY(find_product(plan, columns, plan->table->clustering_count, &p));
     if (p.column_count < plan->table->clustering_count) {
         const struct model_column *next = &columns[p.column_count];
@@ -311,6 +321,7 @@ static int choose_ranges(struct arrowi_plan *plan)
     }
     if (p.column_count == 0 && !bounds[0] && !bounds[1])
         return BASE_OK;
+
     struct model_range *ranges = base_arena_alloc(plan->arena, p.count * sizeof *ranges);
     if (!ranges)
         return BASE_E_NOMEM;
@@ -321,6 +332,7 @@ static int choose_ranges(struct arrowi_plan *plan)
         count += p.column_count == plan->table->clustering_count ||
                  base_slice_compare(ranges[count].lo, ranges[count].hi) < 0;
     }
+
     qsort(ranges, count, sizeof *ranges, model_compare_ranges);
     plan->cmd.slices = (struct model_slices){ranges, count};
     if (count == 0)
@@ -348,17 +360,20 @@ int arrowi_plan_finish(struct arrowi_plan *plan)
     size_t kept = 0;
     if (!ids)
         return BASE_E_NOMEM;
+
     for (size_t i = 0; i < table->column_count; i++) {
         const size_t index = table->columns_by_id[i];
         if (plan->is_used[index] && !model_column_is_key(&table->columns[index]))
             ids[cmd->column_count++] = table->columns[index].id;
     }
     cmd->columns = ids;
+
     if (plan->pkey_count)
         BASE_TRY(choose_partitions(plan));
     if (plan->pkey_count && table->clustering_count &&
         (plan->pkeys[0].len || !has_indexed_clustering_filter(plan)))
         BASE_TRY(choose_ranges(plan));
+
     for (size_t i = 0; i < cmd->filter_count; i++)
         if (plan->filters[i].column)
             plan->filters[kept++] = plan->filters[i];

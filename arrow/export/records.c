@@ -56,11 +56,13 @@ static int add_field(struct arrowi_records *r, struct base_slice name,
                 "the result would have two columns named %.*s, ignoring case; select "
                 "only one of them",
                 BASE_SLICE_ARG(name));
+
     BASE_TRY(base_arena_copy(r->plan->arena, name, &name));
     BASE_ASSERT(r->field_count < r->root.child_count);
     *out = &r->root.children[r->field_count++];
     const int rc = arrowi_builder_init(*out, r->plan->arena, name, type, arrow_type);
     r->null_size += (*out)->null_size;
+
     if (rc == BASE_OK || rc == BASE_E_NOMEM)
         return rc;
     return base_err_set(err, rc,
@@ -172,11 +174,14 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
     struct model_row row;
     struct model_cell cell = {0};
     int more = 1;
+
     if (!model_row_decode(live->row, &row))
         return BASE_E_CORRUPT;
+
     r->keys[0] = base_reader(live->ckey);
     BASE_TRY(row.originals.len ? append_originals(r, base_reader(row.originals), err)
                                : append_keys(r, 1, err));
+
     struct model_cells cells = model_cells_begin(&row);
     for (size_t k = 0; k < table->column_count; k++) {
         const size_t i = table->columns_by_id[k];
@@ -184,10 +189,12 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
         struct arrowi_builder *b = r->outputs[i];
         if (!b || column->kind != MODEL_COLUMN_REGULAR)
             continue;
+
         while (more > 0 && cell.column < column->id)
             more = model_cells_next(&cells, &cell);
         if (more <= 0 || cell.column != column->id)
             continue;
+
         const bool is_whole = !(cell.flags & ~(MODEL_CELL_EXPIRING | MODEL_CELL_OWN_TS));
         const int rc =
             is_whole ? arrowi_builder_append(b, &cell.value, 1) : repeat_column(r, i, live->row, 1);
@@ -225,16 +232,19 @@ static int merge_times(const struct arrowi_records *r, struct base_slice encoded
     struct model_row row;
     struct model_cell cell;
     int more;
+
     if (encoded.len == 0)
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+
     struct model_cells cells = model_cells_begin(&row);
     while ((more = model_cells_next(&cells, &cell)) > 0) {
         const struct model_column *column = model_table_column_by_id(table, cell.column);
         if (!column || !r->outputs[column - table->columns] || !model_cell_is_live(&cell) ||
             cell.ts == MODEL_TS_UNKNOWN)
             continue;
+
         const int64_t time_s = cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : MODEL_EXPIRY_NEVER;
         if (!shared->column)
             *shared = (struct times){column, time_s, cell.ts};
@@ -254,8 +264,10 @@ static int append_times(struct arrowi_records *r, const struct model_live_row *l
     const int64_t now_s = r->plan->cmd.now_s;
     int64_t expires_s, writetime_us;
     uint8_t bytes[sizeof(int64_t)];
+
     if (!model_row_get_times(row, &expires_s, &writetime_us))
         return BASE_E_CORRUPT;
+
     if (r->ttl || r->is_writetime_exact) {
         struct times shared = {NULL, expires_s, writetime_us};
         BASE_TRY(merge_times(r, live->static_row, &shared, err));
@@ -265,11 +277,13 @@ static int append_times(struct arrowi_records *r, const struct model_live_row *l
         if (r->is_writetime_exact)
             writetime_us = shared.writetime_us;
     }
+
     if (r->ttl && expires_s != MODEL_EXPIRY_NEVER && expires_s != MODEL_EXPIRY_UNKNOWN) {
         /* A TTL of 0 would make the row permanent when it is imported. */
         base_put_be32(bytes, (uint32_t)(expires_s > now_s ? expires_s - now_s : 1));
         BASE_TRY(repeat_value(r->ttl, base_slice(bytes, sizeof(int32_t)), 1));
     }
+
     if (!r->writetime || writetime_us <= MODEL_TS_UNKNOWN)
         return BASE_OK;
     base_put_be64(bytes, (uint64_t)writetime_us);

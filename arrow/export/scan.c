@@ -63,16 +63,19 @@ static int parse_operands(struct base_arena *arena, const char *json, bool is_li
     struct base_json_reader reader;
     struct base_json_token token = {0};
     struct base_slice value;
+
     base_json_begin(&reader, base_slice_str(json));
     if (is_list &&
         (base_json_next(&reader, &token, err) != BASE_OK || token.kind != BASE_JSON_ARRAY))
         return base_err_set(err, BASE_E_INVALID, "IN requires a JSON array");
+
     for (size_t cap = 0;;) {
         BASE_TRY(base_json_next(&reader, &token, err));
         if (token.kind == BASE_JSON_END)
             return BASE_OK;
         if (token.kind == BASE_JSON_ARRAY_END)
             continue;
+
         BASE_TRY(base_json_value(&reader, &token, &value, err));
         BASE_TRY(base_arena_array_reserve(arena, (void **)operands, &cap, *count + 1,
                                           sizeof **operands));

@@ -61,12 +61,15 @@ static bool decode_record(struct writer *w, const struct arrowi_record *record)
     const struct arrowi_load *load = w->load;
     struct base_reader in = {record->ckey.data + record->ckey.len, record->end};
     uint64_t ttl = 0, ts = base_zigzag(MODEL_TS_NONE), len;
+
     if (!base_get_bytes(&in, &w->originals) || (load->ttl && !base_get_varint(&in, &ttl)) ||
         (load->writetime && !base_get_varint(&in, &ts)))
         return false;
+
     w->expires_s = load->ttl ? compute_expiry(w, (int32_t)ttl) : record->expires_s;
     w->has_writetime = base_unzigzag(ts) != MODEL_TS_NONE;
     w->ts = w->has_writetime ? base_unzigzag(ts) : w->block_ts;
+
     w->has_null = w->has_row_value = false;
     for (size_t i = load->key_count; i < load->target_count; i++) {
         w->values[i].data = NULL;
@@ -76,6 +79,7 @@ static bool decode_record(struct writer *w, const struct arrowi_record *record)
         w->has_row_value |=
             len && load->targets[i].field && load->targets[i].column.kind == MODEL_COLUMN_REGULAR;
     }
+
     w->needs_empty |= w->has_null && w->assumes_empty;
     return ttl <= MODEL_TTL_MAX;
 }
@@ -88,8 +92,10 @@ static int put_elements(struct writer *w, struct model_row_builder *row,
                                         .ts = cell.ts - 1,
                                         .flags = MODEL_CELL_COMPLEX_DELETION,
                                         .local_s = w->now_s};
+
     struct model_cell_splitter it = {0};
     BASE_TRY(model_row_put_cell(row, &deletion));
+
     int rc = model_cell_splitter_begin(&it, type, cell.value, w->load->err);
     for (bool is_end = false; rc == BASE_OK && !is_end;) {
         const struct base_uuid position =
@@ -100,6 +106,7 @@ static int put_elements(struct writer *w, struct model_row_builder *row,
         if (rc == BASE_OK && !is_end)
             rc = model_row_put_cell(row, &cell);
     }
+
     model_cell_splitter_fini(&it);
     return rc;
 }
@@ -242,6 +249,7 @@ static int add_mutation(struct writer *w, const struct arrowi_record **next,
     BASE_ASSERT(first < end);
     w->rows.len = w->static_row.len = 0;
     w->is_given = has_given_timestamp(w, first);
+
     do {
         const size_t start = w->rows.len;
         const int rc = build_row(w, record, record == first);
@@ -257,10 +265,12 @@ static int add_mutation(struct writer *w, const struct arrowi_record **next,
              base_slice_equal(record->pkey, first->pkey) &&
              has_given_timestamp(w, record) == w->is_given);
     *next = record;
+
     for (size_t i = 0, at = 0; i < count; at += w->parts[i++].row.len)
         w->parts[i].row.data = w->rows.data + at;
     if (count == 0 && w->static_row.len == 0)
         return BASE_OK;
+
     w->mutation_count++;
     return model_mutation_put(&w->mutations, w->load->table->id, first->pkey, MODEL_DELETION_NONE,
                               base_buf_view(&w->static_row), NULL, 0, w->parts, count);
@@ -275,6 +285,7 @@ static int submit(struct writer *w, size_t row_count)
                                      .consistency = load->op.consistency};
     const unsigned flags = (w->is_given ? NODE_WRITE_GIVEN_TIMESTAMP : 0) |
                            (w->needs_empty ? NODE_WRITE_EMPTY_TABLE : 0);
+
     int rc = BASE_OK;
     if (spec.mutation_count)
         rc = load->rejects_duplicates
@@ -283,6 +294,7 @@ static int submit(struct writer *w, size_t row_count)
                        load->is_atomic ? NODE_INSERT_GUARDED : NODE_INSERT_ONLY_ROW, load->err)
                  : node_write_rows(load->op.session, load->table, &spec, flags, load->err);
     w->mutations.len = w->mutation_count = 0;
+
     if (load->is_atomic)
         return rc == BASE_E_LIMIT ? base_err_wrap(load->err, rc, "write the frame in parts") : rc;
     if (rc == BASE_OK)

@@ -99,6 +99,8 @@ static int convert_decimal(const struct conversion *c)
     const struct model_type *decimal = model_type_scalar(MODEL_TYPE_DECIMAL);
     uint8_t little[32] = {0}, bytes[4 + sizeof little], space[2][512];
     size_t len = (size_t)c->field->format.width;
+
+    /* CQL stores the scale and then the shortest big-endian form of the unscaled value. */
     memcpy(little, c->field->values + (size_t)c->slot * len, len);
     len += c->field->format.family == ARROWI_UNSIGNED;
     while (len > 1 && little[len - 1] == (little[len - 2] & 0x80 ? 0xFF : 0))
@@ -107,20 +109,24 @@ static int convert_decimal(const struct conversion *c)
     for (size_t i = 0; i < len; i++)
         bytes[4 + i] = little[len - 1 - i];
     const struct base_slice value = base_slice(bytes, 4 + len);
+
     if (c->type->kind == MODEL_TYPE_DECIMAL)
         return base_buf_put_slice(c->out, value);
     if (!model_type_is_number(c->type))
         return refuse_type(c);
+
     struct base_buf text = base_buf_fixed(space[0], sizeof space[0]),
                     back = base_buf_fixed(space[1], sizeof space[1]);
     struct model_sql_value sql;
     BASE_TRY(model_value_to_sql(decimal, value, &sql, &text, c->err));
     if (!model_type_traits[c->type->kind]->floating)
         return put_exact(c, sql);
+
     const size_t start = c->out->len;
     BASE_TRY(model_value_from_sql(c->type, &sql, c->out, c->err));
     if (c->may_round)
         return BASE_OK;
+
     base_buf_reset(&text);
     BASE_TRY(model_value_to_text(c->type, get_tail(c->out, start), &text, c->err));
     const bool is_same = model_scalar_from_text(decimal, base_buf_view(&text), &back) == BASE_OK &&
@@ -180,9 +186,11 @@ static int convert_instant(const struct conversion *c)
     const bool is_date = c->type->kind == MODEL_TYPE_DATE;
     if (!is_date && c->type->kind != MODEL_TYPE_TIMESTAMP)
         return refuse_type(c);
+
     const int64_t unit_ns = is_date ? DAY_NS : arrowi_get_timestamp_unit_ns(c->type);
     const int64_t value = (int64_t)arrowi_get_integer(c->field, c->slot);
     const __int128 ns = (__int128)value * c->field->format.unit_ns, count = ns / unit_ns;
+
     /* DuckDB writes infinity as the greatest magnitude. In milliseconds, that is a valid value. */
     if ((value == INT64_MAX || value == -INT64_MAX) && (count != value || unit_ns == 1000))
         return refuse(c, "the value is infinite; replace it by a null or a finite time");
@@ -195,6 +203,7 @@ static int convert_instant(const struct conversion *c)
                                    "with dt.floor('ms'), or cast it to int64");
     if (count != (is_date ? (int32_t)count : (int64_t)count))
         return refuse(c, "the value is out of range");
+
     return is_date ? put_number(c->out, (uint64_t)(count + MODEL_DATE_OF_1970), 4)
                    : put_number(c->out, (uint64_t)count, 8);
 }
@@ -208,9 +217,11 @@ static int convert_string(const struct conversion *c)
     struct model_sql_value sql = {.kind = c->field->format.family == ARROWI_TEXT ? MODEL_SQL_TEXT
                                                                                  : MODEL_SQL_BLOB};
     double number;
+
     BASE_TRY(arrowi_get_bytes(c->field, c->slot, &sql.bytes, c->err));
     if (sql.bytes.len == 0 && kind != MODEL_TYPE_BLOB)
         return refuse(c, "the value is empty; replace it by a null");
+
     if ((kind == MODEL_TYPE_FLOAT || kind == MODEL_TYPE_DOUBLE) &&
         model_sql_get_number(&sql, &number)) {
         uint8_t bytes[16];
@@ -221,6 +232,7 @@ static int convert_string(const struct conversion *c)
                                                   &integer) == BASE_OK)
             return convert_integer(c, (int64_t)base_get_be64(bytes));
     }
+
     BASE_TRY(model_sql_to_column(c->type, &sql, c->out, c->err));
     if (kind != MODEL_TYPE_TIMESTAMP && kind != MODEL_TYPE_DATE)
         return BASE_OK;
@@ -266,6 +278,7 @@ static int convert_list(const struct conversion *c, struct base_buf *scratch)
     const enum model_type_kind kind = c->type->kind;
     const size_t start = c->out->len;
     int64_t from, upto;
+
     BASE_TRY(arrowi_get_range(c->field, c->slot, &from, &upto, c->err));
     if (model_type_is_collection(c->type))
         BASE_TRY(put_number(c->out, (uint64_t)(upto - from), 4));
@@ -273,11 +286,15 @@ static int convert_list(const struct conversion *c, struct base_buf *scratch)
         return refuse_type(c);
     else if (upto - from != c->type->dimension)
         return refuse(c, "the length differs from the vector's dimension");
+
     for (int64_t i = from; i < upto; i++)
         BASE_TRY(kind == MODEL_TYPE_MAP ? put_entry(c, i, scratch)
                                         : put_element(c, 0, c->field->children, i, scratch));
+
     if (kind != MODEL_TYPE_SET && kind != MODEL_TYPE_MAP)
         return BASE_OK;
+
+    /* Sorting also removes duplicates, which the count then reveals. */
     base_buf_reset(scratch);
     BASE_TRY(model_value_normalize(c->type, get_tail(c->out, start), scratch, c->err));
     if (base_get_be32(scratch->data) != upto - from)
@@ -363,6 +380,7 @@ __attribute__((noinline)) static int convert_value(const struct conversion *c)
     default:
         break;
     }
+
     struct base_buf scratch;
     base_buf_init(&scratch, c->out->len_max);
     const int rc = c->field->format.family == ARROWI_STRUCT ? convert_struct(c, &scratch)

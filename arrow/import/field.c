@@ -49,6 +49,7 @@ static int apply_extension(struct base_slice name, struct arrowi_source *field,
                  {"arrow.json", ""},
                  {"geoarrow.wkb", ""},
                  {"geoarrow.wkt", ""}};
+
     for (size_t i = 0; i < BASE_COUNT(known); i++) {
         if (!base_slice_equal(name, base_slice_str(known[i].name)))
             continue;
@@ -56,6 +57,7 @@ static int apply_extension(struct base_slice name, struct arrowi_source *field,
             field->cql_type = base_slice_str(known[i].cql_type);
         return BASE_OK;
     }
+
     return base_err_set(
         err, BASE_E_INVALID,
         "the extension type '%.*s' is not supported: cast the column to another type",
@@ -67,6 +69,7 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
 {
     *out =
         (struct arrowi_source){.name = base_slice_str(schema && schema->name ? schema->name : "")};
+
     if (!schema || !schema->release || !schema->format)
         return report_inconsistent(err, "a schema is missing or was released");
     if (depth > DEPTH_MAX || schema->n_children > UINT16_MAX || arena->size_bytes > SCHEMA_SIZE_MAX)
@@ -76,6 +79,7 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
             err, BASE_E_INVALID,
             "the Arrow format '%s' is not supported: cast the column to another type",
             schema->format);
+
     const enum arrowi_family family = out->format.family;
     struct base_slice extension = {0};
     if (!base_utf8_valid(out->name) ||
@@ -83,10 +87,12 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
         return report_inconsistent(err, "a name or its metadata is malformed");
     if (extension.len)
         BASE_TRY(apply_extension(extension, out, err));
+
     if (schema->n_children < 0 || (schema->n_children && !schema->children) ||
         (family != ARROWI_STRUCT && schema->n_children != (family >= ARROWI_LIST)) ||
         (schema->dictionary && family != ARROWI_SIGNED && family != ARROWI_UNSIGNED))
         return report_inconsistent(err, "the children of a schema do not match its format");
+
     out->child_count = (uint32_t)schema->n_children;
     if (!(out->children = base_arena_alloc(arena, (out->child_count + 1) * sizeof *out)))
         return BASE_E_NOMEM;
@@ -96,6 +102,7 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
     }
     if (family == ARROWI_MAP && out->children->child_count != 2)
         return report_inconsistent(err, "the entries of a map are not pairs");
+
     if (!schema->dictionary)
         return BASE_OK;
     out->dictionary = out->children;
@@ -152,10 +159,12 @@ static int bind_array(struct arrowi_source *field, const struct ArrowArray *arra
         array->offset > SLOTS_MAX - array->length ||
         __builtin_mul_overflow(array->offset + array->length, field->format.width, &extent))
         return report_inconsistent(err, "the length or offset of an array is out of range");
+
     field->array = array;
     field->offset = array->offset;
     if (field->format.family == ARROWI_NULL)
         return BASE_OK;
+
     if (!has_buffers(&field->format, array) || array->n_children != field->child_count ||
         (array->n_children && !array->children) || !array->dictionary != !field->dictionary)
         return report_inconsistent(err,
@@ -166,8 +175,10 @@ static int bind_array(struct arrowi_source *field, const struct ArrowArray *arra
         return report_inconsistent(err, "the null count of an array is wrong");
     if (depth == 0 && count_nulls(array))
         return report_inconsistent(err, "a whole row is null");
+
     field->validity = array->null_count ? array->buffers[0] : NULL;
     field->values = array->n_buffers > 1 ? array->buffers[1] : NULL;
+
     if (field->format.layout != ARROWI_FIXED || array->length == 0)
         extent = 0;
     for (uint32_t i = 0; i < field->child_count; i++) {
@@ -208,6 +219,7 @@ int arrowi_get_range(const struct arrowi_source *field, int64_t slot, int64_t *f
         *upto = *from + field->format.width;
         return BASE_OK;
     }
+
     *from = arrowi_get_integer(field, slot);
     if (field->format.layout == ARROWI_VIEWS) {
         const struct arrowi_source sizes = {.format = field->format,
@@ -216,6 +228,7 @@ int arrowi_get_range(const struct arrowi_source *field, int64_t slot, int64_t *f
     } else {
         *upto = arrowi_get_integer(field, slot + 1);
     }
+
     const int64_t end = field->child_count
                             ? field->children->array->length
                             : arrowi_get_integer(field, field->offset + field->array->length);

@@ -33,18 +33,22 @@ static int run(struct arrowi_load *load, const char *table, struct ArrowArrayStr
 {
     if (!stream || !stream->release || !stream->get_schema || !stream->get_next)
         return base_err_set(load->err, BASE_E_INVALID, "the stream is missing or was released");
+
     BASE_TRY(node_prepare_write(load->op.session, load->err));
     load->is_atomic = node_is_standalone(load->op.node);
     load->schema = node_schema(load->op.node);
+
     const int rc = arrowi_find_table(&load->op, load->schema, table, &load->table, name, load->err);
     if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
         return rc;
     base_err_clear(load->err);
+
     load->keyspace = base_slice_str(name->keyspace);
     load->name = base_slice_str(name->table);
     BASE_TRY(arrowi_check_stream(stream, stream->get_schema(stream, schema), load->err));
     BASE_TRY(arrowi_parse_frame(&load->arena, schema, &load->frame, load->err));
     BASE_TRY(arrowi_plan_load(load));
+
     if (!(load->spool = arrowi_spool_new(node_dir(load->op.node))))
         return BASE_E_NOMEM;
     BASE_TRY(arrowi_stage_rows(load, stream));

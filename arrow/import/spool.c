@@ -179,10 +179,12 @@ int arrowi_spool_find_conflict(struct arrowi_spool *spool, size_t bucket,
     const struct tape *tape = &spool->tapes[bucket];
     const size_t count = (tape->count * BUCKET_BUFFER_SIZE + tape->tail.len) / sizeof(struct claim);
     const size_t passes = (count + CLAIMS_PER_PASS - 1) / CLAIMS_PER_PASS;
+
     for (size_t pass = 0; pass < passes; pass++) {
         const size_t slot_count = 2 * count / passes, size = slot_count * sizeof(struct claim);
         BASE_TRY(base_buf_reserve(&spool->slots, size));
         struct claim *slots = memset(spool->slots.data, 0, size);
+
         for (size_t index = 0; index <= tape->count; index++) {
             BASE_TRY(read_block(spool, tape, index, &spool->block, err));
             const struct claim *claims = (const void *)spool->block.data;

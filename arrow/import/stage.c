@@ -102,6 +102,7 @@ static int build_pkey(struct stager *s)
 {
     const struct arrowi_load *load = s->load;
     bool is_null;
+
     s->value.len = s->pk.len = s->key.len = 0;
     for (size_t i = 0; i < load->partition_key_count; i++) {
         const size_t start = s->value.len;
@@ -110,14 +111,17 @@ static int build_pkey(struct stager *s)
             return fail_null_key(s, &load->targets[i]);
         s->parts[i].len = s->value.len - start;
     }
+
     for (size_t i = 0, at = 0; i < load->partition_key_count; at += s->parts[i++].len)
         s->parts[i].data = s->value.data + at;
+
     if (load->partition_key_count == 1 && s->value.len == 0)
         return fail(s, load->targets[0].column.name,
                     "a partition key cannot be empty: fill or drop such rows");
     const bool is_plain = load->partition_key_count == 1 && s->value.len <= MODEL_KEY_LEN_MAX;
     if (!is_plain)
         BASE_TRY(model_pk_compose(s->parts, load->partition_key_count, &s->pk, load->err));
+
     BASE_TRY(model_pkey_put(base_buf_view(is_plain ? &s->value : &s->pk), &s->key));
     s->pkey_len = s->key.len;
     return BASE_OK;
@@ -130,6 +134,7 @@ static int build_ckey(struct stager *s)
     size_t len = 0;
     s->originals.len = 0;
     s->null_key = NULL;
+
     for (size_t i = load->partition_key_count; i < load->key_count; i++) {
         const struct arrowi_target *target = &load->targets[i];
         s->value.len = 0;
@@ -138,12 +143,14 @@ static int build_ckey(struct stager *s)
             s->null_key = s->null_key ? s->null_key : target;
             continue;
         }
+
         const struct base_slice value = base_buf_view(&s->value);
         BASE_TRY(model_key_check_length(len += value.len, load->err));
         BASE_TRY(model_ckey_put(target->column.type, target->column.descending, value, &s->key,
                                 &is_exact, load->err));
         BASE_TRY(base_buf_put_bytes(&s->originals, value));
     }
+
     if (is_exact)
         s->originals.len = 0;
     if (!s->null_key)
@@ -173,15 +180,18 @@ static int put_times(struct stager *s)
     const struct arrowi_load *load = s->load;
     s->ttl = 0;
     s->ts = MODEL_TS_NONE;
+
     if (load->ttl) {
         BASE_TRY(get_time(s, load->ttl, 0, MODEL_TTL_MAX,
                           "a TTL must be a number of seconds, up to 20 years", &s->ttl));
         BASE_TRY(base_buf_put_varint(&s->block, (uint64_t)s->ttl));
     }
+
     if (!load->writetime)
         return BASE_OK;
     BASE_TRY(get_time(s, load->writetime, MODEL_TS_UNKNOWN + 1, INT64_MAX,
                       "a write time must be microseconds since 1970", &s->ts));
+
     const struct model_table planned = {.keyspace = load->keyspace, .name = load->name};
     if (s->ts != MODEL_TS_NONE)
         BASE_TRY(node_timestamp_check(load->op.node, load->table ? load->table : &planned, s->ts,
@@ -196,13 +206,16 @@ static int put_cell(struct stager *s, const struct arrowi_target *target)
     const size_t start = out->len;
     uint8_t head[BASE_VARINT_LEN_MAX];
     bool is_null;
+
     BASE_TRY(base_buf_put_u8(out, 0));
     BASE_TRY(put_value(s, target, out, &is_null));
     const size_t len = out->len - start - 1;
+
     if (target->is_not_null && model_type_is_multicell(target->column.type) &&
         model_type_is_collection(target->column.type) && len == 4)
         return fail(s, target->column.name,
                     "NOT NULL constraint failed: an empty collection is NULL unless it is frozen");
+
     out->data[start] = (uint8_t)(len + !is_null);
     if (len + 1 >= 0x80) {
         const size_t head_len = (size_t)(base_put_varint(head, len + 1) - head);
@@ -211,6 +224,7 @@ static int put_cell(struct stager *s, const struct arrowi_target *target)
         memcpy(out->data + start, head, head_len);
         out->len += head_len - 1;
     }
+
     if (target->column.kind == MODEL_COLUMN_STATIC) {
         s->static_hash = base_checksum_seeded(out->data + start, out->len - start, s->static_hash);
         s->has_static_value |= !is_null;
@@ -238,6 +252,7 @@ static int extend_static_times(struct stager *s, struct base_slice pkey)
         return base_err_set(load->err, BASE_E_LIMIT,
                             "too many partitions have static values with their own times: write "
                             "the frame in parts");
+
     struct arrowi_static_times *times = arrowi_find_static_times(load, pkey);
     if (!times) {
         if (!(times = base_arena_alloc(&load->arena, sizeof *times)))
@@ -246,6 +261,7 @@ static int extend_static_times(struct stager *s, struct base_slice pkey)
         base_hash_insert(&load->static_times, &times->entry, base_get_le64(pkey.data));
         return base_arena_copy(&load->arena, pkey, &times->pkey);
     }
+
     if (times->ttl && (!s->ttl || s->ttl > times->ttl))
         times->ttl = (int32_t)s->ttl;
     if (times->ts != MODEL_TS_NONE && (s->ts == MODEL_TS_NONE || s->ts > times->ts))
@@ -257,28 +273,34 @@ static int stage_row(struct stager *s)
 {
     struct arrowi_load *load = s->load;
     const size_t start = s->block.len;
+
     BASE_TRY(build_pkey(s));
     BASE_TRY(build_ckey(s));
     const struct base_slice pkey = base_slice(s->key.data, s->pkey_len);
+
     BASE_TRY(
         base_buf_reserve(&s->block, 4 + 3 * BASE_VARINT_LEN_MAX + s->key.len + s->originals.len));
     uint8_t *p = base_put_bytes(s->block.data + start + 4, pkey);
     p = base_put_bytes(p, base_slice(s->key.data + pkey.len, s->key.len - pkey.len));
     s->block.len = (size_t)(base_put_bytes(p, base_buf_view(&s->originals)) - s->block.data);
     BASE_TRY(put_times(s));
+
     s->has_row_value = s->has_static_value = false;
     s->static_hash = 0;
     for (size_t i = load->key_count; i < load->target_count; i++)
         BASE_TRY(put_cell(s, &load->targets[i]));
     base_put_le32(s->block.data + start, (uint32_t)(s->block.len - start - 4));
+
     if (s->null_key && (s->has_row_value || !s->has_static_value))
         return fail_null_key(s, s->null_key);
     if (!s->has_row_value && !s->null_key && !load->first_bare_row)
         load->first_bare_row = load->row_count + 1;
+
     BASE_TRY(
         arrowi_spool_claim(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
     if (!load->has_statics)
         return BASE_OK;
+
     if (load->ttl || load->writetime)
         BASE_TRY(extend_static_times(s, pkey));
     s->key.len = pkey.len;
@@ -357,8 +379,10 @@ int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream)
     struct base_buf *const buffers[] = {&s.block, &s.value, &s.pk, &s.key, &s.originals};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init(buffers[i], ARROWI_ROW_SIZE_MAX);
+
     s.parts = base_arena_alloc(&load->arena, load->partition_key_count * sizeof *s.parts);
     int rc = s.parts ? base_buf_reserve(&s.value, 1) : BASE_E_NOMEM;
+
     while (rc == BASE_OK) {
         struct ArrowArray batch = {0};
         rc = arrowi_check_stream(stream, stream->get_next(stream, &batch), load->err);
@@ -369,6 +393,7 @@ int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream)
     }
     if (rc == BASE_OK)
         rc = end_block(&s);
+
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_fini(buffers[i]);
     return rc == BASE_OK ? check_conflicts(load) : rc;

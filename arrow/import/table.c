@@ -149,10 +149,12 @@ static int infer_type(struct arrowi_load *load, const struct arrowi_source *fiel
                                   load->err));
     if (field->dictionary)
         return infer_type(load, field->dictionary, hint, out);
+
     struct model_type type =
         hint ? *hint : (struct model_type){.kind = infer_kind(field), .frozen = true};
     if ((*out = model_type_scalar(type.kind == MODEL_TYPE_COUNTER ? MODEL_TYPE_BIGINT : type.kind)))
         return BASE_OK;
+
     if (!hint && type.kind == MODEL_TYPE_VECTOR)
         type.dimension = (uint32_t)field->format.width;
     if (type.kind == MODEL_TYPE_MAP && field->child_count)
@@ -162,15 +164,18 @@ static int infer_type(struct arrowi_load *load, const struct arrowi_source *fiel
         *out = hint;
         return BASE_OK;
     }
+
     if (field->child_count == 0)
         return base_err_set(load->err, BASE_E_INVALID,
                             "its type is unknown, because it has only nulls or empty values: cast "
                             "it, or create the table first");
+
     const struct model_type **params =
         base_arena_alloc(&load->arena, field->child_count * sizeof *params);
     struct base_slice *names = base_arena_alloc(&load->arena, field->child_count * sizeof *names);
     if (!params || !names)
         return BASE_E_NOMEM;
+
     for (uint32_t i = 0; i < field->child_count; i++) {
         names[i] = field->children[i].name;
         BASE_TRY(infer_type(load, &field->children[i], type.param_count ? type.params[i] : NULL,
@@ -178,6 +183,7 @@ static int infer_type(struct arrowi_load *load, const struct arrowi_source *fiel
         if (!(params[i] = model_type_freeze(&load->arena, params[i])))
             return BASE_E_NOMEM;
     }
+
     type.params = params;
     type.param_count = field->child_count;
     if (type.kind == MODEL_TYPE_UDT) {
@@ -306,9 +312,11 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
                                                   model_check_is_not_null(column),
                                    .checked = column->check.len ? column : NULL};
     struct arrowi_type *type = &load->types[column - load->table->columns];
+
     target.refuses_nan = declared && (declared->is_not_null || declared->key_position);
     target.is_finite = declared && declared->format == VTABI_FORMAT_BLOB &&
                        column->type->kind == MODEL_TYPE_VECTOR;
+
     if (target.field)
         BASE_TRY(arrowi_check_zone(type, column->name, arrowi_get_zone(&target.field->format),
                                    load->err));
@@ -336,6 +344,7 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
         if (!(target.lacks_default = target.is_not_null || kind == VTABI_DEFAULT_EXPRESSION))
             return BASE_OK;
     }
+
     load->has_statics |= column->kind == MODEL_COLUMN_STATIC;
     load->targets[load->target_count++] = target;
     return BASE_OK;
@@ -366,11 +375,13 @@ static int check_options(struct arrowi_load *load)
     const struct model_table *table = load->table;
     const char *given = load->options->with;
     struct base_buf columns, with;
+
     if (!given || !given[0])
         return BASE_OK;
     if (!table->options.compact && has_keyword(given, "compact") && has_keyword(given, "storage"))
         return base_err_set(load->err, BASE_E_EXISTS,
                             "the existing table lacks COMPACT STORAGE: omit that option");
+
     base_buf_init_in_arena(&columns, &load->arena, STATEMENT_SIZE_MAX);
     base_buf_init_in_arena(&with, &load->arena, STATEMENT_SIZE_MAX);
     for (size_t i = 0; i < table->column_count; i++) {
@@ -381,6 +392,7 @@ static int check_options(struct arrowi_load *load)
                          table->columns[i].kind == MODEL_COLUMN_STATIC ? " STATIC, " : ", ");
     }
     add_primary_key(load, &columns);
+
     /* Unlike other options, the order would take its default if it were omitted. */
     if (table->clustering_count && !has_keyword(given, "clustering")) {
         base_buf_add_str(&with, "CLUSTERING ORDER BY");
@@ -394,6 +406,7 @@ static int check_options(struct arrowi_load *load)
     base_buf_add_str(&with, given);
     BASE_TRY(base_buf_end(&columns));
     BASE_TRY(base_buf_end(&with));
+
     const struct node_definition definition = {.columns = base_buf_view(&columns),
                                                .with = base_buf_view(&with)};
     const int rc = node_compare_table(load->op.session, load->schema, table, &definition,
@@ -410,6 +423,7 @@ static int plan_append(struct arrowi_load *load)
     const struct ringlet_import_options *options = load->options;
     struct vtabi_definition definition;
     struct vtabi_current_time now = {0};
+
     if (table->view)
         return base_err_set(load->err, BASE_E_INVALID,
                             "it is a materialized view: write to its base table");
@@ -419,6 +433,7 @@ static int plan_append(struct arrowi_load *load)
                             "INSERT … SELECT in SQL",
                             model_table_has_uniques(table) ? "UNIQUE constraints"
                                                            : MODEL_SQL_COMPUTED_FEATURES);
+
     if (!is_same_key(options->partition_key, options->partition_key_count, table->columns,
                      table->partition_key_count) ||
         !is_same_key(options->clustering_key, options->clustering_key_count,
@@ -426,15 +441,18 @@ static int plan_append(struct arrowi_load *load)
         return base_err_set(load->err, BASE_E_EXISTS,
                             "the table exists with another primary key: omit partition_key and "
                             "clustering_key to append to it");
+
     load->partition_key_count = table->partition_key_count;
     load->key_count = table->partition_key_count + table->clustering_count;
     if (model_table_has_counters(table))
         return fail_column(load, table->columns[table->column_count - 1].name,
                            "is a counter, which cannot be assigned: add to it with UPDATE, or "
                            "write to a new table");
+
     BASE_TRY(vtabi_definition_parse_stored(&load->arena, table, &definition, load->err));
     load->rejects_duplicates = definition.rejects_duplicates;
     BASE_TRY(arrowi_read_types(&load->arena, load->schema, table, &load->types));
+
     for (size_t i = 0; i < table->column_count; i++)
         BASE_TRY(add_target(load, &table->columns[i], &definition, &now));
     for (uint32_t i = 0; i < load->frame.child_count; i++)
@@ -442,6 +460,7 @@ static int plan_append(struct arrowi_load *load)
             return fail_column(
                 load, load->frame.children[i].name,
                 "is not in the table: drop it from the frame, or add it with ALTER TABLE");
+
     return check_options(load);
 }
 

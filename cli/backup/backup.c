@@ -78,6 +78,7 @@ static void report_creation(struct cli_backup_job *job, const struct backup_sour
 {
     const struct backup_summary b = backup_summarize(source->backup);
     char total[16], sent[16], reused[16];
+
     put_summary(&job->json, &b);
     base_json_u64(&job->json, "sent_bytes", source->copy.sent_bytes);
     base_json_u64(&job->json, "reused_bytes", source->copy.reused_bytes);
@@ -86,6 +87,7 @@ static void report_creation(struct cli_backup_job *job, const struct backup_sour
         if (source->members[i].is_left_out)
             base_json_str(&job->json, NULL, source->members[i].name);
     base_json_close_array(&job->json);
+
     if (job->options->json)
         return;
     printf("created backup %s of ", b.id);
@@ -102,19 +104,23 @@ static int save_source(struct request *r, struct backup_source *source, bool is_
 {
     struct cli_backup_job *job = &r->job;
     BASE_TRY(backup_source_open(source, err));
+
     base_json_open_array(&job->json, "warnings");
     if (is_database)
         report_warning(
             job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
                  "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");
+
     int rc = backup_objects_open(r->dest, true, cli_backup_check_cancelled, &job->dest, err);
     if (rc == BASE_OK)
         rc = cli_backup_lock(job, BACKUP_LOCK_CREATE, err);
     if (rc == BASE_OK)
         rc = backup_source_save(source, job->dest, job->lock, r->is_full, err);
+
     cli_progress_end();
     backup_lock_release(job->lock); /* prune need not wait while the source closes */
     job->lock = NULL;
+
     base_json_close_array(&job->json);
     if (rc == BASE_OK)
         report_creation(job, source);
@@ -137,15 +143,18 @@ static int create_backup(struct request *r, struct base_err *err)
                                    .begin_phase = cli_progress_begin,
                                    .warn = report_warning,
                                    .ctx = &r->job};
+
     BASE_TRY(cli_store_parse(r->source, &store, err));
     if (!node_is_url(base_slice_str(r->dest)) && strncmp(r->dest, "s3:", 3) != 0) {
         BASE_TRY(backup_check_directory_name(r->dest, r->dest, err));
         BASE_TRY(backup_check_path(r->dest, err));
         BASE_TRY(cli_check_not_file(r->dest, err));
     }
+
     if (!store.is_cluster)
         BASE_TRY(open_directory(&store, o, &source.session, err));
     const int rc = save_source(r, &source, store.is_database, err);
+
     backup_source_close(&source);
     node_session_free(source.session);
     return rc;
@@ -173,6 +182,7 @@ static int list_backups(struct request *r, struct base_err *err)
     struct backup_summary *all;
     size_t count, bad_count = 0;
     base_arena_init(&arena);
+
     int rc = backup_list(r->job.dest, &arena, &all, &count, err);
     if (rc == BASE_OK) {
         base_json_open_array(json, "backups");
@@ -186,6 +196,7 @@ static int list_backups(struct request *r, struct base_err *err)
         if (!r->job.options->json)
             print_table(all, count);
     }
+
     if (bad_count > 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "unusable manifests: %zu of %zu", bad_count, count);
     base_arena_fini(&arena);
@@ -211,6 +222,7 @@ static int verify_backups(struct request *r, struct base_err *err)
     char size[16];
     struct backup_verify verify = {
         .report = report_problem, .ctx = r, .meter = &cli_progress_meter};
+
     base_json_open_array(json, "problems");
     int rc = cli_backup_lock_for_reading(&r->job, err);
     cli_progress_begin("verifying", 0);
@@ -218,8 +230,10 @@ static int verify_backups(struct request *r, struct base_err *err)
         rc = backup_verify(r->job.dest, r->prune.id_count ? r->prune.ids[0] : NULL, &verify, err);
     cli_progress_end();
     base_json_close_array(json);
+
     if (rc != BASE_OK)
         return rc;
+
     base_json_u64(json, "backups", verify.backup_count);
     base_json_u64(json, "damaged", verify.bad_count);
     base_json_u64(json, "read_bytes", verify.read_bytes);
@@ -228,6 +242,7 @@ static int verify_backups(struct request *r, struct base_err *err)
                             "damaged backups: %zu of %zu; run `ringlet backup create --full`, so "
                             "that new backups do not reuse the damaged files",
                             verify.bad_count, verify.backup_count);
+
     if (!r->job.options->json)
         printf("verified %zu backup%s (%s)\n", verify.backup_count,
                verify.backup_count == 1 ? "" : "s",
@@ -251,16 +266,20 @@ static int prune_backups(struct request *r, struct base_err *err)
     prune.report = report_removal;
     prune.ctx = r;
     prune.meter = &cli_progress_meter;
+
     base_json_open_array(json, "removed");
     cli_progress_begin("removing", 0);
     const int rc = backup_prune(r->job.dest, &prune, err);
     cli_progress_end();
     base_json_close_array(json);
+
     if (rc != BASE_OK)
         return rc;
+
     base_json_u64(json, "kept", prune.kept_count);
     base_json_u64(json, "freed_bytes", prune.freed_bytes);
     base_json_bool(json, "dry_run", prune.is_dry_run);
+
     if (!r->job.options->json)
         printf(prune.is_dry_run ? "would keep %zu backup%s and free %s\n"
                                 : "kept %zu backup%s and freed %s\n",
@@ -312,6 +331,7 @@ static int parse_arguments(const struct cli_command *command, const struct subco
         {"force", no_argument, NULL, 'f'},
         {NULL, 0, NULL, 0},
     };
+
     optind = 0;
     for (int code, index; (code = getopt_long(argc, argv, "", long_options, &index)) != -1;) {
         if (code == '?')
@@ -319,6 +339,7 @@ static int parse_arguments(const struct cli_command *command, const struct subco
         if (!strchr(subcommand->options, code))
             return cli_usage(command, "%s has no option --%s", command->name,
                              long_options[index].name);
+
         if (code == 't')
             BASE_TRY(cli_backup_parse_throttle(command, optarg));
         else if (code == 'k')
@@ -329,10 +350,12 @@ static int parse_arguments(const struct cli_command *command, const struct subco
         out->prune.is_dry_run |= code == 'n';
         out->prune.is_forced |= code == 'f';
     }
+
     if (argc - optind < subcommand->operand_count_min)
         return cli_usage(command, "missing argument");
     if (argc - optind > subcommand->operand_count_max)
         return cli_usage(command, "too many arguments");
+
     if (subcommand->run == create_backup)
         out->source = argv[optind++];
     out->dest = argv[optind++];

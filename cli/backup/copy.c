@@ -164,6 +164,7 @@ static void print_table_result(const struct backup_copy_job *job,
                         : job->is_dry_run  ? "equal"
                         : job->skips_check ? "copied"
                                            : "copied, equal";
+
     if (job->follows && request->options->json)
         printf("{\"pass\": %u, \"table\": \"%s\", \"rows\": %llu, \"seconds\": %.3f, "
                "\"written\": %llu, \"deleted\": %llu, \"kept\": %llu}\n",
@@ -179,6 +180,7 @@ static void print_table_result(const struct backup_copy_job *job,
         printf("%s: %llu row%s in %.1f s, %s\n", copy->name, rows, rows == 1 ? "" : "s", seconds,
                state);
     (void)!fflush(stdout);
+
     if (copy->value_mismatches || copy->time_mismatches)
         fprintf(stderr, "%s: rows that differ: %llu in values, %llu only in write times or TTLs\n",
                 copy->name, (unsigned long long)copy->value_mismatches,
@@ -217,6 +219,7 @@ static void print_follow_result(const struct backup_copy_job *job,
 static int run(struct backup_copy_job *job, struct base_err *err)
 {
     struct request *request = job->ctx;
+
     cli_wait_begin(request->options, "the source and the target to open", "nothing was copied");
     int rc = open_side(request, &job->from, request->from_secret, true, err);
     const bool lacks_target = job->is_dry_run && !node_is_url(base_slice_str(job->to.name)) &&
@@ -225,9 +228,11 @@ static int run(struct backup_copy_job *job, struct base_err *err)
         rc = select_keyspace(job, job->to.name, err);
     if (rc == BASE_OK && !lacks_target)
         rc = open_side(request, &job->to, request->to_secret, false, err);
+
     cli_wait_end();
     cli_limit_time(request->options, "the copy to finish",
                    "run the same command again to resume it");
+
     if (rc == BASE_OK && job->from.node == job->to.node)
         rc = base_err_set(err, BASE_E_INVALID, "the source and the target are the same");
     if (rc == BASE_OK)
@@ -240,6 +245,7 @@ static int run(struct backup_copy_job *job, struct base_err *err)
 
     if (rc == BASE_E_INTERRUPTED)
         fprintf(stderr, "Run the same command again to resume the copy.\n");
+
     node_session_free(job->from.session);
     node_session_free(job->to.session);
     return rc;
@@ -262,6 +268,7 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         {"no-check", no_argument, NULL, 'n'},
         {NULL, 0, NULL, 0},
     };
+
     char **words = argv - 1; /* getopt_long() skips the first element */
     int option;
     optind = 0;
@@ -336,16 +343,20 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
                                   .on_table_done = print_table_result,
                                   .on_follow_done = print_follow_result,
                                   .ctx = &request};
+
     BASE_TRY(parse_arguments(&job, command, argc, argv));
     cli_catch_signal(SIGINT, 0);
     cli_catch_signal(SIGTERM, 0);
+
     if (run(&job, &err) != BASE_OK)
         return cli_fail(&err);
+
     if (job.different == 0 && job.deletes && !job.is_dry_run && access(job.from.name, F_OK) == 0)
         fprintf(stderr,
                 "If you are switching over and have copied all of its tables, move %s aside, so "
                 "that no program goes on using it.\n",
                 job.from.name);
+
     if (job.different == 0)
         return CLI_OK;
     if (!job.deletes && !job.is_dry_run)

@@ -91,6 +91,7 @@ static int advance(struct backup_meter *meter, uint64_t bytes, struct base_err *
     (void)meter;
     pthread_mutex_lock(&phase.mutex);
     const uint64_t now_ns = cli_now_ns();
+
     phase.done_bytes += bytes;
     if (phase.bytes_per_s > 0) {
         if (phase.due_ns + BURST_NS < now_ns)
@@ -98,12 +99,14 @@ static int advance(struct backup_meter *meter, uint64_t bytes, struct base_err *
         phase.due_ns += (uint64_t)((double)bytes * 1e9 / (double)phase.bytes_per_s);
     }
     const uint64_t wait_ns = phase.due_ns > now_ns ? phase.due_ns - now_ns : 0;
+
     if (now_ns - phase.shown_ns >= REDRAW_NS) {
         phase.shown_ns = now_ns;
         if (isatty(STDERR_FILENO))
             show_progress(now_ns);
     }
     pthread_mutex_unlock(&phase.mutex);
+
     return backup_sleep(wait_ns, cli_backup_check_cancelled, err);
 }
 

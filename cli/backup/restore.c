@@ -49,13 +49,16 @@ static int open_store(void *restore, const char *staged_dir, struct node_session
 static int run_restore(struct restore *r, struct base_err *err)
 {
     struct backup_target_request *q = &r->request;
+
     BASE_TRY(cli_store_parse(r->target_name, &r->target, err));
     BASE_TRY(
         backup_objects_open(r->dest_name, false, cli_backup_check_cancelled, &r->job.dest, err));
     q->repository = r->job.dest;
+
     BASE_TRY(cli_backup_lock_for_reading(&r->job, err));
     BASE_TRY(r->backup_id ? backup_load(q->repository, r->backup_id, &q->backup, err)
                           : backup_load_newest(q->repository, &q->backup, err));
+
     const struct backup_target target = {.name = r->target.is_cluster ? r->target.location.url
                                                                       : r->target.dir,
                                          .is_cluster = r->target.is_cluster,
@@ -75,12 +78,14 @@ static void put_result(struct restore *r)
 {
     struct base_json_writer *json = &r->job.json;
     char text[2 * MODEL_NAME_LEN_MAX + 2];
+
     base_json_str(json, "id", r->request.backup->id);
     base_json_str(json, "taken_at", cli_backup_format_time(r->request.backup->taken_us, text));
     base_json_str(json, "method", r->result.is_copy ? "copy" : "load");
     base_json_u64(json, "recovered_mutations", r->result.recovered_count);
     if (!r->result.is_copy)
         base_json_u64(json, "roles", r->result.role_count);
+
     base_json_open_array(json, "tables");
     for (size_t i = 0; i < r->result.table_count; i++) {
         const struct backup_target_table *t = &r->result.tables[i];
@@ -115,9 +120,11 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
         {"work-dir", required_argument, NULL, 'w'},  {"throttle", required_argument, NULL, 't'},
         {"keep-timestamps", no_argument, NULL, 'k'}, {NULL, 0, NULL, 0},
     };
+
     struct backup_target_request *out = &r->request;
     const char *temporary = getenv("TMPDIR");
     out->work_dir = temporary && temporary[0] ? temporary : "/var/tmp";
+
     optind = 0;
     for (int code; (code = getopt_long(argc, argv, "", long_options, NULL)) != -1;) {
         if (code == 'b')
@@ -137,8 +144,10 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
         else
             return cli_reject_option(command, argv);
     }
+
     if (argc - optind < 2)
         return cli_usage(command, "missing argument");
+
     r->dest_name = argv[optind++];
     r->target_name = argv[optind++];
     out->names = argv + optind;
@@ -154,17 +163,21 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     struct restore r = {0};
     struct base_err err = {0};
     BASE_TRY(parse_arguments(command, argc + 1, argv - 1, &r));
+
     cli_backup_begin(&r.job, options);
     base_arena_init(&r.arena);
+
     base_json_open_array(&r.job.json, "warnings");
     cli_progress_begin("starting", 0);
     const int rc = run_restore(&r, &err);
     cli_progress_end();
     base_json_close_array(&r.job.json);
+
     if (rc == BASE_OK && options->json)
         put_result(&r);
     else if (rc == BASE_OK)
         print_result(&r);
+
     base_arena_fini(&r.arena);
     backup_free(r.request.backup);
     return cli_backup_end(&r.job, rc, &err);

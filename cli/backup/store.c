@@ -41,6 +41,7 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
 {
     struct stat st;
     *out = (struct cli_store){.is_cluster = node_is_url(base_slice_str(name))};
+
     if (out->is_cluster) {
         BASE_TRY(node_location_parse(base_slice_str(name), &out->location, err));
         if (out->location.protocol == NODE_PROTOCOL_NATIVE)
@@ -49,12 +50,14 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
                                 "or https:// URL, or `ringlet copy` for Apache Cassandra");
         return BASE_OK;
     }
+
     out->is_database = cli_is_database_file(name);
     if (!out->is_database && stat(name, &st) == 0 && !S_ISDIR(st.st_mode))
         return base_err_set(err, BASE_E_INVALID,
                             "%s is neither a data directory nor a SQLite database file", name);
     if (!out->is_database)
         BASE_TRY(cli_check_not_file(name, err));
+
     if (!name[0] || snprintf(out->dir, sizeof out->dir, "%s%s", name,
                              out->is_database ? BACKUP_STORE_SUFFIX : "") >= (int)sizeof out->dir)
         return base_err_set(err, BASE_E_INVALID,

@@ -123,9 +123,11 @@ static int print_events(struct job *job, struct cdc_events *feed, struct base_er
             pause_for(RETRY_INTERVAL_MS);
             continue;
         }
+
         if (rc == BASE_OK && is_waiting)
             fprintf(stderr, "ringlet: the change feed is available again\n");
         is_waiting = false;
+
         if (rc == BASE_OK && event)
             rc = print_event(job, feed, err);
         if (rc != BASE_OK || (!event && job->stops_at_end))
@@ -192,6 +194,7 @@ static int parse_arguments(struct job *job, const struct cli_command *command, b
                                                  {NULL, 0, NULL, 0}};
     static const struct option trim_options[] = {{"data", required_argument, NULL, 'd'},
                                                  {NULL, 0, NULL, 0}};
+
     const int operand_count = is_tail ? 1 : 2;
     int option;
     optind = 0;
@@ -206,6 +209,7 @@ static int parse_arguments(struct job *job, const struct cli_command *command, b
         else
             return cli_reject_option(command, argv);
     }
+
     if (job->dir && !job->dir[0])
         return cli_usage(command, "option --data requires a value");
     if (job->dir && job->options->username)
@@ -215,6 +219,7 @@ static int parse_arguments(struct job *job, const struct cli_command *command, b
     if (argc - optind < operand_count)
         return cli_usage(command, "%s requires a table%s", command->name,
                          is_tail ? "" : " and a cursor");
+
     job->table = base_slice_str(argv[optind]);
     if (!is_tail)
         job->cursor = base_slice_str(argv[optind + 1]);

@@ -109,9 +109,11 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
             return base_err_set(
                 err, BASE_E_SYNTAX,
                 "--dc must be NAME:COUNT,NAME:COUNT… (such as dc1:2,dc2:1), not \"%s\"", dcs);
+
         if (count >= CLI_CLUSTER_NODES_MAX - cluster->node_count)
             return base_err_set(err, BASE_E_LIMIT, "--dc %s: too many nodes (limit %d)", dcs,
                                 CLI_CLUSTER_NODES_MAX - 1);
+
         for (unsigned rack = 1; rack <= count; rack++)
             add_node(cluster, number++, base_slice(at, (size_t)(colon - at)), rack);
         if (!*end)
@@ -124,6 +126,7 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
 static int plan_cluster(const struct job *job, struct cli_cluster *cluster)
 {
     const char *base = strrchr(cluster->dir, '/');
+
     if (job->dcs) {
         BASE_TRY(plan_dcs(cluster, job->dcs, job->err));
         if (job->count && job->count != cluster->node_count)
@@ -133,6 +136,7 @@ static int plan_cluster(const struct job *job, struct cli_cluster *cluster)
     }
     for (unsigned i = 1; !job->dcs && i <= (job->count ? job->count : NODES_DEFAULT); i++)
         add_node(cluster, i, BASE_SLICE_LIT("datacenter1"), 1);
+
     snprintf(cluster->name, sizeof cluster->name, "%.100s",
              base && base[1] ? base + 1 : "ringlet-cluster");
     cluster->port = job->options->port;
@@ -167,6 +171,8 @@ static int start_nodes(const struct job *job)
     int64_t begin_us = node_wall_us();
     size_t started = 0, chosen = 0;
     pid_t pid;
+
+    /* Check every port first, so that a conflict is reported before any node has started. */
     for (size_t i = 0; i < cluster->node_count; i++)
         if (is_selected(job, &cluster->nodes[i]) &&
             get_stable_state(job, &cluster->nodes[i], &pid) == CLI_NODE_STOPPED)
@@ -174,6 +180,7 @@ static int start_nodes(const struct job *job)
     for (size_t i = 0; i < cluster->node_count; i++)
         if (is_selected(job, &cluster->nodes[i]))
             BASE_TRY(cli_cluster_make_node(cluster, &cluster->nodes[i], job->err));
+
     for (size_t i = 0; i < cluster->node_count; i++) {
         struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node))
@@ -197,6 +204,7 @@ static int start_nodes(const struct job *job)
             break;
         }
     }
+
     BASE_TRY(cli_cluster_wait_ready(cluster, job->err));
     if (started == 0)
         print_progress(job, "%s already running\n", chosen == 1 ? "the node is" : "all nodes are");
@@ -212,6 +220,7 @@ static void print_next_steps(const struct job *job)
 {
     const struct cli_cluster *cluster = job->cluster;
     char extension[4096];
+
     print_progress(job,
                    "web interface: http://%s:%u/\n"
                    "to connect from sqlite3:\n"
@@ -220,6 +229,7 @@ static void print_next_steps(const struct job *job)
                    "  SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {",
                    cluster->nodes[0].address, cluster->port, cli_find_extension(extension),
                    cluster->nodes[0].address, cluster->port);
+
     bool has_multiple_dcs = false;
     for (size_t i = 1; i < cluster->node_count; i++)
         has_multiple_dcs =
@@ -229,6 +239,7 @@ static void print_next_steps(const struct job *job)
                        cluster->rf);
     else
         print_progress(job, "''class'': ''NetworkTopologyStrategy''");
+
     for (size_t i = 0; has_multiple_dcs && i < cluster->node_count; i++) {
         bool first = true;
         unsigned count = 0;
@@ -241,6 +252,7 @@ static void print_next_steps(const struct job *job)
             print_progress(job, ", ''%s'': %u", cluster->nodes[i].dc,
                            count < cluster->rf ? count : cluster->rf);
     }
+
     if (cluster->is_temporary)
         print_progress(job, "}');\n"
                             "to stop: press Ctrl-C\n");
@@ -259,6 +271,7 @@ static int check_matches_existing(const struct job *job, const struct cli_cluste
     bool same = wanted->node_count == cluster->node_count;
     for (size_t i = 0; same && job->dcs && i < cluster->node_count; i++)
         same = strcmp(wanted->nodes[i].dc, cluster->nodes[i].dc) == 0;
+
     if (job->options->port != cluster->port && job->options->port != 7000)
         return base_err_set(job->err, BASE_E_EXISTS, "the cluster in %s uses port %u, not %u",
                             cluster->dir, cluster->port, job->options->port);
@@ -293,11 +306,13 @@ static int save_or_check_plan(const struct job *job)
     struct cli_cluster *cluster = job->cluster;
     BASE_TRY(cli_cluster_make_dir(cluster, job->err));
     BASE_TRY(cli_cluster_lock(cluster, job->err));
+
     if (cluster->is_temporary && cli_cluster_exists(cluster))
         return base_err_set(job->err, BASE_E_EXISTS,
                             "%s already contains a cluster, which \"run\" would delete on exit; "
                             "specify a new --dir, or omit the option",
                             cluster->dir);
+
     BASE_ASSERT(cluster->node_count == 0); /* `run` deletes the nodes that it finds here */
     struct cli_cluster wanted = *cluster;
     int rc = build_and_check_plan(job, &wanted);
@@ -308,6 +323,7 @@ static int save_or_check_plan(const struct job *job)
             fprintf(stderr, "ringlet: %s\n", ignored.text);
     }
     BASE_TRY(rc);
+
     if ((rc = cli_cluster_load(cluster, job->err)) != BASE_E_NOTFOUND)
         return rc == BASE_OK ? check_matches_existing(job, &wanted) : rc;
     base_err_clear(job->err);
@@ -332,6 +348,7 @@ static int stop_nodes(const struct job *job, int first)
 {
     struct cli_cluster *cluster = job->cluster;
     bool was_signalled[CLI_CLUSTER_NODES_MAX] = {false};
+
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         if (!is_selected(job, node) ||
@@ -342,10 +359,12 @@ static int stop_nodes(const struct job *job, int first)
         if (first != SIGKILL) /* a paused node must resume to handle the signal */
             BASE_TRY(cli_cluster_signal(cluster, node, SIGCONT, job->err));
     }
+
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         if (!was_signalled[i])
             continue;
+
         bool ended = cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED,
                                             first == SIGKILL ? KILL_TIMEOUT_MS : STOP_TIMEOUT_MS);
         bool forced = !ended && first != SIGKILL;
@@ -356,6 +375,7 @@ static int stop_nodes(const struct job *job, int first)
         if (!ended)
             return base_err_set(job->err, BASE_E_TIMEOUT, "timed out waiting for %s to exit",
                                 node->name);
+
         /* a killed node cannot remove the authentication token that it published */
         if (forced || first == SIGKILL)
             net_token_unregister_path(node->address, cluster->port);
@@ -402,10 +422,12 @@ static int set_paused(const struct job *job, bool paused)
         enum cli_node_state wanted = paused ? CLI_NODE_PAUSED : CLI_NODE_RUNNING;
         if (!is_selected(job, node))
             continue;
+
         if (cli_cluster_get_node_state(cluster, node, NULL) == CLI_NODE_STOPPED)
             return base_err_set(job->err, BASE_E_INVALID,
                                 "%s is not running; to start it, run: ringlet cluster start %s",
                                 node->name, node->name);
+
         BASE_TRY(cli_cluster_signal(cluster, node, paused ? SIGSTOP : SIGCONT, job->err));
         if (!cli_cluster_wait_state(cluster, node, wanted, KILL_TIMEOUT_MS))
             return base_err_set(job->err, BASE_E_TIMEOUT, "%s did not %s", node->name,
@@ -433,9 +455,11 @@ static int run_add(const struct job *job)
     struct cli_cluster *cluster = job->cluster;
     unsigned number = 0, rack = 1;
     const char *dc = job->dcs ? job->dcs : cluster->nodes[0].dc;
+
     if (!is_valid_dc_name(dc, strlen(dc)))
         return base_err_set(job->err, BASE_E_INVALID,
                             "add --dc requires the name of one data centre, not \"%s\"", dc);
+
     for (size_t i = 0; i < cluster->node_count; i++) {
         unsigned n = (unsigned)strtoul(cluster->nodes[i].name + 4, NULL, 10);
         number = n > number ? n : number;
@@ -444,20 +468,24 @@ static int run_add(const struct job *job)
     bool has_multiple_racks = false; /* true if the cluster uses more than one rack */
     for (size_t i = 0; i < cluster->node_count; i++)
         has_multiple_racks = has_multiple_racks || strcmp(cluster->nodes[i].rack, "rack1") != 0;
+
     if (cluster->node_count + 1 >= CLI_CLUSTER_NODES_MAX || number >= CLI_CLUSTER_NODES_MAX)
         return base_err_set(job->err, BASE_E_LIMIT, "too many nodes (limit %d)",
                             CLI_CLUSTER_NODES_MAX - 1);
+
     add_node(cluster, number + 1, base_slice_str(dc), has_multiple_racks ? rack : 1);
     size_t index = cluster->node_count - 1;
     char *name[] = {cluster->nodes[index].name};
     struct job one = *job;
     one.names = name;
     one.name_count = 1;
+
     int rc = cli_cluster_save(cluster, job->err);
     if (rc == BASE_OK)
         rc = start_nodes(&one);
     if (rc == BASE_OK || cluster->nodes[index].child != 0)
         return rc; /* a slow node is left running; `start` waits for it again */
+
     struct base_err ignored = {0};
     if (cli_cluster_remove_node(cluster, index, &ignored) != BASE_OK)
         fprintf(stderr, "ringlet: %s\n", ignored.text);
@@ -480,6 +508,7 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
                                 node->name);
         return BASE_OK;
     }
+
     for (unsigned waited_ms = 0;; waited_ms += POLL_MS) {
         struct cli_cluster_status_report report;
         cli_cluster_status_report(cluster, &report);
@@ -487,6 +516,7 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
         for (size_t i = 0; i < cluster->node_count; i++)
             reporter = strcmp(cluster->nodes[i].name, report.reporter) == 0 ? &cluster->nodes[i]
                                                                             : reporter;
+
         const char *ring_status = report.ring_status[node - cluster->nodes];
         if (!reporter)
             return base_err_set(job->err, BASE_E_UNAVAILABLE,
@@ -498,6 +528,7 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
         if (ring_status[0] == 'D' || waited_ms > DOWN_TIMEOUT_MS)
             return cli_cluster_run_nodetool(cluster, reporter, "removenode", node->address,
                                             job->err);
+
         usleep(POLL_MS * 1000);
     }
 }
@@ -531,10 +562,12 @@ static int run_status(const struct job *job)
         cli_cluster_show_json(cluster);
         return BASE_OK;
     }
+
     cli_cluster_status_report(cluster, &report);
     printf("Cluster: %s, port %u, in %s\n", cluster->name, cluster->port, cluster->dir);
     printf("%-8s %-12s %8s  %-8s %-6s %-14s %s\n", "Node", "Address", "Process", "State", "Status",
            "Data centre", "Rack");
+
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         char process[24] = "-";
@@ -546,6 +579,7 @@ static int run_status(const struct job *job)
                cli_node_state_name(state), report.ring_status[i][0] ? report.ring_status[i] : "-",
                node->dc, node->rack);
     }
+
     if (report.reporter[0] && cluster->port == 7000)
         printf("Status as seen by %s; for details, run: ringlet status\n", report.reporter);
     else if (report.reporter[0])
@@ -558,6 +592,7 @@ static int run_status(const struct job *job)
 static int run_temporary_cluster(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
+
     int rc = cli_cluster_bind_lifetime(cluster, job->err);
     if (rc == BASE_OK)
         rc = run_create(job);
@@ -569,12 +604,14 @@ static int run_temporary_cluster(const struct job *job)
         cli_cluster_unlock(cluster); /* allow kill, start, add and the rest on this cluster */
         while (!cli_cluster_wait_for_shutdown(cluster, POLL_MS) && cli_cluster_exists(cluster))
             ;
+
         if (!cli_cluster_exists(cluster)) /* destroyed by another command */
             return BASE_OK;
         rc = cli_cluster_lock(cluster, job->err);
         if (rc != BASE_OK || cli_cluster_load(cluster, NULL) != BASE_OK)
             return rc;
     }
+
     if (cluster->node_count == 0) /* nothing was created */
         return rc;
     struct job ending = *job;
@@ -622,6 +659,7 @@ static int parse_setting(struct job *job, const char *text)
     if (len == 0 || strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789_.") < len)
         return cli_usage(job->command, "--set requires a node option as NAME=VALUE, not \"%s\"",
                          text);
+
     static const char *const managed_options[] = {
         "cluster_name", "cluster_secret_file",   "dc",    "data",        "listen_address", "rack",
         "rpc_address",  "native_transport_port", "seeds", "storage_port"};
@@ -629,12 +667,14 @@ static int parse_setting(struct job *job, const char *text)
         if (strlen(managed_options[i]) == len && strncmp(text, managed_options[i], len) == 0)
             return cli_usage(job->command, "cannot set %s: it is managed by ringlet cluster",
                              managed_options[i]);
+
     struct base_buf all;
     base_buf_init(&all, sizeof job->settings - 1);
     base_buf_addf(&all, "%s%.*s: ", job->settings, (int)len, text);
     /* a JSON string is a YAML string */
     base_buf_record(&all, base_json_put_string(&all, base_slice_str(equals + 1)));
     base_buf_add_u8(&all, '\n');
+
     const int rc = base_buf_end(&all);
     snprintf(job->settings, sizeof job->settings, "%.*s", BASE_SLICE_ARG(base_buf_view(&all)));
     base_buf_fini(&all);
@@ -652,6 +692,7 @@ static int parse_arguments(struct job *job, int argc, char **argv)
         {"nodes", required_argument, NULL, 'n'}, {"any-port", no_argument, NULL, 'a'},
         {"set", required_argument, NULL, 's'},   {NULL, 0, NULL, 0},
     };
+
     int option, rc = CLI_OK;
     optind = 0; /* reset getopt, which main() has already used */
     while (rc == CLI_OK && (option = getopt_long(argc, argv, "n:", long_options, NULL)) != -1) {
@@ -683,6 +724,7 @@ static int parse_arguments(struct job *job, int argc, char **argv)
             return cli_reject_option(job->command, argv);
         }
     }
+
     job->names = argv + optind;
     job->name_count = argc - optind;
     return rc;
@@ -751,6 +793,7 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
     char dir[CLI_CLUSTER_PATH_MAX] = "ringlet-cluster";
     if (!job.dir && sub->run == run_temporary_cluster && make_temporary_dir(dir, &err) != BASE_OK)
         return cli_fail(&err);
+
     struct cli_cluster cluster = {
         .ready_timeout_s = options->timeout_s, .lock_fd = -1, .port_fd = -1, .signal_fd = -1};
     snprintf(cluster.dir, sizeof cluster.dir, "%s", job.dir ? job.dir : dir);
@@ -762,6 +805,7 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
     if (sub->waits_for)
         cli_wait_end();
     cli_cluster_unlock(job.cluster);
+
     if (rc == BASE_E_SYNTAX && job.dcs) /* --dc is parsed when the cluster is planned */
         return cli_usage(command, "%s", err.text);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);

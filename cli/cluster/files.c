@@ -73,14 +73,17 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     char path[CLI_CLUSTER_PATH_MAX];
     struct base_json_writer json;
     struct base_buf text;
+
     base_buf_init(&text, FILE_SIZE_MAX);
     base_json_writer_init(&json, &text);
+
     base_json_open_object(&json, NULL);
     base_json_u64(&json, "ringlet_cluster", 1);
     base_json_str(&json, "name", cluster->name);
     base_json_u64(&json, "port", cluster->port);
     base_json_u64(&json, "rf", cluster->rf);
     base_json_str(&json, "settings", cluster->settings);
+
     base_json_open_array(&json, "nodes");
     for (size_t i = 0; i < cluster->node_count; i++) {
         base_json_open_object(&json, NULL);
@@ -92,6 +95,7 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     }
     base_json_close_array(&json);
     base_json_close_object(&json);
+
     base_buf_record(&text, base_json_finish(&json));
     base_buf_add_u8(&text, '\n');
     const int rc = write_file(make_cluster_path(cluster, "cluster.json", path), &text, err);
@@ -140,15 +144,18 @@ static int parse_cluster(struct cli_cluster *cluster, struct base_slice json, co
 {
     struct base_json_walk walk;
     bool more = false;
+
     uint64_t port = get_u64(json, "port");
     if (get_u64(json, "ringlet_cluster") != 1 || port == 0 || port > 65535 ||
         !get_str(json, "name", cluster->name, sizeof cluster->name))
         return base_err_set(err, BASE_E_INVALID,
                             "%s is not a valid cluster file (as written by ringlet cluster create)",
                             path);
+
     cluster->port = (unsigned short)port;
     cluster->rf = (unsigned)get_u64(json, "rf");
     get_str(json, "settings", cluster->settings, sizeof cluster->settings); /* "" if absent */
+
     cluster->node_count = 0;
     base_json_walk_begin(&walk, base_json_member(json, "nodes"));
     int rc = base_json_walk_next(&walk, &more, err);
@@ -233,15 +240,18 @@ static bool is_dir_empty(const char *path, const char *ignored, char other[256])
 int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
 {
     char real[CLI_CLUSTER_PATH_MAX];
+
     if (mkdir(cluster->dir, 0700) != 0 && errno != EEXIST)
         return base_err_errno(err, "create", cluster->dir);
     if (!realpath(cluster->dir, real))
         return base_err_errno(err, "resolve path", cluster->dir);
     if (strlen(real) > CLI_CLUSTER_PATH_MAX - 256)
         return base_err_set(err, BASE_E_LIMIT, "the path of %s is too long", cluster->dir);
+
     snprintf(cluster->dir, sizeof cluster->dir, "%s", real);
     if (cli_cluster_exists(cluster))
         return BASE_OK;
+
     if (!is_dir_empty(cluster->dir, "lock", (char[256]){0}))
         return base_err_set(err, BASE_E_EXISTS,
                             "%s is not empty and does not contain a cluster; specify a new or "
@@ -261,6 +271,7 @@ int cli_cluster_lock(struct cli_cluster *cluster, struct base_err *err)
         int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
         if (fd < 0)
             return base_err_errno(err, "open", path);
+
         if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
             fprintf(stderr, "waiting for another ringlet cluster command on %s\n", cluster->dir);
             if (flock(fd, LOCK_EX) != 0) {
@@ -269,6 +280,7 @@ int cli_cluster_lock(struct cli_cluster *cluster, struct base_err *err)
                 return rc;
             }
         }
+
         if (fstat(fd, &locked_file) == 0 && stat(path, &current_file) == 0 &&
             locked_file.st_ino == current_file.st_ino &&
             locked_file.st_dev == current_file.st_dev) {
@@ -313,6 +325,7 @@ static int make_configuration(const struct cli_cluster *cluster,
 {
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
+
     base_buf_addf(
         &text, "# %s, made by ringlet cluster. See docs/operations.md\ncluster_name: ", node->name);
     /* A JSON string is a YAML string. */
@@ -323,14 +336,17 @@ static int make_configuration(const struct cli_cluster *cluster,
                   "num_tokens: 16\n",
                   node->address, cluster->port, node->address, cli_cluster_cql_port(cluster),
                   node->dc, node->rack);
+
     put_seeds(cluster, node, &text);
     base_buf_addf(&text, "cluster_secret_file: ");
     char secret[CLI_CLUSTER_PATH_MAX];
     make_cluster_path(cluster, "secret", secret);
     base_buf_record(&text, base_json_put_string(&text, base_slice_str(secret)));
+
     if (!strstr(cluster->settings, "auto_snapshot:"))
         base_buf_addf(&text, "\nauto_snapshot: false");
     base_buf_addf(&text, "\n%s", cluster->settings);
+
     const int rc = write_file(path, &text, err);
     base_buf_fini(&text);
     return rc;
@@ -398,14 +414,17 @@ int cli_cluster_remove(struct cli_cluster *cluster, char leftover[256], struct b
     char path[CLI_CLUSTER_PATH_MAX];
     BASE_ASSERT(cluster->lock_fd >= 0);
     leftover[0] = 0;
+
     for (size_t i = 0; i < cluster->node_count; i++) {
         remove_tree(AT_FDCWD, cli_cluster_node_path(cluster, &cluster->nodes[i], "", path));
         if (exists(path))
             return base_err_errno(err, "remove", path);
     }
+
     for (size_t i = 0; i < BASE_COUNT(files); i++)
         if (unlink(make_cluster_path(cluster, files[i], path)) != 0 && errno != ENOENT)
             return base_err_errno(err, "remove", path);
+
     if (rmdir(cluster->dir) == 0)
         return BASE_OK;
     int saved = errno;

@@ -119,20 +119,25 @@ _Noreturn static void exec_node(const char *config, const char *data, int log_fd
     struct sigaction default_action = {.sa_handler = SIG_DFL};
     sigset_t none;
     int null = open("/dev/null", O_RDWR);
+
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     sigaction(SIGPIPE, &default_action, NULL);
     sigaction(SIGINT, &default_action, NULL);
+
     setsid();
     if (parent_pid != 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent_pid))
         _exit(127); /* the parent has already exited */
+
     dup2(null, STDIN_FILENO);
     dup2(log_fd, STDOUT_FILENO);
     dup2(log_fd, STDERR_FILENO);
+
     /* Close inherited descriptors, such as a pipe whose reader is waiting for end of file. This
      * uses syscall() because glibc has a wrapper only since 2.34. Linux before 5.9 leaves them
      * open. */
     syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0);
+
     /* Execute the real path so that ps and top show the program's name. If the file has been
      * replaced on disk, the program is still available as /proc/self/exe. */
     ssize_t n = readlink("/proc/self/exe", exe, sizeof exe - 1);
@@ -140,6 +145,7 @@ _Noreturn static void exec_node(const char *config, const char *data, int log_fd
     char *const args[] = {
         "ringlet", "node", "--config", (char *)(uintptr_t)config, "--data", (char *)(uintptr_t)data,
         NULL};
+
     if (access(exe, X_OK) == 0)
         execv(exe, args);
     execv("/proc/self/exe", args);
@@ -155,20 +161,24 @@ int cli_cluster_spawn(const struct cli_cluster *cluster, struct cli_cluster_node
     cli_cluster_node_path(cluster, node, "ringlet.yaml", config);
     cli_cluster_node_path(cluster, node, "data", data);
     cli_cluster_node_path(cluster, node, "log", log);
+
     int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (log_fd < 0)
         return base_err_set(err, base_err_from_errno(errno), "open %s: %s", log, strerror(errno));
     node->log_start = fstat(log_fd, &st) == 0 ? st.st_size : 0;
+
     fflush(NULL);
     pid_t self = getpid(), pid = fork();
     if (pid == 0)
         exec_node(config, data, log_fd, cluster->is_temporary ? self : 0);
+
     int rc = BASE_OK;
     if (pid < 0)
         rc = base_err_set(err, BASE_E_NOMEM, "start %s: %s", node->name, strerror(errno));
     else if (write_pid(cluster, node, pid) != 0)
         rc = base_err_set(err, base_err_from_errno(errno), "write the process id of %s: %s",
                           node->name, strerror(errno));
+
     node->child = pid > 0 ? pid : 0;
     close(log_fd);
     return rc;
@@ -196,17 +206,20 @@ void cli_cluster_show_log(const struct cli_cluster *cluster, const struct cli_cl
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0)
         return;
+
     off_t from = fstat(fd, &st) == 0 && st.st_size - node->log_start > LOG_TAIL
                      ? st.st_size - LOG_TAIL
                      : node->log_start;
     ssize_t n = pread(fd, text, LOG_TAIL, from);
     close(fd);
     text[n > 0 ? n : 0] = 0;
+
     char *lines[LOG_LINES] = {NULL}, *rest = text, *line;
     size_t count = 0;
     while ((line = strsep(&rest, "\n")))
         if (*line)
             lines[count++ % LOG_LINES] = line;
+
     for (size_t i = count > LOG_LINES ? count - LOG_LINES : 0; i < count; i++)
         fprintf(stderr, "%s: %s\n", node->name, lines[i % LOG_LINES]);
 }
@@ -251,6 +264,7 @@ int cli_cluster_bind_lifetime(struct cli_cluster *cluster, struct base_err *err)
     BASE_ASSERT(!cluster->is_temporary);
     sigset_t shutdown_signals;
     struct stat st;
+
     sigemptyset(&shutdown_signals);
     sigaddset(&shutdown_signals, SIGINT);
     sigaddset(&shutdown_signals, SIGTERM);
@@ -259,6 +273,7 @@ int cli_cluster_bind_lifetime(struct cli_cluster *cluster, struct base_err *err)
         (cluster->signal_fd = signalfd(-1, &shutdown_signals, SFD_CLOEXEC)) < 0)
         return base_err_set(err, base_err_from_errno(errno), "wait for signals: %s",
                             strerror(errno));
+
     signal(SIGPIPE, SIG_IGN); /* cleanup must finish even if stdout has no reader */
     /* A terminal, a file or /dev/null does not indicate whether the parent is alive. */
     cluster->stdin_is_pipe =

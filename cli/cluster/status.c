@@ -90,8 +90,10 @@ int cli_cluster_choose_port(struct cli_cluster *cluster, struct base_err *err)
         int ignored;
         node_random(&draw, sizeof draw);
         cluster->port = (unsigned short)(FIRST + draw % COUNT);
+
         if (cluster->port_fd >= 0)
             close(cluster->port_fd);
+
         /* Another command could choose the same port before the nodes bind it. Reserve it with a
          * socket name in the abstract namespace, which only one process can hold and which is
          * released when that process exits. */
@@ -101,6 +103,7 @@ int cli_cluster_choose_port(struct cli_cluster *cluster, struct base_err *err)
         cluster->port_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
         if (cluster->port_fd < 0)
             return base_err_errno(err, "choose", "a port");
+
         bool free =
             bind(cluster->port_fd, (struct sockaddr *)&name,
                  (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)len)) == 0;
@@ -110,6 +113,7 @@ int cli_cluster_choose_port(struct cli_cluster *cluster, struct base_err *err)
         if (free)
             return BASE_OK;
     }
+
     return base_err_set(err, BASE_E_BUSY,
                         "no port from %d to %d is free on 127.0.0.1 to 127.0.0.%zu", FIRST,
                         FIRST + COUNT - 1, cluster->node_count);
@@ -134,11 +138,13 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
     struct base_buf response_body, dir;
     unsigned status;
     int errnum = 0;
+
     if (can_bind(cluster->port, node, &errnum))
         return check_cql_port(cluster, node, err);
     if (errnum != EADDRINUSE)
         return base_err_set(err, base_err_from_errno(errnum), "%s cannot listen on %s:%u: %s",
                             node->name, node->address, cluster->port, strerror(errnum));
+
     base_buf_init(&dir, CLI_CLUSTER_PATH_MAX);
     int rc = http_get(cluster, node, "/api/v1/info", &response_body, &status, NULL);
     struct base_slice pid = base_json_member(base_buf_view(&response_body), "process_id");
@@ -154,6 +160,7 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
                           "%s:%u is in use by another program; find it with ss -ltnp 'sport = :%u' "
                           "and stop it, or use another port (ringlet --port 7100 cluster create)",
                           node->address, cluster->port, cluster->port);
+
     base_buf_fini(&dir);
     base_buf_fini(&response_body);
     return rc;
@@ -169,8 +176,10 @@ static bool parse_status(const struct cli_cluster *cluster, struct base_slice js
     struct base_json_walk walk;
     bool more = false;
     struct base_slice nodes = base_json_member(json, "nodes");
+
     for (size_t i = 0; i < cluster->node_count; i++)
         ring_status[i][0] = 0;
+
     base_json_walk_begin(&walk, nodes);
     int rc = nodes.len ? base_json_walk_next(&walk, &more, NULL) : BASE_E_INVALID;
     for (; rc == BASE_OK && more; rc = base_json_walk_next(&walk, &more, NULL)) {
@@ -238,6 +247,7 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *i
     struct base_buf response_body;
     struct base_err err = {0};
     unsigned status = 0;
+
     int rc = http_get(cluster, node, "/readyz", &response_body, &status, &err);
     /* The only running member of a larger cluster is isolated, and has nothing to wait for. If
      * others run, the check of their status below fails instead. */
@@ -248,11 +258,13 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *i
         snprintf(reason, size, "%s is not ready: %.*s", node->name,
                  response_body.len < 300 ? (int)response_body.len : 300,
                  (const char *)response_body.data);
+
     base_buf_fini(&response_body);
     if (ready && !fetch_status(cluster, node, ring_status)) {
         snprintf(reason, size, "cannot fetch the status of %s", node->name);
         return false;
     }
+
     for (size_t i = 0; ready && i < cluster->node_count; i++) {
         ready = !is_running[i] || strcmp(ring_status[i], "UN") == 0;
         if (!ready)
@@ -287,6 +299,7 @@ static int check_children(struct cli_cluster *cluster, struct base_err *err)
          * The node is running in that case. */
         if (cli_cluster_get_node_state(cluster, &cluster->nodes[i], NULL) == CLI_NODE_RUNNING)
             continue;
+
         end_progress();
         cli_cluster_show_log(cluster, &cluster->nodes[i]);
         if (cluster->is_temporary) /* the log is about to be deleted */
@@ -313,20 +326,24 @@ static int poll_until_ready(struct cli_cluster *cluster, struct base_err *err)
     const unsigned timeout_s =
         cluster->ready_timeout_s ? cluster->ready_timeout_s : READY_TIMEOUT_S;
     int64_t begin_us = node_wall_us(), spent_us = 0;
+
     for (;;) {
         size_t wanted = 0, count = 0;
         BASE_TRY(check_children(cluster, err));
+
         for (size_t i = 0; i < cluster->node_count; i++) {
             is_running[i] =
                 cluster->nodes[i].child != 0 ||
                 cli_cluster_get_node_state(cluster, &cluster->nodes[i], NULL) == CLI_NODE_RUNNING;
             wanted += is_running[i];
         }
+
         for (size_t i = 0; i < cluster->node_count; i++) {
             if (is_running[i] && !ready[i])
                 ready[i] = is_ready(cluster, i, is_running, reason, sizeof reason);
             count += is_running[i] && ready[i];
         }
+
         spent_us = node_wall_us() - begin_us;
         if (count == wanted)
             return BASE_OK;
@@ -334,6 +351,7 @@ static int poll_until_ready(struct cli_cluster *cluster, struct base_err *err)
             return base_err_set(err, BASE_E_TIMEOUT,
                                 "timed out after %u s with %zu of %zu nodes ready: %s", timeout_s,
                                 count, wanted, reason);
+
         show_progress(count, wanted, (unsigned)(spent_us / 1000000));
         if (cli_cluster_wait_for_shutdown(cluster, poll_interval_ms(spent_us)))
             return base_err_set(err, BASE_E_STOPPED, "stopped before all nodes were ready");
@@ -354,14 +372,17 @@ void cli_cluster_show_json(const struct cli_cluster *cluster)
     struct cli_cluster_status_report report;
     struct base_json_writer json;
     struct base_buf text;
+
     cli_cluster_status_report(cluster, &report);
     base_buf_init(&text, 1 << 20);
     base_json_writer_init(&json, &text);
+
     base_json_open_object(&json, NULL);
     base_json_str(&json, "name", cluster->name);
     base_json_str(&json, "directory", cluster->dir);
     base_json_u64(&json, "port", cluster->port);
     base_json_u64(&json, "native_transport_port", cli_cluster_cql_port(cluster));
+
     base_json_open_array(&json, "nodes");
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
@@ -369,6 +390,7 @@ void cli_cluster_show_json(const struct cli_cluster *cluster)
         pid_t pid;
         enum cli_node_state state = cli_cluster_get_node_state(cluster, node, &pid);
         snprintf(address, sizeof address, "%s:%u", node->address, cluster->port);
+
         base_json_open_object(&json, NULL);
         base_json_str(&json, "name", node->name);
         base_json_str(&json, "address", address);
@@ -381,6 +403,7 @@ void cli_cluster_show_json(const struct cli_cluster *cluster)
     }
     base_json_close_array(&json);
     base_json_close_object(&json);
+
     if (base_json_finish(&json) == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&text)));
     base_buf_fini(&text);

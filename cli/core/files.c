@@ -16,15 +16,18 @@ int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX], stru
     bool has_state_home = state && *state;
     if (!has_state_home && !(home && *home))
         return base_err_set(err, BASE_E_NOTFOUND, "neither XDG_STATE_HOME nor HOME is set");
+
     int n = snprintf(path, CLI_STATE_PATH_MAX, "%s%s/ringlet/%s", has_state_home ? state : home,
                      has_state_home ? "" : "/.local/state", name);
     if (n < 0 || n >= CLI_STATE_PATH_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
+
     for (char *slash = path + 1; (slash = strchr(slash, '/')) != NULL; slash++) {
         *slash = 0;
         mkdir(path, 0700);
         *slash = '/';
     }
+
     struct stat st;
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
     bool is_private = fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) &&
@@ -47,9 +50,11 @@ bool cli_is_database_file(const char *path)
         return dot && (strcmp(dot, ".db") == 0 || strcmp(dot, ".sqlite") == 0 ||
                        strcmp(dot, ".sqlite3") == 0);
     }
+
     if (!S_ISREG(st.st_mode) ||
         st.st_size == 0) /* SQLite writes the header with the first table. */
         return S_ISREG(st.st_mode);
+
     char header[sizeof magic] = "";
     FILE *file = fopen(path, "re");
     const bool has_magic = file && fread(header, sizeof header, 1, file) == 1 &&

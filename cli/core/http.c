@@ -57,6 +57,7 @@ static int call_node(struct call *call, struct base_err *err)
 {
     struct net_http_client *client = NULL;
     BASE_TRY(net_loop_new(&call->loop, err));
+
     int rc = net_http_client_new(call->loop, &client, err);
     if (rc == BASE_OK)
         rc = net_http_client_start(client, &call->http, err);
@@ -66,11 +67,13 @@ static int call_node(struct call *call, struct base_err *err)
         rc = net_loop_run(call->loop, err);
         net_loop_disarm(call->loop, &call->tick);
     }
+
     if (call->shown)
         fputs("\r\033[K", stderr);
     if (rc == BASE_OK && call->http.rc != BASE_OK)
         rc = base_err_set(err, call->http.rc, "%s%s", call->http.error.text,
                           suggest_remedy(&call->http));
+
     net_http_client_free(client);
     net_loop_free(call->loop);
     return rc;
@@ -121,11 +124,13 @@ static int put_login(const struct cli_options *options, struct base_buf *body, s
 {
     char from_file[CLI_PASSWORD_SIZE];
     const char *password = options->password_file ? from_file : getenv("RINGLET_PASSWORD");
+
     if (!password)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "--username requires --password-file FILE or RINGLET_PASSWORD");
     if (options->password_file)
         BASE_TRY(cli_read_password_file(options->password_file, from_file, err));
+
     struct base_json_writer w;
     int rc = base_buf_reserve(body, body->len_max);
     if (rc == BASE_OK) {
@@ -136,6 +141,7 @@ static int put_login(const struct cli_options *options, struct base_buf *body, s
         base_json_close_object(&w);
         rc = base_json_finish(&w);
     }
+
     explicit_bzero(from_file, sizeof from_file);
     return base_err_explain(err, rc, "encode the role and its password");
 }
@@ -145,10 +151,12 @@ int cli_log_in(const struct cli_options *options, const char *node_url,
 {
     char url[512];
     struct base_buf body, response, text;
+
     snprintf(url, sizeof url, "%s/api/v1/login", node_url);
     base_buf_init(&body, 8192);
     base_buf_init(&response, 0);
     base_buf_init(&text, NET_TOKEN_LEN + 8);
+
     int rc = put_login(options, &body, err);
     const struct cli_request request = {
         .url = url, .body = base_buf_view(&body), .timeout_ms = LOGIN_TIMEOUT_MS};
@@ -157,9 +165,11 @@ int cli_log_in(const struct cli_options *options, const char *node_url,
     if (rc == BASE_OK &&
         (base_json_get_string(base_buf_view(&response), "token", &text) != BASE_OK || !text.len))
         rc = base_err_set(err, BASE_E_INVALID, "%s: the response has no session token", url);
+
     token[0] = 0;
     if (rc == BASE_OK)
         snprintf(token, NET_SECRET_LEN_MAX + 1, "%.*s", BASE_SLICE_ARG(text));
+
     if (body.len)
         explicit_bzero(body.data, body.len);
     base_buf_fini(&text);

@@ -277,6 +277,7 @@ static int parse_options(struct job *job, const struct cli_command *command, int
     static const char *const sql_names[] = {"keep",           "consistency",      "backlog_limit",
                                             "retry_rejected", "discard_rejected", "resend",
                                             "secret_file"};
+
     int option, index, option_count = 0;
     optind = 0;
     for (; (option = getopt_long(count, words, "", options, &index)) != -1; option_count++) {

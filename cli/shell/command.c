@@ -91,6 +91,7 @@ static void handle_paging(struct cli_shell *shell, const struct words *w)
     } else {
         handle_on_off(shell, w, "PAGING", &shell->paging);
     }
+
     if (shell->paging)
         printf("Page size: %d\n", shell->page_size);
     else
@@ -175,6 +176,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
     struct cass_replication replication;
     struct base_err err = {0};
     int64_t token;
+
     if (w->count < 3 || w->count > 4 || !parse_ring_token(&w->at[2], &token)) {
         report_improper_command(shell, w);
         return;
@@ -184,6 +186,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
                        "SHOW REPLICAS: no keyspace specified; name one, or select one with USE");
         return;
     }
+
     base_arena_init(&arena);
     base_buf_init_in_arena(&keyspace, &arena, 65536);
     int rc = w->count == 4 ? cli_token_identifier(&w->at[3], &keyspace) : BASE_OK;
@@ -192,6 +195,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         rc = cass_ring_load(&ring, &arena, &shell->cql, &err);
     if (rc == BASE_OK)
         rc = cass_replication_load(&replication, &arena, &shell->cql, name, &err);
+
     if (rc == BASE_E_INVALID) { /* server error; the connection is still usable */
         cli_shell_fail(shell, "%s", err.text);
     } else if (rc != BASE_OK) {
@@ -204,6 +208,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         print_replicas(&ring, replicas,
                        cass_ring_replicas(&ring, &replication, token, replicas, ring.node_count));
     }
+
     base_arena_fini(&arena);
 }
 
@@ -211,6 +216,7 @@ static void handle_show(struct cli_shell *shell, const struct words *w)
 {
     struct base_uuid id;
     struct base_slice text;
+
     if (w->count == 2 && cli_token_is(&w->at[1], "version")) {
         cli_shell_show_version(shell);
     } else if (w->count == 2 && cli_token_is(&w->at[1], "host")) {
@@ -260,6 +266,7 @@ static void handle_source(struct cli_shell *shell, const struct words *w)
         report_improper_command(shell, w);
         return;
     }
+
     if (shell->depth == SOURCE_DEPTH_MAX) {
         cli_shell_fail(shell, "SOURCE is nested too deeply (limit %d); does a file include itself?",
                        SOURCE_DEPTH_MAX);
@@ -276,6 +283,7 @@ static void handle_source(struct cli_shell *shell, const struct words *w)
         shell->stop = false; /* EXIT in a sourced file ends only that file */
         fclose(input.file);
     }
+
     free(path);
 }
 
@@ -305,6 +313,7 @@ static void handle_capture(struct cli_shell *shell, const struct words *w)
             puts("Currently not capturing query output.");
         return;
     }
+
     if (w->count == 2 && cli_token_is(&w->at[1], "off")) {
         if (shell->capture)
             (void)cli_shell_end_capture(shell);
@@ -312,11 +321,13 @@ static void handle_capture(struct cli_shell *shell, const struct words *w)
             cli_shell_fail(shell, "Not currently capturing output.");
         return;
     }
+
     if (shell->capture) {
         cli_shell_fail(shell, "Already capturing output to %s. Use CAPTURE OFF to disable.",
                        shell->capture);
         return;
     }
+
     char *path = w->count == 2 ? parse_path(&w->at[1]) : NULL;
     FILE *file = path ? fopen(path, "ae") : NULL;
     if (!path) {
@@ -340,10 +351,12 @@ static void handle_login(struct cli_shell *shell, const struct words *w)
     struct base_buf text;
     struct base_err err = {0};
     char *user = shell->user, *password = shell->password;
+
     if (w->count < 2 || w->count > 3 || (w->count == 3 && w->at[2].kind != CLI_TOKEN_STRING)) {
         report_improper_command(shell, w);
         return;
     }
+
     base_buf_init(&text, 65536);
     if (cli_token_unquote(&w->at[1], &text) != BASE_OK)
         goto out;
@@ -354,11 +367,13 @@ static void handle_login(struct cli_shell *shell, const struct words *w)
         shell->password = cli_shell_prompt_password("Password: ");
     else if (cli_token_unquote(&w->at[2], &text) == BASE_OK)
         shell->password = cli_shell_strdup(base_buf_view(&text));
+
     if (cli_shell_connect(shell, &err) == BASE_OK) {
         free(user);
         free(password);
         goto out;
     }
+
     cli_shell_fail(shell, "%s", err.text);
     free(shell->user); /* restore the previous credentials */
     free(shell->password);
@@ -421,9 +436,11 @@ bool cli_shell_try_command(struct cli_shell *shell, struct base_slice statement)
         {"source", handle_source},
         {"tracing", handle_tracing},
     };
+
     struct words w = split_command(statement);
     if (w.count == 0)
         return true;
+
     if (cli_token_is(&w.at[0], "describe") || cli_token_is(&w.at[0], "desc")) {
         cli_shell_describe(shell, statement);
         return true;
@@ -432,6 +449,7 @@ bool cli_shell_try_command(struct cli_shell *shell, struct base_slice statement)
         cli_shell_copy(shell, statement);
         return true;
     }
+
     for (size_t i = 0; i < BASE_COUNT(commands); i++) {
         if (!cli_token_is(&w.at[0], commands[i].name))
             continue;

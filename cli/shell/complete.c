@@ -130,6 +130,7 @@ static void offer_columns(struct context *c)
         char where[640];
         for (size_t b = 0; b < BASE_COUNT(before); b++)
             found = found || cli_token_is(&c->tokens[i], before[b]);
+
         const char *keyspace = c->shell->keyspace ? c->shell->keyspace : "";
         const char *table = found ? cli_token_copy_name(&c->tokens[i + 1], &c->out->arena) : NULL;
         if (table && i + 3 < c->count && cli_token_is(&c->tokens[i + 2], ".")) {
@@ -138,6 +139,7 @@ static void offer_columns(struct context *c)
         }
         if (!table)
             continue;
+
         snprintf(where, sizeof where, " WHERE keyspace_name = '%s' AND table_name = '%s'", keyspace,
                  table);
         if (!strchr(keyspace, '\'') && !strchr(table, '\''))
@@ -307,10 +309,12 @@ static void offer_completions(struct context *c)
                        "PAGING EXPAND SOURCE CAPTURE SHOW COPY HELP CLEAR LOGIN HISTORY EXIT QUIT");
         return;
     }
+
     if (cli_token_is(&c->tokens[c->count - 1], ".")) {
         offer_table_names(c);
         return;
     }
+
     for (size_t i = 0; i < BASE_COUNT(rules); i++) {
         const struct rule *r = &rules[i];
         if ((!r->first || cli_token_is(&c->tokens[0], r->first)) && ends_with(c, r->last)) {
@@ -326,16 +330,20 @@ void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
 {
     struct base_slice statement, rest = text;
     struct context *c = &(struct context){.shell = shell, .out = out};
+
     memset(out, 0, sizeof *out);
     base_arena_init(&out->arena);
+
     while (cli_statement_next(&rest, &statement) == CLI_STATEMENT_READY)
         ;
+
     /* Find the partial word at the end of the text. */
     size_t at = rest.len;
     while (at > 0 &&
            (isalnum(rest.data[at - 1]) || rest.data[at - 1] == '_' || rest.data[at - 1] == '"'))
         at--;
     c->prefix = base_slice(rest.data + at, rest.len - at);
+
     struct base_slice before = base_slice(rest.data, at);
     struct cli_token token;
     bool is_unterminated = false;
@@ -343,6 +351,7 @@ void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
         c->tokens[c->count++] = token;
         is_unterminated = token.kind == CLI_TOKEN_UNTERMINATED;
     }
+
     if (!is_unterminated && c->count < TOKENS_MAX)
         offer_completions(c);
     out->prefix_len = c->prefix.len;

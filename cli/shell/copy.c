@@ -56,11 +56,13 @@ void cli_copy_report_progress(struct cli_copy *c, uint64_t rows, bool last)
            average = (double)rows / cli_copy_elapsed_seconds(c);
     if (!last && span < c->report_s)
         return;
+
     double rate = average; /* rows per second between the last two reports */
     if (c->reported_rows && !(last && rows == c->reported_rows))
         rate = (double)(rows - c->reported_rows) / (span > 0.001 ? span : 0.001);
     c->reported_ns = now_ns;
     c->reported_rows = rows;
+
     if (last)
         cli_copy_print_status(
             c, "%sProcessed: %llu rows; Rate: %7.0f rows/s; Avg. rate: %7.0f rows/s\n",
@@ -161,6 +163,7 @@ static bool set_option(struct cli_copy *c, const struct option *o, const char *v
 {
     void *field = (char *)c + o->at;
     char *end;
+
     switch (o->syntax) {
     case TEXT:
         *(const char **)field = value;
@@ -221,6 +224,7 @@ static bool parse_option(struct cli_copy *c, struct base_slice *rest)
     struct cli_token name = cli_token_next(rest), equals = cli_token_next(rest),
                      value = cli_token_next(rest);
     const struct option *o = find_option(c, &name);
+
     if (name.kind != CLI_TOKEN_WORD || !cli_token_is(&equals, "=") || value.kind == CLI_TOKEN_END)
         return false;
     if (!o) {
@@ -228,9 +232,11 @@ static bool parse_option(struct cli_copy *c, struct base_slice *rest)
                        BASE_SLICE_ARG(name.text));
         return false;
     }
+
     /* a minus sign that is a separate token */
     if (value.kind == CLI_TOKEN_SYMBOL && value.text.data[0] == '-')
         value = cli_token_next(rest);
+
     base_buf_init_in_arena(&text, &c->arena, 1 << 20);
     const char *unquoted = cli_token_unquote(&value, &text) == BASE_OK ? (char *)text.data : NULL;
     if (unquoted && set_option(c, o, unquoted))
@@ -265,8 +271,10 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
     struct base_reader rows;
     struct cql_value cells[4];
     struct base_err err = {0};
+
     if (strchr(c->keyspace, '\'') || strchr(c->table, '\''))
         return false;
+
     int rc = cli_shell_select(
         c->shell, &c->arena, 4, &rows, &err,
         "SELECT column_name, kind, position, type FROM system_schema.columns WHERE "
@@ -276,6 +284,7 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
         cli_shell_fail(c->shell, "%s", err.text);
         return false;
     }
+
     *count = 0;
     while (*count < CLI_COPY_COLUMNS_MAX && cql_next_row(&rows, cells, 4)) {
         struct cli_copy_column *column = &all[(*count)++];
@@ -293,6 +302,7 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
         if (!column->name)
             return false;
     }
+
     if (*count == 0)
         cli_shell_fail(c->shell,
                        "Table '%s' not found in keyspace '%s'; DESCRIBE TABLES lists the tables",
@@ -327,6 +337,7 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
     size_t count, used = 0;
     if (!all || !load_columns(c, all, &count))
         return false;
+
     c->keys = all;
     for (size_t i = 0; i < (name_count ? name_count : count); i++) {
         size_t at = name_count ? 0 : i;
@@ -343,6 +354,7 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
         column->skip = !c->is_export && is_listed(c->skip_columns, column->name);
         used += !column->skip;
     }
+
     for (size_t i = 0; !c->is_export && i < count && all[i].kind != CLI_COPY_REGULAR; i++) {
         bool given = false;
         for (size_t k = 0; k < c->column_count; k++)
@@ -352,6 +364,7 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
             return false;
         }
     }
+
     if (used == 0)
         cli_shell_fail(c->shell, "No column specified");
     return used > 0;
@@ -392,6 +405,7 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
                        size_t *name_count)
 {
     struct base_buf text;
+
     cli_token_next(rest);
     c->table = parse_identifier(c, rest);
     c->keyspace = c->shell->keyspace;
@@ -401,6 +415,7 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
     }
     if (!c->table)
         return false;
+
     if (accept_word(rest, "(")) {
         do {
             names[*name_count] = parse_identifier(c, rest);
@@ -410,11 +425,13 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
         if (!accept_word(rest, ")"))
             return false;
     }
+
     c->is_export = accept_word(rest, "to");
     if (!c->is_export && !accept_word(rest, "from"))
         return false;
     if (accept_word(rest, c->is_export ? "stdout" : "stdin"))
         return true;
+
     const struct cli_token token = cli_token_next(rest);
     base_buf_init_in_arena(&text, &c->arena, 65536);
     if (token.kind == CLI_TOKEN_STRING && cli_token_unquote(&token, &text) == BASE_OK)

@@ -145,6 +145,7 @@ static size_t put_statement(struct import *im, struct base_buf *text)
 {
     const struct cli_copy *c = im->copy;
     size_t bind = 0;
+
     if (!im->has_counter) {
         base_buf_addf(text, "INSERT INTO \"%s\".\"%s\" (", c->keyspace, c->table);
         for (size_t i = 0; i < c->column_count; i++) {
@@ -160,6 +161,7 @@ static size_t put_statement(struct import *im, struct base_buf *text)
             base_buf_addf(text, " USING TTL %lld", (long long)c->ttl);
         return bind;
     }
+
     base_buf_addf(text, "UPDATE \"%s\".\"%s\"", c->keyspace, c->table);
     for (int keys = 0; keys < 2; keys++) {
         for (size_t i = 0, count = 0; i < c->column_count; i++) {
@@ -184,13 +186,16 @@ static void find_constraints(struct cli_copy *c)
     struct cql_value cells[4];
     struct cql_statement *create;
     struct base_err ignored = {0};
+
     cli_shell_select(c->shell, &c->arena, 4, &rows, &ignored, "DESCRIBE TABLE \"%s\".\"%s\"",
                      c->keyspace, c->table);
     if (!cql_next_row(&rows, cells, 4))
         return;
+
     const struct base_slice text = base_slice(cells[3].bytes.data, cql_split(cells[3].bytes));
     if (cql_parse(&c->arena, text, &create, &ignored) != BASE_OK)
         return;
+
     for (const struct cql_column_def *def = create->columns; def; def = def->next)
         for (size_t i = 0; i < c->column_count; i++)
             if (base_slice_equal(def->name, base_slice_str(c->columns[i].name))) {
@@ -204,15 +209,18 @@ static int prepare_insert(struct import *im, struct base_err *err)
     struct cli_copy *c = im->copy;
     struct base_buf text;
     struct cass_reply reply;
+
     for (size_t i = 0; i < c->column_count; i++)
         im->has_counter = im->has_counter || c->columns[i].is_counter;
     im->bind_columns = base_arena_zalloc(&im->arena, c->column_count * sizeof *im->bind_columns);
     if (!im->bind_columns)
         return base_err_set(err, BASE_E_NOMEM, "columns");
+
     base_buf_init_in_arena(&text, &im->arena, 1 << 20);
     const size_t used = put_statement(im, &text);
     BASE_TRY(base_buf_end(&text));
     BASE_TRY(cass_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err));
+
     if (reply.is_error)
         return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
     im->prepared = reply.result.prepared;
@@ -226,6 +234,7 @@ static int prepare_insert(struct import *im, struct base_err *err)
 static int alloc_slots(struct import *im, struct base_err *err)
 {
     int64_t wanted = im->copy->in_flight_max;
+
     im->slot_count = wanted < 1 ? 1 : wanted > IN_FLIGHT_MAX ? IN_FLIGHT_MAX : (size_t)wanted;
     im->slots = base_arena_zalloc(&im->arena, im->slot_count * sizeof *im->slots);
     im->free_list = base_arena_alloc(&im->arena, im->slot_count * sizeof *im->free_list);
@@ -235,6 +244,7 @@ static int alloc_slots(struct import *im, struct base_err *err)
         im->slots = NULL;
         return base_err_set(err, BASE_E_NOMEM, "requests");
     }
+
     for (size_t i = 0; i < im->slot_count; i++) {
         base_buf_init(&im->slots[i].values, CLI_CSV_RECORD_SIZE_MAX);
         base_buf_init(&im->slots[i].raw, CLI_CSV_RECORD_SIZE_MAX);
@@ -254,15 +264,18 @@ static int find_files(struct import *im, struct base_err *err)
         im->is_stdin = true;
         return BASE_OK;
     }
+
     for (const char *at = c->path; *at;) {
         size_t len = strcspn(at, ",");
         const char *begin = at;
         while (*begin == ' ')
             begin++;
+
         char *pattern =
             base_arena_strdup(&im->arena, base_slice(begin, len - (size_t)(begin - at)));
         if (!pattern)
             return base_err_set(err, BASE_E_NOMEM, "paths");
+
         if (*pattern &&
             glob(pattern, GLOB_TILDE | GLOB_NOCHECK | (im->paths.gl_pathc ? GLOB_APPEND : 0), NULL,
                  &im->paths) != 0)
@@ -292,6 +305,7 @@ static int skip_byte_order_mark(FILE *file)
 static int open_next_file(struct import *im, bool *more, struct base_err *err)
 {
     struct cli_shell *shell = im->copy->shell;
+
     *more = true;
     if (im->file && !im->is_stdin)
         fclose(im->file);
@@ -299,6 +313,7 @@ static int open_next_file(struct import *im, bool *more, struct base_err *err)
     im->file = NULL;
     im->expects_header = im->copy->header;
     im->record.lines = 0;
+
     if (im->is_stdin) {
         *more = !was_open;
         im->file = was_open ? NULL : shell->input->file ? shell->input->file : stdin;
@@ -315,6 +330,7 @@ static int open_next_file(struct import *im, bool *more, struct base_err *err)
         if (skip_byte_order_mark(im->file) != BASE_OK)
             return base_err_set(err, BASE_E_IO, "cannot read '%s'", path);
     }
+
     im->files += *more;
     return BASE_OK;
 }
@@ -331,9 +347,11 @@ static int read_next_record(struct import *im, bool *more, struct base_err *err)
             return im->is_stdin
                        ? rc
                        : base_err_wrap(err, rc, "%s", im->paths.gl_pathv[im->next_path - 1]);
+
         if (*more && im->is_stdin && im->record.count == 1 &&
             base_slice_equal(cli_csv_field(&im->record, 0), BASE_SLICE_LIT(".")))
             *more = false;
+
         if (!*more) {
             rc = open_next_file(im, more, err);
             if (rc != BASE_OK || !*more)
@@ -369,6 +387,7 @@ static int convert_field(struct import *im, struct row_slot *f, size_t bind, str
     struct base_slice field = cli_csv_field(&im->record, im->bind_columns[bind]);
     bool null = base_slice_equal(field, base_slice_str(c->format.null));
     size_t at = f->values.len;
+
     f->ends[bind] = SIZE_MAX;
     if (null && column->kind != CLI_COPY_REGULAR)
         return base_err_set(err, BASE_E_INVALID,
@@ -377,10 +396,12 @@ static int convert_field(struct import *im, struct row_slot *f, size_t bind, str
                                 ? ""
                                 : " If you want to insert empty strings, consider using the "
                                   "WITH NULL=<marker> option for COPY.");
+
     if (null && column->is_counter)
         field = BASE_SLICE_LIT("0");
     else if (null)
         return BASE_OK;
+
     int rc = cli_csv_parse_value(&c->format, im->prepared.binds[bind].type, field, &f->values, err);
     if (rc != BASE_OK && field.len == 0 && column->kind == CLI_COPY_REGULAR) {
         f->values.len = at;
@@ -389,6 +410,7 @@ static int convert_field(struct import *im, struct row_slot *f, size_t bind, str
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "Failed to parse %.*s",
                              (int)(field.len < 80 ? field.len : 80), (const char *)field.data);
+
     f->ends[bind] = f->values.len;
     return BASE_OK;
 }
@@ -405,14 +427,17 @@ static int add_delete(const struct import *im, struct base_arena *arena, bool is
     struct base_buf text;
     if (!keys)
         return BASE_E_NOMEM;
+
     base_buf_init_in_arena(&text, arena, 1 << 20);
     for (size_t i = 0; i < im->prepared.bind_count; i++) {
         const struct cli_copy_column *column = &c->columns[im->bind_columns[i]];
         if (values[i].state == CQL_VALUE_UNSET && column->is_static == is_static)
             base_buf_addf(&text, "%s %s", text.len ? "," : "DELETE", column->cql);
     }
+
     if (!text.len)
         return base_buf_end(&text);
+
     base_buf_addf(&text, " FROM \"%s\".\"%s\"", c->keyspace, c->table);
     for (size_t i = 0; i < im->prepared.bind_count; i++) {
         const struct cli_copy_column *column = &c->columns[im->bind_columns[i]];
@@ -421,6 +446,7 @@ static int add_delete(const struct import *im, struct base_arena *arena, bool is
         base_buf_addf(&text, " %s %s = ?", key_count ? "AND" : "WHERE", column->cql);
         keys[key_count++] = values[i];
     }
+
     statements[(*count)++] = (struct cql_batch_statement){
         .text = base_buf_view(&text), .values = keys, .value_count = key_count};
     return base_buf_end(&text);
@@ -438,6 +464,7 @@ static int put_batch(const struct import *im, const struct cql_execute *insert)
                                       .statements = statements,
                                       .statement_count = 1,
                                       .options.consistency = insert->options.consistency};
+
     struct base_arena arena;
     base_arena_init(&arena);
     int rc = add_delete(im, &arena, true, statements, &batch.statement_count);
@@ -457,6 +484,7 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
     struct cql_value values[CLI_COPY_COLUMNS_MAX];
     size_t at = 0;
     bool needs_batch = false;
+
     for (size_t i = 0; i < im->prepared.bind_count; i++) {
         bool null = f->ends[i] == SIZE_MAX;
         values[i].state = null ? CQL_VALUE_NULL : CQL_VALUE_SET;
@@ -468,12 +496,14 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
             needs_batch = true;
         }
     }
+
     struct cql_execute execute = {.id = im->prepared.id,
                                   .result_metadata_id = im->prepared.result_metadata_id,
                                   .options = {.consistency = (uint16_t)im->copy->shell->consistency,
                                               .values = values,
                                               .value_count = im->prepared.bind_count,
                                               .serial_consistency = CQL_SERIAL_DEFAULT}};
+
     int rc = cql_wire_begin(&cql->out, needs_batch ? CQL_OPCODE_BATCH : CQL_OPCODE_EXECUTE,
                             (int16_t)(CASS_CALL_STREAM_MAX + 1 + index), 0);
     if (rc == BASE_OK) {
@@ -484,6 +514,7 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
         else
             cql_wire_abandon(&cql->out);
     }
+
     f->attempts++;
     f->retry_at_ns = 0;
     return rc == BASE_OK ? rc : base_err_set(err, rc, "the row is too large to be sent");
@@ -498,6 +529,7 @@ static void submit_record(struct import *im)
     int16_t index = im->free_list[im->free_count - 1];
     struct row_slot *f = &im->slots[index];
     struct base_err err = {0};
+
     int rc = format_raw_record(im, &f->raw);
     base_buf_reset(&f->values);
     f->attempts = 0;
@@ -508,10 +540,12 @@ static void submit_record(struct import *im)
         rc = convert_field(im, f, i, &err);
     if (rc == BASE_OK)
         rc = send_row(im, index, &err);
+
     if (rc != BASE_OK) {
         count_parse_error(im, base_err_message(&err, rc), base_buf_view(&f->raw));
         return;
     }
+
     f->busy = true;
     im->free_count--;
     im->in_flight++;
@@ -540,9 +574,11 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
 {
     struct cql_prefix prefix;
     struct cql_error error;
+
     int index = m->stream - (CASS_CALL_STREAM_MAX + 1);
     if (index < 0 || (size_t)index >= im->slot_count || !im->slots[index].busy)
         return BASE_OK; /* an event, or a late response to an abandoned request */
+
     struct row_slot *f = &im->slots[index];
     base_arena_reset(&im->reply);
     int rc = cql_get_prefix(m, &im->reply, &prefix, err);
@@ -551,9 +587,11 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
         release_slot(im, (int16_t)index);
         return rc;
     }
+
     BASE_TRY(cql_get_error(&im->reply, im->copy->shell->cql.version, m->body, &error, err));
     bool overloaded = error.code == CQL_ERROR_OVERLOADED;
     int64_t attempts_max = overloaded ? im->copy->backoff_attempts_max : im->copy->attempts_max;
+
     if (is_retryable(im, &error) && f->attempts < attempts_max && !im->stopped) {
         if (!overloaded)
             return send_row(im, (int16_t)index, err);
@@ -562,6 +600,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
         im->backoff_count++;
         return BASE_OK;
     }
+
     char why[512];
     snprintf(why, sizeof why, "%s: %.*s", cass_error_description(error.code),
              BASE_SLICE_ARG(error.message));
@@ -610,10 +649,12 @@ static int resend_due_rows(struct import *im, struct base_err *err)
 static int poll_connection(struct import *im, struct base_err *err)
 {
     BASE_TRY(resend_due_rows(im, err));
+
     struct cass_connection *cql = &im->copy->shell->cql;
     int rc = cass_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)
         return rc;
+
     struct pollfd p = {.fd = cql->fd,
                        .events = (short)(POLLIN | (rc == BASE_E_BUSY ? POLLOUT : 0))};
     bool idle = im->in_flight == im->backoff_count; /* waiting only for INGESTRATE or a backoff */
@@ -621,6 +662,7 @@ static int poll_connection(struct import *im, struct base_err *err)
         return base_err_set(err, BASE_E_IO, "poll: %s", strerror(errno));
     if (!(p.revents & ~POLLOUT))
         return BASE_OK;
+
     rc = cass_read(cql, err);
     while (rc == BASE_OK) {
         struct cql_message message;
@@ -640,6 +682,7 @@ static int import_rows(struct import *im, struct base_err *err)
     BASE_TRY(prepare_insert(im, err));
     BASE_TRY(alloc_slots(im, err));
     BASE_TRY(find_files(im, err));
+
     uint64_t last_progress_ns = cli_now_ns(), last_completed = 0;
     bool more;
     struct base_err input_err = {0};
@@ -653,6 +696,7 @@ static int import_rows(struct import *im, struct base_err *err)
             im->stopped = true;
         if (im->in_flight > 0 || !(im->at_end || im->stopped))
             rc = poll_connection(im, err);
+
         uint64_t completed = im->imported + im->insert_errors + im->parse_errors;
         if (completed != last_completed || im->in_flight == 0) {
             last_completed = completed;
@@ -662,6 +706,7 @@ static int import_rows(struct import *im, struct base_err *err)
             (double)(cli_now_ns() - last_progress_ns) / 1e9 > im->copy->request_timeout_s)
             rc = base_err_set(err, BASE_E_TIMEOUT, "No records inserted in %g seconds, aborting",
                               im->copy->request_timeout_s);
+
         cli_copy_report_progress(im->copy, completed, false);
     }
     return input_rc == BASE_OK ? rc : base_err_set(err, input_rc, "%s", input_err.text);
@@ -672,6 +717,7 @@ static void report_import(struct import *im, int rc, const struct base_err *err)
 {
     struct cli_copy *c = im->copy;
     char elapsed[96];
+
     for (size_t i = 0; im->slots && i < im->slot_count;
          i++) { /* The connection is lost, so the outcome of the rows still in flight is unknown. */
         if (im->slots[i].busy) {
@@ -682,6 +728,7 @@ static void report_import(struct import *im, int rc, const struct base_err *err)
         base_buf_fini(&im->slots[i].values);
         base_buf_fini(&im->slots[i].raw);
     }
+
     uint64_t failed = im->parse_errors + im->insert_errors;
     cli_copy_report_progress(c, im->imported + failed, true);
     if (rc != BASE_OK)
@@ -692,6 +739,7 @@ static void report_import(struct import *im, int rc, const struct base_err *err)
                        (unsigned long long)(im->rejected - ERRORS_SHOWN));
     if (failed)
         report_rejected_rows(im, failed);
+
     cli_copy_format_elapsed(c, elapsed);
     cli_copy_print_status(c, "%llu rows imported from %llu files in %s (%llu skipped).\n",
                           (unsigned long long)im->imported, (unsigned long long)im->files, elapsed,
@@ -703,16 +751,20 @@ void cli_copy_from(struct cli_copy *c)
     struct import *im = calloc(1, sizeof *im);
     struct base_err err = {0};
     BASE_ASSERT(im);
+
     im->copy = c;
     base_arena_init(&im->arena);
     base_arena_init(&im->reply);
     cli_csv_record_init(&im->record);
+
     if (c->error_file)
         snprintf(im->error_path, sizeof im->error_path, "%s", c->error_file);
     else
         snprintf(im->error_path, sizeof im->error_path, "import_%.48s_%.160s.err", c->keyspace,
                  c->table);
+
     report_import(im, import_rows(im, &err), &err);
+
     if (im->file && !im->is_stdin)
         fclose(im->file);
     if (im->error_file)

@@ -16,18 +16,22 @@ static int open_next_file(struct cli_copy *c, struct output *out, struct base_er
 {
     char path[4096];
     out->rows_in_file = 0;
+
     if (!c->path) {
         out->file = stdout;
         return BASE_OK;
     }
+
     FILE *previous = out->file;
     out->file = NULL;
     if (previous && fclose(previous) != 0)
         return base_err_set(err, BASE_E_IO, "%s: %s", c->path, strerror(errno));
+
     if (out->files == 0)
         snprintf(path, sizeof path, "%s", c->path);
     else
         snprintf(path, sizeof path, "%s.%u", c->path, out->files);
+
     out->file = fopen(path, "we");
     if (!out->file)
         return base_err_set(err, BASE_E_IO, "Can't open '%s' for writing: %s", path,
@@ -77,6 +81,7 @@ static int write_rows(struct cli_copy *c, const struct cql_result_info *result, 
             if (rc == BASE_OK && c->header)
                 rc = write_header(c, out, err);
         }
+
         base_buf_reset(&out->line);
         for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++) {
             struct cli_text text = {.out = &out->value};
@@ -85,6 +90,7 @@ static int write_rows(struct cli_copy *c, const struct cql_result_info *result, 
             if (rc == BASE_OK)
                 rc = put_field(c, out, base_buf_view(&out->value), i == 0);
         }
+
         if (rc == BASE_OK)
             rc = write_line(out, err);
         else if (!base_err_text(err)[0])
@@ -123,16 +129,19 @@ static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct
         int rc = cass_query(&c->shell->cql, arena, query, false, reply, err);
         if (rc == BASE_OK && !reply->is_error)
             return BASE_OK;
+
         if (rc == BASE_OK)
             base_err_set(err, BASE_E_INVALID, "%.*s%s", BASE_SLICE_ARG(reply->error.message),
                          cli_shell_is_page_too_large(&reply->error)
                              ? " Use WITH PAGESIZE = n, where n is at most the threshold."
                              : "");
+
         bool is_transient =
             rc == BASE_E_TIMEOUT || (rc == BASE_OK && reply->error.code >= CQL_ERROR_UNAVAILABLE &&
                                      reply->error.code < CQL_ERROR_SYNTAX);
         if (!is_transient || attempt >= c->attempts_max)
             return rc == BASE_OK ? BASE_E_INVALID : rc;
+
         const bool failed = c->shell->failed;
         cli_shell_fail(c->shell, "%s (retrying, attempt %lld of %lld)", base_err_text(err),
                        (long long)attempt, (long long)c->attempts_max);
@@ -145,21 +154,25 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
     struct base_arena arena;
     struct base_buf text, paging_state_copy;
     struct cass_reply reply;
+
     c->format.float_digits = (unsigned)c->float_digits;
     c->format.double_digits = (unsigned)c->double_digits;
     base_arena_init(&arena);
     base_buf_init(&text, 1 << 20);
     base_buf_init(&paging_state_copy, 1 << 20);
+
     int rc = make_query(c, &text), timeout_ms = c->shell->cql.config.request_timeout_ms;
     c->shell->cql.config.request_timeout_ms = (int)(c->page_timeout_s * 1000);
     struct cql_query query = cli_shell_make_query(c->shell, base_buf_view(&text));
     query.options.has_page_size = true;
     query.options.page_size = (int32_t)c->page_size;
+
     while (rc == BASE_OK) {
         rc = fetch_page(c, &arena, &query, &reply, err);
         if (rc == BASE_OK)
             rc = write_rows(c, &reply.result, out, err);
         cli_copy_report_progress(c, out->rows, false);
+
         if (rc != BASE_OK || !reply.result.has_more)
             break;
         base_buf_reset(&paging_state_copy);
@@ -169,6 +182,7 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
             rc = base_err_set(err, BASE_E_INTERRUPTED,
                               "interrupted; the file contains only the rows read so far");
     }
+
     c->shell->cql.config.request_timeout_ms = timeout_ms;
     base_buf_fini(&paging_state_copy);
     base_buf_fini(&text);
@@ -201,9 +215,11 @@ void cli_copy_to(struct cli_copy *c)
     struct output out = {0};
     struct base_err err = {0};
     char elapsed[96];
+
     base_buf_init(&out.line, CLI_CSV_RECORD_SIZE_MAX);
     base_buf_init(&out.value, CLI_CSV_RECORD_SIZE_MAX);
     warn_about_masks(c);
+
     int rc = c->page_size > 0
                  ? open_next_file(c, &out, &err)
                  : base_err_set(&err, BASE_E_INVALID, "the page size must be at least 1");
@@ -211,10 +227,12 @@ void cli_copy_to(struct cli_copy *c)
         rc = write_header(c, &out, &err);
     if (rc == BASE_OK)
         rc = copy_pages(c, &out, &err);
+
     if (c->path && out.file && fclose(out.file) != 0 && rc == BASE_OK)
         rc = base_err_set(&err, BASE_E_IO, "%s: %s", c->path, strerror(errno));
     if (!c->path && fflush(stdout) != 0 && rc == BASE_OK)
         rc = base_err_set(&err, BASE_E_IO, "write: %s", strerror(errno));
+
     if (rc != BASE_OK)
         cli_shell_fail(c->shell, "%s", err.text);
     if (out.file) { /* otherwise the export never started */
@@ -223,6 +241,7 @@ void cli_copy_to(struct cli_copy *c)
         cli_copy_print_status(c, "%llu rows exported to %u files in %s.\n",
                               (unsigned long long)out.rows, out.files, elapsed);
     }
+
     if (rc == BASE_E_CLOSED)
         c->shell->lost = true;
     base_buf_fini(&out.line);

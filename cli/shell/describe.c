@@ -16,6 +16,7 @@ static void describe_list(struct cli_shell *shell, const struct cql_value *cells
         names[count++] = cells[row * columns + 2].bytes;
         if (row + 1 < rows && base_slice_equal(cells[(row + 1) * columns].bytes, keyspace))
             continue;
+
         putc('\n', stdout);
         if (!shell->keyspace) {
             printf("Keyspace %.*s\n---------", BASE_SLICE_ARG(keyspace));
@@ -26,6 +27,7 @@ static void describe_list(struct cli_shell *shell, const struct cql_value *cells
         cli_columnize(stdout, names, count);
         count = 0;
     }
+
     if (rows)
         putc('\n', stdout);
 }
@@ -47,14 +49,17 @@ static void describe_cluster(const struct cass_reply *reply, const struct cql_va
     struct model_elements ranges, hosts;
     struct base_slice token, list, host;
     bool is_null;
+
     printf("\nCluster: %.*s\nPartitioner: %.*s\nSnitch: %.*s\n\n", BASE_SLICE_ARG(cells[0].bytes),
            BASE_SLICE_ARG(cells[1].bytes), BASE_SLICE_ARG(cells[2].bytes));
     if (reply->result.column_count < 4 || cells[3].state != CQL_VALUE_SET ||
         reply->result.columns[3].type->kind != MODEL_TYPE_MAP)
         return;
+
     const struct model_type *type = reply->result.columns[3].type;
     if (!model_elements_begin(&ranges, type, cells[3].bytes))
         return;
+
     puts("Range ownership:");
     while (ranges.left && model_elements_next(&ranges, &token, &is_null) &&
            model_elements_next(&ranges, &list, &is_null)) {
@@ -77,14 +82,17 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena,
         base_arena_alloc(arena, ((size_t)r->row_count + 1) * (columns + 1) * sizeof *cells);
     struct base_slice *names = base_arena_alloc(arena, ((size_t)r->row_count + 1) * sizeof *names);
     struct base_reader rows = base_reader(r->rows);
+
     if (!cells || !names) {
         cli_shell_fail(shell, "out of memory");
         return;
     }
+
     while (cql_next_row(&rows, cells + count * columns, columns))
         count++;
     if (columns < 3)
         return;
+
     if (cli_token_is(object_kind, "cluster")) {
         if (count)
             describe_cluster(reply, cells);
@@ -106,15 +114,18 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     struct cass_reply reply;
     struct base_err err = {0};
     struct base_slice rest = statement;
+
     cli_token_next(&rest);
     struct cli_token object_kind = cli_token_next(&rest);
     if (object_kind.kind == CLI_TOKEN_END) {
         cli_shell_fail(shell, "Improper DESCRIBE command. Type HELP DESCRIBE for its syntax.");
         return;
     }
+
     struct cql_query query = cli_shell_make_query(shell, statement);
     query.options.consistency = BASE_CL_LOCAL_ONE;
     query.options.has_page_size = false; /* fetch the whole result without paging */
+
     base_arena_init(&arena);
     int rc = cass_query(&shell->cql, &arena, &query, false, &reply, &err);
     if (rc != BASE_OK)
@@ -128,6 +139,7 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
         show_rows(shell, &arena, &object_kind, &reply);
         cli_shell_print_warnings(shell, &reply.prefix);
     }
+
     fflush(shell->out);
     base_arena_fini(&arena);
 }

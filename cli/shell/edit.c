@@ -83,14 +83,17 @@ static unsigned char on_complete(EditLine *line, int key)
     struct cli_completions c;
     unsigned char action = CC_ERROR;
     (void)key;
+
     el_get(line, EL_CLIENTDATA, &e);
     const LineInfo *info = el_line(line);
+
     base_buf_init(&text, 64 << 20);
     if (base_buf_put_slice(&text, base_buf_view(&e->shell->input->pending)) != BASE_OK ||
         base_buf_put(&text, info->buffer, (size_t)(info->cursor - info->buffer)) != BASE_OK) {
         base_buf_fini(&text);
         return CC_ERROR;
     }
+
     cli_shell_complete(e->shell, base_buf_view(&text), &c);
     size_t common = c.count ? common_prefix_length(&c) : 0;
     if (c.count && (common > c.prefix_len || c.count == 1)) {
@@ -106,6 +109,7 @@ static unsigned char on_complete(EditLine *line, int key)
         print_completions(&c);
         action = CC_REDISPLAY;
     }
+
     base_arena_fini(&c.arena);
     base_buf_fini(&text);
     return action;
@@ -130,6 +134,7 @@ int cli_editor_open(struct cli_shell *shell, bool save_history, struct cli_edito
     struct cli_editor *e = calloc(1, sizeof *e);
     HistEvent event;
     *out = NULL;
+
     if (e) {
         e->shell = shell;
         e->line = el_init("ringlet", stdin, stdout, stderr);
@@ -139,10 +144,12 @@ int cli_editor_open(struct cli_shell *shell, bool save_history, struct cli_edito
         cli_editor_close(e);
         return base_err_set(err, BASE_E_NOMEM, "cannot initialize the line editor");
     }
+
     el_set(e->line, EL_CLIENTDATA, e);
     el_set(e->line, EL_PROMPT, get_prompt);
     el_set(e->line, EL_EDITOR, "emacs");
     el_set(e->line, EL_HIST, history, e->history);
+
     el_set(e->line, EL_ADDFN, "shell-interrupt", "Drop the statement", on_interrupt);
     el_set(e->line, EL_ADDFN, "shell-complete", "Complete a word", on_complete);
     el_set(e->line, EL_ADDFN, "shell-suspend", "Stop the job", on_suspend);
@@ -151,11 +158,13 @@ int cli_editor_open(struct cli_shell *shell, bool save_history, struct cli_edito
     el_set(e->line, EL_BIND, "^I", "shell-complete", NULL);
     el_set(e->line, EL_BIND, "^R", "em-inc-search-prev", NULL);
     el_set(e->line, EL_SETTY, "-d", "-isig", NULL); /* no terminal signals while editing */
+
     history(e->history, &event, H_SETSIZE, HISTORY_SIZE);
     history(e->history, &event, H_SETUNIQUE, 1);
     e->path = save_history ? history_path() : NULL;
     if (e->path)
         history(e->history, &event, H_LOAD, e->path);
+
     *out = e;
     return BASE_OK;
 }

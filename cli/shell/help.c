@@ -150,6 +150,7 @@ void cli_shell_help(struct cli_shell *shell, struct base_slice wanted)
              "https://cassandra.apache.org/doc/5.0/cassandra/reference/cql-commands/\n");
         return;
     }
+
     for (; token.kind != CLI_TOKEN_END; token = cli_token_next(&wanted)) {
         bool found = false;
         for (size_t i = 0; i < BASE_COUNT(topics); i++) {

@@ -75,6 +75,7 @@ static const char *error_class_name(int32_t code)
         {CQL_ERROR_ALREADY_EXISTS, "AlreadyExists"},
         {CQL_ERROR_UNPREPARED, "PreparedQueryNotFound"},
     };
+
     for (size_t i = 0; i < BASE_COUNT(classes); i++)
         if (classes[i].code == code)
             return classes[i].name;
@@ -87,6 +88,7 @@ static void format_error_info(const struct cql_error *error, char text[256])
 {
     const struct cql_outcome *o = &error->outcome;
     const char *level = base_consistency_name(o->consistency);
+
     text[0] = 0;
     if (error->code == CQL_ERROR_UNAVAILABLE)
         snprintf(text, 256,
@@ -132,6 +134,7 @@ static void print_hint(struct cli_shell *shell, struct base_slice message)
         {"ORDER BY is only supported *", "add WHERE key = …, or sort with `ringlet sql`"},
         {"* by is currently only supported *", "`ringlet sql` sorts and groups by any column"},
     };
+
     char text[256];
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(message));
     for (size_t i = 0; i < BASE_COUNT(hints); i++)
@@ -143,6 +146,7 @@ static void print_hint(struct cli_shell *shell, struct base_slice message)
 static void report_server_error(struct cli_shell *shell, const struct cql_error *error)
 {
     char info[256];
+
     format_error_info(error, info);
     shell->has_syntax_error = error->code == CQL_ERROR_SYNTAX;
     if (shell->has_syntax_error)
@@ -157,6 +161,7 @@ static void report_server_error(struct cli_shell *shell, const struct cql_error 
         cli_shell_fail(shell, "%s: Error from server: code=%04x [%s] message=\"%.*s\"%s",
                        error_class_name(error->code), (unsigned)error->code,
                        cass_error_description(error->code), BASE_SLICE_ARG(error->message), info);
+
     if (shell->tty) /* The output of scripts is the same as in cqlsh. */
         print_hint(shell, error->message);
     if (cli_shell_is_page_too_large(error))
@@ -270,6 +275,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
 {
     size_t rows = 0;
     putc('\n', shell->out);
+
     for (bool first = true;; first = false) {
         if (first || reply->result.row_count)
             show_page(shell, arena, &reply->result, first || shell->tty, rows);
@@ -277,6 +283,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
         fflush(shell->out);
         if (!reply->result.has_more || cli_interrupted || !prompt_next_page(shell))
             break;
+
         char *state = malloc(reply->result.paging_state.len + 1); /* must survive the arena reset */
         if (!state)
             break;
@@ -288,6 +295,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
         if (!has_page)
             return;
     }
+
     if (!shell->tty)
         putc('\n', shell->out);
     fprintf(shell->out, "(%zu rows)\n", rows);
@@ -305,9 +313,11 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
     struct cass_reply reply;
     struct cql_query query = cli_shell_make_query(shell, statement);
     bool in_traces = shell->keyspace && strcmp(shell->keyspace, "system_traces") == 0;
+
     base_arena_init(&arena);
     bool tracing =
         shell->tracing && !in_traces && !memmem(statement.data, statement.len, "system_traces", 13);
+
     if (fetch_page(shell, &arena, &query, tracing, &reply)) {
         const struct cql_prefix prefix = reply.prefix;
         if (reply.result.kind == CQL_RESULT_SET_KEYSPACE) {
@@ -323,10 +333,12 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
             putc('\n', shell->out);
             show_page(shell, &arena, &reply.result, true, 0);
         }
+
         cli_shell_print_warnings(shell, &prefix);
         if (prefix.has_tracing_id && !shell->lost)
             cli_shell_show_trace(shell, prefix.tracing_id, true);
     }
+
     fflush(shell->out);
     base_arena_fini(&arena);
 }

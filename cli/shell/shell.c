@@ -67,6 +67,7 @@ char *cli_shell_prompt_password(const char *prompt)
 {
     struct termios before, silent;
     char line[512];
+
     FILE *terminal = fopen("/dev/tty", "r+e");
     if (!terminal)
         return NULL;
@@ -74,15 +75,19 @@ char *cli_shell_prompt_password(const char *prompt)
         fclose(terminal);
         return NULL;
     }
+
     silent = before;
     silent.c_lflag &= ~(tcflag_t)ECHO;
     tcsetattr(fileno(terminal), TCSAFLUSH, &silent);
+
     fputs(prompt, terminal);
     fflush(terminal);
     char *got = fgets(line, sizeof line, terminal);
+
     tcsetattr(fileno(terminal), TCSAFLUSH, &before);
     fputs("\n", terminal);
     fclose(terminal);
+
     if (got)
         got = cli_shell_strdup(base_slice(line, strcspn(line, "\r\n")));
     explicit_bzero(line, sizeof line);
@@ -196,6 +201,7 @@ static enum cli_edit read_next_line(struct cli_shell *shell, struct cli_shell_in
     char prompt[256], *text = NULL;
     size_t cap = 0;
     int rc;
+
     if (input->file) {
         ssize_t n = getline(&text, &cap, input->file);
         if (n < 0) {
@@ -221,11 +227,13 @@ static enum cli_edit read_next_line(struct cli_shell *shell, struct cli_shell_in
         if (step != CLI_EDIT_LINE)
             return step;
     }
+
     input->line++;
     rc = base_buf_put_slice(&input->pending, line);
     if (rc == BASE_OK && (line.len == 0 || line.data[line.len - 1] != '\n'))
         rc = base_buf_put_u8(&input->pending, '\n');
     free(text);
+
     if (rc != BASE_OK) {
         cli_shell_fail(shell, "the statement is too long");
         base_buf_reset(&input->pending);
@@ -263,6 +271,7 @@ static void run_pending_statements(struct cli_shell *shell, struct cli_shell_inp
 {
     struct base_slice rest = base_buf_view(&input->pending), statement;
     enum cli_statement_step step = CLI_STATEMENT_NONE;
+
     /* After a misplaced quote, the following statements may be the rest of a password. */
     bool add_to_history = shell->editor && !input->name;
     while (!shell->stop && !cli_interrupted &&
@@ -274,6 +283,7 @@ static void run_pending_statements(struct cli_shell *shell, struct cli_shell_inp
         if (shell->has_syntax_error && base_has_secret(statement))
             skip_rest_of_line(shell, &rest);
     }
+
     if (!shell->stop && !cli_interrupted && step == CLI_STATEMENT_INCOMPLETE &&
         (at_end || is_foreign_command(rest))) {
         if (at_end && (input->file || !input->name))
@@ -282,6 +292,7 @@ static void run_pending_statements(struct cli_shell *shell, struct cli_shell_inp
             execute_statement(shell, trim_statement(rest));
         rest.len = 0;
     }
+
     if (step == CLI_STATEMENT_NONE || shell->stop || cli_interrupted)
         rest.len = 0;
     if (rest.len)
@@ -294,10 +305,12 @@ void cli_shell_run(struct cli_shell *shell, struct cli_shell_input *input)
     struct cli_shell_input *outer = shell->input;
     shell->input = input;
     base_buf_init(&input->pending, 256 << 20);
+
     while (!shell->stop) {
         enum cli_edit step = read_next_line(shell, input);
         if (step != CLI_EDIT_INTERRUPT)
             run_pending_statements(shell, input, step == CLI_EDIT_END);
+
         bool was_interrupted = cli_interrupted || step == CLI_EDIT_INTERRUPT;
         if (was_interrupted && input->name) { /* Ctrl-C aborts a non-interactive input */
             shell->failed = true;
@@ -310,6 +323,7 @@ void cli_shell_run(struct cli_shell *shell, struct cli_shell_input *input)
         if (step == CLI_EDIT_END)
             break;
     }
+
     if (!input->name && !shell->stop)
         putchar('\n'); /* end the prompt line after Ctrl-D */
     base_buf_fini(&input->pending);
@@ -474,6 +488,7 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
         {"encoding", required_argument, NULL, 'E'},
         {NULL, 0, NULL, 0},
     };
+
     int option, rc = CLI_OK, position = 0;
     char **words = argv - 1; /* getopt skips the first element, the program name */
     opterr = 0;
@@ -481,6 +496,7 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
     while (rc == CLI_OK &&
            (option = getopt_long(argc + 1, words, "e:f:u:p:k:Ct", options, NULL)) != -1)
         rc = apply_option(shell, a, command, option, words);
+
     for (; rc == CLI_OK && optind < argc + 1; optind++, position++) {
         if (is_url(words[optind]))
             rc = refuse_url(command);
@@ -529,11 +545,13 @@ static int start_shell(struct cli_shell *shell, const struct cli_options *option
                 err, BASE_E_INVALID,
                 "cannot prompt for the password without a terminal; use --password-file");
     }
+
     cli_limit_time(options, "the statements to finish",
                    "a statement that has begun may still take effect");
     const int rc = cli_shell_connect(shell, err);
     if (rc != BASE_OK)
         return explain_connect_failure(&shell->config, rc, err);
+
     if (!shell->tty || a->execute || a->file)
         return BASE_OK;
     cli_shell_show_host(shell);
@@ -559,6 +577,7 @@ static int run_input(struct cli_shell *shell, const struct arguments *a, struct 
         input.name = "<stdin>";
         input.file = stdin;
     }
+
     cli_shell_run(shell, &input);
     if (input.file && input.file != stdin)
         fclose(input.file);
@@ -585,20 +604,24 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
                               .page_size = CLI_SHELL_PAGE_SIZE};
     struct arguments a = {0};
     struct base_err err = {0};
+
     const char *host = getenv("CQLSH_HOST"), *port = getenv("CQLSH_PORT");
     int rc = CLI_OK;
     if (host && *host && strcmp(options->host, "127.0.0.1") == 0)
         shell.config.host = host;
     if (port && *port)
         rc = set_port(command, port, &shell);
+
     if (rc == CLI_OK)
         rc = parse_arguments(&shell, &a, command, argc, argv);
     if (rc == CLI_OK && is_url(shell.config.host)) /* from --host or $CQLSH_HOST */
         rc = refuse_url(command);
+
     shell.tty = (isatty(STDIN_FILENO) && !a.execute && !a.file) || a.force_tty;
     if (rc == CLI_OK && options->timeout_s && shell.tty && !a.execute && !a.file)
         rc =
             cli_usage(command, "--timeout would end an interactive session; use --request-timeout");
+
     if (rc == CLI_OK) {
         cli_catch_signal(SIGINT, 0);
         shell.colours = a.colours || (!a.no_colours && shell.tty && isatty(STDOUT_FILENO));
@@ -607,6 +630,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
             failed = run_input(&shell, &a, &err);
         rc = failed != BASE_OK ? cli_fail(&err) : shell.failed && !shell.editor ? 2 : CLI_OK;
     }
+
     cli_editor_close(shell.editor);
     cass_close(&shell.cql);
     if (shell.capture && !cli_shell_end_capture(&shell) && rc == CLI_OK)

@@ -86,10 +86,12 @@ static int add_events(struct cli_shell *shell, struct base_arena *arena, struct 
 {
     struct base_reader rows;
     struct cql_value cells[5];
+
     BASE_TRY(cli_shell_select(shell, arena, 5, &rows, err,
                               "SELECT activity, event_id, source, source_elapsed, thread FROM "
                               "system_traces.events WHERE session_id = %s",
                               s->id));
+
     for (*count = 0; cql_next_row(&rows, cells, 5); ++*count) {
         char source[64], elapsed[16] = "--";
         struct base_buf activity;
@@ -97,6 +99,7 @@ static int add_events(struct cli_shell *shell, struct base_arena *arena, struct 
         format_inet(cells[2].bytes, source);
         if (cells[3].bytes.len == 4)
             snprintf(elapsed, sizeof elapsed, "%d", (int32_t)base_get_be32(cells[3].bytes.data));
+
         BASE_TRY(base_buf_printf(&activity, "%.*s [%.*s]", BASE_SLICE_ARG(cells[0].bytes),
                                  BASE_SLICE_ARG(cells[4].bytes)));
         add_row(table, base_buf_view(&activity), timeuuid_to_us(cells[1].bytes), source, elapsed,
@@ -113,15 +116,18 @@ static int show_trace(struct cli_shell *shell, struct base_arena *arena, const s
     struct cli_table table;
     char elapsed[16];
     size_t events = 0;
+
     cli_table_init(&table, BASE_COUNT(names), shell->colours);
     for (size_t i = 0; i < BASE_COUNT(names); i++)
         cli_table_add_name(&table, base_slice_str(names[i]), CLI_MAGENTA);
+
     add_row(&table, s->request, s->started_ms * 1000, s->coordinator, "0", s->client);
     int rc = add_events(shell, arena, &table, s, &events, err);
     snprintf(elapsed, sizeof elapsed, "%d", s->duration_us);
     if (s->complete)
         add_row(&table, BASE_SLICE_LIT("Request complete"), s->started_ms * 1000 + s->duration_us,
                 s->coordinator, elapsed, s->client);
+
     rc = rc == BASE_OK ? table.rc : rc;
     if (rc == BASE_OK && events == 0) {
         cli_shell_fail(shell, "No rows for session %s found.", s->id);
@@ -131,6 +137,7 @@ static int show_trace(struct cli_shell *shell, struct base_arena *arena, const s
         cli_table_print(&table, shell->out, true, shell->tty);
         putc('\n', shell->out);
     }
+
     cli_table_fini(&table);
     return rc == BASE_OK || base_err_text(err)[0] ? rc
                                                   : base_err_set(err, rc, "the trace is too large");
@@ -141,9 +148,11 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
     struct base_arena arena;
     struct base_err err = {0};
     struct session s = {0};
+
     base_uuid_print(id, s.id);
     base_arena_init(&arena);
     int rc = load_session(shell, &arena, &s, &err);
+
     for (int waited = 0, pause = 2;
          rc == BASE_OK && wait && !s.complete && waited < WAIT_MS_MAX && !cli_interrupted;
          pause = pause * 2 < WAIT_MS_MAX - waited ? pause * 2 : WAIT_MS_MAX - waited) {
@@ -152,6 +161,7 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
         base_arena_reset(&arena);
         rc = load_session(shell, &arena, &s, &err);
     }
+
     if (rc == BASE_OK && !s.found)
         cli_shell_fail(shell, "Session %s wasn't found.", s.id);
     else if (rc == BASE_OK && wait && !s.complete && !cli_interrupted)
@@ -159,9 +169,11 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
             shell->out,
             "Statement trace did not complete within %d seconds; trace data may be incomplete.\n",
             WAIT_MS_MAX / 1000);
+
     if (rc == BASE_OK && s.found)
         rc = show_trace(shell, &arena, &s, &err);
     if (rc != BASE_OK)
         cli_shell_fail(shell, "Unable to fetch query trace: %s", err.text);
+
     base_arena_fini(&arena);
 }

@@ -51,13 +51,16 @@ static int collect_column_names(struct result_printer *printer)
         base_arena_alloc(&printer->arena, (size_t)printer->column_count * sizeof *redacted);
     if (!printer->names || !redacted)
         return BASE_E_NOMEM;
+
     for (int i = 0; i < printer->column_count; i++) {
         const char *name = sqlite3_column_name(printer->statement, i);
         if (!name || !(redacted[i] = base_redact_statement(&printer->arena, base_slice_str(name))))
             return BASE_E_NOMEM;
+
         int duplicates = 0;
         for (int k = 0; k < i; k++)
             duplicates += strcmp(redacted[k], redacted[i]) == 0;
+
         base_buf_reset(&printer->text);
         BASE_TRY(duplicates ? base_buf_printf(&printer->text, "%s:%d", redacted[i], duplicates)
                             : base_buf_put_str(&printer->text, redacted[i]));
@@ -104,21 +107,25 @@ static int show_page(struct result_printer *printer, bool first, bool *row, stru
 {
     struct cli_table table;
     int rc = BASE_OK;
+
     cli_table_init(&table, (size_t)printer->column_count, printer->sql->colours);
     for (int i = 0; i < printer->column_count; i++)
         cli_table_add_name(&table, printer->names[i], CLI_MAGENTA);
+
     for (int n = 0; n < PAGE_ROWS && *row && table.rc == BASE_OK; n++) {
         for (int i = 0; i < printer->column_count; i++)
             add_cell(printer, &table, i);
         if (table.rc == BASE_OK)
             rc = step_statement(printer, row, err); /* a failure clears *row */
     }
+
     if (table.rc != BASE_OK)
         rc = base_err_set(err, table.rc, "format row: %s", base_err_describe(table.rc));
     if (rc == BASE_OK) {
         cli_sql_progress_pause();
         cli_table_print(&table, stdout, first, false);
     }
+
     cli_table_fini(&table);
     return rc;
 }
@@ -150,8 +157,10 @@ static int put_row(struct result_printer *printer, struct base_buf *line)
     struct base_json_writer w;
     struct base_slice text;
     int rc = BASE_OK;
+
     base_json_writer_init(&w, line);
     base_json_open_object(&w, NULL);
+
     for (int i = 0; i < printer->column_count && rc == BASE_OK; i++) {
         base_json_key_slice(&w, printer->names[i]);
         switch (sqlite3_column_type(printer->statement, i)) {
@@ -169,6 +178,7 @@ static int put_row(struct result_printer *printer, struct base_buf *line)
             base_json_string(&w, NULL, text);
         }
     }
+
     base_json_close_object(&w);
     return rc == BASE_OK ? base_json_finish(&w) : rc;
 }
@@ -230,9 +240,11 @@ static int show_json(struct result_printer *printer, struct base_err *err)
 {
     struct base_buf line;
     base_buf_init(&line, CELL_SIZE_MAX);
+
     const char *text = sqlite3_sql(printer->statement);
     text = base_redact_statement(&printer->arena, base_slice_str(text + strspn(text, " \t\r\n")));
     int rc = text ? base_json_put_string(&line, base_slice_str(text)) : BASE_E_NOMEM;
+
     if (rc == BASE_OK) {
         fputs("{\"statement\":", stdout);
         flush_line(&line);
@@ -241,6 +253,7 @@ static int show_json(struct result_printer *printer, struct base_err *err)
     } else {
         rc = base_err_set(err, rc, "%s", base_err_describe(rc));
     }
+
     if (rc == BASE_OK) {
         puts("}");
         printer->sql->is_json_line_open = false;
@@ -319,8 +332,10 @@ int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement, struct b
     struct result_printer printer = {
         .sql = sql, .statement = statement, .column_count = sqlite3_column_count(statement)};
     bool row;
+
     base_arena_init(&printer.arena);
     base_buf_init(&printer.text, CELL_SIZE_MAX);
+
     int rc = printer.column_count ? collect_column_names(&printer) : BASE_OK;
     if (rc != BASE_OK)
         base_err_set(err, rc, "%s", base_err_describe(rc));
@@ -330,6 +345,7 @@ int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement, struct b
         rc = step_statement(&printer, &row, err);
     else
         rc = sql->csv ? show_csv(&printer, err) : show_table(&printer, err);
+
     base_buf_fini(&printer.text);
     base_arena_fini(&printer.arena);
     return rc;

@@ -26,8 +26,10 @@ static void *run_progress_thread(void *arg)
 {
     struct timespec next;
     (void)arg;
+
     clock_gettime(CLOCK_REALTIME, &next);
     pthread_mutex_lock(&progress.lock);
+
     for (unsigned seconds = 0; progress.sql; seconds++) {
         if (seconds > 1) {
             fprintf(stderr, "\r%u s, %llu rows", seconds,
@@ -38,6 +40,7 @@ static void *run_progress_thread(void *arg)
         while (progress.sql && pthread_cond_timedwait(&progress.ended, &progress.lock, &next) == 0)
             ;
     }
+
     erase_progress_line();
     pthread_mutex_unlock(&progress.lock);
     return NULL;

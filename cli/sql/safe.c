@@ -133,6 +133,7 @@ static int replace_file_systems(void)
     sqlite3_vfs *memory = sqlite3_vfs_find("memdb"), *vfs = sqlite3_vfs_find(NULL);
     if (!vfs)
         return SQLITE_ERROR;
+
     no_files = *vfs;
     no_files.zName = "no-files";
     no_files.xOpen = refuse_open;
@@ -140,6 +141,7 @@ static int replace_file_systems(void)
     no_files.xAccess = refuse_access;
     no_files.xFullPathname = copy_path;
     no_files.xDlOpen = refuse_dlopen;
+
     while ((vfs = sqlite3_vfs_find(NULL)))
         BASE_TRY(sqlite3_vfs_unregister(vfs));
     BASE_TRY(sqlite3_vfs_register(&no_files, 1));
@@ -177,12 +179,14 @@ static int list_forbidden_functions(sqlite3 *db, struct base_arena *arena, struc
                                 "pragma_function_list WHERE name NOT GLOB 'ringlet_*'";
     sqlite3_stmt *rows = NULL;
     BASE_TRY(sqlite3_prepare_v2(db, query, -1, &rows, NULL));
+
     int rc = SQLITE_OK;
     while ((rc = sqlite3_step(rows)) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(rows, 0);
         const char *encoding = (const char *)sqlite3_column_text(rows, 2);
         if (name && is_listed(allowed_functions, name))
             continue;
+
         struct function *function = base_arena_alloc(arena, sizeof *function);
         name = name ? base_arena_strdup(arena, base_slice_str(name)) : NULL;
         if (!function || !name || !encoding) {
@@ -200,6 +204,7 @@ static int list_forbidden_functions(sqlite3 *db, struct base_arena *arena, struc
         };
         *list = function;
     }
+
     sqlite3_finalize(rows);
     return rc == SQLITE_DONE ? SQLITE_OK : rc;
 }

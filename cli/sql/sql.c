@@ -78,6 +78,7 @@ static int import_referenced_keyspaces(struct cli_sql *sql, const char *text, st
     struct base_buf names;
     const char *const values[] = {text, sql->keyspace ? NULL : NODE_DEFAULT_KEYSPACE};
     base_buf_init(&names, 1 << 20);
+
     int rc = sql->keyspace ? import_keyspace(sql, sql->keyspace, err) : BASE_OK;
     if (rc == BASE_OK)
         rc = run_internal_query(
@@ -86,10 +87,12 @@ static int import_referenced_keyspaces(struct cli_sql *sql, const char *text, st
             "lower(keyspace) || '.') OR instr(?1, keyspace || '\".') OR keyspace = ?2 "
             "ORDER BY keyspace = ?2 DESC",
             values, 2, &names, err);
+
     char store[PATH_MAX];
     if (rc != BASE_OK && sql->database_file &&
         !find_store(sqlite3_db_filename(sql->db, "main"), store))
         rc = BASE_OK; /* a file without a data directory has no keyspaces */
+
     for (size_t at = 0; at < names.len && rc == BASE_OK;
          at += strlen((const char *)names.data + at) + 1)
         rc = import_keyspace(sql, (const char *)names.data + at, err);
@@ -146,6 +149,7 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
     size_t cap = 0;
     ssize_t n;
     int rc = BASE_OK;
+
     base_buf_init(&pending, 1 << 30);
     while (rc == BASE_OK && (n = getline(&line, &cap, file)) > 0) {
         rc = base_buf_put(&pending, line, (size_t)n + 1);
@@ -158,10 +162,12 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
             pending.len--; /* the next line overwrites the terminating NUL */
         }
     }
+
     if (rc == BASE_OK && ferror(file))
         rc = base_err_set(err, BASE_E_IO, "%s: %s", name, strerror(errno));
     if (rc == BASE_OK && pending.len)
         rc = run_statements(sql, (const char *)pending.data, err);
+
     base_buf_fini(&pending);
     free(line);
     return rc;
@@ -180,11 +186,13 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
                              (node_location_parse_with_keyspace(base_slice_str(target), &location,
                                                                 keyspace, NULL) == BASE_OK &&
                               location.protocol == NODE_PROTOCOL_INTERNODE);
+
     const char *const given[][2] = {
         {"secret_file", uses_secret ? cli_get_client_secret_file(options) : NULL},
         {"cacert", options->cacert},
         {"cert", options->cert},
         {"key", options->key}};
+
     char text[160] = "SELECT ringlet_connect(?";
     const char *values[1 + BASE_COUNT(given)] = {target};
     int count = 1;
@@ -194,6 +202,7 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
             values[count++] = given[i][1];
         }
     }
+
     return run_internal_query(sql, strcat(text, ")"), values, count, NULL, err);
 }
 
@@ -218,10 +227,12 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
         return base_err_set(err, BASE_E_INVALID,
                             "--username applies only to the node at --host; omit the directory or "
                             "URL, or use cassandra://ROLE@HOST with --secret-file");
+
     if (sql->database_file) /* its definitions say where the tables are */
         return BASE_OK;
     if (target && !strstr(target, "://"))
         return open_directory(sql, target, err);
+
     struct base_buf url;
     base_buf_init(&url, 4096);
     int rc = target ? base_buf_put_str(&url, target) : cli_put_client_url(options, &url);
@@ -231,6 +242,7 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
         rc = base_err_explain(err, rc, "build the node's URL");
     else
         rc = connect_to_url(sql, options, (const char *)url.data, err);
+
     base_buf_fini(&url);
     return rc;
 }
@@ -252,14 +264,17 @@ static int open_db(struct cli_sql *sql, struct base_err *err)
     if (rc == SQLITE_OK)
         rc = sqlite3_open(sql->database_file ? sql->database_file : ":memory:", &sql->db);
     sqlite3_reset_auto_extension(); /* the extension opens private connections */
+
     if (rc == SQLITE_OK)
         rc = sqlite3_busy_timeout(sql->db, BUSY_TIMEOUT_MS);
     if (rc == SQLITE_OK && sql->database_file) /* fails if the file is not a database */
         rc = sqlite3_exec(sql->db, "PRAGMA schema_version", NULL, NULL, NULL);
+
     if (rc != SQLITE_OK)
         return base_err_set(err, BASE_E_INVALID, "%s: %s",
                             sql->database_file ? sql->database_file : "SQLite",
                             sql->db ? sqlite3_errmsg(sql->db) : sqlite3_errstr(rc));
+
     interrupted_db = sql->db;
     sigaction(SIGINT,
               &(struct sigaction){.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, NULL);
@@ -281,6 +296,7 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         {"keyspace", required_argument, NULL, 'k'}, {"consistency", required_argument, NULL, 'c'},
         {"rows", required_argument, NULL, 'r'},     {"csv", no_argument, NULL, 'v'},
         {"safe", no_argument, NULL, 's'},           {NULL, 0, NULL, 0}};
+
     char **words = argv - 1, *end; /* getopt skips the first element, the program name */
     int option;
     optind = 0;
@@ -302,15 +318,18 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         else if ((sql->rows_max = strtoull(optarg, &end, 10)) == 0 || *end || *optarg == '-')
             return cli_usage(command, "--rows must be a positive integer, not \"%s\"", optarg);
     }
+
     if (optind < argc + 1)
         a->target = words[optind++];
     if (optind < argc + 1)
         return cli_usage(command,
                          "unexpected argument \"%s\"; to run a statement, put -e before it",
                          words[optind]);
+
     struct stat st;
     if (a->target && stat(a->target, &st) == 0 && S_ISREG(st.st_mode))
         sql->database_file = a->target;
+
     if (sql->safe && sql->database_file)
         return cli_usage(command, "--safe opens no files; specify the data directory, %s-ringlet",
                          a->target);
@@ -318,6 +337,7 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         return cli_usage(command, "--csv and --json cannot be used together");
     if (a->execute && a->file)
         return cli_usage(command, "-e and -f cannot be used together");
+
     if (!a->execute && !a->file && isatty(STDIN_FILENO)) {
         char path[4096];
         return cli_usage(command,
@@ -359,12 +379,15 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
                           .colours = isatty(STDOUT_FILENO) && !options->json};
     struct arguments a = {0};
     struct base_err err = {0};
+
     BASE_TRY(parse_arguments(&sql, &a, command, argc, argv));
     int rc = open_db(&sql, &err);
+
     cli_wait_begin(options, "the cluster or data directory to open", "no statement was run");
     if (rc == BASE_OK)
         rc = open_location(&sql, options, a.target, &err);
     cli_wait_end();
+
     cli_limit_time(options, "the statements to finish",
                    "a statement that has begun may still take effect");
     if (rc == BASE_OK && sql.safe)
@@ -374,12 +397,14 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
                                 &err);
     if (rc == BASE_OK && sql.keyspace)
         rc = import_keyspace(&sql, sql.keyspace, &err);
+
     if (rc == BASE_OK)
         rc = run_input(&sql, &a, &err);
     if (rc == BASE_OK && !sqlite3_get_autocommit(sql.db)) /* sqlite3_close rolls it back */
         rc = base_err_set(
             &err, BASE_E_INVALID,
             "the statements left a transaction open, so it was rolled back; end it with COMMIT");
+
     if (rc != BASE_OK && sql.json)
         cli_sql_print_error(&sql, &err);
     sqlite3_close(sql.db);

@@ -81,6 +81,7 @@ int cli_stress_connect(struct cli_stress_worker *w, struct base_err *err)
         struct base_err why = {0};
         if (w->targets[c->node].reconnect_at_ns) /* an earlier connection to this node failed */
             continue;
+
         int rc = open_connection(w, c, &why);
         if (rc == BASE_OK) {
             rc = adopt_connection(w, c);
@@ -95,6 +96,7 @@ int cli_stress_connect(struct cli_stress_worker *w, struct base_err *err)
             return base_err_set(err, rc, "%s", why.text);
         }
     }
+
     return w->open ? BASE_OK : base_err_set(err, last.code, "%s", last.text);
 }
 
@@ -203,6 +205,7 @@ int cli_stress_maintain_connections(struct cli_stress_worker *w)
     close_timed_out(w, now_ns);
     if (w->open == w->connection_count)
         return BASE_OK;
+
     bool any_lost = false;
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
@@ -212,6 +215,7 @@ int cli_stress_maintain_connections(struct cli_stress_worker *w)
             BASE_TRY(adopt_connection(w, c));
         any_lost = any_lost || state == CLI_STRESS_LOST;
     }
+
     if (w->open == 0 && !w->run->options->ignore_errors &&
         now_ns - w->disconnected_ns > (uint64_t)OUTAGE_S_MAX * CLI_STRESS_SECOND_NS)
         return base_err_set(&w->err, BASE_E_TIMEOUT, "no node has responded for %d s",

@@ -78,6 +78,7 @@ bool cli_histogram_write(const struct cli_histogram *h, FILE *out)
 {
     uint64_t seen = 0;
     fputs("       Value     Percentile TotalCount 1/(1-Percentile)\n\n", out);
+
     for (size_t i = 0; i < CLI_HISTOGRAM_BUCKETS; i++) {
         if (h->buckets[i] == 0)
             continue;
@@ -91,6 +92,7 @@ bool cli_histogram_write(const struct cli_histogram *h, FILE *out)
             fprintf(out, "%12.6f %14.12f %10llu\n", (double)bound / 1e6, 1.0,
                     (unsigned long long)seen);
     }
+
     fprintf(out, "#[Mean    = %12.6f, Max = %12.6f, Total count = %llu]\n",
             cli_histogram_mean(h) / 1e6, (double)h->max / 1e6, (unsigned long long)h->count);
     return !ferror(out);

@@ -211,20 +211,24 @@ static bool set_weights(struct cli_stress_options *o, const char *v)
     size_t len = strlen(v);
     if (len == 0 || v[len - 1] != ')')
         return false;
+
     for (const char *at = v; at < v + len - 1;) {
         size_t item = strcspn(at, ",)");
         const char *equals = memchr(at, '=', item);
         char text[16];
         uint64_t weight;
         struct cli_stress_weight *w = &o->weights[o->weight_count];
+
         if (!equals || equals == at || o->weight_count == CLI_STRESS_STATEMENTS_MAX ||
             (size_t)(at + item - equals) > sizeof text)
             return false;
+
         memcpy(text, equals + 1, (size_t)(at + item - equals - 1));
         text[at + item - equals - 1] = 0;
         w->name = copy_text(o, at, (size_t)(equals - at));
         if (!parse_integer(text, 0, 1000000, &weight))
             return false;
+
         w->weight = (unsigned)weight;
         o->weight_count++;
         at += item + 1;
@@ -309,6 +313,7 @@ static bool apply_setting(struct cli_stress_options *o, const struct setting *s,
 {
     void *field = (char *)o + s->at;
     uint64_t number;
+
     switch (s->kind) {
     case FLAG:
         *(bool *)field = true;
@@ -353,17 +358,20 @@ static int parse_argument(struct cli_stress_options *o, const struct cli_command
         return set_pids(o, word) ? CLI_OK
                                  : cli_usage(command, "-pid requires PROCESS,…, not \"%s\"", word);
     }
+
     if (strcmp(*group, "-node") == 0 && !equals && !o->nodes_given &&
         !find_setting(*group, word, strlen(word), true))
         return set_nodes(o, word)
                    ? CLI_OK
                    : cli_usage(command, "-node requires ADDRESS,…, not \"%s\"", word);
+
     if (paren && (strncmp(word, "ratio(", 6) == 0 || strncmp(word, "ops(", 4) == 0))
         return set_weights(o, paren + 1)
                    ? CLI_OK
                    : cli_usage(command, "ratio(…) requires NAME=WEIGHT,…, not \"%s\"", paren + 1);
     if (equals && strncmp(word, "query:", 6) == 0)
         return add_query(o, command, word + 6, (size_t)(equals - word - 6), equals + 1);
+
     size_t len = equals ? (size_t)(equals - word) : strlen(word);
     const struct setting *s = find_setting(*group, word, len, !equals);
     if (!s) /* top-level settings such as n= and cl= may also follow a group */
@@ -371,6 +379,7 @@ static int parse_argument(struct cli_stress_options *o, const struct cli_command
     if (!s)
         return cli_usage(command, "%s%sunknown option \"%.*s\"", *group, **group ? ": " : "",
                          (int)len, word);
+
     const char *value = equals ? equals + 1 : "";
     if (!apply_setting(o, s, value))
         return cli_usage(command, "%s= requires %s, not \"%s\"", s->name, s->expected, value);
@@ -393,6 +402,7 @@ static bool is_group(const char *word)
 static int finalize_options(struct cli_stress_options *o, const struct cli_command *command)
 {
     bool is_user = strcmp(o->command, "user") == 0;
+
     if (is_user && !o->table)
         return cli_usage(command, "user requires table=KEYSPACE.TABLE");
     if (!is_user && (o->query_count || o->schema_file || o->rows != 1))
@@ -403,17 +413,20 @@ static int finalize_options(struct cli_stress_options *o, const struct cli_comma
                          "stress %s has only one operation; to weight operations, use stress mixed "
                          "or stress user",
                          o->command);
+
     if (!o->table)
         o->table = "standard1";
     if (!o->count && !(o->duration_s > 0))
         o->count = 1000000;
     if (!o->last)
         o->last = o->count ? (o->count > o->rows ? o->count / o->rows : 1) : 1000000;
+
     if (o->connections > o->threads)
         o->connections = o->threads;
     if (o->loops > o->connections)
         o->loops = o->connections;
     _Static_assert(CLI_STRESS_IN_FLIGHT_MAX <= INT16_MAX, "each request needs a stream id");
+
     if (o->no_warmup)
         o->warmup = 0;
     else if (!o->warmup && o->count)
@@ -447,16 +460,19 @@ int cli_stress_parse(struct cli_stress_options *o, const struct cli_options *glo
         .json = global->json,
         .ssl = global->ssl,
         .tls = {.certificate = global->cert, .key = global->key, .ca = global->cacert}};
+
     base_arena_init(&o->arena);
     for (size_t i = 0; argc > 0 && i < BASE_COUNT(commands); i++)
         if (strcmp(argv[0], commands[i]) == 0)
             o->command = commands[i];
     if (!o->command)
         return cli_usage(command, "expected a subcommand: write, read, mixed or user");
+
     o->check = strcmp(o->command, "user") != 0;
     o->population = strcmp(o->command, "write") == 0 || strcmp(o->command, "user") == 0
                         ? CLI_STRESS_SEQUENCE
                         : CLI_STRESS_GAUSSIAN;
+
     const char *group = "";
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--json") == 0) {

@@ -37,6 +37,7 @@ static int make_default_table(struct cli_stress_workload *w, struct cass_connect
     const struct cli_stress_options *o = w->options;
     struct base_buf text;
     base_buf_init_in_arena(&text, &w->arena, 1 << 20);
+
     base_buf_addf(&text, "CREATE KEYSPACE IF NOT EXISTS \"%s\" WITH replication = ", o->keyspace);
     if (o->replication)
         base_buf_addf(&text, "{%s}", o->replication);
@@ -44,6 +45,7 @@ static int make_default_table(struct cli_stress_workload *w, struct cass_connect
         base_buf_addf(&text, "{'class': 'SimpleStrategy', 'replication_factor': '%u'}",
                       o->replication_factor);
     BASE_TRY(execute_cql(w, cql, take_statement(w, &text), err));
+
     base_buf_addf(&text, "CREATE TABLE IF NOT EXISTS \"%s\".\"%s\" (key blob PRIMARY KEY",
                   o->keyspace, o->table);
     for (unsigned i = 0; i < o->columns; i++)
@@ -106,6 +108,7 @@ static int load_columns(const struct cli_stress_options *o, struct cass_connecti
     char text[512];
     struct cass_reply reply;
     struct cql_value cells[2];
+
     snprintf(text, sizeof text,
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%s' AND "
              "table_name = '%s'",
@@ -114,6 +117,7 @@ static int load_columns(const struct cli_stress_options *o, struct cass_connecti
     if (reply.result.row_count == 0 || reply.result.column_count != 2)
         return base_err_set(err, BASE_E_NOTFOUND, "table %s.%s does not exist", o->keyspace,
                             o->table);
+
     struct base_reader rows = base_reader(reply.result.rows);
     while (cql_next_row(&rows, cells, 2)) {
         if (columns->count == COLUMNS_MAX)
@@ -137,6 +141,7 @@ static int build_default_statements(struct cli_stress_workload *w, const struct 
     const struct cli_stress_options *o = w->options;
     struct base_buf text;
     base_buf_init_in_arena(&text, &w->arena, 1 << 20);
+
     base_buf_addf(&text, "INSERT INTO \"%s\".\"%s\" (", o->keyspace, o->table);
     for (size_t i = 0; i < columns->count; i++)
         base_buf_addf(&text, "%s\"%.*s\"", i ? ", " : "", BASE_SLICE_ARG(columns->items[i].name));
@@ -144,6 +149,7 @@ static int build_default_statements(struct cli_stress_workload *w, const struct 
         base_buf_addf(&text, "%s?", i ? ", " : ") VALUES (");
     base_buf_add_u8(&text, ')');
     *insert = take_statement(w, &text);
+
     base_buf_addf(&text, "SELECT * FROM \"%s\".\"%s\" WHERE", o->keyspace, o->table);
     for (size_t i = 0, key_count = 0; i < columns->count; i++)
         if (columns->items[i].role == CLI_STRESS_PARTITION_KEY)
@@ -280,6 +286,7 @@ int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct cass
     struct base_arena arena;
     struct cass_reply reply;
     int rc = BASE_OK;
+
     base_arena_init(&arena);
     for (size_t i = 0; rc == BASE_OK && i < w->statement_count; i++) {
         const struct cli_stress_statement *s = &w->statements[i];
@@ -292,6 +299,7 @@ int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct cass
                               "%s: the nodes returned different ids for the prepared statement",
                               s->name);
     }
+
     base_arena_fini(&arena);
     return rc;
 }
@@ -302,6 +310,7 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
     const struct cli_stress_options *o = w->options;
     const char *insert, *select;
     BASE_TRY(build_default_statements(w, columns, &insert, &select, err));
+
     if (strcmp(o->command, "write") == 0) {
         add_statement(w, "WRITE", insert, 1);
     } else if (strcmp(o->command, "read") == 0) {
@@ -316,6 +325,7 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
             add_statement(w, o->queries[i].name, o->queries[i].text,
                           weight_of(o, o->queries[i].name, 1));
     }
+
     return check_weights(w, err);
 }
 
@@ -326,6 +336,7 @@ int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_str
     bool is_user = strcmp(o->command, "user") == 0;
     *w = (struct cli_stress_workload){.options = o};
     base_arena_init(&w->arena);
+
     if (!is_user && strcmp(o->command, "read") != 0)
         BASE_TRY(make_default_table(w, cql, err));
     else if (o->schema_file)
@@ -335,8 +346,10 @@ int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_str
         snprintf(text, sizeof text, "TRUNCATE \"%s\".\"%s\"", o->keyspace, o->table);
         BASE_TRY(execute_cql(w, cql, text, err));
     }
+
     BASE_TRY(load_columns(o, cql, &w->arena, &columns, err));
     BASE_TRY(add_statements(w, &columns, err));
+
     for (size_t i = 0; i < w->statement_count; i++)
         BASE_TRY(prepare_statement(w, &w->statements[i], &columns, cql, err));
     return BASE_OK;

@@ -91,6 +91,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
     const struct cli_stress_options *o = run->options;
     struct cli_stress_counts *interval = calloc(1, sizeof *interval);
     int rc = interval ? BASE_OK : base_err_set(err, BASE_E_NOMEM, "counts");
+
     double cpu_s = cpu_seconds(o);
     run->start_ns = cli_now_ns();
     run->end_ns =
@@ -100,6 +101,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
     atomic_store(&run->next, 0);
     atomic_store(&run->stop, false);
     atomic_store(&run->running, o->loops);
+
     uint64_t shown_ns = run->start_ns, ended_ns = run->start_ns;
     unsigned started = 0;
     while (rc == BASE_OK && started < o->loops) {
@@ -108,6 +110,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
     }
     if (started < o->loops)
         atomic_store(&run->stop, true);
+
     while (rc == BASE_OK && atomic_load(&run->running) > 0) {
         usleep(10000);
         ended_ns = cli_now_ns();
@@ -115,6 +118,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
             atomic_store(&run->stop, true);
         if ((double)(ended_ns - shown_ns) < o->interval_s * 1e9)
             continue;
+
         memset(interval, 0, sizeof *interval);
         for (unsigned i = 0; i < o->loops; i++)
             cli_stress_worker_collect_counts(workers[i], interval);
@@ -123,11 +127,13 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
                            (double)(ended_ns - shown_ns) / 1e9);
         shown_ns = ended_ns;
     }
+
     for (unsigned i = 0; i < started; i++) {
         const int worker_rc = cli_stress_worker_join(workers[i], rc == BASE_OK ? err : NULL);
         rc = rc == BASE_OK ? worker_rc : rc;
         cli_stress_worker_collect_counts(workers[i], &result->total);
     }
+
     result->seconds = (double)(cli_now_ns() - run->start_ns) / 1e9;
     result->server_cpu_s = cpu_seconds(o) - cpu_s;
     free(interval);
@@ -173,12 +179,14 @@ static void show_results(const struct cli_stress_workload *w,
 {
     const struct cli_stress_options *o = w->options;
     uint64_t sum = operations(&r->total);
+
     printf("Results:\n");
     show_operations(w, r);
     show_latencies("Latency", &r->total.response);
     /* Service time excludes the delay before sending, as an uncorrected client would measure it. */
     if (o->fixed)
         show_latencies("Service", &r->total.service);
+
     printf("Total operations          : %10llu\n", (unsigned long long)sum);
     printf("Total errors              : %10llu\n", (unsigned long long)r->total.errors);
     if (o->check) {
@@ -186,6 +194,7 @@ static void show_results(const struct cli_stress_workload *w,
         printf("Rows wrong                : %10llu\n", (unsigned long long)r->total.wrong);
     }
     printf("Total operation time      : %10.2f s\n", r->seconds);
+
     show_nodes(cluster, r);
     if (o->pid_count) {
         printf("Server CPU                : %10.2f s\n", r->server_cpu_s);
@@ -238,9 +247,11 @@ static int show_json(const struct cli_stress_workload *work,
     struct base_buf out;
     struct base_json_writer w;
     uint64_t sum = operations(&r->total);
+
     base_buf_init(&out, 1 << 20);
     base_json_writer_init(&w, &out);
     base_json_open_object(&w, NULL);
+
     base_json_str(&w, "command", work->options->command);
     base_json_u64(&w, "protocol_version", r->version);
     base_json_u64(&w, "operations", sum);
@@ -248,17 +259,20 @@ static int show_json(const struct cli_stress_workload *work,
     for (size_t i = 0; i < work->statement_count; i++)
         base_json_u64(&w, work->statements[i].name, r->total.operations[i]);
     base_json_close_object(&w);
+
     put_double(&w, "seconds", r->seconds);
     put_double(&w, "operations_per_second", (double)sum / r->seconds);
     put_latencies(&w, "latency_ms", &r->total.response);
     if (work->options->fixed)
         put_latencies(&w, "service_ms", &r->total.service);
+
     base_json_u64(&w, "rows", r->total.rows);
     base_json_u64(&w, "errors", r->total.errors);
     base_json_u64(&w, "missing", r->total.missing);
     base_json_u64(&w, "wrong", r->total.wrong);
     base_json_u64(&w, "routed", r->total.routed);
     put_nodes(&w, cluster);
+
     if (work->options->pid_count) {
         put_double(&w, "server_cpu_seconds", r->server_cpu_s);
         put_double(&w, "server_cpu_us_per_operation",
@@ -266,6 +280,7 @@ static int show_json(const struct cli_stress_workload *work,
         put_double(&w, "operations_per_cpu_second",
                    r->server_cpu_s > 0 ? (double)sum / r->server_cpu_s : 0);
     }
+
     base_json_close_object(&w);
     int rc = base_json_finish(&w);
     if (rc == BASE_OK)
@@ -368,11 +383,13 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
         base_arena_fini(&o.arena);
         return rc;
     }
+
     struct result *result = calloc(1, sizeof *result);
     BASE_ASSERT(result);
     /* A second Ctrl-C terminates the process. */
     cli_catch_signal(SIGINT, (int)SA_RESETHAND);
     cli_catch_signal(SIGTERM, (int)SA_RESETHAND);
+
     rc = run_stress(options, &o, result, &err);
     if (rc != BASE_OK)
         rc = cli_fail(&err);
@@ -386,6 +403,7 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
                     (unsigned long long)result->total.wrong);
         rc = o.ignore_errors && !result->total.wrong ? CLI_OK : CLI_FAILED;
     }
+
     free(result);
     base_arena_fini(&o.arena);
     return rc;

@@ -67,11 +67,13 @@ static int identify_member(const struct cli_stress_options *o, const struct cass
     struct base_arena arena;
     struct base_err err = {0};
     int member = -1;
+
     int rc = cli_stress_open(o, host, o->port, NULL, &cql, &err);
     if (rc != BASE_OK) {
         fprintf(stderr, "ringlet: %s\n", err.text);
         return -1;
     }
+
     base_arena_init(&arena);
     rc = cass_simple_query(&cql, &arena, "SELECT host_id FROM system.local WHERE key = 'local'",
                            &reply, &err);
@@ -79,6 +81,7 @@ static int identify_member(const struct cli_stress_options *o, const struct cass
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     if (rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &id, 1))
         member = find_member_by_host_id(ring, id.bytes);
+
     base_arena_fini(&arena);
     cass_close(&cql);
     return member;
@@ -112,6 +115,7 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
     const char **listed = base_arena_zalloc(&cluster->arena, ring->node_count * sizeof *listed);
     if (!listed)
         return BASE_E_NOMEM;
+
     listed[0] = contact->config.host;
     for (size_t i = 0; i < o->node_count; i++) {
         const char *host = o->nodes[i];
@@ -124,6 +128,7 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
             fprintf(stderr, "ringlet: ignoring %s:%u: not a member of the cluster of %s\n", host,
                     o->port, contact->config.host);
     }
+
     struct base_slice dc = o->datacenter ? base_slice_str(o->datacenter) : ring->nodes[0].dc;
     for (size_t i = 0; i < ring->node_count; i++) {
         const struct cass_ring_node *m = &ring->nodes[i];
@@ -152,6 +157,7 @@ static int make_routes(struct cli_stress_cluster *cluster,
         base_arena_alloc(&cluster->arena, (ring->token_count * len + 1) * sizeof *cluster->routes);
     if (!members || !cluster->routes)
         return BASE_E_NOMEM;
+
     bool any = false;
     for (size_t t = 0; t < ring->token_count; t++) {
         size_t n =
@@ -165,6 +171,7 @@ static int make_routes(struct cli_stress_cluster *cluster,
         while (kept < len)
             route[kept++] = CLI_STRESS_NO_NODE;
     }
+
     cluster->route_len = any ? len : 0;
     return BASE_OK;
 }
@@ -182,6 +189,7 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
     struct cass_replication replication;
     memset(cluster, 0, sizeof *cluster);
     base_arena_init(&cluster->arena);
+
     int rc = cass_ring_load(&cluster->ring, &cluster->arena, contact, err);
     bool has_ring = rc == BASE_OK;
     if (rc == BASE_E_INVALID) { /* the system tables are missing or have an unexpected format */
@@ -192,17 +200,20 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
         BASE_TRY(rc);
         BASE_TRY(cass_replication_load(&replication, &cluster->arena, contact, o->keyspace, err));
     }
+
     size_t capacity = cluster->ring.node_count + o->node_count;
     uint16_t *index = base_arena_alloc(&cluster->arena, capacity * sizeof *index);
     cluster->nodes = base_arena_zalloc(&cluster->arena, capacity * sizeof *cluster->nodes);
     if (!index || !cluster->nodes)
         return base_err_no_memory(err, "cannot build the node list");
+
     rc = has_ring ? choose_nodes(cluster, o, contact, index) : BASE_OK;
     if (rc == BASE_OK && has_ring)
         rc = make_routes(cluster, &replication, index);
     /* Without a ring, exactly the nodes of -node are used, without token-aware routing. */
     for (size_t i = 0; rc == BASE_OK && !has_ring && i < o->node_count; i++)
         rc = add_node(cluster, o->nodes[i], o->port);
+
     if (rc != BASE_OK)
         return base_err_set(err, rc, "cannot build the node list");
     if (cluster->node_count == 0)

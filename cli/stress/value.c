@@ -63,6 +63,7 @@ static int put_element(const struct model_type *type, uint64_t seed, size_t size
     size_t prefix_len = prefix == PREFIX_INT ? 4 : prefix == PREFIX_VINT ? 2 : 0, at = out->len;
     BASE_TRY(base_buf_put(out, "\0\0\0", prefix_len));
     BASE_TRY(cli_stress_generate_value(type, seed, size, out));
+
     size_t len = out->len - at - prefix_len;
     if (prefix == PREFIX_NONE)
         return BASE_OK;

@@ -69,6 +69,7 @@ static uint64_t choose_partition(const struct cli_stress_options *o, uint64_t nu
 {
     uint64_t span = o->last - o->first + 1, seed = cli_stress_mix(number ^ o->seed);
     double sum = 0;
+
     switch (o->population) {
     case CLI_STRESS_SEQUENCE:
         return o->first + number % span;
@@ -229,18 +230,22 @@ static int send_operation(struct cli_stress_worker *w, struct cli_stress_connect
         .row = rows == 1                              ? 0
                : o->population == CLI_STRESS_SEQUENCE ? number % rows
                                                       : cli_stress_mix(~number) % rows};
+
     const struct cli_stress_statement *s = &w->run->workload->statements[slot.statement];
     int rc = make_values(w, s, &slot, values);
+
     const uint16_t *route = rc == BASE_OK ? find_replicas(w, s, values) : NULL;
     struct cli_stress_connection *c = route ? pick_replica_connection(w, route) : NULL;
     slot.routed = c != NULL;
     c = c ? c : fallback;
+
     BASE_ASSERT(c->free >= 0 && cli_stress_is_open(c));
     int16_t stream = c->free;
     if (rc == BASE_OK)
         rc = put_execute(w, c, stream, s, values);
     if (rc != BASE_OK)
         return base_err_set(&w->err, rc, "%s: cannot build the request", s->name);
+
     c->free = c->slots[stream].next_free;
     c->slots[stream] = slot;
     c->in_flight++;
@@ -268,6 +273,7 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
     struct cli_stress_connection *c;
     uint64_t number, now_ns = cli_now_ns();
     *wait_ns = SECOND_NS / 10;
+
     while (w->rc == BASE_OK && w->in_flight < w->in_flight_max &&
            (c = pick_any_connection(w)) != NULL) {
         uint64_t due_ns = now_ns;
@@ -282,6 +288,7 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
                        !atomic_load_explicit(&run->stop, memory_order_relaxed);
             }
         }
+
         if (!claim_operation(run, now_ns, &number))
             return false;
         w->scheduled++;
@@ -328,6 +335,7 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
 {
     const struct cli_stress_statement *s = &w->run->workload->statements[slot->statement];
     struct cql_prefix prefix;
+
     base_arena_reset(&w->arena);
     BASE_TRY(cql_get_prefix(message, &w->arena, &prefix, &w->err));
     if (message->opcode == CQL_OPCODE_ERROR) {
@@ -340,13 +348,16 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
         reply->failed = true;
         return BASE_OK;
     }
+
     if (!s->is_select)
         return BASE_OK;
     struct cql_result_info result;
     BASE_TRY(cql_get_result(&w->arena, c->cql.version, message->body, &result, &w->err));
     reply->rows = result.row_count;
+
     if (!w->run->options->check || s->column_count == 0 || result.column_count != s->column_count)
         return BASE_OK;
+
     struct cql_value *cells = base_arena_alloc(&w->arena, s->column_count * sizeof *cells);
     struct base_reader rows = base_reader(result.rows);
     if (!cells)
@@ -361,14 +372,17 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
                            struct cql_message *message, uint64_t now_ns)
 {
     struct reply reply = {0};
+
     if (message->stream < 0) /* a server event */
         return BASE_OK;
     if ((unsigned)message->stream >= c->slot_count || !c->slots[message->stream].busy)
         return base_err_set(&w->err, BASE_E_INVALID,
                             "%s sent a response on stream %d, which has no request in flight",
                             c->cql.config.host, message->stream);
+
     struct cli_stress_slot *slot = &c->slots[message->stream];
     BASE_TRY(check_response(w, c, slot, message, &reply));
+
     if (!reply.failed) {
         bool fixed = w->run->options->fixed;
         pthread_mutex_lock(&w->lock);
@@ -382,6 +396,7 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
             cli_histogram_record(&w->counts.service, now_ns - slot->sent_ns);
         pthread_mutex_unlock(&w->lock);
     }
+
     slot->busy = false;
     slot->next_free = c->free;
     c->free = message->stream;
@@ -465,6 +480,7 @@ static void *run_worker(void *arg)
     struct cli_stress_worker *w = arg;
     struct cli_stress_run *run = w->run;
     bool more = true;
+
     /* The loop terminates because every request in flight either gets a response or fails when its
      * connection times out. */
     while (w->rc == BASE_OK && (more || w->in_flight > 0)) {
@@ -476,6 +492,7 @@ static void *run_worker(void *arg)
         if (w->rc == BASE_OK && (more || w->in_flight > 0))
             w->rc = poll_connections(w, wait_ns);
     }
+
     if (w->rc != BASE_OK)
         atomic_store(&run->stop, true);
     atomic_fetch_sub(&run->running, 1);
@@ -503,13 +520,16 @@ static unsigned worker_connection_count(const struct cli_stress_run *run, unsign
 static int make_connections(struct cli_stress_worker *w)
 {
     unsigned before = 0, nodes = (unsigned)w->run->cluster->node_count;
+
     for (unsigned i = 0; i < w->number; i++)
         before += worker_connection_count(w->run, i, w->worker_count);
     w->connection_count = worker_connection_count(w->run, w->number, w->worker_count);
+
     w->connections = calloc(w->connection_count, sizeof *w->connections);
     w->targets = calloc(nodes, sizeof *w->targets);
     if (!w->connections || !w->targets)
         return BASE_E_NOMEM;
+
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
         c->cql.fd = -1;
@@ -517,6 +537,7 @@ static int make_connections(struct cli_stress_worker *w)
         if (w->targets[c->node].count++ == 0)
             w->targets[c->node].first = i;
     }
+
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
         const unsigned count = w->targets[c->node].count;
@@ -535,6 +556,7 @@ int cli_stress_worker_new(struct cli_stress_run *run, unsigned number,
     *out = NULL;
     if (!w)
         return base_err_set(err, BASE_E_NOMEM, "a worker");
+
     w->run = run;
     w->number = number;
     w->worker_count = run->options->loops;
@@ -543,6 +565,7 @@ int cli_stress_worker_new(struct cli_stress_run *run, unsigned number,
     base_buf_init(&w->scratch, 64 << 20);
     base_buf_init(&w->key, MODEL_KEY_LEN_MAX);
     pthread_mutex_init(&w->lock, NULL);
+
     w->epoll = epoll_create1(EPOLL_CLOEXEC);
     int rc = w->epoll < 0 ? BASE_E_NOMEM : make_connections(w);
     if (rc == BASE_OK)

@@ -56,6 +56,7 @@ static int read_quoted(const struct cli_csv_dialect *d, FILE *file, struct cli_c
         if (c == EOF)
             return base_err_set(err, BASE_E_SYNTAX, "line %llu: unterminated quoted field",
                                 (unsigned long long)start_line);
+
         if (c == d->escape && d->escape != d->quote) {
             c = getc_unlocked(file);
             if (c == EOF)
@@ -68,6 +69,7 @@ static int read_quoted(const struct cli_csv_dialect *d, FILE *file, struct cli_c
                 return BASE_OK;
             }
         }
+
         record->lines += c == '\n';
         BASE_TRY(put_char(record, c, err));
     }
@@ -77,20 +79,24 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
                  bool *more, struct base_err *err)
 {
     bool at_start = true; /* at the start of a field */
+
     base_buf_reset(&record->text);
     record->count = 0;
     *more = true;
+
     for (;;) {
         int c = getc_unlocked(file);
         if (c == EOF && ferror(file))
             return base_err_set(err, BASE_E_IO, "line %llu: %s",
                                 (unsigned long long)record->lines + 1, strerror(errno));
+
         if (c == '\r') { /* CR and CRLF also end a line */
             c = getc_unlocked(file);
             if (c != '\n' && c != EOF)
                 ungetc(c, file);
             c = '\n';
         }
+
         if (c == '\n' || c == EOF) {
             record->lines += c == '\n';
             if (record->count == 0 && record->text.len == 0 && at_start) { /* a blank line */
@@ -101,6 +107,7 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
             }
             return end_field(record, err);
         }
+
         if (c == d->delimiter) {
             BASE_TRY(end_field(record, err));
             at_start = true;

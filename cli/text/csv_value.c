@@ -73,17 +73,20 @@ static int parse_timestamp(const struct cli_format *f, const struct model_type *
 {
     char copy[128];
     struct tm tm = {.tm_mday = 1, .tm_year = 70};
+
     if (text.len >= sizeof copy)
         return base_err_set(err, BASE_E_INVALID, "invalid timestamp \"%.40s…\"",
                             (const char *)text.data);
     memcpy(copy, text.data, text.len);
     copy[text.len] = 0;
+
     if (f->date_time_format) {
         const char *end = strptime(copy, f->date_time_format, &tm);
         long offset_s = tm.tm_gmtoff;
         if (end && !*end)
             return put_timestamp_ms((int64_t)(timegm(&tm) - offset_s) * 1000, out);
     }
+
     size_t digits = strspn(copy + (copy[0] == '-'), "0123456789");
     if (digits > 4 &&
         /* Milliseconds since the epoch, which COPY TO writes for out-of-range dates. */
@@ -118,12 +121,14 @@ static bool next_item(struct base_slice *rest, uint8_t separator, struct base_sl
     bool quoted = false;
     if (rest->len == 0)
         return false;
+
     for (size_t i = 0; i < rest->len; i++) {
         uint8_t c = rest->data[i];
         if (c == '\'')
             quoted = !quoted;
         if (quoted)
             continue;
+
         depth += (c == '[' || c == '{' || c == '(') - (c == ']' || c == '}' || c == ')');
         if (c != separator || depth > 0)
             continue;
@@ -131,6 +136,7 @@ static bool next_item(struct base_slice *rest, uint8_t separator, struct base_sl
         *rest = base_slice(rest->data + i + 1, rest->len - i - 1);
         return true;
     }
+
     *item = trim(*rest);
     rest->len = 0;
     return true;
@@ -150,6 +156,7 @@ static int put_item(const struct cli_format *f, const struct model_type *type,
     struct base_buf unquoted;
     size_t at = out->len;
     base_buf_init(&unquoted, CLI_CSV_RECORD_SIZE_MAX);
+
     int rc = base_buf_put(out, "\0\0\0", 4);
     if (item.len >= 2 && item.data[0] == '\'' && item.data[item.len - 1] == '\'') {
         for (size_t i = 1; rc == BASE_OK && i + 1 < item.len; i++) {
@@ -158,6 +165,7 @@ static int put_item(const struct cli_format *f, const struct model_type *type,
         }
         item = base_buf_view(&unquoted);
     }
+
     if (rc == BASE_OK)
         rc = cli_csv_parse_value(f, type, item, out, err);
     if (rc == BASE_OK)
@@ -173,10 +181,12 @@ static int parse_fields(const struct cli_format *f, const struct model_type *typ
     struct base_slice item, name, rest = inside, texts[256];
     bool is_udt = type->kind == MODEL_TYPE_UDT;
     uint32_t count = 0;
+
     if (type->param_count > BASE_COUNT(texts))
         return base_err_set(err, BASE_E_LIMIT, "too many fields (limit %zu)", BASE_COUNT(texts));
     for (uint32_t i = 0; i < type->param_count; i++)
         texts[i] = (struct base_slice){0};
+
     while (next_item(&rest, ',', &item)) {
         uint32_t at = count;
         if (is_udt) {
@@ -189,6 +199,7 @@ static int parse_fields(const struct cli_format *f, const struct model_type *typ
                 ;
             item = trim(item);
         }
+
         if (at >= type->param_count)
             return base_err_set(err, BASE_E_INVALID,
                                 is_udt ? "unknown field \"%.*s\"" : "too many elements at \"%.*s\"",
@@ -196,6 +207,7 @@ static int parse_fields(const struct cli_format *f, const struct model_type *typ
         texts[at] = item;
         count++;
     }
+
     for (uint32_t i = 0; i < type->param_count; i++) {
         if (texts[i].len == 0 || is_null(f, texts[i]))
             BASE_TRY(base_buf_put(out, "\xff\xff\xff\xff", 4));
@@ -238,6 +250,7 @@ static int parse_elements(const struct cli_format *f, const struct model_type *t
     struct base_slice item, key, rest = inside;
     uint32_t count = 0;
     base_buf_init(&raw, CLI_CSV_RECORD_SIZE_MAX);
+
     int rc = base_buf_put(&raw, "\0\0\0", 4);
     while (rc == BASE_OK && next_item(&rest, ',', &item)) {
         if (type->kind == MODEL_TYPE_MAP) {
@@ -252,6 +265,7 @@ static int parse_elements(const struct cli_format *f, const struct model_type *t
             rc = put_item(f, type->params[type->kind == MODEL_TYPE_MAP], item, &raw, err);
         count++;
     }
+
     if (rc == BASE_OK) {
         base_put_be32(raw.data, count);
         /* Sort sets and maps and remove duplicates. */

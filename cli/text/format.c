@@ -43,12 +43,14 @@ static uint32_t decode_utf8(const uint8_t *p, size_t left, size_t *len)
            : (c & 0xF0) == 0xE0    ? 3
            : c >= 0xF0 && c < 0xF5 ? 4
                                    : 0;
+
     if (*len == 1)
         return c;
     if (*len == 0 || *len > left) {
         *len = 1;
         return 0xFFFD;
     }
+
     c &= 0x7Fu >> *len;
     for (size_t i = 1; i < *len; i++) {
         if ((p[i] & 0xC0) != 0x80) {
@@ -133,6 +135,7 @@ static int put_escaped(struct cli_text *out, const char *colour, struct base_sli
     struct base_buf escaped;
     size_t len;
     base_buf_init(&escaped, SIZE_MAX / 4);
+
     int rc = quote ? base_buf_put_u8(&escaped, '\'') : BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < text.len; i += len) {
         uint32_t c = decode_utf8(text.data + i, text.len - i, &len);
@@ -147,6 +150,7 @@ static int put_escaped(struct cli_text *out, const char *colour, struct base_sli
         else
             rc = base_buf_put(&escaped, text.data + i, len);
     }
+
     if (rc == BASE_OK && quote)
         rc = base_buf_put_u8(&escaped, '\'');
     if (rc == BASE_OK)
@@ -253,6 +257,7 @@ static int put_strftime(const char *format, const struct tm *tm, unsigned ms,
 {
     char expanded[256], text[512];
     size_t n = 0;
+
     for (const char *p = format; *p && n + 16 < sizeof expanded; p++) {
         if (p[0] == '%' && p[1] == 'f') {
             n += (size_t)snprintf(expanded + n, sizeof expanded - n, "%03u000", ms);
@@ -267,6 +272,7 @@ static int put_strftime(const char *format, const struct tm *tm, unsigned ms,
         }
     }
     expanded[n] = 0;
+
     size_t len = (size_t)snprintf(text, 2, "%s", quote_mark);
     len += strftime(text + len, sizeof text - 2, expanded, tm);
     len += (size_t)snprintf(text + len, 2, "%s", quote_mark);
@@ -281,15 +287,18 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
     const char *quote_mark = quote ? "'" : "";
     int64_t year = 0, ms_of_day = 0, days = 0;
     unsigned month = 1, day = 1;
+
     bool is_in_range = ms > -63000000000000 && ms < 254000000000000;
     if (is_in_range) {
         days = ms / 86400000 - (ms % 86400000 < 0);
         ms_of_day = ms - days * 86400000;
         civil_from_days(days, &year, &month, &day);
     }
+
     unsigned h = (unsigned)(ms_of_day / 3600000), m = (unsigned)(ms_of_day / 60000 % 60),
              s = (unsigned)(ms_of_day / 1000 % 60);
     unsigned fraction = (unsigned)(ms_of_day % 1000);
+
     if (!is_in_range || year < 1 || year > 9999) { /* out of cqlsh's range: print milliseconds */
         snprintf(text, sizeof text, "%s%lld%s", quote_mark, (long long)ms, quote_mark);
     } else if (f->date_time_format) {
@@ -378,10 +387,12 @@ static int put_collection(const struct cli_format *f, const struct model_type *t
     const char *brackets = kind == MODEL_TYPE_LIST || kind == MODEL_TYPE_VECTOR ? "[]"
                            : kind == MODEL_TYPE_TUPLE                           ? "()"
                                                                                 : "{}";
+
     struct model_elements it;
     if (!model_elements_begin(&it, type, value))
         return put_blob(value, out);
     uint32_t count = has_fields ? type->param_count : is_map ? it.left / 2 : it.left;
+
     BASE_TRY(put_text(out, CLI_BLUE, base_slice(brackets, 1)));
     for (uint32_t i = 0; i < count; i++) {
         if (i)
@@ -396,6 +407,7 @@ static int put_collection(const struct cli_format *f, const struct model_type *t
             BASE_TRY(put_next_element(f, type->params[1], &it, out));
         }
     }
+
     return put_text(out, CLI_BLUE, base_slice(brackets + 1, 1));
 }
 
@@ -405,6 +417,7 @@ static int put_value(const struct cli_format *f, const struct model_type *type,
                      struct base_slice value, bool is_nested, struct cli_text *out)
 {
     char text[64];
+
     if (model_type_is_textual(type)) {
         if (f->raw_text)
             return is_nested ? put_quoted(out, value) : put_text(out, CLI_YELLOW, value);
@@ -414,6 +427,7 @@ static int put_value(const struct cli_format *f, const struct model_type *type,
         return put_blob(value, out);
     if (value.len == 0 && !model_type_has_fields(type)) /* an empty value prints nothing */
         return BASE_OK;
+
     switch (type->kind) {
     case MODEL_TYPE_BOOLEAN:
         return put_str(out, CLI_GREEN, value.data[0] ? f->true_text : f->false_text);

@@ -79,8 +79,10 @@ struct cli_token cli_token_next(struct base_slice *rest)
             return cut_token(rest, CLI_TOKEN_UNTERMINATED, rest->len);
         cut_token(rest, CLI_TOKEN_SYMBOL, len);
     }
+
     if (rest->len == 0)
         return (struct cli_token){CLI_TOKEN_END, {rest->data, 0}};
+
     uint8_t c = rest->data[0];
     bool dollars = c == '$' && rest->len > 1 && rest->data[1] == '$';
     if (c == '\'' || c == '"' || dollars) {
@@ -89,8 +91,10 @@ struct cli_token cli_token_next(struct base_slice *rest)
             return cut_token(rest, CLI_TOKEN_UNTERMINATED, rest->len);
         return cut_token(rest, c == '"' ? CLI_TOKEN_QUOTED_NAME : CLI_TOKEN_STRING, end);
     }
+
     if (isdigit(c) || (c == '-' && rest->len > 1 && isdigit(rest->data[1])))
         return cut_token(rest, CLI_TOKEN_NUMBER, number_end(*rest));
+
     if (is_word_byte(c)) {
         size_t len = 1;
         while (len < rest->len && is_word_byte(rest->data[len]))
@@ -168,10 +172,12 @@ enum cli_statement_step cli_statement_next(struct base_slice *rest, struct base_
         *rest = at;
         first = token = previous = cli_token_next(&at);
     }
+
     if (first.kind == CLI_TOKEN_END) {
         *rest = at;
         return CLI_STATEMENT_NONE;
     }
+
     bool is_command = cli_statement_is_shell_command(first.text),
          is_batch = cli_token_is(&first, "begin"), is_batch_closed = false;
     for (;;) {
@@ -181,12 +187,14 @@ enum cli_statement_step cli_statement_next(struct base_slice *rest, struct base_
         token = cli_token_next(&at);
         const uint8_t *end = previous.text.data + previous.text.len;
         *statement = base_slice(first.text.data, (size_t)(end - first.text.data));
+
         if (is_command && has_newline_between(end, token.text.data)) {
             *rest = here;
             return CLI_STATEMENT_READY;
         }
         if (token.kind == CLI_TOKEN_END)
             return CLI_STATEMENT_INCOMPLETE;
+
         if (is_batch &&
             ((cli_token_is(&previous, "apply") && cli_token_is(&token, "batch")) ||
              (cli_token_is(&previous, "commit") && cli_token_is(&token, "transaction"))))

@@ -86,9 +86,11 @@ void cli_table_print(const struct cli_table *table, FILE *out, bool with_header,
     size_t *widths = calloc(table->column_count, sizeof *widths);
     if (!widths)
         return;
+
     for (size_t i = 0; i < table->cell_count; i++)
         if (table->cells[i].width > widths[i % table->column_count])
             widths[i % table->column_count] = table->cells[i].width;
+
     if (with_header)
         print_header(table, widths, out);
     for (size_t row = 1; row < rows; row++) {
@@ -100,6 +102,7 @@ void cli_table_print(const struct cli_table *table, FILE *out, bool with_header,
         }
         putc('\n', out);
     }
+
     if (rows <= 1 || blank_line)
         putc('\n', out);
     free(widths);
@@ -113,12 +116,14 @@ void cli_table_print_expanded(const struct cli_table *table, FILE *out, size_t f
         if (table->cells[i].width > *widest)
             *widest = table->cells[i].width;
     }
+
     for (size_t row = 1; row < rows; row++) {
         fprintf(out, "@ Row %zu\n-", first_row + row);
         put_repeated(out, '-', name_width);
         fputs("-+-", out);
         put_repeated(out, '-', value_width);
         fputs("-\n", out);
+
         for (size_t i = 0; i < table->column_count; i++) {
             putc(' ', out);
             put_text(out, table->cells[i].text);
@@ -160,8 +165,10 @@ void cli_columnize(FILE *out, const struct base_slice *names, size_t count)
         fputs("<empty>\n", out);
         return;
     }
+
     while (rows < count && !columns_fit(names, count, rows))
         rows++;
+
     for (size_t row = 0; row < rows; row++) {
         for (size_t i = row, column = 0; i < count; i += rows, column++) {
             size_t column_width =

@@ -60,12 +60,14 @@ static int copy_both(struct backup *b, const struct model_schema *store, struct 
 {
     uint64_t epoch = 0;
     sqlite3_stmt *reader;
+
     BASE_TRY(vtabi_prepare(b->db, &reader, err,
                            "SELECT (SELECT count(*) FROM main.sqlite_master), page_count * "
                            "page_size FROM pragma_page_count('main'), pragma_page_size('main')"));
     if (sqlite3_step(reader) != SQLITE_ROW) /* the transaction lasts until it is finalized */
         return vtabi_finalize(b->db, reader, BASE_OK, err);
     b->file_bytes = (uint64_t)sqlite3_column_int64(reader, 1);
+
     int rc = backup_store_copy_begin(b->copy, &epoch, err);
     if (rc == BASE_OK && epoch != store->epoch)
         rc = base_err_set(err, BASE_E_STALE, "the schema keeps changing; try again later");
@@ -74,6 +76,7 @@ static int copy_both(struct backup *b, const struct model_schema *store, struct 
                                         node_dir(node_session_node(b->session)), err);
     if (rc == BASE_OK)
         rc = copy_database(b, err);
+
     sqlite3_finalize(reader);
     return rc == BASE_OK ? backup_store_copy_finish(b->copy, &b->store_bytes, err) : rc;
 }

@@ -173,6 +173,7 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     struct base_buf bytes, text;
     base_buf_init_in_arena(&bytes, t->p->arena, t->p->columns.len_max);
     base_buf_init_in_arena(&text, t->p->arena, t->p->columns.len_max);
+
     if (!require(t, t->subject != MODEL_CHECK_JSON))
         return;
     if (is_text(t)) {
@@ -182,6 +183,7 @@ static void add_comparison(struct translator *t, enum model_check_op op,
                  text.len ? base_buf_view(&text) : BASE_SLICE_LIT("0"));
         return;
     }
+
     /* The result of a function has no affinity, so SQLite would not convert text to a number. */
     const bool is_length = t->subject != MODEL_CHECK_VALUE;
     const struct model_type *type = get_subject_type(t);
@@ -224,16 +226,19 @@ static void parse_integer_list(struct translator *t)
         high = constant.integer > high ? constant.integer : high;
         listed |= UINT64_C(1) << (constant.integer & 63);
     } while (vtabi_parser_accept(t->p, ","));
+
     const struct model_type *type = get_subject_type(t);
     if (type->kind == MODEL_TYPE_BOOLEAN) { /* the type refuses all other values */
         require(t, low == 0 && high == 1);
         t->omitted_count++;
         return;
     }
+
     const bool is_integer = model_type_is_number(type) && type->kind != MODEL_TYPE_DECIMAL &&
                             !model_type_traits[type->kind]->floating;
     if (!require(t, is_integer && (uint64_t)high - (uint64_t)low < 64))
         return;
+
     compare_with_integer(t, MODEL_CHECK_GE, low);
     compare_with_integer(t, MODEL_CHECK_LE, high);
     for (int64_t n = low; n < high; n++)
@@ -262,6 +267,7 @@ static void parse_test(struct translator *t)
     struct vtabi_parser *p = t->p;
     parse_subject(t);
     const enum model_check_op op = vtabi_parser_is_at(p, "not") ? MODEL_CHECK_NE : MODEL_CHECK_EQ;
+
     if (t->subject == MODEL_CHECK_JSON) {
         add_term(t, MODEL_CHECK_JSON, MODEL_CHECK_EQ, BASE_SLICE_LIT(""));
     } else if (vtabi_parser_accept(p, "in (") || vtabi_parser_accept(p, "not in (")) {
@@ -288,6 +294,7 @@ static void parse_factor(struct translator *t, int depth)
 {
     const struct translator start = *t;
     require(t, depth < DEPTH_MAX);
+
     if (vtabi_parser_accept(t->p, "not")) {
         parse_factor(t, depth + 1);
         if (require(t, t->term_count == start.term_count + 1 && t->subject != MODEL_CHECK_JSON &&

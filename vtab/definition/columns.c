@@ -152,6 +152,7 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
                           "to the current value; remove it");
     if (p->rc != BASE_OK)
         return;
+
     /* ringlet_key identifies the rows of a counter table, because it also carries their values. */
     struct vtabi_declared_column *only =
         p->key_count == 1 && !p->has_counters ? vtabi_parser_find_column(p, p->key[0].name) : NULL;
@@ -163,8 +164,10 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         vtabi_parser_fail(p, BASE_E_INVALID,
                           "AUTOINCREMENT is only allowed on an INTEGER PRIMARY KEY, in a table "
                           "without counters");
+
     if (p->key_count == 0)
         return;
+
     VTABI_PARSER_PRINT(p, &p->columns, "%sPRIMARY KEY ((", p->columns.len ? ", " : "");
     for (size_t i = 0; i < p->key_count; i++) {
         struct vtabi_declared_column *column = vtabi_parser_find_column(p, p->key[i].name);
@@ -177,6 +180,7 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         VTABI_PARSER_PRINT(p, &p->columns, "%s%s", i + 1 == p->partition_key_count ? ")" : "",
                            i + 1 < p->key_count ? ", " : ")");
     }
+
     put_clustering_order(p);
 }
 
@@ -229,6 +233,7 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
     struct base_slice mask = BASE_SLICE_LIT(""), check = BASE_SLICE_LIT(""), name = {0};
     bool is_static = false;
     unsigned default_count = 0, metric_count = 0, mask_count = 0;
+
     while (!vtabi_parser_is_at_end(p)) {
         if (vtabi_parser_accept(p, "constraint")) {
             name = vtabi_parser_take(p);
@@ -275,6 +280,7 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
             vtabi_parser_fail_syntax(p, "PRIMARY KEY, NOT NULL, CHECK, DEFAULT, STATIC or a comma");
         }
     }
+
     if (default_count && column->generated.len)
         vtabi_parser_fail(p, BASE_E_INVALID, "cannot use DEFAULT on a generated column");
     if (default_count > 1 || metric_count > 1 || mask_count > 1)
@@ -295,11 +301,13 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
 static void parse_column(struct vtabi_parser *p)
 {
     struct vtabi_definition *out = p->out;
+
     if (!vtabi_is_name(p->token))
         vtabi_parser_fail_syntax(p, "a column, an option or PRIMARY KEY");
     if (out->column_count == MODEL_COLUMNS_MAX)
         vtabi_parser_fail(p, BASE_E_LIMIT, "a table can have at most %d columns",
                           MODEL_COLUMNS_MAX);
+
     const struct base_slice name = vtabi_parser_take(p);
     struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
                                            .written_name = vtabi_parser_unquote(p, name, false)};
@@ -309,19 +317,23 @@ static void parse_column(struct vtabi_parser *p)
         vtabi_parser_fail(p, BASE_E_SYNTAX,
                           "column %.*s requires a type, such as TEXT, INTEGER, REAL or BLOB",
                           BASE_SLICE_ARG(column.written_name));
+
     const struct vtabi_declared_column *twin = vtabi_parser_find_column(p, column.name);
     if (twin && !base_slice_equal(twin->name, column.name)) /* CQL would accept both */
         vtabi_parser_fail(p, BASE_E_INVALID, "duplicate column name: %.*s",
                           BASE_SLICE_ARG(column.written_name));
+
     VTABI_PARSER_PRINT(p, &p->columns, "%s", p->columns.len ? ", " : "");
     vtabi_parser_check(p, model_put_quoted(&p->columns, column.name));
     VTABI_PARSER_PRINT(p, &p->columns, " ");
+
     const struct vtabi_parser start = *p;
     const struct model_type *type = vtabi_parse_type(p, &column);
     if (base_slice_equal(p->token, BASE_SLICE_LIT("[]")))
         vtabi_parser_fail(p, BASE_E_SYNTAX,
                           "column %.*s: declare an array as a list, such as LIST<TEXT>",
                           BASE_SLICE_ARG(column.written_name));
+
     struct base_buf source;
     base_buf_init_in_arena(&source, p->arena, p->columns.len_max);
     vtabi_parser_put_tokens(p, start, &source);
@@ -329,6 +341,7 @@ static void parse_column(struct vtabi_parser *p)
     column.is_integer = type && vtabi_token_is(column.source_type, "integer");
     p->has_counters |= type && type->kind == MODEL_TYPE_COUNTER;
     column.is_sql_key = type && vtabi_can_identify_row(type); /* until the key is known */
+
     parse_column_constraints(p, &column, type);
     if (vtabi_parser_check(
             p, base_arena_array_reserve(p->arena, (void **)&out->declared, &p->column_cap,

@@ -24,6 +24,7 @@ static bool parse_number(struct vtabi_parser *p, struct base_buf *scratch,
     const char *digits = (const char *)text.data + strspn((const char *)text.data, "+-");
     if (!isdigit((uint8_t)digits[0]) && digits[0] != '.')
         return false;
+
     if (strncmp(digits, "0x", 2) == 0) {
         char *end;
         *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER,
@@ -31,6 +32,7 @@ static bool parse_number(struct vtabi_parser *p, struct base_buf *scratch,
                                             (int64_t)strtoull((const char *)text.data, &end, 16)};
         return *end == 0 && strlen(digits) <= 18;
     }
+
     const enum model_type_kind kind =
         !strpbrk(digits, ".e") && convert_text(MODEL_TYPE_BIGINT, text, scratch)
             ? MODEL_TYPE_BIGINT
@@ -45,6 +47,7 @@ bool vtabi_parse_constant(struct vtabi_parser *p, struct model_sql_value *out)
     struct base_buf bytes, hex;
     base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
     base_buf_init_in_arena(&hex, p->arena, p->columns.len_max);
+
     if (vtabi_parser_accept(p, "null")) {
         *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
     } else if (vtabi_parser_is_at(p, "true") || vtabi_parser_is_at(p, "false")) {

@@ -94,14 +94,17 @@ static void parse_arguments(struct vtabi_parser *p)
     struct vtabi_element **end = &p->out->elements;
     struct base_buf stored;
     base_buf_init_in_arena(&stored, p->arena, p->columns.len_max);
+
     while (p->token.len) {
         if (vtabi_parser_accept(p, ","))
             continue;
+
         const struct vtabi_parser start = *p;
         const bool last_write_wins = p->out->last_write_wins;
         const size_t unique_count = p->out->unique_count;
         const int column_count = p->out->column_count;
         const size_t stored_len = stored.len;
+
         const bool is_option = vtabi_token_is(vtabi_parser_peek(p, 1), "=");
         if (is_option)
             vtabi_parse_option(p);
@@ -109,6 +112,7 @@ static void parse_arguments(struct vtabi_parser *p)
             vtabi_parse_table_element(p);
         if (!vtabi_parser_is_at_end(p))
             vtabi_parser_fail_syntax(p, "a comma");
+
         if (p->columns.len != start.columns.len || p->key_count != start.key_count ||
             p->check_count != start.check_count || p->options.len != start.options.len ||
             p->out->unique_count != unique_count || p->with.data != start.with.data ||
@@ -124,10 +128,12 @@ static void parse_arguments(struct vtabi_parser *p)
                                               .is_stored = stored.len > stored_len};
         add_element(p, start, element, &end);
     }
+
     vtabi_finish_uniques(p);
     vtabi_finish_checks(p);
     vtabi_finish_primary_key(p);
     set_stored_text(p, base_buf_view(&stored));
+
     if (p->options.len && !p->columns.len)
         vtabi_parser_fail(p, BASE_E_INVALID, ATTACH_SETS_OPTIONS);
     if (p->with.len && !p->columns.len)
@@ -135,6 +141,7 @@ static void parse_arguments(struct vtabi_parser *p)
     if (p->with.len)
         VTABI_PARSER_PRINT(p, &p->options, "%s%.*s", p->options.len ? " AND " : "",
                            BASE_SLICE_ARG(p->with));
+
     p->out->columns = base_buf_view(&p->columns);
     p->out->with = base_buf_view(&p->options);
 }
@@ -268,10 +275,12 @@ void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition
     const uint8_t *p = (const uint8_t *)text, *end = p + strlen(text);
     if (base_err_code(err) == BASE_E_LIMIT) /* the message is not about the definition's words */
         return;
+
     for (uint8_t before = 0; p < end; before = *p++) {
         const uint8_t *word = p;
         while (p < end && vtabi_is_word_byte(*p))
             p++;
+
         struct base_nearest n = base_nearest_begin(base_slice(word, (size_t)(p - word)));
         if ((before == '\'' || before == '.') && n.word.len > 1)
             offer_spelling_candidates(&n, definition, schema);

@@ -57,6 +57,7 @@ static void set_table_option(struct vtabi_parser *p, struct base_slice name,
     for (size_t i = 0; i < model_table_option_count; i++)
         if (vtabi_token_is(name, model_table_option_list[i].name))
             option = &model_table_option_list[i];
+
     if (!option) {
         vtabi_parser_fail(p, BASE_E_INVALID,
                           "unknown option %.*s; valid options: keyspace, table, with, node, ttl, "
@@ -65,9 +66,11 @@ static void set_table_option(struct vtabi_parser *p, struct base_slice name,
                           BASE_SLICE_ARG(name));
         return;
     }
+
     if (option->kind == MODEL_OPTION_MAP)
         vtabi_parser_fail(p, BASE_E_INVALID, "option %s is a map; write with='%s = {…}'",
                           option->name, option->name);
+
     VTABI_PARSER_PRINT(p, &p->options, "%s%s = '", p->options.len ? " AND " : "", option->name);
     for (size_t i = 0; i < value.len; i++)
         VTABI_PARSER_PRINT(p, &p->options, "%s%c", value.data[i] == '\'' ? "'" : "", value.data[i]);
@@ -114,12 +117,14 @@ void vtabi_parse_option(struct vtabi_parser *p)
     const struct base_slice name = vtabi_parser_take(p);
     vtabi_note_option(p, name);
     vtabi_parser_expect(p, "=");
+
     const bool quoted = vtabi_is_quoted(p->token);
     const struct base_slice token = quoted ? vtabi_parser_take(p) : vtabi_parser_take_number(p);
     if (!quoted && (!token.len || !vtabi_parser_is_at_end(p) || vtabi_token_is(name, "node")))
         vtabi_parser_fail(p, BASE_E_INVALID, "option %.*s requires a quoted value",
                           BASE_SLICE_ARG(name));
     const struct base_slice value = vtabi_parser_unquote(p, token, true);
+
     if (set_original_option(p, name, value)) {
         if (!value.len && !vtabi_token_is(name, "with"))
             vtabi_parser_note_ignored(p, "option %.*s is empty; specify a name or omit the option",

@@ -34,6 +34,7 @@ int vtabi_definition_parse_stored(struct base_arena *arena, const struct model_t
     *out = (struct vtabi_definition){0};
     if (!text.len)
         return BASE_OK;
+
     int rc = vtabi_definition_parse_columns(arena, text, out, &cause);
     if (rc == BASE_OK)
         rc = vtabi_definition_fit_times(arena, out, NULL, table, &cause);
@@ -41,6 +42,7 @@ int vtabi_definition_parse_stored(struct base_arena *arena, const struct model_t
         out->declared[i].is_replaced = is_replaced(table, out->declared[i].name);
     if (rc == BASE_OK)
         return rc;
+
     *out = (struct vtabi_definition){0};
     return rc == BASE_E_NOMEM
                ? base_err_no_memory(err, NULL)
@@ -133,12 +135,15 @@ static const char *compare_column(const struct model_table *table,
 {
     static const struct vtabi_default no_default;
     const struct model_column *column = model_table_column(table, wanted->name);
+
     if (!(column && vtabi_get_key_position(table, column) == wanted->key_position) &&
         !(stored && base_slice_equal(stored->name, wanted->name)))
         return column ? "has another place in the primary key" : "does not exist";
+
     if (column && stored &&
         (wanted->type == &model_sql_datetime_us) != (stored->type == &model_sql_datetime_us))
         return wanted->type == &model_sql_datetime_us ? "is not a time" : "is a DATETIME(6)";
+
     if (wanted->is_not_null != (stored && stored->is_not_null))
         return wanted->is_not_null ? "allows NULL" : "is NOT NULL";
     if (wanted->is_autoincrement != (stored && stored->is_autoincrement))
@@ -166,12 +171,14 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
 {
     const char *problem = NULL;
     struct base_slice name = {0};
+
     for (int i = 0; !problem && i < wanted->column_count; i++) {
         const struct vtabi_declared_column *column = &wanted->declared[i];
         name = column->name;
         problem = compare_column(table, column,
                                  vtabi_definition_find_column(stored, name, column->key_position));
     }
+
     /* Migrations that rebuilt the table would do so again, without the columns added since. */
     const bool was_rebuilt =
         model_options_get(&table->options.extensions, MODEL_SQL_RENAMED_KEY).len;
@@ -187,6 +194,7 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
                                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
                                 BASE_SLICE_ARG(name));
     }
+
     char detail[128];
     if (problem)
         snprintf(detail, sizeof detail, "column %.*s %s", name.len > 64 ? 64 : (int)name.len,

@@ -249,11 +249,13 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
     struct base_buf written;
     const size_t from = p->columns.len;
     base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
+
     const bool is_datetime = vtabi_parser_is_at(p, "datetime") && find_alias(p);
     const bool is_numeric = vtabi_parser_is_at(p, "numeric") && find_alias(p);
     const bool is_float_array = parse_float_array(p);
     if (!is_float_array)
         parse_type_name(p, &written);
+
     const size_t name_len = written.len;
     const bool has_size = vtabi_parser_is_at(p, "(");
     column->precision = has_size ? parse_precision(vtabi_parser_peek(p, 1)) : 0;
@@ -262,10 +264,12 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
         parse_parameters(p, &written);
     else if (has_size)
         parse_size(p, &written);
+
     column->sql_type = "TEXT";
     column->collation = "BINARY";
     if (p->rc != BASE_OK)
         return NULL;
+
     const struct base_slice cql = base_slice(p->columns.data + from, p->columns.len - from);
     const int rc = model_type_parse(p->arena, cql, NULL, &type, NULL);
     if (rc != BASE_OK) {
@@ -278,6 +282,7 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
     column->collation = is_datetime && type != &model_sql_datetime_us ? VTABI_DATETIME_COLLATION
                                                                       : vtabi_collation_name(type);
     column->is_vector = model_type_get_float_dimensions(type) > 0;
+
     if (is_float_array) {
         column->format = VTABI_FORMAT_BLOB;
         column->written_type = BASE_SLICE_LIT("BLOB");

@@ -99,6 +99,7 @@ static int64_t sum_json_members(struct base_slice json, const char *a, const cha
     struct base_json_token token;
     int64_t sum = 0;
     bool wanted = false;
+
     base_json_begin(&reader, json);
     while (base_json_next(&reader, &token, NULL) == BASE_OK && token.kind != BASE_JSON_END) {
         char number[24];
@@ -107,6 +108,7 @@ static int64_t sum_json_members(struct base_slice json, const char *a, const cha
             number[token.text.len] = 0;
             sum += strtoll(number, NULL, 10);
         }
+
         wanted =
             token.kind == BASE_JSON_KEY && (base_slice_equal(token.text, base_slice_str(a)) ||
                                             (b && base_slice_equal(token.text, base_slice_str(b))));
@@ -122,12 +124,14 @@ static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
     char *name =
         sqlite3_mprintf("%.*s.%.*s", BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     const char *arg = name;
+
     base_buf_init(&json, VTABI_BUF_MAX);
     const int rc =
         name ? admin_run(link->node, NULL, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
     struct base_slice stats = base_buf_view(&json);
     if (rc == BASE_E_NOMEM)
         base_buf_record(rows, rc);
+
     if (rc == BASE_OK) {
         put_integer(rows, sum_json_members(stats, "number_of_rows_estimate", "memtable_row_count"));
         put_integer(rows, sum_json_members(stats, "space_used_live", NULL));
@@ -135,6 +139,7 @@ static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
         base_buf_add_u8(rows, MODEL_SQL_NULL);
         base_buf_add_u8(rows, MODEL_SQL_NULL);
     }
+
     sqlite3_free(name);
     base_buf_fini(&json);
 }
@@ -265,9 +270,11 @@ static int put_json(struct base_buf *rows, struct base_slice value)
     struct base_json_token token;
     struct base_buf text;
     char number[40] = "";
+
     base_json_begin(&reader, value);
     if (value.len == 0 || base_json_next(&reader, &token, NULL) != BASE_OK)
         return base_buf_put_u8(rows, MODEL_SQL_NULL);
+
     if (token.kind == BASE_JSON_TRUE || token.kind == BASE_JSON_FALSE) {
         put_integer(rows, token.kind == BASE_JSON_TRUE);
     } else if (token.kind == BASE_JSON_NUMBER) {

@@ -135,6 +135,7 @@ static int run_script(struct call *call, const char *path, struct base_slice scr
 {
     size_t len;
     int count = 0, line = 1;
+
     while ((len = cql_split(script)) > 0) {
         struct base_slice statement = base_slice(script.data, len);
         bool has_rows;
@@ -145,10 +146,12 @@ static int run_script(struct call *call, const char *path, struct base_slice scr
                 return base_err_wrap(err, rc, "%s, statement at line %d", path, line);
             count++;
         }
+
         for (size_t i = 0; i < len; i++)
             line += script.data[i] == '\n';
         script = base_slice(script.data + len, script.len - len);
     }
+
     sqlite3_result_int(call->context, count);
     return BASE_OK;
 }
@@ -203,18 +206,22 @@ static int open_function(struct call *call, struct base_err *err)
     char *texts[OPTIONS_MAX] = {0};
     const int count = call->argc - 1;
     const char *path = call->argc ? location_argument(call->argv[0]) : NULL;
+
     if (!path || !path[0])
         return base_err_set(err, BASE_E_INVALID, "ringlet_open(dir [, 'name=value', …])");
     if (count > OPTIONS_MAX)
         return base_err_set(err, BASE_E_INVALID, "ringlet_open: too many options (limit %d)",
                             OPTIONS_MAX);
+
     BASE_TRY(put_absolute_path(path, &call->out));
     const char *dir = (const char *)call->out.data;
     int rc = backup_check_directory_name(path, dir, err);
+
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         texts[i] = vtabi_strdup(vtabi_value_get_text(call->argv[i + 1]));
         rc = parse_option(texts[i], &options[i], err);
     }
+
     if (rc == BASE_OK)
         rc = vtabi_host_open(call->host, dir, options, (size_t)count, err);
     for (int i = 0; i < count; i++)
@@ -229,12 +236,14 @@ static int parse_connect_options(int argc, sqlite3_value **argv,
 {
     static const char *const names[VTABI_CONNECT_OPTIONS] = {
         "secret_file=", "cacert=", "cert=", "key="};
+
     for (int i = 1; i < argc; i++) {
         const char *text = (const char *)sqlite3_value_text(argv[i]);
         int at = 0;
         while (at < VTABI_CONNECT_OPTIONS &&
                !(text && strncmp(text, names[at], strlen(names[at])) == 0))
             at++;
+
         if (at == VTABI_CONNECT_OPTIONS)
             return base_err_set(err, BASE_E_INVALID,
                                 "argument %d of ringlet_connect is not a valid option; expected "
@@ -390,6 +399,7 @@ static int timeuuid_function(struct call *call, struct base_err *err)
     struct vtabi_host *host = call->host;
     uint8_t node[8];
     int64_t ticks; /* in units of 100 ns since 1970 */
+
     if (call->argc == 1) {
         const int rc = vtabi_get_timeuuid_time(call->argv[0], &ticks, err);
         if (rc != BASE_OK)
@@ -400,6 +410,7 @@ static int timeuuid_function(struct call *call, struct base_err *err)
         host->uuid_ticks = now > host->uuid_ticks ? now : host->uuid_ticks + 1;
         ticks = (int64_t)host->uuid_ticks;
     }
+
     node_random(node, sizeof node);
     node[2] |= 1;
     vtabi_set_uuid_result(call->context, model_list_position(ticks, node));
@@ -438,9 +449,11 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
 {
     struct vtabi_link *link;
     int64_t token = 0;
+
     if (call->argc < 2)
         return base_err_set(err, BASE_E_INVALID, "%s('keyspace.table', key, …)", call->name);
     BASE_TRY(vtabi_host_open_default_link(call->host, true, &link, err));
+
     const struct base_slice name = vtabi_value_get_text(call->argv[0]);
     struct model_schema *schema = node_schema(link->node);
     const struct model_table *table = find_table(schema, name);
@@ -451,9 +464,11 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
                   err, BASE_E_NOTFOUND,
                   "%s: table %.*s does not exist; ringlet_cql('DESCRIBE TABLES') lists the tables",
                   call->name, BASE_SLICE_ARG(name));
+
     if (rc == BASE_OK && !wants_token)
         rc = admin_endpoints(link->node, schema, table->keyspace, token, &call->out, err);
     model_schema_release(schema);
+
     if (!wants_token)
         return rc == BASE_OK ? return_output(call, MODEL_SQL_JSON) : rc;
     sqlite3_result_int64(call->context, token);
@@ -614,6 +629,7 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
                            "SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND sql "
                            "LIKE '%%USING ringlet(%%'",
                            schema));
+
     sqlite3_str *drops = sqlite3_str_new(NULL);
     while (sqlite3_step(statement) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(statement, 0);
@@ -621,6 +637,7 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
             sqlite3_str_appendf(drops, "DROP TABLE \"%w\".\"%w\";", schema, name);
     }
     sqlite3_finalize(statement);
+
     int rc = sqlite3_str_errcode(drops) == SQLITE_OK ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && sqlite3_str_length(drops))
         rc = vtabi_exec(db, err, "%s", sqlite3_str_value(drops));
@@ -654,9 +671,11 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
                            struct base_err *err)
 {
     struct vtabi_link *link;
+
     BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
     if (node_is_standalone(link->node) && lacks_definitions(link->node, name))
         vtabi_store_definitions(link, "main");
+
     struct model_schema *schema = node_schema(link->node);
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
     int rc = keyspace ? attach_memory_database(host->db, name, err)
@@ -665,6 +684,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
                                      "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
                                      name, link->dir);
     rc = vtabi_suggest_connect(link, rc, err);
+
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
         rc = import_table(host, name, keyspace->tables[i], err);
     if (rc == BASE_OK)
@@ -674,6 +694,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
                       "ringlet_import: SQLite refuses to create tables in schema %s (turn PRAGMA "
                       "query_only off for the call, or create virtual tables in temp)",
                       name);
+
     if (rc == BASE_OK)
         rc = put_table_names(keyspace, names);
     model_schema_release(schema);
@@ -1025,6 +1046,7 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
                         .argc = argc,
                         .argv = argv,
                         .out.len_max = VTABI_BUF_MAX};
+
     int rc = function->flags & SQLITE_DIRECTONLY ? check_caller_once(context, registration, &err)
                                                  : BASE_OK;
     if (rc == BASE_OK)

@@ -23,14 +23,17 @@ static int values_serialize(struct values *v, const struct node_query *query, in
 {
     const struct cql_column_spec *specs;
     size_t ends[VALUES_MAX], count = cql_prepared_binds(node_query_prepared(query), &specs);
+
     base_buf_init(&v->bytes, VTABI_BUF_MAX);
     v->count = count;
+
     if ((size_t)argc != count)
         return base_err_set(err, BASE_E_INVALID,
                             "the statement has %zu bind markers, but %d values were supplied",
                             count, argc);
     if (count > VALUES_MAX)
         return base_err_set(err, BASE_E_LIMIT, "too many values (limit %d)", VALUES_MAX);
+
     for (size_t i = 0; i < count; i++) {
         struct model_sql_value value;
         vtabi_value_get(argv[i], &value);
@@ -43,6 +46,7 @@ static int values_serialize(struct values *v, const struct node_query *query, in
             return base_err_wrap(err, rc, "value %zu (%.*s)", i + 1, BASE_SLICE_ARG(specs[i].name));
         ends[i] = v->bytes.len;
     }
+
     for (size_t i = 0; i < count; i++) { /* the buffer can no longer move */
         size_t start = i ? ends[i - 1] : 0;
         v->items[i].bytes = base_slice(v->bytes.data + start, ends[i] - start);
@@ -150,15 +154,18 @@ static int run_query(struct vtabi_link *link, struct node_query *query, const st
     const struct node_query_options options = {.consistency = host->consistency,
                                                .serial_consistency = host->serial_consistency};
     const struct cql_result *result;
+
     vtabi_txn_discard_ended_reads(host);
     BASE_TRY(refuse_truncate_in_transaction(link, query, err));
     if (writes_rows(query))
         BASE_TRY(vtabi_txn_prepare_cql_write(link, err));
+
     const int rc = node_query_run(query, values->items, values->count, &options, &result, err);
     if (rc != BASE_OK) /* DDL resolves its names only now */
         return rc == BASE_E_NOTFOUND ? vtabi_suggest_connect(link, rc, err) : rc;
     if (cql_prepared_kind(node_query_prepared(query)) != CQL_SELECT)
         BASE_TRY(vtabi_txn_finish_cql_write(link, err));
+
     log_warnings(query);
     *rows = result->kind == CQL_RESULT_ROWS;
     BASE_TRY(node_query_text(query, result, out, err));

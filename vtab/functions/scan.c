@@ -52,16 +52,19 @@ static int start_scan(void *cursor, int argc, sqlite3_value **argv, struct base_
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_scan('KEYSPACE.TABLE' [, 'count(*) AS n' [, 'condition']]): "
                             "no table specified");
+
     struct node_scan_options options = {.table = text_of(argv[TABLE], ""),
                                         .selected = text_of(argv[SELECTED], "*"),
                                         .condition = text_of(argv[CONDITION], ""),
                                         .consistency = c->base.host->consistency};
+
     uint64_t jobs = 0;
     BASE_TRY(read_limit(argv[JOBS], "jobs", &jobs, err));
     BASE_TRY(read_limit(argv[ROWS_PER_SECOND], "rows_per_second", &options.rows_per_second, err));
     BASE_TRY(
         read_limit(argv[BYTES_PER_SECOND], "bytes_per_second", &options.bytes_per_second, err));
     options.jobs = jobs == 0 ? DEFAULT_JOBS : jobs < UINT32_MAX ? (unsigned)jobs : UINT32_MAX;
+
     BASE_TRY(vtabi_function_cursor_open_link(&c->base, true, err));
     BASE_TRY(vtabi_function_cursor_hold_snapshot(&c->base, NULL, err));
     return node_scan_open(c->base.link->session, &options, &c->scan, err);

@@ -85,8 +85,10 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     const struct vtabi_table_function *function = ((struct function_table *)vtab)->function;
     struct sqlite3_index_constraint_usage *usages[VTABI_ARGUMENTS_MAX] = {0};
+
     if (function->plan_order)
         BASE_TRY(function->plan_order(vtab, info));
+
     for (int i = 0; i < info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &info->aConstraint[i];
         if (c->iColumn < function->result_count || c->op != SQLITE_INDEX_CONSTRAINT_EQ)
@@ -97,6 +99,7 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
             return refuse_argument(vtab, function);
         usages[c->iColumn - function->result_count] = &info->aConstraintUsage[i];
     }
+
     /* A call that lacks the first argument must not fail, because SQLite also makes it for each
      * operand of an OR, without the arguments. The plan is therefore merely too expensive, and
      * xFilter reports the error. */
@@ -104,6 +107,7 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
         info->estimatedCost = 1e30;
         return SQLITE_OK;
     }
+
     for (int i = 0, count = 0; i < function->argument_count; i++) {
         if (usages[i])
             *usages[i] = (struct sqlite3_index_constraint_usage){.argvIndex = ++count, .omit = 1};
@@ -112,6 +116,7 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
         else
             info->idxNum |= 1 << i;
     }
+
     info->estimatedCost = function->estimated_cost;
     info->estimatedRows = function->estimated_rows;
     return SQLITE_OK;
@@ -279,6 +284,7 @@ int vtabi_table_function_register(struct vtabi_host *host,
         .xColumn = get_column,
         .xRowid = get_rowid,
     };
+
     BASE_ASSERT(function->argument_count <= VTABI_ARGUMENTS_MAX);
     struct vtabi_registration *registration = vtabi_registration_new(host, function);
     if (!registration)

@@ -76,6 +76,7 @@ int vtabi_find_namesake(const struct model_schema *store, const struct vtabi_rec
         model_schema_keyspace(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
     const bool has_id = !model_short_name_valid(base_slice_str(sql_name));
     *out = NULL;
+
     for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
         if (!node_may_be_named_after(table->name, sql_name) ||
@@ -146,10 +147,12 @@ int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct mod
     struct base_arena arena;
     struct vtabi_records records;
     sqlite3_stmt *definitions = NULL;
+
     base_arena_init(&arena);
     int rc = vtabi_registry_read(db, schema, &arena, &records, err);
     if (rc == BASE_OK)
         rc = list_definitions(db, schema, &definitions, err);
+
     while (rc == BASE_OK && sqlite3_step(definitions) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(definitions, 0);
         const struct vtabi_record *record = name ? vtabi_records_find_name(&records, name) : NULL;
@@ -159,6 +162,7 @@ int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct mod
                               "that belongs to this database file, restore the table, or drop it",
                               name, dir);
     }
+
     base_arena_fini(&arena);
     return vtabi_finalize(db, definitions, rc, err);
 }

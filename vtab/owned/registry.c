@@ -86,13 +86,16 @@ static int read_record(sqlite3_stmt *statement, const char *schema, struct base_
                             schema, RECORDS_MAX);
     if ((sqlite3_int64)out->count >= total)
         return fail_corrupt(schema, err);
+
     if (!out->items && !(out->items = base_arena_alloc(arena, (size_t)total * sizeof *out->items)))
         return base_err_no_memory(err, NULL);
+
     struct vtabi_record *record = &out->items[out->count++];
     const bool is_live = strcmp(get_text(statement, 2), "live") == 0;
     if (!base_uuid_parse(base_slice_str(get_text(statement, 0)), &record->id) ||
         (!is_live && strcmp(get_text(statement, 2), "dropped") != 0))
         return fail_corrupt(schema, err);
+
     record->name =
         is_live ? base_arena_strdup(arena, base_slice_str(get_text(statement, 1))) : NULL;
     return is_live && !record->name ? base_err_no_memory(err, NULL) : BASE_OK;

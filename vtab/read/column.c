@@ -47,6 +47,7 @@ static int get_value(struct cursor *c, int column, struct model_sql_value *out,
     if (index >= 0 && index < table->column_count)
         return vtabi_row_get_sql_value(&c->row, c->binding->columns[column],
                                        table->declared[index].format, out, err);
+
     const enum vtabi_hidden_column kind = vtabi_get_hidden_kind(table, column);
     switch (kind) {
     case VTABI_HIDDEN_KINDS:
@@ -89,10 +90,12 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
     const struct vtabi_table *table = get_table(c);
     if (!table->joined)
         return BASE_OK; /* no UPDATE is running, and a host that lists hidden columns shows NULL */
+
     struct base_buf *image = &c->image;
     const int count = sqlite3_vtab_nochange(context) ? 0 : table->row_image_column;
     if (count == 0 && has_default_state(c))
         return BASE_OK;
+
     base_buf_reset(image);
     int rc = vtabi_row_put_state(&c->row, image, err);
     for (int column = 0; rc == BASE_OK && column < count; column++) {
@@ -104,6 +107,7 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
         if (rc == BASE_OK)
             rc = base_buf_put(image, entry, sizeof entry);
     }
+
     sqlite3_result_blob64(context, image->data, image->len, SQLITE_TRANSIENT);
     return rc;
 }
@@ -167,6 +171,7 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
     struct vtabi_table *table = get_table(c);
     const int index = column - table->first_user_column;
     const bool is_hidden = index < 0 || index >= table->column_count;
+
     if (table->joined) {
         if (sqlite3_vtab_nochange(context) && column != table->row_image_column)
             return SQLITE_OK; /* UPDATE will not write it */
@@ -174,6 +179,7 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
         if (!is_hidden && !c->binding->columns[column])
             table->dropped_column_read = &table->declared[index].name;
     }
+
     if (BASE_UNLIKELY(is_hidden))
         return result_column_slow(c, context, column);
     if (c->row.vectors.count)

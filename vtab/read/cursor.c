@@ -49,11 +49,13 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
         base_buf_init(&c->resume_key, VTABI_BUF_MAX);
         base_buf_init(&c->image, VTABI_BUF_MAX);
     }
+
     const struct cursor *other = table->host->cursors;
     while (other && get_table(other) != table)
         other = other->next_open;
     if (!other)
         table->dropped_column_read = NULL;
+
     c->next_open = table->host->cursors;
     table->host->cursors = c;
     c->eof = true;
@@ -86,12 +88,14 @@ void vtabi_cursor_rewind(struct cursor *c)
 static void cursor_reset(struct cursor *c)
 {
     close_reads(c);
+
     if (c->ranked)
         vtabi_ranked_free(c->ranked);
     c->ranked = NULL;
     if (c->search)
         vtabi_search_free(c->search);
     c->search = NULL;
+
     if (c->filters)
         vtabi_filters_free(c->filters, c->plan.filter_count);
     c->filters = NULL;
@@ -102,6 +106,7 @@ static void cursor_reset(struct cursor *c)
     if (c->consistency_value)
         sqlite3_value_free(c->consistency_value);
     c->consistency_value = NULL;
+
     base_buf_reset(&c->resume_key);
     c->eof = true;
     c->now_s = 0;
@@ -162,13 +167,16 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     struct cursor *c = (struct cursor *)cursor;
     struct vtabi_table *table = get_table(c);
     struct cursor *next = table->newest_cursor;
+
     if (!c->eof && c->visited_rows == 1 && may_expect_one_row(c))
         get_history(c)->has_stopped_at_first_row = true;
     cursor_reset(c);
+
     struct cursor **at = &table->host->cursors;
     while (*at != c)
         at = &(*at)->next_open;
     *at = c->next_open;
+
     /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
      * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
      * record of earlier reads and the count of xFilter calls. */
@@ -180,11 +188,13 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     }
     if (next == c)
         table->newest_cursor = NULL;
+
     if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
         vtabi_txn_end_statement(c->link);
     c->filter_calls = 0;
     c->has_hit = c->has_miss = c->is_miss_unconfirmed = false;
     cursor_detach(c);
+
     if (table->spare_cursor)
         vtabi_cursor_free(c);
     else
@@ -207,6 +217,7 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
     BASE_TRY(vtabi_table_bind(table, err));
     if ((c->has_hit || c->has_miss) && c->binding && c->binding != table->binding)
         BASE_TRY(check_table_intact(c, err));
+
     if (c->binding != table->binding) {
         cursor_unbind(c);
         if (vtabi_row_init(&c->row, table->binding) != BASE_OK)
@@ -221,6 +232,7 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
         }
         memset(c->fetched_row_numbers, 0, fetched_size);
     }
+
     if (c->link != table->link) {
         cursor_detach(c);
         BASE_TRY(vtabi_txn_hold_snapshot(table->link, c->binding->table, &c->hold, err));
@@ -300,11 +312,13 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
         (c->notes_values && vtabi_cursor_looks_up_rows(c)))
         return BASE_OK;
+
     c->cmd.filters = c->index_filters = sqlite3_malloc64(2 * count * sizeof *c->index_filters);
     if (!c->index_filters ||
         vtabi_filters_push_down(get_table(c), c->binding, c->filters, count, pushes_all,
                                 c->index_filters, &c->cmd.filter_count) != BASE_OK)
         return base_err_no_memory(err, NULL);
+
     /* After a write in the transaction, each value's read could be a scan of its own. */
     const struct vtabi_link *link = c->link;
     const bool has_written = link->joined_count && (link->has_updated || link->has_cql_write);
@@ -352,15 +366,19 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
     struct vtabi_table *table = get_table(c);
     const int limit_at = argc - c->plan.limit - c->plan.offset;
     int at = 0;
+
     c->expected_rows = read_limit(&c->plan, argv + limit_at);
     if (may_expect_one_row(c) && get_history(c)->has_stopped_at_first_row)
         c->expected_rows = 1;
+
     if (c->plan.consistency)
         BASE_TRY(read_consistency(c, argv[limit_at - 1], err));
+
     BASE_TRY(vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err));
     c->has_single_rows = c->is_standalone && c->plan.kind == VTABI_PLAN_PARTITION &&
                          c->plan.prefix_count == c->binding->table->clustering_count &&
                          c->request.range_count <= 1 && !c->plan.order_count;
+
     if (c->plan.has_allow_filtering) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
@@ -369,10 +387,12 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
     BASE_ASSERT(at + (int)c->plan.filter_count <= argc);
     if (c->plan.filter_count)
         BASE_TRY(read_filters(c, argv, (size_t)at, err));
+
     for (int i = 0; i < c->plan.ttl_bound_count + c->plan.writetime_bound_count; i++)
         BASE_TRY(vtabi_check_time_unit(table,
                                        i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
                                        argv[at + (int)c->plan.filter_count + i], err));
+
     if (c->plan.is_search)
         return vtabi_search_open(c, argv, err);
     return c->plan.order_count ? vtabi_ranked_open(c, NULL, err) : BASE_OK;
@@ -430,9 +450,11 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
 {
     const struct vtabi_request *request = &c->request;
     part->cmd = c->cmd;
+
     if (c->plan.kind == VTABI_PLAN_SCAN)
         return !has_impossible_filter(c) &&
                (c->indexed_list ? select_next_list_value(c, part) : c->next_part++ == 0);
+
     if (c->next_part == request->part_count)
         return false;
     if (c->plan.kind == VTABI_PLAN_PARTITION) {
@@ -443,6 +465,7 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
         if (select_next_partitions(c, part))
             return true;
     }
+
     const struct vtabi_key_span *span = &request->parts[c->next_part++];
     const uint8_t *key = request->keys.data + span->at;
     part->cmd.pkey = base_slice(key, span->pkey_len);
@@ -488,6 +511,7 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
 {
     struct vtabi_link *link = c->link;
     int rc = c->open_count ? BASE_OK : reserve_reads(c, err);
+
     set_row_limit(c);
     while (rc == BASE_OK && c->open_count < ahead && c->open_count < c->read_capacity) {
         struct part_read *part = get_part(c, c->open_count);
@@ -533,15 +557,18 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
     const struct model_table *table = c->binding->table;
     if (c->has_single_rows && c->next_part == c->request.part_count)
         return BASE_OK;
+
     if (BASE_UNLIKELY(table->options.transactional) && !c->is_standalone &&
         c->plan.kind == VTABI_PLAN_PARTITION && c->plan.prefix_count == table->clustering_count)
         return open_transactional_lookups(c, err);
+
     struct node_session *session = c->link->session;
     if (c->expected_rows != UINT64_MAX)
         return open_parts(c, 1, err);
     if (c->plan.kind == VTABI_PLAN_SCAN || c->request.part_count == 1 ||
         table->options.transactional)
         return open_parts(c, node_max_concurrent_reads(session), err);
+
     /* Ordinary groups overlap by half. Large ones do not, so that a read that is repeated after
      * OVERLOADED does not compete with a later group. */
     const unsigned ahead = node_max_grouped_reads(session, table);
@@ -615,6 +642,7 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
             *live = (struct model_live_row){0};
             return rc == BASE_OK ? confirm_misses(c, err) : rc;
         }
+
         struct part_read *part = get_part(c, 0);
         if (c->has_single_rows && !part->is_unread)
             *live = (struct model_live_row){0};
@@ -625,10 +653,12 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
             rc = check_first_result(c, part, live->pkey.len > 0, err);
         if (BASE_UNLIKELY(c->notes_values) && rc == BASE_OK)
             rc = vtabi_cursor_note_absences(c, part, live, err);
+
         if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
             continue;
+
         vtabi_link_release_read(c->link, part->read);
         c->first_open++;
         c->open_count--;
@@ -696,6 +726,7 @@ static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err
 static int advance(struct cursor *c, struct base_err *err)
 {
     int rc = BASE_UNLIKELY(c->expected_rows == 0) ? remove_limit(c, err) : BASE_OK;
+
     for (bool match = false; rc == BASE_OK && !match;) {
         rc = BASE_UNLIKELY(c->search != NULL)   ? vtabi_search_next(c, err)
              : BASE_UNLIKELY(c->ranked != NULL) ? vtabi_ranked_next(c, err)
@@ -704,8 +735,10 @@ static int advance(struct cursor *c, struct base_err *err)
             c->eof = true;
             return rc;
         }
+
         if (BASE_UNLIKELY(++c->visited_rows > c->visited_rows_max))
             return fail_missing_key(c, err);
+
         match = true;
         if (c->row.vectors.count)
             rc = enter_batch(c, &match, err);
@@ -713,11 +746,13 @@ static int advance(struct cursor *c, struct base_err *err)
             rc = vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, &match, err);
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
+
         /* The rows that a scan rejects would exceed the limit on noted values. */
         if (BASE_UNLIKELY(c->notes_values) && (match || vtabi_cursor_looks_up_rows(c)))
             for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++)
                 rc = vtabi_cursor_note_value(c, c->filters[i].column, err);
     }
+
     if (c->expected_rows != UINT64_MAX) {
         const uint64_t count = c->row.vectors.count ? c->row.vectors.count : 1;
         c->expected_rows -= count < c->expected_rows ? count : c->expected_rows;

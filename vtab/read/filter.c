@@ -241,6 +241,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
 {
     enum model_operand operand = MODEL_OPERAND_EXACT;
     const enum vtabi_comparison comparison = vtabi_get_comparison(filter->op);
+
     if (!is_byte_bound(table, filter, column, in))
         BASE_TRY(
             vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err));
@@ -252,6 +253,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
                           sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
     else
         adjust_filter(filter, operand);
+
     filter->operands = malloc(sizeof filter->operands[0]);
     if (!filter->operands)
         return base_err_no_memory(err, NULL);
@@ -363,6 +365,7 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
         pushed.operand =
             get_zero(column->type, filter->op == VTABI_OP_LT || filter->op == VTABI_OP_GE);
     }
+
     out[(*count)++] = pushed;
     return BASE_OK;
 }
@@ -393,6 +396,7 @@ static int push_down_prefix(struct vtabi_filter *filter, const struct model_inde
         prefix.len = measure_stable_prefix(prefix, index->analysis);
     if (!index || prefix.len == 0 || prefix.len >= MODEL_KEY_LEN_MAX)
         return BASE_OK;
+
     base_buf_add_slice(&filter->list, prefix);
     if (index->analysis)
         base_buf_add_u8(&filter->list, '%');
@@ -404,6 +408,7 @@ static int push_down_prefix(struct vtabi_filter *filter, const struct model_inde
                               .analysis = index->analysis};
     if (index->analysis)
         return BASE_OK;
+
     uint8_t *lo = filter->values.data, *hi = filter->list.data;
     for (size_t i = 0; i < prefix.len; i++) {
         hi[i] = vtabi_fold_case(hi[i]);
@@ -481,6 +486,7 @@ static bool value_passes_filter(const struct vtabi_filter *filter, const struct 
 {
     if (model_rank_is_null(type, value))
         return false;
+
     if (filter->always || filter->never)
         return filter->always;
     if (filter->op == VTABI_OP_IN)

@@ -31,8 +31,10 @@ int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
     const struct model_read *cmd = &part->cmd;
     const bool is_end = !live->pkey.len;
     struct model_live_row row = {.pkey = cmd->pkey, .ckey = base_slice(&only_row, 1)};
+
     if (c->plan.kind != VTABI_PLAN_PARTITION || !cmd->pkey.len || cmd->filter_count || cmd->rank)
         return BASE_OK;
+
     if (!c->plan.prefix_count && !c->plan.lower && !c->plan.upper)
         return part->passed_count++ == 0 && is_end
                    ? note_nulls(c, &row,
@@ -40,6 +42,7 @@ int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
                                                               : MODEL_COLUMN_STATIC,
                                 err)
                    : BASE_OK;
+
     /* A read that reaches its limit is repeated without one, so an end is a real one. */
     while (vtabi_cursor_looks_up_rows(c) && part->passed_count < cmd->slices.count) {
         const size_t i = part->passed_count++;
@@ -61,17 +64,21 @@ static int encode_keys(const struct model_table *table, struct model_live_row *r
     bool is_exact;
     if (!parts)
         return base_err_no_memory(err, "read");
+
     base_buf_init_in_arena(&pk, arena, MODEL_KEY_LEN_MAX);
     base_buf_init_in_arena(&pkey, arena, MODEL_PKEY_LEN_MAX);
     base_buf_init_in_arena(&ckey, arena, MODEL_CKEY_LEN_MAX);
+
     for (size_t i = 0; i < count; i++)
         parts[i] = row->values[table->columns[i].id];
     int rc = model_pk_compose(parts, count, &pk, err);
+
     for (size_t i = 0; rc == BASE_OK && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[count + i];
         rc = model_ckey_put(column->type, column->descending, row->values[column->id], &ckey,
                             &is_exact, err);
     }
+
     if (rc == BASE_OK && (model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
                           model_ckey_end(MODEL_KEY_AT, &ckey) != BASE_OK))
         rc = base_err_no_memory(err, "read");
@@ -92,8 +99,10 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
         base_arena_alloc(arena, (key_count + 1) * sizeof *columns);
     struct base_slice *values = base_arena_zalloc(arena, table->next_column_id * sizeof *values);
     struct model_live_row row = {.values = values};
+
     if (!columns || !values)
         return base_err_no_memory(err, "read");
+
     for (size_t i = 0; i <= key_count; i++) {
         const struct model_column *column = i < key_count ? &view->columns[i] : read;
         struct base_slice value;
@@ -104,6 +113,7 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
         if (is_present && base_arena_copy(arena, value, &values[columns[i]->id]) != BASE_OK)
             return base_err_no_memory(err, "read");
     }
+
     BASE_TRY(encode_keys(table, &row, arena, err));
     for (size_t i = 0; i <= key_count; i++)
         BASE_TRY(node_txn_note_values(c->link->session, table, &row, columns[i], err));

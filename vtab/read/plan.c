@@ -164,6 +164,7 @@ static bool has_collation_of_row_value(const struct planner *p, int i, const cha
 static bool compares_by_type(const struct planner *p, int i)
 {
     const struct model_column *column = constrained_column(p, i);
+
     if (p->info->aConstraint[i].iColumn == p->table->hex_key_column)
         return sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0;
     if (!column)
@@ -325,6 +326,7 @@ static bool try_partition_plan(struct planner *p)
     for (size_t i = 0; i < schema->partition_key_count; i++)
         if (find_equality(p, p->binding->partition[i]) < 0)
             return false;
+
     p->plan.kind = VTABI_PLAN_PARTITION;
     p->row_count = 1000;
     append_text(p, "partition ");
@@ -336,6 +338,7 @@ static bool try_partition_plan(struct planner *p)
         append_text(p, i ? "," : "");
         append_column(p, column, in ? "=in" : "=");
     }
+
     bool is_single_row = !p->reads_many_partitions;
     while (p->plan.prefix_count < schema->clustering_count) {
         int column = p->binding->clustering[p->plan.prefix_count];
@@ -353,6 +356,7 @@ static bool try_partition_plan(struct planner *p)
         p->row_count /= in ? 3 : 12;
         p->plan.prefix_count++;
     }
+
     if (is_single_row && p->plan.prefix_count == schema->clustering_count) {
         p->plan.unique = true;
         p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
@@ -467,6 +471,7 @@ static bool is_prefix_range(const struct planner *p, int i)
     if (c->op != SQLITE_INDEX_CONSTRAINT_GE || i + 1 == p->info->nConstraint ||
         c[1].op != SQLITE_INDEX_CONSTRAINT_LT || c[1].iColumn != c->iColumn)
         return false;
+
     const struct base_slice lo = get_text_literal(p, i), hi = get_text_literal(p, i + 1);
     const char *collation = sqlite3_vtab_collation(p->info, i);
     const bool folds = sqlite3_stricmp(collation, "NOCASE") == 0;
@@ -474,6 +479,7 @@ static bool is_prefix_range(const struct planner *p, int i)
         (!folds && sqlite3_stricmp(collation, "BINARY") != 0) ||
         sqlite3_stricmp(collation, sqlite3_vtab_collation(p->info, i + 1)) != 0)
         return false;
+
     for (size_t k = 0; k < lo.len; k++) {
         const int step = folds ? vtabi_fold_case(hi.data[k]) - vtabi_fold_case(lo.data[k])
                                : hi.data[k] - lo.data[k];
@@ -670,18 +676,22 @@ static void consume_order_by(struct planner *p)
     const struct vtabi_binding *binding = p->binding;
     bool has_direction = false, reversed = false;
     size_t next = 0; /* clustering columns consumed */
+
     if (p->info->nOrderBy == 0 || p->plan.kind != VTABI_PLAN_PARTITION || p->reads_many_partitions)
         return;
+
     for (int i = 0; i < p->info->nOrderBy; i++) {
         const struct sqlite3_index_orderby *by = &p->info->aOrderBy[i];
         if (is_constant_column(p, by->iColumn))
             continue;
+
         while (next < binding->table->clustering_count &&
                binding->clustering[next] != by->iColumn &&
                is_constant_column(p, binding->clustering[next]))
             next++;
         if (next == binding->table->clustering_count)
             break; /* the preceding terms make rows unique, so the rest have no effect */
+
         int column = binding->clustering[next];
         const struct model_column *stored = binding->columns[column];
         if (column != by->iColumn || !sorts_as_stored(p, stored->type))
@@ -693,6 +703,7 @@ static void consume_order_by(struct planner *p)
         reversed = opposes_stored_order;
         next++;
     }
+
     p->info->orderByConsumed = 1;
     p->plan.ordered = true;
     p->plan.reversed = reversed;
@@ -743,6 +754,7 @@ static bool terms_allow_index_order(const struct planner *p, bool *has_other_ter
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
         const int *level = p->table->hidden[VTABI_CONSISTENCY];
+
         if (!c->usable)
             return false;
         has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
@@ -750,9 +762,11 @@ static bool terms_allow_index_order(const struct planner *p, bool *has_other_ter
             p->info->aConstraintUsage[i].argvIndex || c->iColumn == level[0] ||
             c->iColumn == level[1])
             continue;
+
         const enum vtabi_op op = choose_filter_op(p, i);
         if (!op || op == VTABI_OP_NE || op == VTABI_OP_IS)
             return false;
+
         const bool is_on_order = c->iColumn == p->info->aOrderBy[0].iColumn;
         *has_other_terms |= !is_on_order;
         if (is_on_order ? is_equality_or_list(op) : find_index(p, i, op) != NULL)
@@ -829,10 +843,12 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
 {
     const struct planner p = {.table = table, .binding = binding};
     int found = -1;
+
     if (plan->kind != VTABI_PLAN_SCAN || plan->by_unique || plan->order_count ||
         plan->omitted_count < 0 || !binding->table->index_count ||
         node_is_foreign(table->link->node))
         return;
+
     for (int column = 0; column < table->first_user_column + table->column_count; column++) {
         if (!(plan->columns_used >> (column < 63 ? column : 63) & 1) ||
             !model_index_find_ordered(binding->table, get_user_column(&p, column)))
@@ -841,9 +857,11 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
             return;
         found = column;
     }
+
     for (size_t i = 0; i < plan->filter_count; i++)
         if (plan->filters[i].column == found && is_equality_or_list(plan->filters[i].op))
             return;
+
     plan->orders[0] = (struct vtabi_plan_order){(int16_t)found, false};
     plan->order_count = plan->may_be_minimum = found >= 0;
 }
@@ -884,6 +902,7 @@ static void consume_grouping(struct planner *p)
     if (!binding || p->info->nOrderBy == 0 || p->info->orderByConsumed || p->by_index ||
         p->plan.kind == VTABI_PLAN_KEY)
         return;
+
     const size_t partition_count = binding->table->partition_key_count;
     size_t prefix = 0; /* key columns that are grouped or constant */
     int terms = 0;     /* terms on those columns */
@@ -898,9 +917,11 @@ static void consume_grouping(struct planner *p)
             break;
         terms += count;
     }
+
     if (prefix < partition_count || terms < p->info->nOrderBy ||
         !vtabi_needs_only_grouping(&p->table->host->grouping, p->info))
         return;
+
     p->info->orderByConsumed = 1;
     p->plan.grouped = true;
     append_text(p, " grouped");
@@ -942,9 +963,11 @@ static void note_if_retested(struct planner *p, int i)
     const bool is_ambiguous = !usage->argvIndex && is_ambiguous_term(p, i);
     if (is_early && !is_ambiguous && (usage->argvIndex <= VTABI_PLAN_FILTERS_MAX || !usage->omit))
         return;
+
     const struct model_column *column = constrained_column(p, i);
     if (!column || model_type_is_textual(column->type))
         return;
+
     bool in = is_early && sqlite3_vtab_in(p->info, i, -1);
     if (is_ambiguous) {
         pass_operand(p, i);
@@ -1103,6 +1126,7 @@ static void choose_access_path(struct planner *p)
     const bool may_scan = allows_filtering(p) || p->table->allows_filtering;
     if (keyed)
         return;
+
     p->plan.kind = VTABI_PLAN_SCAN;
     p->row_count = TABLE_ROWS;
     p->by_index = p->binding && (has_indexed_term(p) || choose_indexed_list(p));
@@ -1110,6 +1134,7 @@ static void choose_access_path(struct planner *p)
         append_text(p, "search");
         return;
     }
+
     p->plan.is_guarded =
         !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
     consume_index_order(p);
@@ -1216,13 +1241,16 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct planner p = {
         .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
+
     BASE_TRY(vtabi_search_plan_begin(table, info, &p.plan));
     BASE_TRY(bind_for_planning(&p));
+
     base_buf_init(&p.text, VTABI_BUF_MAX);
     base_buf_init(&p.retested, VTABI_BUF_MAX);
     p.plan.id = ++table->host->plan_count;
     p.plan.statement_number = table->host->filter_count;
     p.plan.key_layout = p.binding ? p.binding->key_layout : 0;
+
     if (has_rowid_equality(&p)) {
         append_text(&p, "refused: rowid");
     } else if (!p.binding && !p.plan.is_unconstrained) {
@@ -1241,13 +1269,18 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             append_replicas(&p);
         }
     }
+
     estimate_cost(&p);
     vtabi_search_plan_adjust_cost(&p.plan, info);
+
+    /* The plan and its retested terms follow the description in idxStr, where xFilter finds
+     * them. */
     base_buf_add_u8(&p.text, 0);
     base_buf_add(&p.text, &p.plan, sizeof p.plan);
     base_buf_record(&p.text, base_buf_end(&p.retested));
     base_buf_add_slice(&p.text, base_buf_view(&p.retested));
     base_buf_fini(&p.retested);
+
     info->idxStr = base_buf_end(&p.text) == BASE_OK ? vtabi_strdup(base_buf_view(&p.text)) : NULL;
     info->needToFreeIdxStr = 1;
     base_buf_fini(&p.text);

@@ -75,6 +75,7 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
     const struct model_column *column = c->binding->columns[plan->orders[0].column];
     if (!column || plan->omitted_count < 0)
         return VTABI_MATCH_NONE;
+
     const struct base_slice alias = vtabi_get_declaration(get_table(c), column)->written_name;
     struct vtabi_host *host = get_table(c)->host;
     const char *function = plan->may_be_minimum ? "min" : "max";
@@ -83,6 +84,7 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
                               get_table(c)->name, plan->omitted_count);
     if (match == VTABI_MATCH_NONE || vtabi_plan_get_history(host, plan)->has_builtin_aggregate)
         return match;
+
     /* An application's function may need every row. A statement keeps the function with which it
      * was compiled, so one check holds for the life of the plan. */
     if (!vtabi_is_builtin_function(host->db, function))
@@ -122,10 +124,12 @@ int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, str
     const bool is_extreme = !nearest && needs_only_extreme(c);
     if (c->plan.may_be_minimum && !is_extreme)
         return BASE_OK;
+
     struct vtabi_ranked *r = sqlite3_malloc64(sizeof *r);
     if (!r)
         return base_err_no_memory(err, NULL);
     *r = (struct vtabi_ranked){0};
+
     struct model_ranking_config config = {.table = c->binding->table,
                                           .orders = r->orders,
                                           .omits_nulls = is_extreme,
@@ -138,14 +142,17 @@ int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, str
             r->orders[config.order_count++] = (struct model_order){
                 .column = column->id, .descending = c->plan.orders[i].descending};
     }
+
     if (!config.order_count) {
         sqlite3_free(r);
         return BASE_OK;
     }
+
     for (size_t i = 0; i < c->plan.filter_count; i++)
         config.omits_nulls |=
             c->filters[i].column == c->plan.orders[0].column && !c->filters[i].ignored;
     r->orders[0].nearest = nearest;
+
     model_ranking_init(&r->ranking, &config);
     base_buf_init(&r->record, INT32_MAX);
     c->ranked = r;
@@ -237,6 +244,7 @@ static int read_record(struct cursor *c, struct base_err *err)
     struct vtabi_ranked *r = c->ranked;
     const struct model_live_row *row = &c->row.live;
     struct base_slice key = {0};
+
     base_buf_reset(&r->record);
     for (bool is_due = false; !is_due;) {
         BASE_TRY(read_row(c, &is_due, err));
@@ -245,6 +253,7 @@ static int read_record(struct cursor *c, struct base_err *err)
         if (is_due)
             BASE_TRY(check_ranking(c, model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
     }
+
     const uint32_t lens[] = {(uint32_t)row->pkey.len, (uint32_t)row->ckey.len,
                              (uint32_t)row->static_row.len, (uint32_t)row->row.len};
     const struct base_slice parts[] = {key, row->pkey, row->ckey, row->static_row, row->row};
@@ -334,10 +343,12 @@ static int open_sorter(struct cursor *c, struct base_err *err)
                                           .xEof = input_eof,
                                           .xColumn = input_column};
     static const char query[] = "SELECT record FROM input ORDER BY prefix, record";
+
     struct vtabi_ranked *r = c->ranked;
     model_top_clear(&r->ranking.top);
     c->cmd.rank = NULL;
     r->input.source = c;
+
     BASE_TRY(check_sorter(
         sqlite3_open_v2("", &r->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL), err));
     BASE_TRY(check_sorter(sqlite3_create_module(r->db, "input", &module, c), err));
@@ -349,12 +360,14 @@ static int take_from_sorter(struct vtabi_ranked *r, struct model_live_row *row,
                             struct base_err *err)
 {
     struct base_slice *const parts[] = {&row->pkey, &row->ckey, &row->static_row, &row->row};
+
     r->input.err = err;
     const int sqlite_rc = sqlite3_step(r->statement);
     *row = (struct model_live_row){0};
     BASE_TRY(r->input.rc);
     if (sqlite_rc != SQLITE_ROW)
         return check_sorter(sqlite_rc, err);
+
     const uint8_t *record = sqlite3_column_blob(r->statement, 0);
     size_t left = (size_t)sqlite3_column_bytes(r->statement, 0);
     uint32_t lens[BASE_COUNT(parts)];
@@ -362,6 +375,7 @@ static int take_from_sorter(struct vtabi_ranked *r, struct model_live_row *row,
         return check_sorter(record ? SQLITE_CORRUPT : SQLITE_NOMEM, err);
     left -= sizeof lens;
     memcpy(lens, record + left, sizeof lens);
+
     for (size_t i = BASE_COUNT(parts); i-- > 0;) {
         if (lens[i] > left)
             return check_sorter(SQLITE_CORRUPT, err);
@@ -378,6 +392,7 @@ int vtabi_ranked_next(struct cursor *c, struct base_err *err)
         c->row.live = (struct model_live_row){0};
         return BASE_OK;
     }
+
     while (!r->db && !model_ranking_next(&r->ranking, &c->row.live)) {
         if (c->visited_rows)
             vtabi_plan_get_history(get_table(c)->host, &c->plan)->has_read_past_first_row = true;
@@ -390,6 +405,7 @@ int vtabi_ranked_next(struct cursor *c, struct base_err *err)
         else
             model_ranking_end_round(&r->ranking);
     }
+
     const int rc = r->db ? take_from_sorter(r, &c->row.live, err) : BASE_OK;
     vtabi_row_invalidate(&c->row);
     return rc;

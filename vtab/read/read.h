@@ -301,6 +301,7 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
         sqlite3_result_int64(context, column->integers[row->batch_at]);
         return true;
     }
+
     if (!column->values) {
         const struct model_sql_value *constant = &column->constant;
         if (constant->kind == MODEL_SQL_TEXT && constant->bytes.len)
@@ -310,6 +311,7 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
             vtabi_set_result(context, constant);
         return true;
     }
+
     const struct base_slice value = column->values[row->batch_row];
     const enum model_type_kind kind = column->kind;
     if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double))

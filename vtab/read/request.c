@@ -130,15 +130,18 @@ static int add_operand(struct vtabi_request *request, struct vtabi_value_list *l
 {
     bool none = true;
     size_t at = request->values.len;
+
     BASE_TRY(vtabi_check_text_operand(request->table, column, in, is_literal, err));
     BASE_TRY(
         vtabi_convert_equality_operand(request->table, column, in, &request->values, &none, err));
     if (!none)
         BASE_TRY(add_span(request, list, at, err));
+
     size_t len = request->values.len - at;
     if (none || !vtabi_has_signed_zeros(column->type) ||
         !model_rank_is_signed_zero(column->type, base_slice(request->values.data + at, len)))
         return BASE_OK;
+
     vtabi_set_zero_sign(&request->values, at, false);
     static const uint8_t zeros[8];
     size_t other = request->values.len;
@@ -170,20 +173,24 @@ int vtabi_request_check_collation(const struct vtabi_request *request,
 {
     unsigned constructs = 0;
     bool is_hidden = false;
+
     if (vtabi_plan_is_literal(request->plan, argument) ||
         !(model_type_is_textual(column->type) ||
           vtabi_has_collation(vtabi_get_sql_type(request->table->binding, column))))
         return BASE_OK;
+
     if (!in)
         constructs = VTABI_COLLATED_SUBQUERY;
     else if (!sqlite3_value_frombind(in))
         constructs = VTABI_COLLATED_ROW_VALUE;
     if (argument < 64 && request->plan->binary_arguments >> argument & 1)
         constructs |= VTABI_COLLATED_BINARY;
+
     const int rc =
         constructs ? find_constructs(request, constructs, true, &is_hidden, err) : BASE_OK;
     if (!is_hidden)
         return rc;
+
     return base_err_set(err, BASE_E_INVALID,
                         "%s.%.*s: SQLite does not report to a virtual table whether the "
                         "statement's COLLATE applies to this column; remove it, or write +%.*s in "
@@ -395,13 +402,16 @@ static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool des
         *span = (struct range_span){at, prefix_len + 1, at, prefix_len + 1};
         return model_ckey_end(MODEL_KEY_AT, out);
     }
+
     const struct bound *lo = descending ? upper : lower, *hi = descending ? lower : upper;
     lo = lo->is_bounded ? lo : NULL;
     hi = hi->is_bounded ? hi : NULL;
+
     span->lo = out->len;
     BASE_TRY(put_position(out, at, prefix_len, lo,
                           lo && lo->strict ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE));
     span->lo_len = out->len - span->lo;
+
     span->hi = out->len;
     BASE_TRY(put_position(out, at, prefix_len, hi,
                           hi && hi->strict ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER));
@@ -417,6 +427,7 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
     const uint8_t *data = request->bounds.data;
     BASE_TRY(base_array_reserve((void **)&request->ranges, &request->range_cap, count,
                                 sizeof *request->ranges));
+
     size_t n = 0, kept = 0;
     for (size_t i = 0; i < count; i++) {
         struct model_range range = {{data + spans[i].lo, spans[i].lo_len},
@@ -424,6 +435,7 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
         if (base_slice_compare(range.lo, range.hi) <= 0)
             request->ranges[n++] = range;
     }
+
     if (n > 1)
         qsort(request->ranges, n, sizeof request->ranges[0], model_compare_ranges);
     for (size_t i = 0; i < n; i++)
@@ -456,6 +468,7 @@ static int build_slices(struct vtabi_request *request, const struct model_table 
     struct range_span one, *spans = &one;
     int rc = BASE_OK;
     void *heap_spans = NULL;
+
     for (bool more = tuple_first(request, first, n); more && rc == BASE_OK;
          more = tuple_next(request, first, n)) {
         size_t at = request->bounds.len;
@@ -467,10 +480,12 @@ static int build_slices(struct vtabi_request *request, const struct model_table 
                 *(struct range_span *)heap_spans = one;
             spans = heap_spans;
         }
+
         rc = put_prefix(request, schema, request->tuple + first, n, err);
         if (rc == BASE_OK)
             rc = put_range(&request->bounds, at, is_full_key, descending, lower, upper,
                            &spans[count]);
+
         if (rc == BASE_E_LIMIT) { /* longer than any valid key, so no row matches */
             request->bounds.len = at;
             rc = BASE_OK;
@@ -479,6 +494,7 @@ static int build_slices(struct vtabi_request *request, const struct model_table 
         if (rc == BASE_OK && ++count > PRODUCT_MAX)
             rc = fail_too_many_keys(err);
     }
+
     if (rc == BASE_OK)
         rc = finish_ranges(request, spans, count);
     free(heap_spans);
@@ -494,16 +510,19 @@ static int convert_bounds(struct vtabi_request *request, const struct vtabi_plan
 {
     if (!plan->lower && !plan->upper)
         return BASE_OK;
+
     base_buf_reset(lower->bytes);
     base_buf_reset(upper->bytes);
     const struct model_column *column =
         &schema->columns[schema->partition_key_count + plan->prefix_count];
+
     if (plan->lower)
         BASE_TRY(convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column,
                                argv, (size_t)(*used)++, matches_nothing, err));
     if (plan->upper)
         BASE_TRY(convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column,
                                argv, (size_t)(*used)++, matches_nothing, err));
+
     /* NaN is stored after infinity, but is in no range. */
     if (!upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
         upper->is_bounded = true;
@@ -558,12 +577,14 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     request->part_count = request->range_count = 0;
     request->whole_partitions = false;
     *used = 0;
+
     if (plan->assumes_row_value)
         BASE_TRY(check_assumed_row_value(request, err));
     if (plan->kind == VTABI_PLAN_KEY)
         BASE_TRY(build_row_keys(request, plan, argv[(*used)++], err));
     else if (plan->kind == VTABI_PLAN_PARTITION)
         BASE_TRY(build_partition_request(request, binding->table, plan, argv, used, err));
+
     vtabi_request_sort(request);
     return BASE_OK;
 }
@@ -576,6 +597,7 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
         if (i >= 64 || !(plan->restricted_keys >> i & 1))
             at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", at ? ", " : "",
                                    BASE_SLICE_ARG(vtabi_column_name(table, binding->partition[i])));
+
     const struct model_index *index = vtabi_find_unusable_index(table, binding, plan);
     if (index)
         return base_err_set(
@@ -586,6 +608,7 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
             "AND %.*s = 1, or run SELECT ringlet_allow_filtering(1)",
             table->name, BASE_SLICE_ARG(index->name), names,
             BASE_SLICE_ARG(table->allow_filtering_name));
+
     return base_err_set(err, BASE_E_INVALID,
                         "%s: a query requires = or IN on the whole partition key; missing: %s. To "
                         "scan the whole table instead, add: AND %.*s = 1, or run SELECT "

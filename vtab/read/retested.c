@@ -51,6 +51,7 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
 
     /* A parameter has no affinity either. */
     is_literal |= op == VTABI_OP_IS && sqlite3_value_frombind(in);
+
     base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &value, err);
     const bool is_exact = operand == MODEL_OPERAND_EXACT;
@@ -60,6 +61,7 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
         differs = has_other_storage_class(table, column, in, is_literal) ||
                   (type->kind == MODEL_TYPE_TIMEUUID && !is_exact && comparison == VTABI_CUT_AFTER);
     base_buf_fini(&value);
+
     if (rc != BASE_OK || !differs)
         return rc;
     if (op == VTABI_OP_IS)

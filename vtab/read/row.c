@@ -20,12 +20,14 @@ int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
     const struct model_table *schema = binding->table;
     *row =
         (struct vtabi_row){.binding = binding, .projection.columns_used = UINT64_MAX, .number = 1};
+
     model_vectors_init(&row->vectors, schema);
     base_buf_init(&row->pkey, VTABI_BUF_MAX);
     base_buf_init(&row->pk, VTABI_BUF_MAX);
     base_buf_init(&row->ck, VTABI_BUF_MAX);
     base_buf_init(&row->scratch, VTABI_BUF_MAX);
     base_buf_init(&row->value, VTABI_BUF_MAX);
+
     /* One allocation holds the partition key values, the clustering end offsets, the slots and the
      * ids of the projection. */
     size_t keys = schema->partition_key_count * sizeof row->pk_values[0];
@@ -34,6 +36,7 @@ int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
     uint8_t *block = sqlite3_malloc64(keys + ends + slots + binding->id_count * sizeof(uint32_t));
     if (!block)
         return BASE_E_NOMEM;
+
     row->pk_values = (struct base_slice *)(void *)block;
     row->ck_ends = (size_t *)(void *)(block + keys);
     row->slots = (struct vtabi_cell_slot *)(void *)(block + keys + ends);
@@ -93,6 +96,7 @@ static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *
     BASE_ASSERT(row->ck_decoded_count < schema->clustering_count);
     const struct model_column *column =
         &schema->columns[schema->partition_key_count + row->ck_decoded_count];
+
     if (row->ck_reads_originals) {
         struct base_slice bytes;
         BASE_TRY(base_get_bytes(&row->ck_reader, &bytes)
@@ -106,6 +110,7 @@ static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *
         if (position)
             return fail_corrupt(row, "clustering key", err);
     }
+
     row->ck_ends[++row->ck_decoded_count] = row->ck.len;
     return BASE_OK;
 }
@@ -153,6 +158,7 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
     struct model_cells it = {.column = 0};
     uint32_t upto = 0;
     *found = NULL;
+
     if (cells->number != row->number) {
         struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
         struct model_row head;
@@ -166,6 +172,7 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
         it = cells->it;
         upto = cells->upto;
     }
+
     while (upto < id) {
         const uint8_t *at = it.reader.p;
         uint32_t column_before = it.column;
@@ -177,6 +184,7 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
             upto = UINT32_MAX;
             break;
         }
+
         /* In a row that is being written, a collection's elements follow its tombstone. */
         if (cell.column >= row->binding->id_count ||
             (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
@@ -190,6 +198,7 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
             slot->column_before = column_before;
         }
     }
+
     cells->number = row->number;
     cells->it = it;
     cells->upto = upto;
@@ -208,14 +217,17 @@ static int assemble_multicell_value(struct vtabi_row *row, const struct vtabi_ce
     struct model_cell cell;
     bool is_null = true;
     int n = 0;
+
     it.reader.p = slot->at;
     it.column = slot->column_before;
+
     base_buf_reset(&row->value);
     int rc = model_cell_assembler_begin(&assembler, column->type, &row->value, err);
     while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column == column->id)
         rc = model_cell_assembler_add(&assembler, &cell, err);
     if (n < 0)
         return fail_corrupt(row, "cells", err);
+
     if (rc == BASE_OK)
         rc = model_cell_assembler_end(&assembler, &is_null, err);
     *present = !is_null;
@@ -268,11 +280,13 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column
     *present = false;
     if (!column)
         return BASE_OK; /* dropped */
+
     if (row->live.values) {
         *value = row->live.values[column->id];
         *present = value->data != NULL;
         return BASE_OK;
     }
+
     if (is_in_vectors(row, column)) {
         const struct base_slice *values;
         BASE_TRY(model_vectors_get_column(&row->vectors, column, &values, err));
@@ -302,6 +316,7 @@ static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint3
     *value = (struct base_slice){0};
     if (row->cells[0].number == row->number || !model_cells_begin_plain(row->live.row, &it))
         return FAST_UNKNOWN;
+
     for (int i = 0; i < FAST_CELLS_MAX; i++) {
         int n = model_cells_next(&it, &cell);
         if (n == 0 || (n > 0 && cell.column > id))
@@ -323,6 +338,7 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column 
     struct base_slice bytes;
     if (!column || vtabi_get_sql_type(row->binding, column) != column->type)
         return false;
+
     if (row->live.values) {
         bytes = row->live.values[column->id];
         if (!bytes.data)
@@ -335,6 +351,7 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column 
         vtabi_set_result(context, &value);
         return true;
     }
+
     if (column->kind == MODEL_COLUMN_CLUSTERING) {
         if (column->position || !model_ckey_first_integer(column->type, column->descending,
                                                           row->live.ckey, &value.integer))
@@ -342,6 +359,7 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column 
         sqlite3_result_int64(context, value.integer);
         return true;
     }
+
     /* This case is common: SQLite retests a term on a text key for each row, and so fetches the key
      * each time. */
     if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
@@ -351,6 +369,7 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column 
         vtabi_set_result(context, &value);
         return true;
     }
+
     if (column->kind != MODEL_COLUMN_REGULAR)
         return false;
     enum fast_result fast_result = find_cell_fast(row, column->id, &bytes);
@@ -363,6 +382,7 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column 
         fast_result = slot ? FAST_FOUND : FAST_NULL;
         bytes = slot ? slot->value : bytes;
     }
+
     if (fast_result == FAST_NULL)
         return true; /* SQLite's result is NULL by default */
     if (column->type->kind == MODEL_TYPE_DOUBLE && bytes.len == sizeof(double))
@@ -381,13 +401,16 @@ static int get_standard_value(struct vtabi_row *row, const struct model_column *
 {
     struct base_slice value;
     bool present;
+
     out->kind = MODEL_SQL_NULL;
     BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
     if (!present)
         return BASE_OK;
+
     const struct model_type *type = vtabi_get_sql_type(row->binding, column);
     if (BASE_LIKELY(model_value_to_sql_quick(type, value, out)))
         return BASE_OK;
+
     base_buf_reset(&row->scratch);
     int rc = model_sql_from_column(type, value, out, &row->scratch, err);
     /* As NULL, a NaN in the key would be out of order and could not identify its row. */
@@ -496,9 +519,11 @@ static const int64_t *convert_integers(const struct model_vectors *v,
     if (!v->span.count || !column->values ||
         (column->kind != MODEL_TYPE_INT && column->kind != MODEL_TYPE_BIGINT))
         return NULL;
+
     base_buf_reset(&column->bytes);
     if (base_buf_reserve(&column->bytes, v->count * sizeof(int64_t)) != BASE_OK)
         return NULL;
+
     int64_t *integers = (void *)column->bytes.data;
     const struct base_slice *values = column->values;
     const uint16_t *rows = v->rows;
@@ -518,6 +543,7 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
     const int index = declared - table->first_user_column;
     const int count = table->first_user_column + table->column_count;
     BASE_ASSERT(index >= 0 && declared < count);
+
     if (!row->batch_columns) {
         row->batch_columns = sqlite3_malloc64((size_t)count * sizeof *row->batch_columns);
         if (!row->batch_columns)
@@ -528,11 +554,13 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
             base_buf_init(&row->batch_columns[i].bytes, VTABI_BUF_MAX);
         }
     }
+
     const struct model_column *column = row->binding->columns[declared];
     struct vtabi_batch_column *out = &row->batch_columns[declared];
     const int rc = column && is_in_vectors(row, column)
                        ? model_vectors_get_column(&row->vectors, column, &out->values, err)
                        : prepare_constant(row, column, table->declared[index].format, out, err);
+
     if (column) /* NUMERIC must not take the fast path of doubles */
         out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER
                         ? MODEL_TYPE_DECIMAL

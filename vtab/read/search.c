@@ -118,12 +118,14 @@ static int read_effort(struct vtabi_search *s, sqlite3_value *in, struct base_er
 static int read_arguments(struct cursor *c, sqlite3_value **argv, struct base_err *err)
 {
     const struct vtabi_plan_search *plan = &c->plan.search;
+
     if (plan->inputs[VTABI_SEARCH_K])
         BASE_TRY(read_k(c->search, argv[plan->inputs[VTABI_SEARCH_K] - 1], err));
     BASE_TRY(
         read_query(c, c->plan.orders[0].column, argv[plan->inputs[VTABI_SEARCH_QUERY] - 1], err));
     if (plan->inputs[VTABI_SEARCH_EFFORT])
         BASE_TRY(read_effort(c->search, argv[plan->inputs[VTABI_SEARCH_EFFORT] - 1], err));
+
     for (size_t i = 0; i < plan->term_count; i++) {
         BASE_TRY(copy_value(argv[plan->terms[i].argument], &c->search->operands[i], err));
         if (vtabi_get_hidden_kind(get_table(c), plan->terms[i].column) != VTABI_DISTANCE)
@@ -296,9 +298,11 @@ static int test_term(struct cursor *c, const struct vtabi_search_term *term, sql
         table->declared[term->column - table->first_user_column].format;
     struct base_buf *scratch = &c->search->scratch;
     struct model_sql_value value;
+
     BASE_TRY(vtabi_row_get_sql_value(&c->row, column, format, &value, err));
     const bool is_null = value.kind == MODEL_SQL_NULL;
     const bool is_operand_null = sqlite3_value_type(operand) == SQLITE_NULL;
+
     if (term->op == SQLITE_INDEX_CONSTRAINT_ISNULL ||
         term->op == SQLITE_INDEX_CONSTRAINT_ISNOTNULL) {
         *holds = is_null == (term->op == SQLITE_INDEX_CONSTRAINT_ISNULL);
@@ -308,9 +312,11 @@ static int test_term(struct cursor *c, const struct vtabi_search_term *term, sql
         *holds = term->op == SQLITE_INDEX_CONSTRAINT_ISNOT && is_null != is_operand_null;
         return BASE_OK;
     }
+
     base_buf_reset(scratch);
     if (term->op == SQLITE_INDEX_CONSTRAINT_LIKE || term->op == SQLITE_INDEX_CONSTRAINT_GLOB)
         return test_pattern(c, term->op, &value, operand, holds, err);
+
     struct base_slice stored;
     bool equals_none, is_present;
     const int rc =
@@ -320,6 +326,7 @@ static int test_term(struct cursor *c, const struct vtabi_search_term *term, sql
         return BASE_OK;
     }
     BASE_TRY(rc);
+
     BASE_TRY(vtabi_row_get_value(&c->row, column, &stored, &is_present, err));
     *holds = equals_none || vtabi_compare_values(column->type, stored, base_buf_view(scratch)) != 0;
     return BASE_OK;

@@ -91,8 +91,10 @@ static int find_last_value_before(const struct model_type *type,
     struct base_buf value, scratch;
     int64_t before = range->first - 1, after = range->last + 1;
     int rc = BASE_OK;
+
     base_buf_init(&value, SIZE_MAX / 2);
     base_buf_init(&scratch, SIZE_MAX / 2);
+
     while (after - before > 1) {
         const int64_t middle = before + (after - before) / 2;
         struct model_sql_value shown;
@@ -103,6 +105,7 @@ static int find_last_value_before(const struct model_type *type,
             rc = model_value_to_sql(type, base_buf_view(&value), &shown, &scratch, err);
         if (rc != BASE_OK)
             break;
+
         if (is_datetime)
             shown.bytes.len = vtabi_rewrite_as_datetime(scratch.data, shown.bytes.len);
         if (base_slice_compare(shown.bytes, text) < 0)
@@ -110,6 +113,7 @@ static int find_last_value_before(const struct model_type *type,
         else
             after = middle;
     }
+
     base_buf_fini(&value);
     base_buf_fini(&scratch);
     *found = before;
@@ -168,12 +172,14 @@ static int locate_time(const struct model_type *type, const struct model_sql_val
     double n;
     int64_t found;
     int rc = BASE_OK;
+
     if (has_date && in->kind == MODEL_SQL_TEXT && vtabi_parse_timeuuid(in->bytes, &found))
         return locate_ms(type, (double)found, operand, out, err);
     const bool is_number = model_sql_get_number(in, &n);
     if (is_number && !is_prefix && has_date && !isnan(n) &&
         (type->kind == MODEL_TYPE_TIMESTAMP || model_sql_check_value(type, in, NULL) != BASE_OK))
         return locate_ms(type, convert_to_ms(n), operand, out, err);
+
     *operand = MODEL_OPERAND_ABOVE_ALL;
     if (!is_number || !is_prefix)
         rc = model_sql_locate(type, in, operand, out, err);
@@ -181,9 +187,11 @@ static int locate_time(const struct model_type *type, const struct model_sql_val
         *operand = MODEL_OPERAND_EXACT; /* a write truncates the fraction too */
     if (rc != BASE_OK || *operand != MODEL_OPERAND_ABOVE_ALL)
         return rc;
+
     *is_valid = is_prefix;
     if (in->kind != MODEL_SQL_TEXT)
         return BASE_OK;
+
     rc = find_last_value_before(type, range, in->bytes, &found, err);
     if (rc != BASE_OK || found == range->last)
         return rc;
@@ -201,17 +209,20 @@ static int locate_among_timeuuids(const struct model_sql_value *in, bool is_afte
 {
     uint8_t bytes[8];
     struct base_buf time = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
+
     const int rc =
         locate_time(model_type_scalar(MODEL_TYPE_TIMESTAMP), in, is_valid, operand, &time, err);
     if (!*is_valid) /* for example a UUID of another version */
         *operand = MODEL_OPERAND_ABOVE_ALL;
     if (rc != BASE_OK || time.len == 0 || !*is_valid)
         return rc;
+
     const int64_t ms = (int64_t)base_get_be64(bytes);
     const bool is_before = *operand == MODEL_OPERAND_EXACT && !is_after;
     *operand = ms < VTABI_TIMEUUID_MS_MIN + is_before ? MODEL_OPERAND_BELOW_ALL
                : ms > VTABI_TIMEUUID_MS_MAX           ? MODEL_OPERAND_ABOVE_ALL
                                                       : MODEL_OPERAND_ROUNDED_DOWN;
+
     if (*operand != MODEL_OPERAND_ROUNDED_DOWN)
         return BASE_OK;
     const struct base_uuid last = vtabi_bound_timeuuid(ms - is_before, true);
@@ -226,6 +237,7 @@ static int locate(const struct model_type *type, const struct model_sql_value *i
     *is_valid = true;
     if (get_text_ordered_range(type))
         return locate_time(type, in, is_valid, operand, out, err);
+
     const size_t start = out->len;
     BASE_TRY(model_operand_from_sql(type, in, operand, out, err));
     if (*operand != MODEL_OPERAND_ABOVE_ALL) {
@@ -236,6 +248,7 @@ static int locate(const struct model_type *type, const struct model_sql_value *i
         }
         return BASE_OK;
     }
+
     if (type->kind == MODEL_TYPE_TIMEUUID)
         return locate_among_timeuuids(in, is_after, is_valid, operand, out, err);
     *is_valid = (in->kind == MODEL_SQL_INTEGER || in->kind == MODEL_SQL_REAL) &&
@@ -249,9 +262,11 @@ int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
 {
     struct model_sql_value sql = *in;
     bool is_valid;
+
     if (sql.kind == MODEL_SQL_JSON) /* the collation sees no subtype */
         sql.kind = MODEL_SQL_TEXT;
     BASE_TRY(locate(type, &sql, comparison == VTABI_CUT_AFTER, &is_valid, operand, out, err));
+
     const bool is_time_for_uuid = type->kind == MODEL_TYPE_TIMEUUID && is_valid &&
                                   *operand != MODEL_OPERAND_EXACT && *operand != MODEL_OPERAND_NONE;
     /* A year alone is a prefix, except for a DATETIME, whose affinity makes it a number. */
@@ -262,6 +277,7 @@ int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
         return base_err_set(err, BASE_E_INVALID,
                             "many time UUIDs have the same time: use a range, or compare "
                             "ringlet_timeuuid_time(column) COLLATE ringlet_datetime");
+
     if (comparison == VTABI_EQUALITY || is_valid)
         return BASE_OK;
     /* The conversion fails too, with a message that names the valid forms. */

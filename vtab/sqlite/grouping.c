@@ -48,16 +48,19 @@ static unsigned find_unreliable_results(void)
         "SELECT DISTINCT k FROM probe ORDER BY k",
         "SELECT DISTINCT k FROM probe ORDER BY k DESC",
     };
+
     struct probe probe = {0};
     sqlite3 *db = NULL;
     int rc = sqlite3_open_v2(":memory:", &db, SQLITE_OPEN_READWRITE, NULL);
     if (rc == SQLITE_OK)
         rc = sqlite3_create_module(db, "probe", &module, &probe);
+
     for (size_t i = 0; rc == SQLITE_OK && i < BASE_COUNT(statements); i++) {
         sqlite3_stmt *statement = NULL;
         rc = sqlite3_prepare_v2(db, statements[i], -1, &statement, NULL);
         sqlite3_finalize(statement);
     }
+
     sqlite3_close(db);
     return rc == SQLITE_OK ? probe.reported : ~0u;
 }

@@ -454,16 +454,19 @@ static bool is_collated_subquery(struct base_slice text)
 {
     if (!vtabi_token_is(vtabi_next_token(&text), "(") || !starts_subquery(text))
         return false;
+
     bool in_result = true;
     for (struct base_slice previous = {0}; text.len;) {
         const struct base_slice token = vtabi_next_token(&text);
         if (vtabi_token_is(token, ")"))
             break;
+
         if (vtabi_token_is(token, "with") || vtabi_token_is(token, "where") ||
             (vtabi_token_is(token, "from") && !vtabi_token_is(previous, "distinct")))
             in_result = false;
         else if (vtabi_token_is(token, "select") || vtabi_token_is(token, "values"))
             in_result = true;
+
         const bool has_collate = vtabi_token_is(token, "(") ? vtabi_skip_parenthesized(&text)
                                                             : vtabi_token_is(token, "collate");
         if (has_collate && in_result)
@@ -526,6 +529,7 @@ static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **
                                  "WHERE type = 'view' OR type = 'trigger'",
                                  schema);
     int rc = text ? sqlite3_prepare_v2(db, text, -1, &query, NULL) : SQLITE_NOMEM;
+
     while (query && (rc = sqlite3_step(query)) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(query, 0);
         const char *sql = (const char *)sqlite3_column_text(query, 1);
@@ -536,11 +540,13 @@ static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **
             rc = SQLITE_NOMEM;
             break;
         }
+
         *entry = (struct stored_sql){.next = *list, .is_trigger = sqlite3_column_int(query, 2)};
         entry->name = base_slice(memcpy(entry->bytes, name, name_len), name_len);
         entry->sql = base_slice(memcpy(entry->bytes + name_len, sql, sql_len), sql_len);
         *list = entry;
     }
+
     sqlite3_finalize(query);
     sqlite3_free(text);
     return rc == SQLITE_NOMEM ? BASE_E_NOMEM : BASE_OK;

@@ -77,10 +77,12 @@ static void set_time_result(sqlite3_context *context, int64_t ms, struct base_sl
     enum { DATE_LEN = sizeof "YYYY-MM-DD" - 1 };
     uint8_t bytes[8], text[40];
     struct base_buf out = {.data = text, .cap = sizeof text, .len_max = sizeof text};
+
     base_put_be64(bytes, (uint64_t)ms);
     const int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP),
                                        base_slice(bytes, sizeof bytes), &out, NULL);
     BASE_ASSERT(rc == BASE_OK);
+
     const bool has_time = model.len > DATE_LEN;
     size_t fraction_digits = 0;
     bool is_in_fraction = false, has_zone = false;
@@ -90,6 +92,7 @@ static void set_time_result(sqlite3_context *context, int64_t ms, struct base_sl
         is_in_fraction |= c == '.';
         has_zone = !isdigit(c) && c != ':' && c != '.';
     }
+
     const bool has_t = has_time && model.data[DATE_LEN] == 'T';
     size_t len = has_t ? out.len - strlen("Z") : vtabi_rewrite_as_datetime(text, out.len);
     if (!has_time && ms % MODEL_DAY_MS == 0)
@@ -98,6 +101,7 @@ static void set_time_result(sqlite3_context *context, int64_t ms, struct base_sl
         len -= strlen(".SSS");
     if (has_zone)
         text[len++] = 'Z';
+
     sqlite3_result_text(context, (const char *)text, (int)len, SQLITE_TRANSIENT);
 }
 
@@ -192,8 +196,10 @@ static bool add_units(struct width *width, double count, struct base_slice name)
         {{"mo", "mon", "month"}, {1, 0}},        {{"q", "qtr", "quarter"}, {3, 0}},
         {{"y", "yr", "year"}, {12, 0}},
     };
+
     if (name.len > 2 && tolower(name.data[name.len - 1]) == 's')
         name.len--;
+
     for (size_t i = 0; i < BASE_COUNT(units); i++)
         for (size_t k = 0; k < BASE_COUNT(units[i].names); k++)
             if (base_slice_equal_nocase(name, base_slice_str(units[i].names[k]))) {
@@ -226,6 +232,7 @@ static int parse_width(const struct model_sql_value *in, struct width *width, st
     struct base_slice text = in->kind == MODEL_SQL_TEXT ? in->bytes : (struct base_slice){0};
     bool is_valid = true;
     double count;
+
     *width = (struct width){0};
     if (model_sql_get_number(in, &count))
         width->ms = count * 1000;
@@ -236,6 +243,7 @@ static int parse_width(const struct model_sql_value *in, struct width *width, st
             is_valid = model_sql_get_number(&number, &count) &&
                        add_units(width, count, take_token(&text, false));
         }
+
     /* The tolerance admits 1.1 seconds, which has no exact binary form. */
     const double size = width->months + width->ms;
     if (!is_valid || !(size > 0.5 && size < 1e15) || fabs(size - round(size)) > 1e-6 ||
@@ -276,6 +284,7 @@ static int bucket_number(sqlite3_context *context, int argc, sqlite3_value **arg
 {
     struct model_sql_value width, origin = {.kind = MODEL_SQL_INTEGER};
     double size, from;
+
     vtabi_value_get_numeric(argv[0], &width);
     if (argc > 2)
         vtabi_value_get_numeric(argv[2], &origin);
@@ -284,12 +293,14 @@ static int bucket_number(sqlite3_context *context, int argc, sqlite3_value **arg
         return base_err_set(err, BASE_E_INVALID,
                             "the unit of a number is unknown: give the width as a positive number "
                             "in the same unit, or write datetime(n, 'unixepoch') for seconds");
+
     if (sqlite3_value_type(argv[1]) != SQLITE_INTEGER || width.kind != MODEL_SQL_INTEGER ||
         origin.kind != MODEL_SQL_INTEGER) {
         sqlite3_result_double(context,
                               from + floor((sqlite3_value_double(argv[1]) - from) / size) * size);
         return BASE_OK;
     }
+
     const int64_t n = sqlite3_value_int64(argv[1]);
     const __int128 rest = ((__int128)n - origin.integer) % width.integer;
     int64_t start;
@@ -357,6 +368,7 @@ int vtabi_time_functions_register(sqlite3 *db)
         {"ringlet_min_timeuuid", 1, min_timeuuid_function},
         {"ringlet_max_timeuuid", 1, max_timeuuid_function},
     };
+
     for (size_t i = 0; i < BASE_COUNT(functions); i++)
         BASE_TRY(sqlite3_create_function(db, functions[i].name, functions[i].argc,
                                          SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS,

@@ -50,6 +50,7 @@ bool vtabi_value_serialize_quick(sqlite3_value *in, const struct model_type *typ
                                              .bytes = vtabi_value_get_text(in)};
         return text.bytes.data && model_value_borrow_from_sql(type, &text, out);
     }
+
     if (sql_type == SQLITE_FLOAT && type->kind == MODEL_TYPE_DOUBLE) {
         const union {
             double value;
@@ -59,9 +60,11 @@ bool vtabi_value_serialize_quick(sqlite3_value *in, const struct model_type *typ
         *out = base_slice(scratch, sizeof real);
         return real.value == real.value; /* a NaN must be normalized */
     }
+
     if (sql_type != SQLITE_INTEGER ||
         (type->kind != MODEL_TYPE_BIGINT && type->kind != MODEL_TYPE_INT))
         return false;
+
     const int64_t integer = sqlite3_value_int64(in);
     const size_t len = type->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
     base_put_be64(scratch, (uint64_t)integer);
@@ -321,11 +324,13 @@ int vtabi_compute_partition_token(const struct model_table *table,
     if ((size_t)argc != n)
         return base_err_set(err, BASE_E_INVALID, "%.*s has %zu partition key columns, not %d",
                             BASE_SLICE_ARG(table->name), n, argc);
+
     struct base_slice *parts = sqlite3_malloc64(n * sizeof *parts);
     size_t *ends = sqlite3_malloc64(n * sizeof *ends);
     int rc = parts && ends ? BASE_OK : base_err_no_memory(err, NULL);
     base_buf_init(&values, VTABI_BUF_MAX);
     base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
+
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
         struct model_sql_value sql;
         vtabi_value_get(argv[i], &sql);
@@ -337,12 +342,14 @@ int vtabi_compute_partition_token(const struct model_table *table,
                                BASE_SLICE_ARG(table->columns[i].name));
         ends[i] = values.len;
     }
+
     for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
         parts[i] = base_slice(values.data + from, ends[i] - from);
     if (rc == BASE_OK)
         rc = model_pk_compose(parts, n, &pk, err);
     if (rc == BASE_OK)
         *token = model_token(base_buf_view(&pk));
+
     base_buf_fini(&values);
     base_buf_fini(&pk);
     sqlite3_free(parts);

@@ -48,15 +48,18 @@ static int evaluate(const struct function *function, const struct model_sql_valu
                                     .params = &element,
                                     .param_count = 1,
                                     .dimension = count_dimensions(&args[0])};
+
     struct base_buf first, second;
     struct model_nearest nearest;
     base_buf_init_in_arena(&first, arena, VTABI_BUF_MAX);
     base_buf_init_in_arena(&second, arena, VTABI_BUF_MAX);
+
     BASE_TRY(model_value_from_sql(&type, &args[0], &first, err));
     if (function->result == MODEL_SQL_BLOB)
         return vtabi_vector_to_blob(base_buf_view(&first), &second, out, err);
     if (function->result == MODEL_SQL_JSON)
         return model_value_to_sql(&type, base_buf_view(&first), out, &second, err);
+
     BASE_TRY(model_value_from_sql(&type, &args[1], &second, err));
     BASE_TRY(model_nearest_init(&nearest, function->metric, type.dimension, base_buf_view(&second),
                                 arena, err));
@@ -72,16 +75,19 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
     struct model_sql_value args[2] = {0}, result = {0};
     struct base_arena arena;
     struct base_err err;
+
     for (int i = 0; i < argc; i++) {
         vtabi_value_get(argv[i], &args[i]);
         if (args[i].kind == MODEL_SQL_NULL)
             return;
     }
+
     base_err_clear(&err);
     base_arena_init(&arena);
     const int rc = evaluate(function, args, &arena, &result, &err);
     if (result.kind == MODEL_SQL_JSON)
         result.kind = MODEL_SQL_TEXT; /* an index on an expression would not keep a subtype */
+
     if (rc == BASE_OK)
         vtabi_set_result(context, &result);
     else

@@ -88,15 +88,18 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
 {
     enum { COLUMN_NAME = 1, COLUMN_TYPE = 2 };
     sqlite3_stmt *list;
+
     if (strcmp(schema, "temp") == 0)
         return true;
     if (sqlite3_libversion_number() < 3040000 || host->is_listing_tables)
         return false;
+
     /* The pragma below plans a query on each virtual table. That binds the table, which checks
      * access and would call this function again. */
     host->is_listing_tables = true;
     bool enforced =
         vtabi_prepare(host->db, &list, NULL, "PRAGMA \"%w\".table_list", schema) == BASE_OK;
+
     int rc = SQLITE_OK, count = 0;
     for (; enforced && (rc = sqlite3_step(list)) == SQLITE_ROW; count++) {
         const char *name = (const char *)sqlite3_column_text(list, COLUMN_NAME);
@@ -104,6 +107,7 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
         enforced =
             name && type && (strcmp(type, "virtual") != 0 || is_ringlet_table(host, schema, name));
     }
+
     sqlite3_finalize(list);
     host->is_listing_tables = false;
     /* The list is never really empty. If it seems so, an authorizer has suppressed the pragma. */
@@ -145,10 +149,12 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
 {
     sqlite3_stmt *query;
     bool found = false, has_rows = false, has_text = false;
+
     int rc =
         vtabi_prepare(db, &query, err, "SELECT sql FROM \"%w\".sqlite_master NOT INDEXED", schema);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "%s: read the schema of database %s", name, schema);
+
     while (!found && sqlite3_step(query) == SQLITE_ROW) {
         const char *sql = (const char *)sqlite3_column_text(query, 0);
         found = sql ? !is_view_or_trigger(sql) && contains_name(sql, name)
@@ -157,6 +163,7 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
         has_text |= sql != NULL;
     }
     rc = vtabi_finalize(db, query, BASE_OK, err);
+
     if (rc == BASE_OK && has_rows && !has_text)
         return base_err_set(
             err, BASE_E_UNAUTHORIZED,

@@ -45,6 +45,7 @@ static struct vtabi_binding *binding_alloc(const struct vtabi_table *table,
                                                ids * sizeof b->sql_types[0] + ints * sizeof(int));
     if (!b)
         return NULL;
+
     *b = (struct vtabi_binding){.refs = 1, .table = schema, .id_count = schema->next_column_id};
     b->columns = memset(b + 1, 0, n * sizeof b->columns[0]);
     b->sql_types = (const struct model_type **)(b->columns + n);
@@ -52,6 +53,7 @@ static struct vtabi_binding *binding_alloc(const struct vtabi_table *table,
     b->clustering = b->partition + schema->partition_key_count;
     b->declared_by_id = b->clustering + schema->clustering_count;
     b->cells = b->declared_by_id + ids;
+
     for (size_t i = 0; i < ids; i++)
         b->declared_by_id[i] = -1;
     for (size_t i = 0; i < schema->column_count; i++)
@@ -116,12 +118,14 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
                             "table, which keeps its data, and create it again",
                             table->name, BASE_SLICE_ARG(table->keyspace),
                             BASE_SLICE_ARG(table->cql_name));
+
     for (int i = 0; i < table->column_count; i++) {
         const struct model_column *c = model_table_column(b->table, table->declared[i].name);
         int column = i + table->first_user_column;
         b->columns[column] = c;
         if (!c)
             continue;
+
         BASE_TRY(check_declaration(table, b->table, &table->declared[i], c, err));
         BASE_ASSERT(c->id < b->id_count);
         b->declared_by_id[c->id] = column;
@@ -133,17 +137,20 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
             b->clustering[c->position] = column;
         keys += vtabi_get_key_position(b->table, c) > 0;
     }
+
     for (uint32_t id = 0; id < b->id_count; id++) {
         const int column = b->declared_by_id[id];
         if (column >= 0 && !vtabi_get_key_position(b->table, b->columns[column]))
             b->cells[b->cell_count++] = column;
     }
+
     const int sql_key = table->sql_key_column;
     if (keys != b->table->partition_key_count + b->table->clustering_count ||
         (sql_key >= 0 && !vtabi_can_be_sql_key(b->table, b->columns[sql_key])))
         return base_err_set(err, BASE_E_STALE,
                             "the primary key of %.*s.%.*s has changed; open the database again",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name));
+
     for (size_t i = keys + b->table->static_count; i < b->table->column_count; i++)
         b->has_undeclared |= b->declared_by_id[b->table->columns[i].id] < 0 &&
                              !model_sql_is_hidden_column(&b->table->columns[i]);
@@ -200,20 +207,24 @@ static int resolve_link(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link;
     int trusted = 0;
+
     BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
     BASE_TRY(vtabi_check_access(table, link, err));
+
     sqlite3_db_config(table->host->db, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusted);
     if (!trusted && table->innocuous_link && table->innocuous_link != link)
         return base_err_set(err, BASE_E_STALE,
                             "table %s was connected to %s and cannot move to %s while PRAGMA "
                             "trusted_schema is off: open the database again",
                             table->name, table->innocuous_link->dir, link->dir);
+
     /* Drop the binding. bind_table() checks only its epoch, and another store may have a different
      * schema at the same epoch. */
     if (link != table->link) {
         vtabi_binding_release(table->binding);
         table->binding = NULL;
     }
+
     table->link = link;
     table->may_use_link = true;
     return BASE_OK;
@@ -274,9 +285,11 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
     if (BASE_UNLIKELY(!table->may_use_link || !table->link->node))
         BASE_TRY(resolve_link(table, err));
     BASE_TRY(open_link_once(table->link, is_planning, err));
+
     struct vtabi_binding *old = table->binding;
     if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->link->node)))
         return BASE_OK;
+
     struct model_schema *schema;
     const struct model_table *found;
     int rc = vtabi_table_look_up(table, &schema, &found, err);
@@ -285,6 +298,7 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
         model_schema_release(schema);
         return found ? base_err_no_memory(err, NULL) : explain_missing(table, rc, err);
     }
+
     binding->schema = schema;
     rc = vtabi_check_declared_columns(table, found, err);
     if (rc == BASE_OK)
@@ -297,6 +311,7 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
         vtabi_binding_release(binding);
         return rc;
     }
+
     vtabi_binding_release(old);
     table->binding = binding;
     return BASE_OK;

@@ -48,10 +48,12 @@ static struct vtabi_declared_column describe_column(const struct model_table *sc
     const struct vtabi_declared_column *listed =
         vtabi_definition_find_column(definition, column->name, key_position);
     struct vtabi_declared_column declared = listed ? *listed : (struct vtabi_declared_column){0};
+
     if (!base_slice_equal(declared.name, column->name))
         declared.written_name.len = 0;
     declared.name = column->name;
     declared.key_position = key_position;
+
     /* A definition is parsed without the user types, so only its scalar types are certain. */
     if (!listed || !(vtabi_is_declared_as(listed, column->type) ||
                      (keeps_type && column->type->kind < MODEL_TYPE_LIST))) {
@@ -73,6 +75,7 @@ static struct vtabi_declared_column describe_column(const struct model_table *sc
             declared.type = NULL;
         }
     }
+
     declared.is_vector = model_type_get_float_dimensions(column->type) > 0;
     declared.is_sql_key &= vtabi_can_be_sql_key(schema, column);
     return declared;
@@ -183,10 +186,12 @@ static int require_checks(struct vtabi_table *table, const struct vtabi_binding 
                           struct base_err *err)
 {
     struct vtabi_definition stored = {0};
+
     for (int i = 0; i < table->column_count; i++) {
         const struct model_column *column = binding->columns[table->first_user_column + i];
         if (!table->declared[i].has_check || !column || column->check.len)
             continue;
+
         if (!stored.column_count)
             BASE_TRY(vtabi_definition_parse_stored(&table->constraint_arena, binding->table,
                                                    &stored, err));
@@ -205,10 +210,12 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
                            struct base_err *err)
 {
     struct vtabi_definition stored;
+
     base_arena_reset(&table->constraint_arena);
     table->follows_stored |= table->attached || table->is_mirrored ||
                              vtabi_is_altered(binding->table) || table->declares_computed ||
                              model_table_has_computed_mark(binding->table);
+
     if (!table->follows_stored && binding->unique_count < table->declared_unique_count)
         return base_err_set(
             err, BASE_E_INVALID,
@@ -217,12 +224,14 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
             table->name);
     if (!table->follows_stored)
         return require_checks(table, binding, err);
+
     const int rc =
         vtabi_definition_parse_stored(&table->constraint_arena, binding->table, &stored, err);
     table->rejects_duplicates =
         stored.rejects_duplicates && !model_table_has_counters(binding->table);
     table->last_write_wins = table->declares_last_write_wins || stored.last_write_wins;
     table->has_not_null = false;
+
     for (int i = 0; i < table->column_count; i++) {
         const struct model_column *column = binding->columns[table->first_user_column + i];
         const struct vtabi_declared_column *listed =
@@ -251,15 +260,18 @@ bool vtabi_store_definition(struct vtabi_table *table)
 {
     const struct base_slice text = table->definition_to_store;
     struct base_err err = {0};
+
     /* A schema change could disturb the transaction or a running scan. */
     if (table->link->joined_count || table->link->cursor_count)
         return false;
+
     table->definition_to_store.len = 0;
     if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
         table->binding->has_unusable_constraints ||
         model_table_get_sql_definition(table->binding->table).len ||
         vtabi_check_writable(table->link, NULL) != BASE_OK)
         return false;
+
     const int rc = node_store_definition(table->link->session, table->binding->table, text, &err);
     if (rc != BASE_OK)
         sqlite3_log(SQLITE_WARNING,
@@ -421,9 +433,11 @@ static int assign_alias(struct vtabi_table *table, int index, struct base_err *e
     uint8_t *text = base_arena_zalloc(&table->arena, name.len + sizeof "_2");
     if (!text)
         return base_err_no_memory(err, NULL);
+
     const struct base_slice alias = base_slice(text, name.len + 2);
     memcpy(text, name.data, name.len);
     text[name.len] = '_';
+
     for (uint8_t digit = '2'; digit <= '9'; digit++) {
         text[name.len + 1] = digit;
         if (!has_column_named(table, alias)) {
@@ -431,6 +445,7 @@ static int assign_alias(struct vtabi_table *table, int index, struct base_err *e
             return BASE_OK;
         }
     }
+
     return base_err_set(err, BASE_E_INVALID,
                         "cannot declare table %s: too many columns differ from %.*s only in case, "
                         "which SQL ignores; drop or rename some with ringlet_cql('ALTER TABLE …')",
@@ -514,9 +529,11 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
 {
     const struct vtabi_declared_column *columns = table->declared;
     const int count = table->column_count;
+
     for (int i = 0; i < count; i++)
         if (needs_alias(table, i))
             BASE_TRY(assign_alias(table, i, err));
+
     struct base_buf sql;
     const int kind_count = count_hidden_kinds(table);
     bool wide = count > WIDE_COLUMNS(kind_count);
@@ -524,23 +541,27 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
     base_buf_init(&sql, VTABI_BUF_MAX);
     base_buf_addf(&sql, "CREATE TABLE x(");
     memset(table->hidden, -1, sizeof table->hidden);
+
     if (wide)
         declare_hidden_columns(table, kind_count, &next, &sql);
     table->first_user_column = next;
     next += count;
     table->sql_key_column = -1;
+
     for (int i = 0; i < count; i++) {
         declare_user_column(&columns[i], &sql);
         table->has_not_null |= columns[i].is_not_null;
         if (columns[i].is_sql_key)
             table->sql_key_column = table->first_user_column + i;
     }
+
     if (!wide)
         declare_hidden_columns(table, kind_count, &next, &sql);
     declare_blob_columns(table, &next, &sql);
     table->row_image_column = next++;
     put_unique_name(table, "ringlet_row_image", &sql);
     base_buf_addf(&sql, " BLOB HIDDEN, ");
+
     /* A table without a key of one column gets a primary key that is text, because hosts such as
      * Datasette put it in their links and cannot convert it back to a blob. */
     table->hex_key_column = table->sql_key_column < 0 ? next++ : -1;
@@ -551,6 +572,7 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
     table->row_key_column = next;
     put_unique_name(table, "ringlet_key", &sql);
     base_buf_addf(&sql, " BLOB HIDDEN) WITHOUT ROWID%c", 0);
+
     int rc = base_buf_end(&sql);
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
@@ -640,13 +662,16 @@ int vtabi_shadow_create(const struct vtabi_table *table, struct base_err *err)
 {
     sqlite3 *db = table->host->db;
     enum occupant occupant;
+
     if (!needs_shadow_table(table))
         return BASE_OK;
     BASE_TRY(find_occupant(table, table->name, &occupant, err));
     if (occupant != OCCUPANT_NONE)
         return fail_collision("create", table, table->name, err);
+
     int rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" SHADOW_DEFINITION,
                         table->schema, table->name);
+
     const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
     for (int i = 0; rc == BASE_OK && i < table->column_count; i++) {
         const struct vtabi_declared_column *column = &table->declared[i];
@@ -667,6 +692,7 @@ static bool parse_type(struct base_arena *arena, const char *text,
 {
     static const char *const types[] = {"INTEGER", "REAL", "BLOB"};
     struct vtabi_definition definition;
+
     if (text[0] == '"' &&
         vtabi_definition_parse_columns(arena, base_slice_str(text), &definition, NULL) == BASE_OK) {
         definition.declared->name = column->name;
@@ -674,12 +700,14 @@ static bool parse_type(struct base_arena *arena, const char *text,
         *column = *definition.declared;
         return true;
     }
+
     column->collation = "BINARY";
     for (size_t i = 0; i < BASE_COUNT(types); i++) {
         column->sql_type = types[i];
         if (strcmp(text, types[i]) == 0)
             return true;
     }
+
     column->sql_type = "TEXT";
     column->is_vector = strcmp(text, VECTOR_TYPE) == 0;
     if (strncmp(text, TEXT_COLLATE, strlen(TEXT_COLLATE)) != 0)
@@ -704,17 +732,20 @@ static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *o
                            "SELECT name, type, (SELECT count(*) FROM \"%w\".\"%w_columns\") FROM "
                            "\"%w\".\"%w_columns\" ORDER BY position",
                            table->schema, table->name, table->schema, table->name));
+
     sqlite3_int64 total = 0;
     int rc = BASE_OK;
     while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(statement, 0);
         const char *type = (const char *)sqlite3_column_text(statement, 1);
+
         if (!out->columns) {
             total = sqlite3_column_int64(statement, 2);
             if (total > 0 && total <= COLUMNS_MAX)
                 out->columns =
                     base_arena_zalloc(&table->arena, (size_t)total * sizeof *out->columns);
         }
+
         if (!name || !type || total > COLUMNS_MAX || out->count >= total) {
             rc = base_err_set(err, BASE_E_CORRUPT, "shadow table %s_columns is corrupt",
                               table->name);
@@ -881,9 +912,11 @@ vtabi_list_columns(struct vtabi_table *table, const struct model_schema *schema,
     const struct vtabi_shadow listed = {.columns = definition.declared,
                                         .count = definition.column_count};
     recorded = is_altered || has_altered_base ? &listed : recorded;
+
     if (definition.column_count)
         table->definition_declared = definition.arguments;
     table->has_other_key = may_be_replaced && is_other_key(recorded, found);
+
     table->column_count = 0;
     for (size_t i = 0; i < found->column_count; i++) {
         if (model_sql_is_hidden_column(sorted[i]))
@@ -894,6 +927,7 @@ vtabi_list_columns(struct vtabi_table *table, const struct model_schema *schema,
         if (base_arena_copy(&table->arena, sorted[i]->name, &column->name) != BASE_OK)
             return NULL;
     }
+
     return order_as_recorded(table, recorded, columns, table->column_count) == BASE_OK ? columns
                                                                                        : NULL;
 }

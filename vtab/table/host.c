@@ -146,10 +146,12 @@ bool vtabi_host_reload_tables(struct vtabi_host *host)
     const int state = sqlite3_txn_state(db, NULL);
     int writable = 0;
     int rc;
+
     if (!host->tables)
         return true;
     if (state != SQLITE_TXN_NONE && !vtabi_is_select_without_table(db))
         return false;
+
     if (state != SQLITE_TXN_WRITE) {
         sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &writable);
         rc = vtabi_exec(db, NULL, "PRAGMA writable_schema = RESET");
@@ -286,21 +288,25 @@ static int resolve_link(struct vtabi_host *host, const char *schema, struct base
 {
     const char *file = vtabi_host_get_database_file(host, schema);
     *out = NULL;
+
     if (host->confined && node_spec.len)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot use node=: this connection is confined to one data directory "
                             "or cluster; remove the option");
+
     if (node_is_url(node_spec)) {
         struct node_location location;
         const int rc = node_location_parse(node_spec, &location, err);
         return rc == BASE_OK ? find_cluster_link(host, &location, out, err) : rc;
     }
+
     if (node_spec.len == 0 && host->default_link) {
         *out = host->default_link;
         return BASE_OK;
     }
     if (node_spec.len == 0 && !file)
         return find_temporary_link(host, out, err);
+
     char *path = build_path(file, node_spec);
     char *name = vtabi_strdup(node_spec);
     int rc =
@@ -479,18 +485,21 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
 {
     struct node *node;
     struct node_session *session;
+
     BASE_TRY(node_open(config, &node, err));
     int rc = node_session_new(node, &session, err);
     if (rc != BASE_OK) {
         node_release(node);
         return rc;
     }
+
     node_session_on_interrupt(session, vtabi_host_is_interrupted, link->host);
     node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
     node_session_set_tracker(session, &vtabi_txn_tracker, link);
     node_session_on_write(session, check_write, link);
     node_session_use_default_keyspace(session);
     admin_suggest_default_keyspace(session);
+
     rc = node_session_set_batch(session, link->host->unlogged, err);
     if (rc == BASE_OK)
         rc = wait_until_ready(link, session, err);
@@ -500,6 +509,7 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
         node_release(node);
         return rc;
     }
+
     link->node = node;
     link->session = session;
     return BASE_OK;
@@ -509,12 +519,14 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
                     bool create, struct base_err *err)
 {
     struct stat st;
+
     if (link->node && !node_is_forked(link->node))
         return node_refresh_schema(link->session, false, err);
     if (link->temporary && link->creator != getpid())
         return base_err_set(err, BASE_E_CLOSED,
                             "the tables of this in-memory database were opened before fork(): open "
                             "the database again in the child, or use a database file");
+
     const bool is_directory = !link->location && !link->temporary;
     if (!create && is_directory && stat(link->dir, &st) != 0)
         return base_err_set(
@@ -523,6 +535,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
             "ringlet_connect(URL) before the first query; if the directory has "
             "moved, put it back or name it with SELECT ringlet_open(DIR); " VTABI_COPY_ADVICE ")",
             link->dir, strerror(errno));
+
     const bool read_only = is_directory && vtabi_check_writable(link, NULL) == BASE_E_READONLY;
     char file[VTABI_PATH_SIZE];
     struct node_config config = {
@@ -539,6 +552,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
     };
     if (link->location)
         config.credentials = vtabi_get_credentials(link);
+
     bool is_replaced = false;
     const int rc = open_session(link, &config, &is_replaced, err);
     if (!is_replaced)
@@ -631,9 +645,11 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
                        const char *const options[VTABI_CONNECT_OPTIONS], struct base_err *err)
 {
     struct vtabi_link *link;
+
     if (host->default_link)
         return refuse_second_default(host, err);
     BASE_TRY(find_cluster_link(host, location, &link, err));
+
     const bool was_granted = link->origin == VTABI_ORIGIN_FUNCTION;
     char *previous_options[VTABI_CONNECT_OPTIONS];
     int rc = BASE_OK;
@@ -643,8 +659,10 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
         if (options[i] && !link->options[i])
             rc = base_err_no_memory(err, NULL);
     }
+
     if (rc == BASE_OK)
         rc = open_as_default(link, NULL, 0, err);
+
     /* After a failure, tables keep using the credentials of the earlier grant. */
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++) {
         if (rc != BASE_OK && was_granted) {

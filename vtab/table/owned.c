@@ -219,6 +219,7 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
          c = c->next) {
         if (sqlite3_txn_state(link->host->db, c->schema) < 0)
             continue; /* the database has been detached */
+
         struct model_schema *store = node_schema(link->node);
         struct base_arena arena;
         struct vtabi_records records;
@@ -227,6 +228,7 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
         for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
             if (node_is_owned_by(store->tables_by_id[i], c->owning_db))
                 rc = check_table_settled(c, &records, store->tables_by_id[i], text, err);
+
         base_arena_fini(&arena);
         model_schema_release(store);
     }
@@ -326,8 +328,10 @@ static int adopt_table(struct vtabi_table *table, const struct vtabi_definition 
 {
     const struct vtabi_link *link = table->link;
     const bool is_own = node_is_owned_by(holder, owning_db);
+
     if (!is_own && (table->is_temporary || !node_is_abandoned_table(holder, node_dir(link->node))))
         return fail_name_taken(link, holder, "belongs to another database", err);
+
     int rc = vtabi_check_definition(table, definition, schema, holder, err);
     if (rc == BASE_E_EXISTS && err)
         return base_err_set(err, rc,
@@ -336,8 +340,10 @@ static int adopt_table(struct vtabi_table *table, const struct vtabi_definition 
                             base_err_text(err), BASE_SLICE_ARG(holder->name));
     if (rc != BASE_OK)
         return rc;
+
     if (!is_own && !may_take_over(table, link, holder))
         return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
+
     table->is_owned = true;
     table->id = is_own ? node_get_original_id(holder) : node_make_adopted_id(holder, table->name);
     BASE_TRY(record_name(table, table->name, err));
@@ -373,18 +379,21 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
     sqlite3 *db = table->host->db;
     struct base_arena arena;
     struct vtabi_records records;
+
     base_arena_init(&arena);
     int rc = record_name(table, name, err);
     if (rc == BASE_OK)
         rc = read_records(link, table->schema, owning_db, &arena, &records, err);
     if (rc == BASE_OK)
         rc = remove_leftovers(table, link, changes, &records, err);
+
     struct model_schema *schema = node_schema(link->node);
     if (rc == BASE_OK)
         rc = vtabi_find_namesake(schema, &records, name, &holder, err);
     if (rc == BASE_OK && definition)
         rc = vtabi_registry_check_detached(db, table->schema, &records, table->cql_name,
                                            table->node_spec, may_have_been_detached(holder), err);
+
     if (rc != BASE_OK || !holder) {
         *claim = CLAIM_FREE;
     } else if (node_is_owned_by(holder, owning_db)
@@ -405,6 +414,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
                  ? adopt_table(table, definition, owning_db, schema, holder, err)
                  : fail_name_taken(link, holder, "no definition in this database owns it", err);
     }
+
     model_schema_release(schema);
     base_arena_fini(&arena);
     return rc;
@@ -425,15 +435,19 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
     struct vtabi_link *link = table->link;
     struct vtabi_owned_changes *changes = get_changes(link, table->schema);
     enum claim claim = CLAIM_FREE;
+
     table->id = vtabi_make_random_uuid();
     if (!changes)
         return base_err_no_memory(err, NULL);
+
     BASE_TRY(node_prepare_write(link->session, err));
     BASE_TRY(claim_name(table, link, table->name, definition, &claim, err));
     if (claim == CLAIM_ADOPTED)
         return BASE_OK;
+
     if (base_buf_put(&changes->created, &table->id, sizeof table->id) != BASE_OK)
         return base_err_no_memory(err, NULL);
+
     const struct node_cql_name name = claim == CLAIM_FREE
                                           ? node_make_preferred_name(table->name, table->id)
                                           : node_make_provisional_name(table->name, table->id);
@@ -450,6 +464,7 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
                                         .owning_db = changes->owning_db,
                                         .id = table->id,
                                         .is_uncommitted = !sqlite3_get_autocommit(table->host->db)};
+
     bool exists;
     table->is_owned = true;
     BASE_TRY(node_create_table(link->session, &cql, &exists, err));
@@ -478,14 +493,17 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
                             "add table='NAME' to the definition "
                             "(ringlet_tables lists the names of copied tables)",
                             table->name);
+
     struct model_schema *schema = node_schema(table->link->node);
     const struct model_table *stored = model_schema_table(schema, table->keyspace, table->cql_name);
     struct base_arena arena;
     struct vtabi_records records;
     base_arena_init(&arena);
+
     int rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
     if (rc == BASE_OK)
         rc = vtabi_registry_read(table->host->db, table->schema, &arena, &records, err);
+
     if (rc == BASE_OK && stored && vtabi_find_record(&records, stored))
         rc = base_err_set(
             err, BASE_E_EXISTS,
@@ -496,6 +514,7 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
         rc =
             vtabi_registry_check_detached(table->host->db, table->schema, &records, table->cql_name,
                                           table->node_spec, may_have_been_detached(stored), err);
+
     base_arena_fini(&arena);
     model_schema_release(schema);
     return rc;
@@ -528,8 +547,10 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
         BASE_TRY(node_prepare_write(link->session, err));
         return node_adopt_table(link->node, stored->id, owning_db, table->id, err);
     }
+
     if (!*is_own || base_uuid_equal(stored->id, table->id))
         return BASE_OK;
+
     struct base_arena arena;
     struct vtabi_records records;
     base_arena_init(&arena);
@@ -552,6 +573,7 @@ static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *
     const struct model_table *stored = vtabi_owned_find(table, link, schema);
     bool is_own = false;
     int rc = stored ? test_ownership(table, link, owning_db, stored, &is_own, err) : BASE_OK;
+
     if (is_own && is_drop)
         *id = stored->id;
     else if (is_own && node_is_owned_by(stored, owning_db)) /* it has not just been taken over */
@@ -564,6 +586,7 @@ static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *
                           "cannot rename table %s: its data in %s do not match its definition, or "
                           "belong to a database file at another path; copy the rows to a new table",
                           table->name, link->dir);
+
     model_schema_release(schema);
     return rc;
 }
@@ -726,6 +749,7 @@ void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
          * I/O error. The new tables then stay until the registry has been read again. */
         const bool is_known =
             is_committed ? changes->is_prepared : !changes->is_prepared && !changes->is_in_doubt;
+
         if (is_known)
             apply_changes(link, changes,
                           is_committed ? &changes->records : &(struct vtabi_records){0});
@@ -734,6 +758,7 @@ void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
             free_changes(changes);
             continue;
         }
+
         changes->is_in_doubt = true;
         changes->is_prepared = false;
         link->is_recovered = false;
@@ -775,19 +800,23 @@ void vtabi_owned_recover(struct vtabi_link *link, const char *schema)
 {
     sqlite3 *db = link->host->db;
     struct vtabi_records records;
+
     const bool is_in_transaction = !sqlite3_get_autocommit(db) || link->joined_count ||
                                    sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
     if (!node_is_standalone(link->node) || (is_in_transaction && *find_changes(link, schema)))
         return;
+
     struct vtabi_owned_changes *changes = get_changes(link, schema);
     if (!changes)
         return;
+
     const bool lags = find_unfinished_changes(link, changes, &records);
     link->is_recovered = !(lags && is_in_transaction);
     if (lags &&
         (is_in_transaction || !reads_committed_data(db) || sqlite3_db_readonly(db, schema) != 0 ||
          vtabi_check_writable(link, NULL) != BASE_OK))
         return; /* the entry stays, so that CQL cannot use the affected names */
+
     if (lags)
         apply_changes(link, changes, &records);
     *find_changes(link, schema) = changes->next;

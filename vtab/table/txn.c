@@ -153,9 +153,11 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
     struct vtabi_link *link = table->link;
     if (table->joined)
         return BASE_OK;
+
     vtabi_txn_end_statement(link);
     BASE_TRY(check_single_store(link, vtabi_txn_has_reads(link), err));
     BASE_TRY(node_txn_begin(link->session, err));
+
     if (link->joined_count++ == 0) {
         link->synced_count = 0;
         link->sync_round = 1;
@@ -166,6 +168,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
                                                    ? NODE_READS_SEPARATE
                                                    : NODE_READS_TRANSACTION);
     }
+
     table->joined = true;
     table->wrote = table->may_default_ttl = false;
     table->sync_round = 0;
@@ -298,6 +301,7 @@ static int lock_database_files(void *db, struct base_err *err)
             lock < SQLITE_LOCK_RESERVED || sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
             sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
             continue;
+
         const int code = file->pMethods->xLock(file, SQLITE_LOCK_EXCLUSIVE);
         if (code != SQLITE_OK)
             return base_err_set(err, code == SQLITE_BUSY ? BASE_E_BUSY : BASE_E_IO, "%s",
@@ -358,6 +362,7 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     struct vtabi_link *link = arg;
     struct vtabi_host *host = link->host;
     const bool autocommit = sqlite3_get_autocommit(host->db);
+
     vtabi_txn_discard_ended_reads(host);
     if (autocommit && !link->joined_count) {
         const bool is_lookup = link->is_looking_up_rows;
@@ -366,14 +371,17 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
                                 is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
         return BASE_OK;
     }
+
     if (link->joined_count && link->has_guarded_insert)
         return refuse_guards_with_transactional(err);
     vtabi_txn_end_statement(link);
     BASE_TRY(check_single_store(link, true, err));
+
     if (!link->joined_count && writes)
         BASE_TRY(vtabi_txn_enlist(link, err)); /* a write by ringlet_cql must wait for COMMIT */
     if (!link->joined_count)
         watch_for_end(link);
+
     link->recorded_scope = link->joined_count || host->sentinel.is_exact ? NODE_READS_TRANSACTION
                                                                          : NODE_READS_UNKNOWN_START;
     node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
@@ -707,8 +715,10 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
     struct vtabi_link *link = table->link;
     struct base_err err;
     base_err_clear(&err);
+
     if (!table->joined)
         return SQLITE_OK;
+
     if (table->sync_round == link->sync_round) { /* already counted, so COMMIT is being retried */
         link->sync_round++;
         link->synced_count = 0;
@@ -716,6 +726,7 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
     table->sync_round = link->sync_round;
     if (++link->synced_count < link->joined_count)
         return SQLITE_OK;
+
     if (node_is_forked(link->node))
         return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
@@ -924,6 +935,7 @@ int vtabi_txn_register_enlist_table(struct vtabi_host *host)
         .xRelease = enlist_release,
         .xRollbackTo = enlist_rollback_to,
     };
+
     vtabi_host_acquire(host);
     return sqlite3_create_module_v2(host->db, "ringlet_enlist", &module, host, vtabi_host_release);
 }

@@ -66,15 +66,18 @@ static int put_elements(const struct vtabi_write *w, struct model_row_builder *r
     bool is_list = it->type->kind == MODEL_TYPE_LIST, end = false;
     uint8_t node[8];
     int64_t ticks = 0;
+
     if (is_list)
         node_random(node, sizeof node);
     for (;; ticks++, ++*count) {
         struct model_cell cell = *prototype;
         struct base_uuid position;
+
         if (is_list && ticks % TICKS_PER_US == 0)
             ticks = node_table_timestamp(w->table->link->node, w->schema->id) * TICKS_PER_US;
         if (is_list)
             position = model_list_position(ticks, node);
+
         BASE_TRY(model_cell_splitter_next(it, is_list ? &position : NULL, &cell, &end, w->err));
         if (end)
             return BASE_OK;
@@ -129,20 +132,25 @@ static int copy_cells(struct vtabi_write *w, struct model_row_builder *row,
     struct model_row head;
     struct model_cell cell;
     int n;
+
     if (!model_row_decode(is_static ? old->static_row : old->row, &head))
         return BASE_E_CORRUPT;
+
     struct model_cells it = model_cells_begin(&head);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
         if (cell.column < column->id ||
             cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
             continue;
+
         if (needs_deletion)
             BASE_TRY(put_collection_deletion(w, row, column));
         needs_deletion = false;
+
         const bool lives_longer =
             !(cell.flags & MODEL_CELL_EXPIRING) || cell.local_s > w->expires_s;
         if (is_static && old->ckey.len ? !lives_longer : w->has_ttl || lives_longer)
             set_cell_expiry(w, &cell, w->expires_s);
+
         cell.ts = w->ts;
         *wrote = true;
         BASE_TRY(model_row_put_cell(row, &cell));
@@ -326,15 +334,18 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
         vtabi_get_sql_type(w->binding, vtabi_write_get_column(w, column));
     const enum vtabi_format format =
         w->table->declared[column - w->table->first_user_column].format;
+
     if (type->kind == MODEL_TYPE_DOUBLE && value->kind == MODEL_SQL_INTEGER &&
         format == VTABI_FORMAT_NUMBER && (__int128)(double)value->integer != value->integer)
         return base_err_set(w->err, BASE_E_INVALID,
                             "NUMERIC is stored as a double, which would round %lld: declare the "
                             "column as INTEGER, or as DECIMAL without a size",
                             (long long)value->integer);
+
     struct base_buf *out = &w->writer->value;
     const size_t start = out->len;
     BASE_TRY(model_sql_to_column(type, value, out, w->err));
+
     if (format != VTABI_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
         return BASE_OK;
     /* JSON must not store an infinity, because the BLOB that is read could not be written. */
@@ -387,6 +398,7 @@ static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int
 {
     struct base_buf *value = &w->writer->value;
     uint8_t host[16];
+
     uint64_t increment = count - get_old_counter_value(w, column);
     int rc = deduct_earlier_increments(w, column, &increment);
     /* An increment of 0 is normally skipped. But a counter that was NULL also reads as 0 here, and
@@ -394,9 +406,11 @@ static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int
     const bool may_create = w->insert || (count == 0 && vtabi_is_assigned(w, column));
     if (rc != BASE_OK || (increment == 0 && !may_create))
         return rc;
+
     node_random(host, sizeof host);
     base_buf_reset(value);
     rc = model_counter_put(host, 1, (int64_t)increment, value);
+
     const struct model_cell cell = {.column = vtabi_write_get_column(w, column)->id,
                                     .ts = w->ts,
                                     .flags = MODEL_CELL_COUNTER,
@@ -414,6 +428,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
     struct base_slice value = {0};
     uint8_t scratch[sizeof(uint64_t)];
     const bool is_counter = c->type->kind == MODEL_TYPE_COUNTER;
+
     /* In UPDATE ... FROM, a counter that is assigned its old value looks unassigned. If it is
      * static, earlier rows of the partition may have changed it, and this row must then change it
      * back. In all other cases put_counter() finds an increment of 0 and writes nothing. */
@@ -421,12 +436,14 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
         return is_counter && !sqlite3_value_nochange(w->argv[column])
                    ? put_counter(w, row, column, get_old_counter_value(w, column), wrote)
                    : BASE_OK;
+
     if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
                                     &value)) {
         *wrote = true;
         const int rc = vtabi_put_value(w, row, c, value);
         return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
     }
+
     base_buf_reset(&w->writer->value);
     vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL && w->insert)
@@ -437,6 +454,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
             return vtabi_wrap_write_error(w, column, rc);
         value = base_buf_view(&w->writer->value);
     }
+
     if (is_counter && sql.kind != MODEL_SQL_NULL)
         return put_counter(w, row, column, base_get_be64(value.data), wrote);
     if (is_counter)
@@ -445,6 +463,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
             base_err_set(w->err, BASE_E_INVALID,
                          "cannot set a counter to NULL, because it would ignore later increments: "
                          "set it to 0, or add to coalesce(counter, 0)"));
+
     *wrote = true;
     int rc = sql.kind == MODEL_SQL_NULL ? put_null(w, row, c) : vtabi_put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
@@ -519,6 +538,7 @@ static int build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrot
     const bool is_whole = extent != VTABI_ASSIGNED_COLUMNS;
     struct model_row_builder row;
     *wrote = is_whole;
+
     base_buf_reset(&w->writer->row);
     BASE_TRY(model_row_begin(&row, &w->writer->row, w->ts));
     if (is_whole && !model_table_has_counters(w->schema))
@@ -528,9 +548,11 @@ static int build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrot
             &row, (struct model_deletion){w->ts - 1, vtabi_write_get_now_s(w)}));
     if (w->writer->originals.len)
         BASE_TRY(model_row_put_originals(&row, base_buf_view(&w->writer->originals)));
+
     BASE_TRY(is_whole && (w->old || w->is_derived)
                  ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
                  : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
+
     model_row_end(&row);
     BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->writer->row), w->err));
     if (!*wrote)

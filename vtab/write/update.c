@@ -77,18 +77,21 @@ static int check_column(struct vtabi_write *w, const struct model_column *c)
     const int column = w->binding->declared_by_id[c->id]; /* negative if it was added later */
     struct model_sql_value sql = {.kind = MODEL_SQL_NULL};
     struct model_check_term term;
+
     if (column < 0 ? !w->insert : !vtabi_is_assigned(w, column))
         return BASE_OK;
     if (column >= 0)
         vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL)
         return model_check_is_not_null(c) ? fail_not_null(w, c->name) : BASE_OK;
+
     base_buf_reset(&w->writer->value);
     BASE_TRY(vtabi_serialize_new_value(w, column, &sql));
     const int rc = model_check_find_violation(w->schema, c, base_buf_view(&w->writer->value), NULL,
                                               &term, w->err);
     if (rc != BASE_E_INVALID)
         return rc;
+
     const struct vtabi_check *check = vtabi_find_check(vtabi_get_declaration(w->table, c), &term);
     if (check)
         base_err_set(w->err, rc, "CHECK constraint failed: %.*s", BASE_SLICE_ARG(check->label));
@@ -180,6 +183,7 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
 {
     struct vtabi_link *link = w->table->link;
     struct model_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
+
     link->probe_range = (struct model_range){ckey, ckey};
     *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
@@ -190,10 +194,12 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     cmd->pkey = pkey;
     cmd->slices = ckey.len ? (struct model_slices){&link->probe_range, 1} : model_slices_all;
     cmd->row_limit = 1;
+
     int rc = node_read_open(link->session, w->schema, cmd,
                             w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency,
                             &link->probe, w->err);
     link->is_probe_open = rc == BASE_OK;
+
     if (rc == BASE_OK)
         rc = node_read_next(link->probe, live, w->err);
     *found = rc == BASE_OK && live->pkey.len && (ckey.len || live->static_row.len);
@@ -226,14 +232,17 @@ static int put_key_value(struct vtabi_write *w, int column)
     struct model_sql_value sql;
     struct base_slice value;
     uint8_t scratch[sizeof(uint64_t)];
+
     if (w->old && !vtabi_is_assigned(w, column)) {
         bool present;
         int rc = vtabi_row_get_value(w->old, c, &value, &present, w->err);
         return rc == BASE_OK ? base_buf_put_slice(&w->writer->value, value) : rc;
     }
+
     if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
                                     &value))
         return base_buf_put_slice(&w->writer->value, value);
+
     vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL)
         return fail_missing_key(
@@ -256,12 +265,14 @@ static int build_pkey(struct vtabi_write *w)
     struct base_slice inline_values[8], *values = inline_values;
     size_t inline_ends[8], *ends = inline_ends;
     int rc = BASE_OK;
+
     if (n > BASE_COUNT(inline_values)) {
         values = sqlite3_malloc64(n * (sizeof values[0] + sizeof ends[0]));
         if (!values)
             return BASE_E_NOMEM;
         ends = (size_t *)(void *)(values + n);
     }
+
     base_buf_reset(&b->value);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
         rc = put_key_value(w, w->binding->partition[i]);
@@ -269,6 +280,7 @@ static int build_pkey(struct vtabi_write *w)
     }
     for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
         values[i] = base_slice(b->value.data + from, ends[i] - from);
+
     base_buf_reset(&b->pk);
     base_buf_reset(&b->pkey);
     if (rc == BASE_OK) {
@@ -276,6 +288,7 @@ static int build_pkey(struct vtabi_write *w)
         rc = rc == BASE_OK ? model_pkey_put(base_buf_view(&b->pk), &b->pkey)
                            : base_err_wrap(w->err, rc, "%s", w->table->name);
     }
+
     if (values != inline_values)
         sqlite3_free(values);
     return rc;
@@ -288,6 +301,7 @@ static int build_ckey(struct vtabi_write *w)
     struct vtabi_writer *b = w->writer;
     bool exact = true;
     size_t len = 0;
+
     base_buf_reset(&b->ckey);
     base_buf_reset(&b->originals);
     for (size_t i = 0; i < w->schema->clustering_count; i++) {
@@ -297,12 +311,14 @@ static int build_ckey(struct vtabi_write *w)
         BASE_TRY(put_key_value(w, column));
         len += b->value.len;
         BASE_TRY(model_key_check_length(len, w->err));
+
         const int rc = model_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey,
                                       &exact, w->err);
         if (rc != BASE_OK)
             return vtabi_wrap_write_error(w, column, rc);
         BASE_TRY(base_buf_put_bytes(&b->originals, base_buf_view(&b->value)));
     }
+
     if (exact)
         base_buf_reset(&b->originals);
     return model_ckey_end(MODEL_KEY_AT, &b->ckey);
@@ -418,6 +434,7 @@ static int check_replaceable(struct vtabi_write *w)
     struct model_row head;
     struct model_cell cell;
     bool found;
+
     int rc = probe(w, base_buf_view(&w->writer->pkey), base_buf_view(&w->writer->ckey), 0, &live,
                    &found);
     if (found && model_row_decode(live.row, &head))
@@ -432,6 +449,7 @@ static int check_replaceable(struct vtabi_write *w)
                                   "again",
                                   w->table->name, BASE_SLICE_ARG(c->name));
         }
+
     close_probe_read(w);
     return rc;
 }
@@ -448,6 +466,7 @@ static int insert(struct vtabi_write *w)
     struct vtabi_writer *b = w->writer;
     bool wrote = true, wrote_static;
     bool standalone = is_static_insert(w);
+
     const int hex_key = w->table->hex_key_column;
     if (sqlite3_value_type(w->argv[w->table->row_key_column]) != SQLITE_NULL ||
         (hex_key >= 0 && sqlite3_value_type(w->argv[hex_key]) != SQLITE_NULL))
@@ -455,20 +474,25 @@ static int insert(struct vtabi_write *w)
             w->err, BASE_E_INVALID,
             "%s: cannot insert into ringlet_key: it is derived from the primary key",
             w->table->name);
+
     BASE_TRY(vtabi_check_assignable(w));
     BASE_TRY(vtabi_check_counter_insert(w));
     BASE_TRY(check_not_null(w));
+
     BASE_TRY(set_consistency(w));
     BASE_TRY(vtabi_set_write_times(w));
+
     BASE_TRY(build_pkey(w));
     base_buf_reset(&b->ckey);
     base_buf_reset(&b->row);
     base_buf_reset(&b->originals);
     if (!standalone)
         BASE_TRY(build_ckey(w));
+
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
     if (!standalone)
         BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
+
     if (w->schema->has_checks)
         BASE_TRY(check_constraints(w));
     if (w->binding->has_undeclared && get_new_row_extent(w) == VTABI_REPLACING_ROW && !standalone)
@@ -478,6 +502,7 @@ static int insert(struct vtabi_write *w)
             w, base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT requires the clustering columns or a static column",
                             w->table->name));
+
     bool condition = vtabi_is_conditional_insert(w);
     if (condition && w->has_writetime)
         return base_err_set(w->err, BASE_E_INVALID,
@@ -487,6 +512,7 @@ static int insert(struct vtabi_write *w)
                             w->generated_key               ? "supply the key"
                             : w->table->rejects_duplicates ? "use INSERT OR REPLACE"
                                                            : "the OR clause");
+
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
     return condition && (standalone || !w->binding->unique_count) ? submit_if_absent(w)
                                                                   : submit_mutations(w, 1);
@@ -664,20 +690,24 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
 {
     struct vtabi_writer *b = w->writer;
     bool wrote;
+
     if (w->conflict != SQLITE_REPLACE &&
         (w->table->rejects_duplicates || !vtabi_table_is_blind(w->table)))
         w->guards = NODE_WRITE_NEW_ROW;
     BASE_TRY(check_movable(w, old_pkey));
     BASE_TRY(depend_on_old_row(w));
+
     BASE_TRY(vtabi_build_static_row(w, &wrote));
     BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
     if (w->schema->has_checks)
         BASE_TRY(check_constraints(w));
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
+
     close_probe_read(w); /* the old row is no longer needed */
     BASE_TRY(w->conflict == SQLITE_REPLACE
                  ? remember_replaced(w)
                  : check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
+
     BASE_TRY(vtabi_build_row_deletion(w));
     BASE_TRY(put_mutation(w, old_pkey, old_ckey));
     return submit_mutations(w, 2);
@@ -688,12 +718,15 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
                            enum vtabi_extent extent)
 {
     bool wrote_static = false, wrote = false;
+
     if (!ckey.len)
         w->expires_s = w->static_expires_s;
     if (w->has_ttl || extent == VTABI_WHOLE_ROW)
         BASE_TRY(depend_on_old_row(w));
+
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
     BASE_TRY(vtabi_build_row(w, extent, &wrote));
+
     if (wrote && !ckey.len)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot set regular columns of a row that has only static values",
@@ -703,8 +736,10 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
                             "%s: an UPDATE can set writetime only for the values that it changes, "
                             "and not together with ttl; use INSERT",
                             w->table->name);
+
     if (w->schema->has_checks)
         BASE_TRY(check_constraints(w));
+
     if (wrote || wrote_static) {
         BASE_TRY(put_mutation(w, pkey, ckey));
         BASE_TRY(submit_mutations(w, 1));
@@ -733,16 +768,19 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
     struct vtabi_writer *b = w->writer;
     struct model_row head;
     BASE_ASSERT(w->old);
+
     BASE_TRY(vtabi_set_write_times(w));
     if (!ckey.len) {
         BASE_TRY(check_static_row_keeps_key(w, pkey));
         return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
     }
+
     BASE_TRY(build_pkey(w));
     BASE_TRY(build_ckey(w));
     if (!base_slice_equal(base_buf_view(&b->pkey), pkey) ||
         !base_slice_equal(base_buf_view(&b->ckey), ckey))
         return move_row(w, pkey, ckey);
+
     /* A row has the scale of its latest write, so a decimal key that goes from 1.5 to 1.50 needs a
      * write even if nothing else changes. */
     const bool changes_scale = model_row_decode(w->old->live.row, &head) &&
@@ -752,6 +790,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
                             "%s: Cassandra cannot change only the scale of a decimal key; assign "
                             "the key as it is stored",
                             w->table->name);
+
     const bool is_whole = (w->has_ttl || changes_scale || w->binding->is_computed) &&
                           !model_table_has_counters(w->schema);
     return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
@@ -797,12 +836,14 @@ static int split_row_image(struct vtabi_write *w)
     /* MODEL_EXPIRY_NEVER for the row, and MODEL_EXPIRY_UNKNOWN for its static values */
     static const uint8_t default_state[2 * sizeof(int64_t)] = {0x7f, 0xff, 0xff, 0xff,
                                                                0xff, 0xff, 0xff, 0xff};
+
     sqlite3_value *value = w->argv[w->table->row_image_column];
     const bool has_counters = model_table_has_counters(w->schema);
     if (sqlite3_value_nochange(value) && !has_counters) {
         w->state = base_slice(default_state, sizeof default_state);
         return BASE_OK;
     }
+
     const size_t state_len = (has_counters ? (size_t)w->binding->cell_count : 2) * sizeof(int64_t);
     const uint8_t *data = sqlite3_value_blob(value);
     const size_t len = (size_t)sqlite3_value_bytes(value);
@@ -812,9 +853,11 @@ static int split_row_image(struct vtabi_write *w)
         const uint64_t expires_s = base_get_be64(data + at);
         is_valid = expires_s <= MODEL_EXPIRES_MAX || expires_s == MODEL_EXPIRY_NEVER;
     }
+
     if (!is_valid)
         return base_err_set(w->err, BASE_E_INVALID, "%s: cannot update ringlet_row_image",
                             w->table->name);
+
     w->state = base_slice(data, state_len);
     w->image = base_slice(len ? data + state_len : NULL, len - state_len);
     return BASE_OK;
@@ -865,23 +908,28 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
 {
     struct base_slice pkey, ckey;
     bool is_repeated = false;
+
     BASE_TRY(split_key(w, old_key, &pkey, &ckey));
     w->old_pkey = pkey;
     BASE_TRY(split_row_image(w));
+
     if (w->conflict == SQLITE_REPLACE)
         BASE_TRY(vtabi_compute_defaults(w));
     if (!sqlite3_value_nochange(new_key) ||
         !sqlite3_value_nochange(w->argv[w->table->row_key_column]))
         BASE_TRY(prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated));
+
     if (!is_repeated)
         BASE_TRY(check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len)));
     BASE_TRY(vtabi_check_assignable(w));
     if (!is_repeated)
         BASE_TRY(check_not_null(w));
+
     BASE_TRY(set_consistency(w));
     base_buf_reset(&w->writer->originals);
     if (is_repeated)
         return BASE_OK;
+
     w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
     if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema) ||
         w->binding->is_computed)
@@ -936,6 +984,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         rc = vtabi_txn_check_cluster_alias(table, &err);
     if (rc != BASE_OK)
         return vtabi_report_status(vtab, rc, &err);
+
     struct vtabi_write w = {
         .table = table,
         .binding = table->binding,
@@ -946,6 +995,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         .conflict = argc > 1 ? sqlite3_vtab_on_conflict(table->host->db) : SQLITE_ABORT,
         .err = &err,
     };
+
     if ((rc = check_no_dropped_column_read(&w)) != BASE_OK ||
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
@@ -961,6 +1011,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         undo_update_from(&w);
     vtabi_free_defaults(&w);
     vtabi_binding_release(binding);
+
     table->link->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;

@@ -69,18 +69,22 @@ static int set_expiry(struct vtabi_write *w)
     int64_t ttl = value ? 0 : w->schema->options.default_time_to_live_s;
     if (ttl && w->insert && selects_ttl(w->table))
         ttl = 0;
+
     if (value && sqlite3_value_type(value) != SQLITE_NULL &&
         (!get_integer(value, &ttl) || ttl < 0 || ttl > MODEL_TTL_MAX))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s.ttl: must be a whole number of seconds between 0 and %d",
                             w->table->name, MODEL_TTL_MAX);
+
     const int64_t expires_s = compute_expiry(w, ttl);
     w->expires_s = w->static_expires_s = expires_s;
     if (w->insert || model_table_has_counters(w->schema))
         return BASE_OK;
+
     const int rc = inherit_expiry(w);
     if (w->static_expires_s == MODEL_EXPIRY_UNKNOWN)
         w->static_expires_s = expires_s;
+
     /* A NULL may have been computed from a ttl that is unknown, and must not end the expiry. */
     if (w->has_ttl && !(w->expires_s == MODEL_EXPIRY_UNKNOWN && w->old->live.ckey.len &&
                         sqlite3_value_type(value) == SQLITE_NULL))
