@@ -565,7 +565,7 @@ static int prepare_for_writes(struct vtabi_table *table, struct base_err *err)
 
     if (!table->has_warned &&
         (table->has_warned = node_describe_floor(table->link->node, table->binding->table, err)))
-        sqlite3_log(SQLITE_WARNING, "ringlet: %s", err->text);
+        sqlite3_log(SQLITE_WARNING, "ringlet: %s", base_err_text(err));
     return BASE_OK;
 }
 

@@ -1,6 +1,6 @@
 /* The dates of pushed rows, for a simulated device whose clock steps and which reboots. Without
- * these cases, an older write could win in the cluster, a row could be dated in the future or arrive
- * expired, or a restored device could overwrite what it wrote later. */
+ * these cases, an older write could win in the cluster, a row could be dated in the future or
+ * arrive expired, or a restored device could overwrite what it wrote later. */
 #include "push/dating.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
