@@ -1,4 +1,5 @@
-/* The table of the nodetool commands, with their help.
+/* The table of the nodetool commands, with their help. The file is not split, because it is one
+ * sorted table, in which a reader looks up a command.
  *
  * Terms in the help texts: a token range of a table is "fenced" when corruption may have destroyed
  * some of its rows on this node. Local reads of the range are blocked until it has been fetched

@@ -1,10 +1,10 @@
 /* A single connection for writes over an unreliable network (uplink.h). */
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
 #include "node/client.h"
+#include "node/os/host.h"
 
 enum {
     TIMEOUT_MS = 10000,
@@ -21,17 +21,9 @@ struct cassi_uplink_statement {
     struct base_slice text, id;
 };
 
-/* Returns a clock that is never set, and that keeps running while the machine is suspended. */
-static int64_t get_uptime_us(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
-}
-
 int64_t cass_uplink_get_time_us(const struct cass_uplink *u)
 {
-    return get_uptime_us() + u->clock_offset_us;
+    return node_get_uptime_us() + u->clock_offset_us;
 }
 
 /* The connection. */
@@ -148,7 +140,7 @@ static int read_state(struct cass_uplink *u, struct base_arena *arena, struct ba
                             "the server did not report its schema version and a valid time");
 
     memcpy(u->schema_version.b, cells[0].bytes.data, sizeof u->schema_version.b);
-    u->clock_offset_us = (int64_t)base_get_be64(cells[1].bytes.data) * 1000 - get_uptime_us();
+    u->clock_offset_us = (int64_t)base_get_be64(cells[1].bytes.data) * 1000 - node_get_uptime_us();
     return BASE_OK;
 }
 

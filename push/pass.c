@@ -241,7 +241,7 @@ static int set_aside(struct pass *p, struct base_slice mutation)
 static int deliver(struct pass *p, struct base_slice mutations, size_t count)
 {
     bool is_row_fault = false;
-    const int rc = push_target_send(p->target, mutations, count, &is_row_fault, p->err);
+    const int rc = push_target_send(p->target, mutations, &is_row_fault, p->err);
     if (rc == BASE_OK || !is_row_fault)
         return rc;
     if (count == 1)
@@ -263,8 +263,7 @@ static int send_batch(struct pass *p)
 {
     if (!p->device.state.rejected_rows) {
         bool is_row_fault = false;
-        const int rc = push_target_send(p->target, base_buf_view(&p->batch), p->batch_count,
-                                        &is_row_fault, p->err);
+        const int rc = push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault, p->err);
         if (rc == BASE_OK || !is_row_fault)
             return rc;
         base_err_clear(p->err);

@@ -8,6 +8,7 @@
 #include "model/row/mutation.h"
 #include "model/type/type.h"
 #include "node/query/keyspace.h"
+#include "node/session/outbox.h"
 #include "push/batch.h"
 #include "push/target_private.h"
 
@@ -153,10 +154,7 @@ static int map_mutations(struct push_target *t, struct base_slice mutations, str
             BASE_TRY(map_row(t, original, dead_s, &row));
             if (!row.len)
                 continue;
-            BASE_TRY(i > 0
-                         ? model_mutation_put_row(out, t->to->id, m.pkey, ckey, base_buf_view(&row))
-                         : model_mutation_put(out, t->to->id, m.pkey, MODEL_DELETION_NONE,
-                                              base_buf_view(&row), NULL, 0, NULL, 0));
+            BASE_TRY(node_put_row_change(out, t->to->id, m.pkey, ckey, base_buf_view(&row)));
             ++*count;
         }
     }
@@ -273,10 +271,9 @@ static int send_once(struct push_target *t, struct base_slice mutations, bool *i
     return rc;
 }
 
-int push_target_send(struct push_target *t, struct base_slice mutations, size_t count,
-                     bool *is_row_fault, struct base_err *err)
+int push_target_send(struct push_target *t, struct base_slice mutations, bool *is_row_fault,
+                     struct base_err *err)
 {
-    (void)count;
     *is_row_fault = false;
     base_arena_reset(&t->arena);
     if (!t->to || !cass_uplink_is_open(&t->uplink))

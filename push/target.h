@@ -57,7 +57,7 @@ BASE_MUST int push_target_begin(struct push_target *target, const struct model_t
                                 struct base_slice name, bool may_create, struct push_contact *out,
                                 struct base_err *err);
 
-/* Writes `count` encoded mutations of the table of push_target_begin(). They have the device's
+/* Writes encoded mutations of the table of push_target_begin(). They have the device's
  * column IDs, rows and static rows, but no partition or range deletions. They are in any order, and
  * may repeat a row. Cells of columns that `table` no longer has are omitted. Their timestamps are
  * final, and their expiry times are those of the cluster's clock. Data that has expired by the time
@@ -69,6 +69,6 @@ BASE_MUST int push_target_begin(struct push_target *target, const struct model_t
  * mutations may then succeed. It is not set for errors of login, permission, schema, availability
  * or the clock, which all rows would meet. */
 BASE_MUST int push_target_send(struct push_target *target, struct base_slice mutations,
-                               size_t count, bool *is_row_fault, struct base_err *err);
+                               bool *is_row_fault, struct base_err *err);
 
 #endif

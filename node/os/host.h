@@ -120,4 +120,8 @@ BASE_MUST int node_guarded_fs_check(const struct node_guarded_fs *guard, struct 
 BASE_MUST int node_guarded_fs_remove_tree(const struct node_guarded_fs *guard, const char *path,
                                           struct base_err *err);
 
+/* Returns the microseconds since the kernel booted, including the time for which the machine was
+ * suspended. Setting the wall clock does not affect it. */
+int64_t node_get_uptime_us(void);
+
 #endif

@@ -84,8 +84,6 @@ void nodei_dirlock_release(int fd); /* unlocks and closes; for the owner */
 /* Returns a hash of the text of node_read_boot_id(), or 0 if it is unknown. Only the first call
  * reads it. */
 uint64_t nodei_get_boot_hash(void);
-/* Returns the time since that boot, including the time for which the machine was suspended. */
-int64_t nodei_get_uptime_us(void);
 
 /* Opens a file for reading and writing like openat(2) with O_CREAT, O_NOFOLLOW, O_CLOEXEC and
  * `flags`. A new file has mode 0600 plus the read and write permissions that its directory gives to

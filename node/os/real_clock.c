@@ -47,11 +47,9 @@ uint64_t nodei_get_boot_hash(void)
     return known;
 }
 
-int64_t nodei_get_uptime_us(void)
+int64_t node_get_uptime_us(void)
 {
     struct timespec ts = {0};
-#ifdef CLOCK_BOOTTIME /* where it is missing, so is the boot ID, and the result is not used */
     clock_gettime(CLOCK_BOOTTIME, &ts);
-#endif
     return (int64_t)ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
 }

@@ -27,7 +27,7 @@ struct node_clocks node_read_clocks(struct node *node)
 {
     return (struct node_clocks){.wall_us = base_clock_wall(node->clock).us,
                                 .boot = (int64_t)(nodei_get_boot_hash() & NODE_OUTBOX_NUMBER_MAX),
-                                .uptime_us = nodei_get_uptime_us()};
+                                .uptime_us = node_get_uptime_us()};
 }
 
 /* Rows. */

@@ -5,6 +5,9 @@
  * on disk until it learns that a majority has written it. The mutation reaches the table through an
  * ordinary write that follows (proposer.c), or through a hint or a repair.
  *
+ * The file is not split, because PREPARE, ACCEPT and the leases change the same instance, and the
+ * invariants can be checked only across all three.
+ *
  * Invariants:
  *  1. No ballot lower than a promised one is accepted. Promises are held in memory, in the
  *     partition's instance if it has one and otherwise in `promises`. After a restart, `floor`

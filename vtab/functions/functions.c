@@ -1,6 +1,6 @@
 /* The extension's SQL functions. Those that access files or change state are SQLITE_DIRECTONLY, so
- * the views and triggers of an untrusted database cannot call them. One table registers the
- * functions, and states which SQL may call each of them.
+ * the views and triggers of an untrusted database cannot call them. The file is not split, because
+ * one table registers its static functions, and states which SQL may call each of them.
  *
  * The host is the extension's state for one SQLite connection. A link is a data directory or
  * cluster as one SQLite connection uses it. */

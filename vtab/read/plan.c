@@ -1,5 +1,5 @@
 /* The planner (xBestIndex). A plan may change how fast a query runs, never what it returns.
- * Every step depends on the terms that earlier steps have used.
+ * The file is not split, because every step depends on the terms that earlier steps have used.
  *
  * A binding maps a virtual table's columns to one snapshot of the CQL schema. ringlet_key is the
  * hidden column that holds a row's encoded partition key and clustering key. A plan is a guarded

@@ -1,5 +1,6 @@
 /* INSERT, UPDATE and DELETE (xUpdate). Each call writes one row as one mutation, or as two if the
- * row's key changes.
+ * row's key changes. The file is not split, because an UPDATE of the key is a DELETE and an
+ * INSERT, and uses the steps of both.
  *
  * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
  * row "moves" when an UPDATE changes its primary key.
