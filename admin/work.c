@@ -251,12 +251,12 @@ static void put_histogram(struct admini_call *call, const char *name,
 {
     static const struct {
         const char *name;
-        double p;
+        double share;
     } points[] = {{"50%", 0.5},  {"75%", 0.75}, {"95%", 0.95},
                   {"98%", 0.98}, {"99%", 0.99}, {"min", 0}};
     base_json_open_object(&call->json, name);
     for (size_t i = 0; i < BASE_COUNT(points); i++)
-        admini_put_u64(call, points[i].name, base_histogram_percentile(h, points[i].p));
+        admini_put_u64(call, points[i].name, base_histogram_percentile(h, points[i].share));
     admini_put_u64(call, "max", h->max);
     admini_put_u64(call, "count", h->count);
     admini_put_ratio(call, "mean", h->sum, h->count);

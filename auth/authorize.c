@@ -18,7 +18,7 @@ static const struct base_uuid unread_id = {
  * of the resource and the start of its ID. */
 static uint64_t make_key(enum cql_resource_kind kind, struct base_uuid id)
 {
-    return (uint64_t)kind << 56 | base_get_le64(id.b) >> 8;
+    return (uint64_t)kind << 56 | base_get_le64(id.bytes) >> 8;
 }
 
 static uint64_t get_key(const struct authi_stored_grant *grant)

@@ -44,7 +44,8 @@ struct cql_value authi_value_or_null(struct base_slice bytes)
 
 static bool is_id(struct base_slice bytes, struct base_uuid id)
 {
-    return !model_uuid_is_zero(id) && base_slice_equal(bytes, base_slice(id.b, sizeof id.b));
+    return !model_uuid_is_zero(id) &&
+           base_slice_equal(bytes, base_slice(id.bytes, sizeof id.bytes));
 }
 
 /* Roles. */
@@ -302,8 +303,8 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
                                        .is_superuser = role.is_superuser,
                                        .login_since_us = role.login_since_us};
     /* A role without can_login has expired, although the cell of its ID had no TTL. */
-    if (values[ID_AT].len == sizeof stored.id.b && values[1].len) {
-        memcpy(stored.id.b, values[ID_AT].data, sizeof stored.id.b);
+    if (values[ID_AT].len == sizeof stored.id.bytes && values[1].len) {
+        memcpy(stored.id.bytes, values[ID_AT].data, sizeof stored.id.bytes);
         stored.member_of = values[ID_AT + 1];
         stored.member_of_ids = values[ID_AT + 2];
     }
@@ -341,10 +342,11 @@ static struct authi_stored_grant decode_grant(const struct base_slice *values)
                                        .role_id = values[3],
                                        .resource_id = values[4]};
     struct base_slice name;
-    if (grant.resource_id.len != sizeof grant.resource.id.b || values[5].len != sizeof(uint64_t) ||
+    if (grant.resource_id.len != sizeof grant.resource.id.bytes ||
+        values[5].len != sizeof(uint64_t) ||
         !cql_resource_decode(grant.resource_name, &grant.resource))
         return grant;
-    memcpy(grant.resource.id.b, grant.resource_id.data, sizeof grant.resource.id.b);
+    memcpy(grant.resource.id.bytes, grant.resource_id.data, sizeof grant.resource.id.bytes);
     grant.schema_epoch = base_get_be64(values[5].data);
     for (struct base_reader in = authi_set_open(grant.permission_set); authi_set_next(&in, &name);)
         grant.permissions |= cql_permission_find(name);

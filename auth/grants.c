@@ -214,7 +214,7 @@ static struct cql_value slice_value(struct base_slice bytes)
 
 static struct base_slice id_bytes(const struct base_uuid *id)
 {
-    return base_slice(id->b, sizeof id->b);
+    return base_slice(id->bytes, sizeof id->bytes);
 }
 
 /* Prerequisites. */

@@ -72,17 +72,19 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_s
          s->rc == BASE_OK && authi_set_next(&in, &name);) {
         const struct authi_stored_role *role =
             authi_directory_find_granted(&s->later_roles.directory, member, name);
-        if (role && (authi_set_add(&names, name) != BASE_OK ||
-                     authi_set_add(&ids, base_slice(role->id.b, sizeof role->id.b)) != BASE_OK))
+        if (role &&
+            (authi_set_add(&names, name) != BASE_OK ||
+             authi_set_add(&ids, base_slice(role->id.bytes, sizeof role->id.bytes)) != BASE_OK))
             s->rc = base_err_no_memory(&s->err, NULL);
     }
 
     if (s->rc == BASE_OK &&
         (names.len < member->member_of.len || ids.len < member->member_of_ids.len)) {
-        const struct cql_value values[] = {
-            authi_value_or_null(base_buf_view(&names)), authi_value_or_null(base_buf_view(&ids)),
-            authi_value_or_null(member->name), node_value(member->id.b, sizeof member->id.b),
-            authi_value_or_null(member->member_of_ids)};
+        const struct cql_value values[] = {authi_value_or_null(base_buf_view(&names)),
+                                           authi_value_or_null(base_buf_view(&ids)),
+                                           authi_value_or_null(member->name),
+                                           node_value(member->id.bytes, sizeof member->id.bytes),
+                                           authi_value_or_null(member->member_of_ids)};
         progress = node_async_start(&s->query, s->node,
                                     "UPDATE system_auth.roles SET member_of = ?, member_of_ids = ? "
                                     "WHERE role = ? IF id = ? AND member_of_ids = ?",

@@ -40,7 +40,7 @@ void base_arena_reset(struct base_arena *arena)
         base_arena_fini(arena);
         return;
     }
-    arena->p = keep->bytes;
+    arena->next = keep->bytes;
     arena->end = (uint8_t *)keep + keep->size;
     arena->size_bytes = keep->size;
 }
@@ -82,7 +82,7 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
     arena->chunk_size = chunk_size < CHUNK_MAX ? chunk_size * 2 : CHUNK_MAX;
 
     uintptr_t at = ((uintptr_t)chunk->bytes + (align - 1)) & ~(uintptr_t)(align - 1);
-    arena->p = (uint8_t *)(at + size);
+    arena->next = (uint8_t *)(at + size);
     arena->end = (uint8_t *)chunk + chunk_size;
     return (void *)at;
 }

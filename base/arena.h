@@ -10,8 +10,8 @@
 struct base_arena_chunk;
 
 struct base_arena {
-    uint8_t *p;   /* next free byte */
-    uint8_t *end; /* end of the current chunk */
+    uint8_t *next; /* next free byte */
+    uint8_t *end;  /* end of the current chunk */
     struct base_arena_chunk *chunks;
     size_t chunk_size; /* minimum size of the next chunk */
     size_t size_bytes; /* total size of all chunks */
@@ -27,9 +27,9 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
  * two, at most 16. */
 static inline void *base_arena_alloc_aligned(struct base_arena *arena, size_t size, size_t align)
 {
-    uintptr_t at = ((uintptr_t)arena->p + (align - 1)) & ~(uintptr_t)(align - 1);
-    if (BASE_LIKELY(arena->p && size <= PTRDIFF_MAX && at + size <= (uintptr_t)arena->end)) {
-        arena->p = (uint8_t *)(at + size);
+    uintptr_t at = ((uintptr_t)arena->next + (align - 1)) & ~(uintptr_t)(align - 1);
+    if (BASE_LIKELY(arena->next && size <= PTRDIFF_MAX && at + size <= (uintptr_t)arena->end)) {
+        arena->next = (uint8_t *)(at + size);
         return (void *)at;
     }
     return base_arena_alloc_slow(arena, size, align);

@@ -48,9 +48,9 @@ static uint8_t *grow_in_heap(struct base_buf *buf, size_t cap)
 static uint8_t *grow_in_arena(struct base_buf *buf, size_t cap)
 {
     struct base_arena *arena = buf->arena;
-    if (buf->data && buf->data + buf->cap == arena->p &&
-        (size_t)(arena->end - arena->p) >= cap - buf->cap) {
-        arena->p += cap - buf->cap;
+    if (buf->data && buf->data + buf->cap == arena->next &&
+        (size_t)(arena->end - arena->next) >= cap - buf->cap) {
+        arena->next += cap - buf->cap;
         return buf->data;
     }
     uint8_t *data = base_arena_alloc_aligned(arena, cap, 1);
@@ -182,10 +182,10 @@ void base_shared_release(struct base_shared *shared)
 bool base_get_varint_slow(struct base_reader *r, uint64_t *v)
 {
     const uint64_t continues = UINT64_C(0x8080808080808080);
-    uint64_t word = base_reader_left(r) >= sizeof word ? base_get_le64(r->p) : continues;
+    uint64_t word = base_reader_left(r) >= sizeof word ? base_get_le64(r->next) : continues;
     const uint64_t stops = ~word & continues;
     if (stops) { /* The varint ends within the word. Its groups of 7 bits are joined in pairs. */
-        r->p += (unsigned)__builtin_ctzll(stops) / 8 + 1;
+        r->next += (unsigned)__builtin_ctzll(stops) / 8 + 1;
         word &= stops ^ (stops - 1);
         word = (word & 0x007f007f007f007f) | (word & 0x7f007f007f007f00) >> 1;
         word = (word & 0x00003fff00003fff) | (word & 0x3fff00003fff0000) >> 2;
@@ -196,9 +196,9 @@ bool base_get_varint_slow(struct base_reader *r, uint64_t *v)
     uint64_t value = 0;
     *v = 0;
     for (unsigned shift = 0; shift < 70; shift += 7) {
-        if (r->p >= r->end)
+        if (r->next >= r->end)
             return base_reader_fail(r);
-        uint8_t byte = *r->p++;
+        uint8_t byte = *r->next++;
         if (shift == 63 && byte > 1)
             return base_reader_fail(r);
         value |= (uint64_t)(byte & 0x7f) << shift;
@@ -216,8 +216,8 @@ void base_uuid_print(struct base_uuid id, char *text)
     for (int i = 0; i < 16; i++) {
         if (i == 4 || i == 6 || i == 8 || i == 10)
             *text++ = '-';
-        *text++ = hex[id.b[i] >> 4];
-        *text++ = hex[id.b[i] & 15];
+        *text++ = hex[id.bytes[i] >> 4];
+        *text++ = hex[id.bytes[i] & 15];
     }
     *text = 0;
 }
@@ -237,7 +237,7 @@ bool base_uuid_parse(struct base_slice text, struct base_uuid *id)
             *id = (struct base_uuid){{0}};
             return false;
         }
-        id->b[i] = (uint8_t)(hi << 4 | lo);
+        id->bytes[i] = (uint8_t)(hi << 4 | lo);
         at += 2;
     }
     return true;

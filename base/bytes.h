@@ -334,7 +334,7 @@ BASE_MUST static inline int base_buf_end_or_undo(struct base_buf *buf, size_t st
 /* A read cursor over untrusted bytes. A getter that runs past the end or finds an overlong varint
  * returns false, zeroes its output and exhausts the reader, so that later reads fail too. */
 struct base_reader {
-    const uint8_t *p;
+    const uint8_t *next;
     const uint8_t *end;
 };
 
@@ -344,30 +344,30 @@ static inline struct base_reader base_reader(struct base_slice s)
 }
 static inline size_t base_reader_left(const struct base_reader *r)
 {
-    return (size_t)(r->end - r->p);
+    return (size_t)(r->end - r->next);
 }
 /* Exhausts the reader and returns false. */
 static inline bool base_reader_fail(struct base_reader *r)
 {
-    r->p = r->end = (const uint8_t *)"";
+    r->next = r->end = (const uint8_t *)"";
     return false;
 }
 bool base_get_varint_slow(struct base_reader *r, uint64_t *v);
 BASE_MUST static inline bool base_get_varint(struct base_reader *r, uint64_t *v)
 {
-    if (BASE_LIKELY(r->p < r->end && *r->p < 0x80)) {
-        *v = *r->p++;
+    if (BASE_LIKELY(r->next < r->end && *r->next < 0x80)) {
+        *v = *r->next++;
         return true;
     }
     return base_get_varint_slow(r, v);
 }
 BASE_MUST static inline bool base_get_u8(struct base_reader *r, uint8_t *v)
 {
-    if (BASE_UNLIKELY(r->p >= r->end)) {
+    if (BASE_UNLIKELY(r->next >= r->end)) {
         *v = 0;
         return base_reader_fail(r);
     }
-    *v = *r->p++;
+    *v = *r->next++;
     return true;
 }
 /* Reads exactly `len` bytes. `*s` borrows from the reader's input. */
@@ -377,8 +377,8 @@ BASE_MUST static inline bool base_get_raw(struct base_reader *r, size_t len, str
         *s = (struct base_slice){0};
         return base_reader_fail(r);
     }
-    *s = (struct base_slice){r->p, len};
-    r->p += len;
+    *s = (struct base_slice){r->next, len};
+    r->next += len;
     return true;
 }
 BASE_MUST static inline bool base_get_u32le(struct base_reader *r, uint32_t *v)
@@ -409,20 +409,20 @@ BASE_MUST static inline bool base_get_bytes(struct base_reader *r, struct base_s
 
 /* A UUID in RFC 4122 byte order, such as a table id or a host id. */
 struct base_uuid {
-    uint8_t b[16];
+    uint8_t bytes[16];
 };
 static inline bool base_uuid_equal(struct base_uuid a, struct base_uuid b)
 {
-    return memcmp(a.b, b.b, 16) == 0;
+    return memcmp(a.bytes, b.bytes, 16) == 0;
 }
 /* Reads the 16 bytes of a UUID. */
 BASE_MUST static inline bool base_get_uuid(struct base_reader *r, struct base_uuid *id)
 {
     struct base_slice s;
     *id = (struct base_uuid){{0}};
-    if (!base_get_raw(r, sizeof id->b, &s))
+    if (!base_get_raw(r, sizeof id->bytes, &s))
         return false;
-    memcpy(id->b, s.data, sizeof id->b);
+    memcpy(id->bytes, s.data, sizeof id->bytes);
     return true;
 }
 /* Writes the 36-character 8-4-4-4-12 form and a NUL to `text`, which must hold 37 bytes. */

@@ -79,7 +79,7 @@ def base_buf(v):
 
 @printer('base_uuid')
 def base_uuid(v):
-    return str(uuid.UUID(bytes=bytes(int(v['b'][i]) for i in range(16))))
+    return str(uuid.UUID(bytes=bytes(int(v['bytes'][i]) for i in range(16))))
 
 
 @printer('base_err')

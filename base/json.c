@@ -1,7 +1,7 @@
 /* JSON pull parser. Instead of recursing, it tracks what may come next in `expect` and keeps one
  * bit per nesting level to distinguish objects from arrays.
  *
- * Invariant: between tokens, `p` points to whitespace or to the first byte of a token. */
+ * Invariant: between tokens, `next` points to whitespace or to the first byte of a token. */
 #include "base/json.h"
 
 #include "base/hex.h"
@@ -18,8 +18,8 @@ void base_json_begin(struct base_json_reader *r, struct base_slice json)
 static int syntax_error(const struct base_json_reader *r, const char *expected,
                         struct base_err *err)
 {
-    size_t at = (size_t)(r->p - r->start);
-    if (r->p >= r->end)
+    size_t at = (size_t)(r->next - r->start);
+    if (r->next >= r->end)
         return base_err_set(err, BASE_E_SYNTAX, "unexpected end of JSON at byte %zu: expected %s",
                             at, expected);
     return base_err_set(err, BASE_E_SYNTAX, "invalid JSON at byte %zu: expected %s", at, expected);
@@ -62,75 +62,75 @@ static bool parse_hex4(const uint8_t *p, unsigned *out)
 static int scan_string(struct base_json_reader *r, enum base_json_kind kind,
                        struct base_json_token *token, struct base_err *err)
 {
-    const uint8_t *from = ++r->p;
+    const uint8_t *from = ++r->next;
     token->kind = kind;
 
-    for (;; r->p++) {
-        if (r->p >= r->end)
+    for (;; r->next++) {
+        if (r->next >= r->end)
             return syntax_error(r, "a closing quote", err);
-        if (*r->p == '"')
+        if (*r->next == '"')
             break;
-        if (*r->p < 0x20)
+        if (*r->next < 0x20)
             return syntax_error(r, "an escape for a control character", err);
-        if (*r->p != '\\')
+        if (*r->next != '\\')
             continue;
 
         unsigned code;
         token->escaped = true;
-        if (++r->p >= r->end || !strchr("\"\\/bfnrtu", *r->p) || !*r->p)
+        if (++r->next >= r->end || !strchr("\"\\/bfnrtu", *r->next) || !*r->next)
             return syntax_error(r, "one of \"\\/bfnrtu after a backslash", err);
-        if (*r->p == 'u') {
-            if (r->end - r->p < 5 || !parse_hex4(r->p + 1, &code))
+        if (*r->next == 'u') {
+            if (r->end - r->next < 5 || !parse_hex4(r->next + 1, &code))
                 return syntax_error(r, "four hexadecimal digits", err);
-            r->p += 4;
+            r->next += 4;
         }
     }
 
-    token->text = base_slice(from, (size_t)(r->p - from));
+    token->text = base_slice(from, (size_t)(r->next - from));
     if (!base_utf8_valid(token->text)) {
-        r->p = from;
+        r->next = from;
         return syntax_error(r, "valid UTF-8", err);
     }
-    r->p++;
+    r->next++;
     return BASE_OK;
 }
 
 /* Skips decimal digits and returns their number. */
 static size_t skip_digits(struct base_json_reader *r)
 {
-    const uint8_t *from = r->p;
-    while (r->p < r->end && *r->p >= '0' && *r->p <= '9')
-        r->p++;
-    return (size_t)(r->p - from);
+    const uint8_t *from = r->next;
+    while (r->next < r->end && *r->next >= '0' && *r->next <= '9')
+        r->next++;
+    return (size_t)(r->next - from);
 }
 
 static int scan_number(struct base_json_reader *r, struct base_json_token *token,
                        struct base_err *err)
 {
-    const uint8_t *from = r->p;
-    if (*r->p == '-')
-        r->p++;
-    if (r->p < r->end && *r->p == '0')
-        r->p++;
+    const uint8_t *from = r->next;
+    if (*r->next == '-')
+        r->next++;
+    if (r->next < r->end && *r->next == '0')
+        r->next++;
     else if (!skip_digits(r))
         return syntax_error(r, "a digit", err);
 
-    if (r->p < r->end && *r->p == '.') {
-        r->p++;
+    if (r->next < r->end && *r->next == '.') {
+        r->next++;
         if (!skip_digits(r))
             return syntax_error(r, "a digit", err);
     }
 
-    if (r->p < r->end && (*r->p | 32) == 'e') {
-        r->p++;
-        if (r->p < r->end && (*r->p == '+' || *r->p == '-'))
-            r->p++;
+    if (r->next < r->end && (*r->next | 32) == 'e') {
+        r->next++;
+        if (r->next < r->end && (*r->next == '+' || *r->next == '-'))
+            r->next++;
         if (!skip_digits(r))
             return syntax_error(r, "a digit", err);
     }
 
     token->kind = BASE_JSON_NUMBER;
-    token->text = base_slice(from, (size_t)(r->p - from));
+    token->text = base_slice(from, (size_t)(r->next - from));
     return BASE_OK;
 }
 
@@ -139,21 +139,21 @@ static int scan_literal(struct base_json_reader *r, const char *word, enum base_
                         struct base_json_token *token, struct base_err *err)
 {
     size_t len = strlen(word);
-    if ((size_t)(r->end - r->p) < len || memcmp(r->p, word, len) != 0)
+    if ((size_t)(r->end - r->next) < len || memcmp(r->next, word, len) != 0)
         return syntax_error(r, "a value", err);
     token->kind = kind;
-    token->text = base_slice(r->p, len);
-    r->p += len;
+    token->text = base_slice(r->next, len);
+    r->next += len;
     return BASE_OK;
 }
 
 static int scan_value(struct base_json_reader *r, struct base_json_token *token,
                       struct base_err *err)
 {
-    const uint8_t c = r->p < r->end ? *r->p : 0;
+    const uint8_t c = r->next < r->end ? *r->next : 0;
     if (c == '{' || c == '[') {
         token->kind = c == '{' ? BASE_JSON_OBJECT : BASE_JSON_ARRAY;
-        token->text = base_slice(r->p++, 1);
+        token->text = base_slice(r->next++, 1);
         return open_level(r, c == '{', err);
     }
 
@@ -175,14 +175,14 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
 /* Scans a member name and the colon after it. */
 static int scan_key(struct base_json_reader *r, struct base_json_token *token, struct base_err *err)
 {
-    if (r->p >= r->end || *r->p != '"')
+    if (r->next >= r->end || *r->next != '"')
         return syntax_error(r, "a quoted member name", err);
     BASE_TRY(scan_string(r, BASE_JSON_KEY, token, err));
-    while (r->p < r->end && strchr(" \t\r\n", *r->p) && *r->p)
-        r->p++;
-    if (r->p >= r->end || *r->p != ':')
+    while (r->next < r->end && strchr(" \t\r\n", *r->next) && *r->next)
+        r->next++;
+    if (r->next >= r->end || *r->next != ':')
         return syntax_error(r, "':'", err);
-    r->p++;
+    r->next++;
     r->expect = VALUE;
     return BASE_OK;
 }
@@ -191,10 +191,11 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
 {
     *token = (struct base_json_token){.kind = BASE_JSON_END};
     for (;;) {
-        while (r->p < r->end && (*r->p == ' ' || *r->p == '\t' || *r->p == '\r' || *r->p == '\n'))
-            r->p++;
+        while (r->next < r->end &&
+               (*r->next == ' ' || *r->next == '\t' || *r->next == '\r' || *r->next == '\n'))
+            r->next++;
 
-        int c = r->p < r->end ? *r->p : -1;
+        int c = r->next < r->end ? *r->next : -1;
         bool closes = c == (in_object(r) ? '}' : ']');
         switch ((enum expect)r->expect) {
         case DONE:
@@ -202,7 +203,7 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
 
         case COMMA_OR_END:
             if (c == ',') {
-                r->p++;
+                r->next++;
                 r->expect = in_object(r) ? KEY : VALUE;
                 continue;
             }
@@ -225,7 +226,7 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
 
         /* The character closes the innermost object or array. */
         token->kind = c == '}' ? BASE_JSON_OBJECT_END : BASE_JSON_ARRAY_END;
-        token->text = base_slice(r->p++, 1);
+        token->text = base_slice(r->next++, 1);
         r->depth--;
         finish_value(r);
         return BASE_OK;
@@ -253,7 +254,7 @@ int base_json_value(struct base_json_reader *r, const struct base_json_token *to
             BASE_TRY(base_json_next(r, &inner, err));
         }
     }
-    *value = base_slice(from, (size_t)(r->p - from));
+    *value = base_slice(from, (size_t)(r->next - from));
     return BASE_OK;
 }
 

@@ -32,7 +32,7 @@ struct base_json_token {
 };
 
 struct base_json_reader {
-    const uint8_t *start, *p, *end;
+    const uint8_t *start, *next, *end;
     uint64_t in_object; /* one bit per nesting level, set for an object */
     int depth;
     int expect; /* private: what may come next */

@@ -329,7 +329,7 @@ static void raw_open(struct raw_store *raw, int i)
     options.clock = node_real_clock();
     options.random = node_real_random();
     options.compaction_rate_bytes_s = 0;
-    memset(raw->table_id.b, 9, 16);
+    memset(raw->table_id.bytes, 9, 16);
     struct lsm_table_desc desc = lsm_table_desc(raw->table_id, "raw.kv");
     if (node_executor_open(&raw->executor, &err) != BASE_OK)
         fail("executor", &err);

@@ -48,7 +48,7 @@ static int engine_open(const struct bench_config *config, void **out)
     options.executor = s->executor;
     if (lsm_open(&options, &s->store, &err) != BASE_OK)
         return fail("open", &err);
-    memset(s->table_id.b, 7, 16);
+    memset(s->table_id.bytes, 7, 16);
     struct lsm_table_desc desc = lsm_table_desc(s->table_id, "bench.kv");
     if (lsm_table_open(s->store, &desc, &s->table, &err) != BASE_OK ||
         lsm_replay(s->store, &err) != BASE_OK)

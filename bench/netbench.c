@@ -175,7 +175,7 @@ static void node_open(struct node *node, uint8_t id)
     net_internode_config_init(config);
     config->loop = node->loop;
     config->random = &rng;
-    config->host_id.b[15] = id;
+    config->host_id.bytes[15] = id;
     config->generation = 1;
     config->cluster_name = "bench";
     static struct net_secrets secrets = {.len = {sizeof secret - 1}};

@@ -50,7 +50,7 @@ static struct ring_state *grow(struct ring_state *state, size_t n, const int64_t
     snprintf(rack, sizeof rack, "r%zu", n % options.racks);
     change.address = base_slice_str(address);
     change.rack = base_slice_str(rack);
-    base_put_be64(change.host_id.b, (n + 1) * 0x9e3779b97f4a7c15u);
+    base_put_be64(change.host_id.bytes, (n + 1) * 0x9e3779b97f4a7c15u);
     struct ring_state *next;
     must(ring_state_apply(state, &change, state->epoch + 1, NULL, &next, &err), &err);
     ring_state_release(state);

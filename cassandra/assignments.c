@@ -110,13 +110,13 @@ static int classify_element(const struct row_translator *a, const struct model_c
     struct base_uuid list_position;
 
     BASE_TRY(model_path_get(column->type, &a->cell, &buf, &bytes, a->err));
-    if (bytes.len != sizeof list_position.b)
+    if (bytes.len != sizeof list_position.bytes)
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed list");
-    memcpy(list_position.b, bytes.data, sizeof list_position.b);
+    memcpy(list_position.bytes, bytes.data, sizeof list_position.bytes);
 
     *ticks = model_list_position_ticks(list_position);
     const bool is_last = *ticks >= MODEL_LIST_MIDDLE_TICKS;
-    if (memcmp(list_position.b + 9, zero_id, sizeof zero_id) == 0) {
+    if (memcmp(list_position.bytes + 9, zero_id, sizeof zero_id) == 0) {
         *ticks -= MODEL_LIST_MIDDLE_TICKS;
         *out = POSITION_INDEXED;
     } else if (a->cell.flags & MODEL_CELL_DEAD ||

@@ -60,11 +60,11 @@ static bool get_row(struct base_reader *rows, struct base_slice *bytes)
 static int put_call(const struct node_log_call *call, struct base_arena *arena,
                     struct cql_value *out, struct base_err *err)
 {
-    const size_t id_len = sizeof call->host_id.b, len = id_len + call->request.len;
+    const size_t id_len = sizeof call->host_id.bytes, len = id_len + call->request.len;
     uint8_t *bytes = base_arena_alloc(arena, len);
     if (!bytes)
         return base_err_no_memory(err, "change logs");
-    memcpy(bytes, call->host_id.b, id_len);
+    memcpy(bytes, call->host_id.bytes, id_len);
     memcpy(bytes + id_len, call->request.data, call->request.len);
     *out = (struct cql_value){CQL_VALUE_SET, base_slice(bytes, len)};
     return BASE_OK;
@@ -82,7 +82,7 @@ static int get_result(struct base_reader *rows, struct node_log_call *call, stru
     /* CLOSED means that a node is stopping, which is temporary for this client. */
     call->rc = code == BASE_E_CLOSED ? BASE_E_UNAVAILABLE : code;
     base_buf_reset(call->response);
-    return base_buf_put(call->response, in.p, base_reader_left(&in)) == BASE_OK
+    return base_buf_put(call->response, in.next, base_reader_left(&in)) == BASE_OK
                ? BASE_OK
                : base_err_no_memory(err, "change logs");
 }

@@ -64,7 +64,7 @@ static int ask_server(struct cassi_client *f, const struct node_session *session
 int cassi_check_unmasked(struct cassi_client *f, const struct node_session *session,
                          const struct model_table *owner, bool has_page, struct base_err *err)
 {
-    const uint64_t key = base_get_le64(owner->id.b) | 1;
+    const uint64_t key = base_get_le64(owner->id.bytes) | 1;
     size_t at = 0;
     while (at + 1 < BASE_COUNT(f->unmasked) && f->unmasked[at] && f->unmasked[at] != key)
         at++;

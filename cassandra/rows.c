@@ -312,7 +312,7 @@ static int append_rows_in_token_order(struct cassi_page *rows, struct base_reade
             rc = base_err_no_memory(err, "result page");
         if (rc == BASE_OK)
             sortable_row[n++] =
-                (struct sortable_row){at.p, rows->keys.len - rows->pkey.len, rows->pkey.len};
+                (struct sortable_row){at.next, rows->keys.len - rows->pkey.len, rows->pkey.len};
         at = in;
     }
 

@@ -38,7 +38,7 @@ static struct base_uuid derive_table_id(struct base_slice keyspace, struct base_
     char text[1024];
     struct base_uuid id;
     snprintf(text, sizeof text, "%.*s.%.*s", BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
-    base_digest(text, strlen(text), id.b);
+    base_digest(text, strlen(text), id.bytes);
     return id;
 }
 
@@ -119,7 +119,7 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
     }
 
     if (!same_key)
-        base_digest(old->id.b, sizeof old->id.b, table->id.b);
+        base_digest(old->id.bytes, sizeof old->id.bytes, table->id.bytes);
     change->table_new = table;
     return BASE_OK;
 }
@@ -294,8 +294,8 @@ static int read_schema(struct node *node, const struct node_session *session,
 static struct base_uuid uuid_of(const struct cql_value *cell)
 {
     struct base_uuid id = {0};
-    if (cell->state == CQL_VALUE_SET && cell->bytes.len == sizeof id.b)
-        memcpy(id.b, cell->bytes.data, sizeof id.b);
+    if (cell->state == CQL_VALUE_SET && cell->bytes.len == sizeof id.bytes)
+        memcpy(id.bytes, cell->bytes.data, sizeof id.bytes);
     return id;
 }
 
@@ -415,8 +415,8 @@ static int check_schema(struct node *node, const struct node_session *session, s
     int rc = read_version(f, session, &arena, &version, &truncations, err);
     const uint64_t checked_ns = base_clock_mono(node->clock).ns;
     /* Apache Cassandra keeps its schema version at a TRUNCATE. */
-    base_put_be64(version.b,
-                  base_get_be64(version.b) ^ base_checksum(truncations.data, truncations.len));
+    base_put_be64(version.bytes,
+                  base_get_be64(version.bytes) ^ base_checksum(truncations.data, truncations.len));
 
     if (rc == BASE_OK && !base_uuid_equal(version, f->version))
         rc = read_schema_with_retries(node, session, &schema, err);

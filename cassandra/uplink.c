@@ -134,12 +134,12 @@ static int read_state(struct cass_uplink *u, struct base_arena *arena, struct ba
 
     struct base_reader rows = base_reader(reply.result.rows);
     if (reply.result.column_count != 2 || !cql_next_row(&rows, cells, 2) ||
-        cells[0].bytes.len != sizeof u->schema_version.b || cells[1].bytes.len != 8 ||
+        cells[0].bytes.len != sizeof u->schema_version.bytes || cells[1].bytes.len != 8 ||
         base_get_be64(cells[1].bytes.data) > (uint64_t)MODEL_EXPIRES_MAX * 1000)
         return base_err_set(err, BASE_E_CORRUPT,
                             "the server did not report its schema version and a valid time");
 
-    memcpy(u->schema_version.b, cells[0].bytes.data, sizeof u->schema_version.b);
+    memcpy(u->schema_version.bytes, cells[0].bytes.data, sizeof u->schema_version.bytes);
     u->clock_offset_us = (int64_t)base_get_be64(cells[1].bytes.data) * 1000 - node_get_uptime_us();
     return BASE_OK;
 }

@@ -772,10 +772,10 @@ int cassi_translate_mutations(struct model_schema *schema, struct base_reader *i
     struct write_state w = {
         .schema = model_schema_acquire(schema), .now_s = now_s, .err = &local_err};
     struct model_mutation m;
-    const uint8_t *start = in->p;
+    const uint8_t *start = in->next;
     int rc = BASE_OK;
     base_arena_init(&w.arena);
-    while (rc == BASE_OK && base_reader_left(in) && (size_t)(in->p - start) < size_bytes)
+    while (rc == BASE_OK && base_reader_left(in) && (size_t)(in->next - start) < size_bytes)
         rc = model_mutation_decode(in, &m) ? translate_mutation(&w, &m) : corrupt_mutation(&w);
 
     if (rc != BASE_OK)
@@ -830,13 +830,13 @@ int cassi_write(struct node_session *session, const struct model_table *table,
         rc = decode_conditions(&w, spec->condition);
 
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
-        const uint8_t *from = in.p;
+        const uint8_t *from = in.next;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m)) {
             rc = corrupt_mutation(&w);
             break;
         }
-        assign_group(&w, &m, (size_t)(in.p - from));
+        assign_group(&w, &m, (size_t)(in.next - from));
         rc = translate_mutation(&w, &m);
     }
 

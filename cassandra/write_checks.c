@@ -357,16 +357,17 @@ static int tally_new_mutations(struct node_session *session, const struct model_
     if (!model_mutation_decode(&start, &first))
         return BASE_E_CORRUPT;
 
-    for (const uint8_t *from = in.p; base_reader_left(&in); from = in.p) {
+    for (const uint8_t *from = in.next; base_reader_left(&in); from = in.next) {
         if (!model_mutation_decode(&in, &m))
             return base_err_set(err, BASE_E_CORRUPT, "write: a mutation is corrupt");
 
-        const size_t encoded_size = (size_t)(in.p - from);
+        const size_t encoded_size = (size_t)(in.next - from);
         const size_t data_size = cassi_data_size(schema, &m);
         tally->data_size += data_size > encoded_size ? data_size : encoded_size;
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
 
-        BASE_TRY(check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err));
+        BASE_TRY(
+            check_counter_reuse(session, schema, &m, (size_t)(in.next - buf->data), tally, err));
         BASE_TRY(cassi_measure_mutation(session, &m, &tally->statement_count, &tally->message_size,
                                         err));
     }

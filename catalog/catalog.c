@@ -86,12 +86,12 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
                             "catalog: key identity: unsupported format version %u (supported: %d)",
                             (unsigned)version, IDENTITY_VERSION);
 
-    if (!base_get_raw(&in, sizeof id.host_id.b, &host) || !base_get_u32le(&in, &id.generation) ||
-        !base_get_u32le(&in, &id.format_version) || !base_get_bytes(&in, &name) ||
-        name.len >= sizeof id.cluster_name || base_reader_left(&in))
+    if (!base_get_raw(&in, sizeof id.host_id.bytes, &host) ||
+        !base_get_u32le(&in, &id.generation) || !base_get_u32le(&in, &id.format_version) ||
+        !base_get_bytes(&in, &name) || name.len >= sizeof id.cluster_name || base_reader_left(&in))
         return report_corrupt(key_identity, err);
 
-    memcpy(id.host_id.b, host.data, sizeof id.host_id.b);
+    memcpy(id.host_id.bytes, host.data, sizeof id.host_id.bytes);
     memcpy(id.cluster_name, name.data, name.len);
     *out = id;
     return BASE_OK;
@@ -105,7 +105,7 @@ int cat_identity_put(struct cat_catalog *cat, const struct cat_identity *identit
     size_t name_len = strnlen(identity->cluster_name, sizeof identity->cluster_name);
     BASE_ASSERT(name_len < sizeof identity->cluster_name);
     base_buf_add_u8(&value, IDENTITY_VERSION);
-    base_buf_add(&value, identity->host_id.b, sizeof identity->host_id.b);
+    base_buf_add(&value, identity->host_id.bytes, sizeof identity->host_id.bytes);
     base_buf_add_le32(&value, identity->generation);
     base_buf_add_le32(&value, identity->format_version);
     base_buf_add_bytes(&value, base_slice(identity->cluster_name, name_len));

@@ -74,7 +74,7 @@ int cdci_cursor_copy(struct cdci_cursor *to, const struct cdci_cursor *from)
 
 static uint32_t hash_table_id(struct base_uuid table_id)
 {
-    return (uint32_t)base_checksum(table_id.b, sizeof table_id.b);
+    return (uint32_t)base_checksum(table_id.bytes, sizeof table_id.bytes);
 }
 
 /* Encoding. */
@@ -94,7 +94,7 @@ static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, st
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         base_buf_add_varint(out, numbers[i]);
     if (c->partial_events)
-        base_buf_add(out, c->partial_id.b, sizeof c->partial_id.b);
+        base_buf_add(out, c->partial_id.bytes, sizeof c->partial_id.bytes);
 
     for (size_t i = 0; i < c->log_count; i++) {
         base_buf_add_le64(out, c->logs[i].key);
@@ -166,7 +166,7 @@ static int get_fields(struct base_reader *in, uint8_t version, struct cdci_curso
         if (!base_get_varint(in, numbers[i]))
             return BASE_E_INVALID;
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
-        (c->partial_events && !base_get_raw(in, sizeof c->partial_id.b, &id)))
+        (c->partial_events && !base_get_raw(in, sizeof c->partial_id.bytes, &id)))
         return BASE_E_INVALID;
 
     /* Release 0.3.0 gave the logs of a leaving node to one member, and did not count them. Any
@@ -177,7 +177,7 @@ static int get_fields(struct base_reader *in, uint8_t version, struct cdci_curso
     }
 
     if (id.len)
-        memcpy(c->partial_id.b, id.data, id.len);
+        memcpy(c->partial_id.bytes, id.data, id.len);
 
     while (base_reader_left(in)) {
         uint64_t key, packed;

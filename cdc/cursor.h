@@ -46,7 +46,7 @@ struct cdci_cursor {
 /* Log IDs are random, so half of an ID identifies a log and keeps cursors short. */
 static inline uint64_t cdci_cursor_get_key(struct base_uuid log_id)
 {
-    return base_get_le64(log_id.b);
+    return base_get_le64(log_id.bytes);
 }
 /* Frees the cursor's memory and zeroes it. */
 void cdci_cursor_fini(struct cdci_cursor *cursor);

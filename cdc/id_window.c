@@ -6,7 +6,7 @@ static const struct base_uuid no_id;
 /* Returns the slot that has the ID, or the free one where it belongs. The set has free slots. */
 static struct base_uuid *find_slot(const struct cdci_id_set *set, struct base_uuid id)
 {
-    size_t i = (size_t)base_get_le64(id.b) & (set->cap - 1);
+    size_t i = (size_t)base_get_le64(id.bytes) & (set->cap - 1);
     while (!base_uuid_equal(set->slots[i], id) && !base_uuid_equal(set->slots[i], no_id))
         i = (i + 1) & (set->cap - 1);
     return &set->slots[i];

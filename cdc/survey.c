@@ -90,7 +90,7 @@ static int fetch_description(const struct cdci_survey *survey, struct base_buf *
 static bool get_replica_sets(struct cdci_survey *survey, struct base_reader *in)
 {
     uint64_t smallest = 0;
-    survey->replica_sets = base_slice(in->p, base_reader_left(in));
+    survey->replica_sets = base_slice(in->next, base_reader_left(in));
     while (base_reader_left(in)) {
         uint64_t count, index;
         if (!base_get_varint(in, &count) || !count || count > survey->cluster.member_count)

@@ -45,7 +45,7 @@ int lsm_changes_read_recent_ids(struct lsm_store *store, const struct lsm_change
     pthread_mutex_unlock(&store->changes.io_lock);
     for (size_t i = 0; rc == BASE_OK && i < ids.len; i += LSMI_RECENT_ID_SIZE) {
         struct base_uuid id;
-        memcpy(id.b, ids.data + i + 8, sizeof id.b);
+        memcpy(id.bytes, ids.data + i + 8, sizeof id.bytes);
         rc = visit(ctx, base_get_le64(ids.data + i), id);
     }
     base_buf_fini(&ids);

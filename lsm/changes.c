@@ -388,12 +388,12 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
     const uint64_t now = choose_position(changes, 0);
     pthread_mutex_lock(&changes->capture_lock);
     for (int pass = 0; pass < 2; pass++, in = base_reader(group))
-        for (const uint8_t *at = in.p; base_reader_left(&in) && model_mutation_decode(&in, &m);
-             at = in.p) {
+        for (const uint8_t *at = in.next; base_reader_left(&in) && model_mutation_decode(&in, &m);
+             at = in.next) {
             struct lsm_table *table = lsmi_table_lookup(store, m.table_id);
             if (!table || !table->capture.log || position < table->capture.replay_from)
                 continue;
-            const struct lsm_change change = {.bytes = base_slice(at, (size_t)(in.p - at))};
+            const struct lsm_change change = {.bytes = base_slice(at, (size_t)(in.next - at))};
             struct lsmi_capture *c = &table->capture;
             c->reserved = pass ? 0 : c->reserved + LSMI_CHANGE_OVERHEAD_MAX + change.bytes.len;
             if (rc == BASE_OK && !pass && base_buf_reserve(&c->pending, c->reserved) != BASE_OK)
@@ -555,7 +555,7 @@ static int start_capture(struct lsm_table *table, struct base_err *err)
         store->replayed ? NULL : lsmi_changes_find_own_log(changes, table->id);
     if (!log) {
         struct base_uuid id;
-        store->options.random->ops->fill(store->options.random, id.b, sizeof id.b);
+        store->options.random->ops->fill(store->options.random, id.bytes, sizeof id.bytes);
         if (!(log = lsmi_changes_add_log(changes, table->id, id)))
             return base_err_no_memory(err, "capture changes");
     }

@@ -179,7 +179,7 @@ void lsmi_desc_release(struct lsmi_desc *desc)
 
 static uint64_t hash_id(struct base_uuid id)
 {
-    return base_get_le64(id.b) ^ base_get_le64(id.b + 8);
+    return base_get_le64(id.bytes) ^ base_get_le64(id.bytes + 8);
 }
 
 struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id)
@@ -376,7 +376,7 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
 static _Atomic uint64_t *find_dropped_bit(struct lsm_store *store, struct base_uuid id,
                                           uint64_t *bit)
 {
-    const uint64_t hash = base_checksum(id.b, sizeof id.b);
+    const uint64_t hash = base_checksum(id.bytes, sizeof id.bytes);
     *bit = UINT64_C(1) << hash % 64;
     return &store->dropped_ids[hash / 64 % BASE_COUNT(store->dropped_ids)];
 }

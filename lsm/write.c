@@ -282,7 +282,7 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
     size_t n = 0;
     struct lsm_table *table = NULL;
     for (; base_reader_left(&in); n++) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m) || m.pkey.len <= 8)
             return base_err_set(err, BASE_E_CORRUPT, "write: mutation %zu is malformed", n);
@@ -544,7 +544,7 @@ static int copy_untruncated(struct base_slice group, const struct group_index *i
         bool ok = model_mutation_decode(&in, &m);
         BASE_ASSERT(ok); /* validated by validate_group */
         if (!model_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
-            BASE_TRY(base_buf_put(out, e->start, (size_t)(in.p - e->start)));
+            BASE_TRY(base_buf_put(out, e->start, (size_t)(in.next - e->start)));
     }
     return BASE_OK;
 }
@@ -826,9 +826,9 @@ static int open_overlay(struct base_slice earlier, struct lsm_overlay **out, str
     struct base_reader in = base_reader(earlier);
     struct model_mutation m;
     BASE_TRY((*out = lsm_overlay_new()) ? BASE_OK : base_err_no_memory(err, "capture changes"));
-    for (const uint8_t *at = in.p; base_reader_left(&in) && model_mutation_decode(&in, &m);
-         at = in.p)
-        BASE_TRY(lsm_overlay_apply(*out, base_slice(at, (size_t)(in.p - at)), err));
+    for (const uint8_t *at = in.next; base_reader_left(&in) && model_mutation_decode(&in, &m);
+         at = in.next)
+        BASE_TRY(lsm_overlay_apply(*out, base_slice(at, (size_t)(in.next - at)), err));
     return BASE_OK;
 }
 
@@ -842,7 +842,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
     int rc = BASE_OK;
 
     while (rc == BASE_OK && base_reader_left(&in)) {
-        const struct base_slice earlier = base_slice(group->data, (size_t)(in.p - group->data));
+        const struct base_slice earlier = base_slice(group->data, (size_t)(in.next - group->data));
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m) || m.pkey.len <= 8) {
             rc = base_err_set(err, BASE_E_CORRUPT, "write: a mutation is malformed");
@@ -850,7 +850,7 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
         }
 
         const struct base_slice encoded =
-            base_slice(earlier.data + earlier.len, (size_t)(in.p - earlier.data) - earlier.len);
+            base_slice(earlier.data + earlier.len, (size_t)(in.next - earlier.data) - earlier.len);
 
         if (table && !base_uuid_equal(table->id, m.table_id)) {
             lsmi_table_release(table);

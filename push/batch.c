@@ -205,7 +205,7 @@ static bool share_partition(const struct encoder *e, size_t first, size_t last)
     if (last >= e->count || !base_get_bytes(&in, &pk))
         return false;
 
-    const size_t len = (size_t)(in.p - key.data);
+    const size_t len = (size_t)(in.next - key.data);
     return e->rows[last].ckey.len > len && memcmp(e->rows[last].ckey.data, key.data, len) == 0;
 }
 
@@ -375,7 +375,7 @@ static int visit_row(struct decoder *d, struct base_slice key, struct base_slice
         return report_malformed(d->err);
     d->size_left -= size;
 
-    row.ckey = base_slice(in.p, base_reader_left(&in));
+    row.ckey = base_slice(in.next, base_reader_left(&in));
     if (base_slice_equal(row.ckey, base_slice(static_ckey, sizeof static_ckey)))
         row.ckey = (struct base_slice){0};
     return d->visit(d->ctx, &row);
@@ -467,6 +467,6 @@ int push_batch_open(struct base_slice bytes, size_t size_max, struct push_batch 
         !base_get_varint(&in, &out->size) || !base_get_varint(&in, &out->body_len) ||
         !out->body_len || out->body_len > out->size)
         return report_malformed(err);
-    out->compressed = base_slice(in.p, base_reader_left(&in));
+    out->compressed = base_slice(in.next, base_reader_left(&in));
     return BASE_OK;
 }

@@ -409,8 +409,8 @@ static int run_ddl(struct pushi_device *d, const char *command, struct base_slic
 int pushi_device_add_outbox(struct pushi_device *d, struct base_err *err)
 {
     const struct base_uuid id = d->table->id;
-    char text[sizeof MODEL_OUTBOX_PREFIX + 2 * sizeof id.b] = MODEL_OUTBOX_PREFIX;
-    base_hex_print(base_slice(id.b, sizeof id.b), text + strlen(MODEL_OUTBOX_PREFIX));
+    char text[sizeof MODEL_OUTBOX_PREFIX + 2 * sizeof id.bytes] = MODEL_OUTBOX_PREFIX;
+    base_hex_print(base_slice(id.bytes, sizeof id.bytes), text + strlen(MODEL_OUTBOX_PREFIX));
     struct link link = {id, base_slice(text, sizeof text - 1), true};
 
     /* A crash in push_forget() may have left an outbox. */

@@ -255,7 +255,7 @@ static int deliver(struct pass *p, struct base_slice mutations, size_t count)
     const size_t rest_len = base_reader_left(&in);
     base_err_clear(p->err);
     BASE_TRY(deliver(p, base_slice(mutations.data, mutations.len - rest_len), count / 2));
-    return deliver(p, base_slice(in.p, rest_len), count - count / 2);
+    return deliver(p, base_slice(in.next, rest_len), count - count / 2);
 }
 
 /* Merging is necessary only where a row is at fault. */

@@ -129,9 +129,9 @@ static int load_table(struct push_target *t, struct base_err *err)
                              "AND table_name = '%s'",
                              BASE_SLICE_ARG(keyspace), t->name),
                       &ids, err));
-    if (ids.items[0].len != sizeof id.b)
+    if (ids.items[0].len != sizeof id.bytes)
         return BASE_OK;
-    memcpy(id.b, ids.items[0].data, sizeof id.b);
+    memcpy(id.bytes, ids.items[0].data, sizeof id.bytes);
 
     BASE_TRY(select_values(
         t, format(t, "DESCRIBE TABLE \"%.*s\".\"%s\"", BASE_SLICE_ARG(keyspace), t->name),

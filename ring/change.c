@@ -111,10 +111,10 @@ int ring_change_encode(const struct ring_change *c, struct base_buf *out)
     unsigned field_mask = fields_by_kind[c->kind];
     base_buf_add_u8(out, FORMAT_VERSION);
     base_buf_add_u8(out, (uint8_t)c->kind);
-    base_buf_add(out, c->host_id.b, sizeof c->host_id.b);
+    base_buf_add(out, c->host_id.bytes, sizeof c->host_id.bytes);
 
     if (field_mask & HAS_CLUSTER) {
-        base_buf_add(out, c->cluster_id.b, sizeof c->cluster_id.b);
+        base_buf_add(out, c->cluster_id.bytes, sizeof c->cluster_id.bytes);
         base_buf_add_bytes(out, c->cluster_name);
     }
     if (field_mask & HAS_LOCATION) {
@@ -126,7 +126,7 @@ int ring_change_encode(const struct ring_change *c, struct base_buf *out)
     if (field_mask & HAS_TOKENS)
         ringi_add_tokens(out, c->tokens, c->token_count);
     if (field_mask & HAS_OTHER_HOST)
-        base_buf_add(out, c->other.b, sizeof c->other.b);
+        base_buf_add(out, c->other.bytes, sizeof c->other.bytes);
     if (field_mask & HAS_REPAIR) {
         base_buf_add_le64(out, (uint64_t)c->repaired_s);
         base_buf_add_varint(out, c->since);
@@ -471,7 +471,7 @@ static size_t find_insert_position(const struct ring_state *state, struct base_u
 {
     size_t at = 0;
     while (at < state->member_count &&
-           memcmp(state->members[at].host_id.b, host_id.b, sizeof host_id.b) < 0)
+           memcmp(state->members[at].host_id.bytes, host_id.bytes, sizeof host_id.bytes) < 0)
         at++;
     return at;
 }

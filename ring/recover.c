@@ -10,7 +10,7 @@
 
 static int compare_uuids(struct base_uuid a, struct base_uuid b)
 {
-    return memcmp(a.b, b.b, sizeof a.b);
+    return memcmp(a.bytes, b.bytes, sizeof a.bytes);
 }
 
 bool ringi_is_recovery_valid(const struct ring_change *c)
@@ -29,7 +29,7 @@ void ringi_add_recovery(const struct ring_change *c, struct base_buf *out)
     base_buf_add_varint(out, c->since);
     base_buf_add_varint(out, c->host_count);
     for (size_t i = 0; i < c->host_count; i++)
-        base_buf_add(out, c->hosts[i].b, sizeof c->hosts[i].b);
+        base_buf_add(out, c->hosts[i].bytes, sizeof c->hosts[i].bytes);
 }
 
 int ringi_get_recovery(struct base_reader *in, struct base_arena *arena, struct ring_change *c)

@@ -73,7 +73,7 @@ int ring_member_find(const struct ring_state *state, struct base_uuid host_id)
     size_t low = 0, high = state->member_count;
     while (low < high) {
         size_t mid = low + (high - low) / 2;
-        int c = memcmp(state->members[mid].host_id.b, host_id.b, sizeof host_id.b);
+        int c = memcmp(state->members[mid].host_id.bytes, host_id.bytes, sizeof host_id.bytes);
         if (c == 0)
             return (int)mid;
         if (c < 0)
@@ -279,7 +279,7 @@ static int validate_membership(const struct ring_state *state, const char **prob
         if (m->state != RING_MEMBER_LEAVING)
             addresses[address_count++] = m->address;
         normal += m->state == RING_MEMBER_NORMAL;
-        if (i && memcmp(m[-1].host_id.b, m->host_id.b, sizeof m->host_id.b) >= 0)
+        if (i && memcmp(m[-1].host_id.bytes, m->host_id.bytes, sizeof m->host_id.bytes) >= 0)
             *problem = "members are not sorted by host id";
     }
 
@@ -397,7 +397,7 @@ int ringi_get_tokens(struct base_reader *in, struct base_arena *arena, const int
 
 static void put_member(struct base_buf *out, const struct ring_member *m)
 {
-    base_buf_add(out, m->host_id.b, sizeof m->host_id.b);
+    base_buf_add(out, m->host_id.bytes, sizeof m->host_id.bytes);
     base_buf_add_u8(out, (uint8_t)m->state);
     base_buf_add_u8(out, (uint8_t)((m->voter ? FLAG_VOTER : 0) | (m->gone ? FLAG_GONE : 0) |
                                    (m->excluded ? FLAG_EXCLUDED : 0)));
@@ -451,7 +451,7 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
 
     base_buf_add_u8(out, version);
     base_buf_add_varint(out, state->epoch);
-    base_buf_add(out, state->cluster_id.b, sizeof state->cluster_id.b);
+    base_buf_add(out, state->cluster_id.bytes, sizeof state->cluster_id.bytes);
     base_buf_add_bytes(out, state->cluster_name);
 
     base_buf_add_varint(out, state->member_count);

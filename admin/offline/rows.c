@@ -272,7 +272,7 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
     admini_line_begin(&r->line, is_hint ? "hint" : "batch");
     if (model_pkey_decode(pkey, &id, NULL) == BASE_OK && id.len == 16) {
         struct base_uuid uuid;
-        memcpy(uuid.b, id.data, sizeof uuid.b);
+        memcpy(uuid.bytes, id.data, sizeof uuid.bytes);
         admini_line_uuid(&r->line, is_hint ? "for" : "id", uuid);
     } else {
         admini_line_hex(&r->line, "key", pkey);
@@ -288,7 +288,7 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
     /* Save the table and partition. The copy shares the buffers with `r`. */
     struct admini_rows outer = *r;
     r->is_in_deferred_mutation = true;
-    int rc = admini_rows_print_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
+    int rc = admini_rows_print_mutations(r, base_slice(in.next, base_reader_left(&in)), err);
     r->is_in_deferred_mutation = false;
     r->table = outer.table;
     r->table_id = outer.table_id;

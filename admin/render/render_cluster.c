@@ -74,7 +74,7 @@ static void put_title(struct admini_renderer *l, struct base_slice dc)
 /* The data from which the status and ring tables are printed. */
 struct table {
     struct base_slice json, nodes; /* the whole result, and its "nodes" array */
-    struct widths w;
+    struct widths widths;
     bool effective;          /* ownership includes replication, which needs a wider column */
     struct base_slice *rows; /* ring command only: the elements of `nodes`, by index */
     size_t row_count;
@@ -86,8 +86,9 @@ static void put_status_row(struct admini_renderer *l, const struct table *t, str
     const struct admini_text load = admini_get_size(node, "load_bytes");
     const struct admini_text owns = format_ownership(node, 1);
     admini_put_members(l, node, "{code}");
-    admini_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->w.address, address.text, (int)t->w.load,
-               load.text, admini_get_number(node, "tokens"), t->effective ? 16 : 6, owns.text);
+    admini_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->widths.address, address.text,
+               (int)t->widths.load, load.text, admini_get_number(node, "tokens"),
+               t->effective ? 16 : 6, owns.text);
     admini_put_members(l, node, "{host_id:36}  {rack}\n");
 }
 
@@ -98,8 +99,8 @@ static void put_status_datacenter(struct admini_renderer *l, struct base_slice d
     admini_put(l,
                "Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n--  %-*s  %-*s  Tokens  "
                "%-*s  %-36s  Rack\n",
-               (int)t->w.address, "Address", (int)t->w.load, "Load", t->effective ? 16 : 6,
-               t->effective ? "Owns (effective)" : "Owns", "Host ID");
+               (int)t->widths.address, "Address", (int)t->widths.load, "Load",
+               t->effective ? 16 : 6, t->effective ? "Owns (effective)" : "Owns", "Host ID");
     ADMINI_FOREACH (l, node, t->nodes)
         if (base_slice_equal(base_json_member(node.value, "datacenter"), dc))
             put_status_row(l, t, node.value);
@@ -112,7 +113,7 @@ static struct table make_table(struct admini_renderer *l, struct base_slice json
     if (t.nodes.len == 0 && l->rc == BASE_OK)
         l->rc =
             base_err_set(l->err, BASE_E_INVALID, "invalid response: the list of nodes is missing");
-    t.w = measure_columns(l, t.nodes);
+    t.widths = measure_columns(l, t.nodes);
     t.effective =
         base_slice_equal(base_json_member(json, "ownership"), BASE_SLICE_LIT("\"effective\""));
     return t;
@@ -221,10 +222,10 @@ static void put_ring_row(struct admini_renderer *l, const struct table *t, struc
     const struct admini_text address = admini_get_address(node, "address");
     const struct admini_text load = admini_get_size(node, "load_bytes");
     const struct admini_text owns = format_ownership(node, 2);
-    admini_put(l, "%-*s  ", (int)t->w.address, address.text);
-    admini_put_column(l, t->w.rack, base_json_member(node, "rack"));
+    admini_put(l, "%-*s  ", (int)t->widths.address, address.text);
+    admini_put_column(l, t->widths.rack, base_json_member(node, "rack"));
     admini_put_members(l, node, "  {status:6}  {state:7}");
-    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load.text, t->effective ? 16 : 8,
+    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->widths.load, load.text, t->effective ? 16 : 8,
                owns.text, BASE_SLICE_ARG(token));
 }
 
@@ -233,12 +234,13 @@ static void put_ring_datacenter(struct admini_renderer *l, struct base_slice dc,
     const struct table *t = ctx;
     struct base_slice ring = base_json_member(t->json, "ring"), last = {0};
     struct base_json_walk entry;
-    int indent = (int)(t->w.address + t->w.rack + t->w.load) + 6 + 7 + (t->effective ? 16 : 8) + 12;
+    int indent = (int)(t->widths.address + t->widths.rack + t->widths.load) + 6 + 7 +
+                 (t->effective ? 16 : 8) + 12;
 
     put_title(l, dc);
-    admini_put(l, "%-*s  %-*s  Status  %-7s  %-*s  %-*s  Token\n", (int)t->w.address, "Address",
-               (int)t->w.rack, "Rack", "State", (int)t->w.load, "Load", t->effective ? 16 : 8,
-               t->effective ? "Owns (effective)" : "Owns");
+    admini_put(l, "%-*s  %-*s  Status  %-7s  %-*s  %-*s  Token\n", (int)t->widths.address,
+               "Address", (int)t->widths.rack, "Rack", "State", (int)t->widths.load, "Load",
+               t->effective ? 16 : 8, t->effective ? "Owns (effective)" : "Owns");
 
     /* The first pass prints the last token, where the first range begins. The second prints the
      * rows. */

@@ -166,12 +166,13 @@ static int put_value(const struct column_copy *c, struct model_cell cell)
     cell.ts = backupi_row_write_time(copy, c->overwrite, &cell);
     if (c->pair->is_list) {
         if (copy->is_idempotent)
-            base_put_le64(copy->list_node, base_checksum_seeded(cell.value.data, cell.value.len,
-                                                                base_get_le64(copy->source_id.b) ^
-                                                                    (uint64_t)cell.ts));
+            base_put_le64(
+                copy->list_node,
+                base_checksum_seeded(cell.value.data, cell.value.len,
+                                     base_get_le64(copy->source_id.bytes) ^ (uint64_t)cell.ts));
         const struct base_uuid position = model_list_position(++copy->list_ticks, copy->list_node);
         base_buf_reset(&copy->scratch);
-        BASE_TRY(model_path_put(c->pair->type, base_slice(position.b, sizeof position.b),
+        BASE_TRY(model_path_put(c->pair->type, base_slice(position.bytes, sizeof position.bytes),
                                 &copy->scratch, NULL, NULL));
         cell.path = base_buf_view(&copy->scratch);
         cell.path_original = (struct base_slice){0};
@@ -328,9 +329,9 @@ static int skip_past_element(const struct column_copy *c, const struct model_cel
     struct base_uuid position;
     base_buf_reset(&copy->scratch);
     BASE_TRY(model_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL));
-    if (bytes.len != sizeof position.b)
+    if (bytes.len != sizeof position.bytes)
         return BASE_E_CORRUPT;
-    memcpy(position.b, bytes.data, sizeof position.b);
+    memcpy(position.bytes, bytes.data, sizeof position.bytes);
     const int64_t ticks = model_list_position_ticks(position);
     copy->list_ticks = ticks > copy->list_ticks ? ticks : copy->list_ticks;
     return BASE_OK;

@@ -21,7 +21,7 @@ struct deletion_run {
 };
 
 struct comparison {
-    struct backupi_copy_worker *w;
+    struct backupi_copy_worker *worker;
     struct base_slice pkey;    /* the current partition; points into w->scratch */
     bool is_target_only;       /* only the target has this partition */
     bool is_partition_deleted; /* a partition tombstone dated just before the run has been queued */
@@ -45,8 +45,8 @@ static int count_difference(struct comparison *c, const struct model_table *tabl
 {
     uint64_t sum;
     int rc = backupi_row_checksum(table, c->pkey, ckey, row, &c->values, &sum, c->err);
-    c->w->copy->sum += sum;
-    c->w->different++;
+    c->worker->copy->sum += sum;
+    c->worker->different++;
     return rc;
 }
 
@@ -54,7 +54,7 @@ static int count_difference(struct comparison *c, const struct model_table *tabl
 static int count_mismatch(struct comparison *c, struct base_slice ckey, struct base_slice row,
                           struct base_slice target_row)
 {
-    struct backup_table_copy *copy = c->w->copy;
+    struct backup_table_copy *copy = c->worker->copy;
     uint64_t source, target;
     BASE_TRY(backupi_row_checksum(copy->source, c->pkey, ckey, row, &c->values, &source, c->err));
     BASE_TRY(
@@ -63,7 +63,7 @@ static int count_mismatch(struct comparison *c, struct base_slice ckey, struct b
         copy->time_mismatches++;
     else
         copy->value_mismatches++;
-    c->w->different++;
+    c->worker->different++;
     return BASE_OK;
 }
 
@@ -72,7 +72,7 @@ static struct backupi_row_overwrite make_overwrite_rules(const struct comparison
                                                          struct base_slice ckey,
                                                          struct base_slice target_row)
 {
-    const struct backup_table_copy *copy = c->w->copy;
+    const struct backup_table_copy *copy = c->worker->copy;
     struct backupi_row_overwrite overwrite = {
         .row = target_row,
         .table = copy,
@@ -87,7 +87,7 @@ static struct backupi_row_overwrite make_overwrite_rules(const struct comparison
 static int put_condition(struct comparison *c, struct base_slice ckey, struct base_slice row,
                          struct base_buf *out)
 {
-    const struct model_table *table = c->w->copy->target;
+    const struct model_table *table = c->worker->copy->target;
     const enum model_column_kind kind = ckey.len ? MODEL_COLUMN_REGULAR : MODEL_COLUMN_STATIC;
     size_t count = 1;
     for (size_t i = 0; row.len && i < table->column_count; i++)
@@ -115,7 +115,7 @@ static int put_condition(struct comparison *c, struct base_slice ckey, struct ba
 static int queue_row(struct comparison *c, struct base_slice ckey,
                      const struct backupi_row_overwrite *overwrite)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     if (w->copy->deletes || (w->copy->job->follows && node_is_foreign(w->copy->job->to.node)))
         BASE_TRY(backupi_written_record(overwrite, base_buf_view(&w->row.row), c->err));
     if (w->row.is_conditional)
@@ -129,7 +129,7 @@ static int queue_row(struct comparison *c, struct base_slice ckey,
 static int raise_if_repeated(struct comparison *c, struct base_slice ckey, struct base_slice row,
                              struct backupi_row_overwrite *overwrite, size_t at, bool *put)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     struct backup_table_copy *copy = w->copy;
     int rc = copy->attempts ? backupi_written_add_attempt(copy->attempts, overwrite->key,
                                                           &overwrite->raises_timestamps, c->err)
@@ -162,7 +162,7 @@ static void count_remains(struct backupi_copy_worker *w,
  * application's. */
 static int check_replaceable(struct comparison *c, const struct backupi_row_overwrite *overwrite)
 {
-    const struct backup_table_copy *copy = c->w->copy;
+    const struct backup_table_copy *copy = c->worker->copy;
     const struct backup_copy_job *job = copy->job;
     if (!job->deletes || !copy->is_check || !(overwrite->kept || overwrite->refusals) ||
         overwrite->later_us <= job->began_us)
@@ -182,7 +182,7 @@ static int check_replaceable(struct comparison *c, const struct backupi_row_over
 static int append_difference(struct comparison *c, struct base_slice ckey, struct base_slice row,
                              struct base_slice target_row)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     struct backup_table_copy *copy = w->copy;
     struct backupi_row_overwrite overwrite = make_overwrite_rules(c, ckey, target_row);
     const size_t at = w->mutations.len;
@@ -220,7 +220,7 @@ static int append_difference(struct comparison *c, struct base_slice ckey, struc
 /* Queues the pending deletion of consecutive rows, as a range tombstone if there are several. */
 static int end_deletion_run(struct comparison *c)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     struct deletion_run *deletion_run = &c->deletion_run;
     int rc = BASE_OK;
     if (deletion_run->count == 0)
@@ -249,7 +249,7 @@ static int extend_deletion_run(struct comparison *c, struct base_slice ckey, siz
     struct deletion_run *deletion_run = &c->deletion_run;
     int rc = BASE_OK;
     if (deletion_run->count++) {
-        c->w->mutations.len = at;
+        c->worker->mutations.len = at;
     } else {
         deletion_run->at = at;
         base_buf_reset(&deletion_run->first);
@@ -264,7 +264,7 @@ static int extend_deletion_run(struct comparison *c, struct base_slice ckey, siz
 /* Deletes the current partition, which the source no longer has, with one tombstone. */
 static int delete_partition(struct comparison *c)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     const struct model_deletion before = {w->copy->job->began_us - 1, w->copy->now_us / 1000000};
     c->is_partition_deleted = true;
     int rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
@@ -277,7 +277,7 @@ static int delete_partition(struct comparison *c)
  * A merge or a check only counts the row. */
 static int delete_row(struct comparison *c, const struct model_live_row *live)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     struct backup_table_copy *copy = w->copy;
     struct backupi_row_overwrite overwrite = make_overwrite_rules(c, live->ckey, live->row);
     const size_t at = w->mutations.len;
@@ -332,10 +332,10 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
         return BASE_OK;
 
     BASE_TRY(end_deletion_run(c));
-    base_buf_reset(&c->w->scratch);
-    if (base_buf_put_slice(&c->w->scratch, pkey) != BASE_OK)
+    base_buf_reset(&c->worker->scratch);
+    if (base_buf_put_slice(&c->worker->scratch, pkey) != BASE_OK)
         return base_err_no_memory(c->err, "key");
-    c->pkey = base_buf_view(&c->w->scratch);
+    c->pkey = base_buf_view(&c->worker->scratch);
     c->is_target_only = !is_at_source;
     c->is_partition_deleted = false;
 
@@ -348,7 +348,7 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
 /* Reads both sides in step, and handles each row that either of them has. */
 static int compare_all(struct comparison *c)
 {
-    struct backupi_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->worker;
     struct model_live_row from = {0}, to = {0}; /* the next rows; pkey is empty at the end */
     BASE_TRY(node_read_next(w->read_from, &from, c->err));
     BASE_TRY(node_read_next(w->read_to, &to, c->err));
@@ -389,7 +389,7 @@ int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_r
 {
     const struct backup_table_copy *copy = w->copy;
     struct comparison c = {
-        .w = w, .deletion_run.is_possible = can_delete_ranges(copy->target), .err = err};
+        .worker = w, .deletion_run.is_possible = can_delete_ranges(copy->target), .err = err};
     int rc =
         node_read_open(w->from, copy->source, from, copy->job->consistency, &w->read_from, err);
     base_buf_init(&c.values, SIZE_MAX / 2);

@@ -20,7 +20,7 @@ static int identify(const struct backup_copy_side *side, const struct model_tabl
     base_buf_init(&result, SIZE_MAX / 2);
     const int rc = node_cql(side->session, base_slice_str(query), &result, err);
     if (rc == BASE_OK)
-        base_digest(result.data, result.len, id->b);
+        base_digest(result.data, result.len, id->bytes);
     base_buf_fini(&result);
     return rc;
 }
@@ -33,7 +33,7 @@ int backupi_copy_identify(struct backup_table_copy *copy, struct base_err *err)
 
 static unsigned long long shorten(struct base_uuid id)
 {
-    return base_get_le64(id.b);
+    return base_get_le64(id.bytes);
 }
 
 int backupi_copy_lock(const struct backup_table_copy *copy, int *fd, struct base_err *err)

@@ -264,7 +264,7 @@ static int put_counter(struct backupi_row_copy *copy, const struct backupi_colum
         overwrite->deletes ? overwrite->floor : backupi_row_write_time(copy, overwrite, &cell);
     copy->written_us = cell.ts > copy->written_us ? cell.ts : copy->written_us;
     base_buf_reset(&copy->scratch);
-    BASE_TRY(model_counter_put(copy->source_id.b, cell.ts > 0 ? cell.ts : 1,
+    BASE_TRY(model_counter_put(copy->source_id.bytes, cell.ts > 0 ? cell.ts : 1,
                                (int64_t)(source - target), &copy->scratch));
     cell.value = base_buf_view(&copy->scratch);
     return model_row_put_cell(out, &cell);

@@ -50,7 +50,7 @@ void backupi_written_free(struct backupi_written *w)
 uint64_t backupi_written_get_key(const struct model_table *table, struct base_slice pkey,
                                  struct base_slice ckey)
 {
-    uint64_t key = base_checksum(table->id.b, sizeof table->id.b);
+    uint64_t key = base_checksum(table->id.bytes, sizeof table->id.bytes);
     key = base_checksum_seeded(pkey.data, pkey.len, key);
     key = base_checksum_seeded(ckey.data, ckey.len, key);
     return key ? key : 1;

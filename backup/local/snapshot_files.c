@@ -151,7 +151,7 @@ static int encode_schema(const struct backupi_snapshot_origin *origin,
                          struct base_slice files, struct base_buf *out)
 {
     base_buf_add_u8(out, SCHEMA_FORMAT);
-    base_buf_add(out, table->id.b, sizeof table->id.b);
+    base_buf_add(out, table->id.bytes, sizeof table->id.bytes);
     add_owned_ranges(origin, keyspace, out);
     base_buf_add_bytes(out, files);
     base_buf_record(out, encode_definition(origin->schema, keyspace, table, out));
@@ -197,15 +197,15 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     if (format != SCHEMA_FORMAT && format != SCHEMA_FORMAT_WITHOUT_FILES)
         return BASE_E_VERSION;
 
-    if (!base_get_raw(&in, sizeof id.b, &id_bytes))
+    if (!base_get_raw(&in, sizeof id.bytes, &id_bytes))
         return BASE_E_CORRUPT;
-    memcpy(id.b, id_bytes.data, sizeof id.b);
+    memcpy(id.bytes, id_bytes.data, sizeof id.bytes);
     BASE_TRY(decode_owned_ranges(&in, out));
     if (format == SCHEMA_FORMAT &&
         (!base_get_bytes(&in, &out->files) || !is_json_array(out->files)))
         return BASE_E_CORRUPT;
 
-    BASE_TRY(model_schema_decode(base_slice(in.p, base_reader_left(&in)), &out->schema, NULL));
+    BASE_TRY(model_schema_decode(base_slice(in.next, base_reader_left(&in)), &out->schema, NULL));
     if (!(out->table = model_schema_table_by_id(out->schema, id)))
         return BASE_E_CORRUPT;
     return BASE_OK;
@@ -350,7 +350,7 @@ static int add_sstable(void *ctx, const char *store_name)
     if (lstat(backupi_join_path(from, list->dir, store_name), &st) != 0)
         return base_err_errno(list->err, "examine", from);
     const struct base_uuid *host_id = &list->node->identity.host_id;
-    const uint64_t identity[] = {base_checksum(host_id->b, sizeof host_id->b), st.st_ino,
+    const uint64_t identity[] = {base_checksum(host_id->bytes, sizeof host_id->bytes), st.st_ino,
                                  (uint64_t)st.st_size, (uint64_t)st.st_mtim.tv_sec,
                                  (uint64_t)st.st_mtim.tv_nsec};
     snprintf(name, sizeof name, "%.*s" DIGEST_FORMAT ".sst", (int)strcspn(store_name, "."),

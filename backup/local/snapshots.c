@@ -48,7 +48,7 @@ static struct node_table_snapshot name_snapshot(const struct model_table *table,
     snprintf(s.tag, sizeof s.tag, "%s", tag);
     snprintf(s.keyspace, sizeof s.keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
     snprintf(s.table, sizeof s.table, "%.*s", BASE_SLICE_ARG(table->name));
-    base_hex_print(base_slice(table->id.b, sizeof table->id.b), s.table_id);
+    base_hex_print(base_slice(table->id.bytes, sizeof table->id.bytes), s.table_id);
     return s;
 }
 

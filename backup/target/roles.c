@@ -437,8 +437,8 @@ static int warn_of_grant(struct auth_restore *r, const struct row *holder, const
                          const struct cql_resource *resource, bool exists)
 {
     struct base_uuid id = {{0}};
-    if (grant->values[RESOURCE_ID_AT].bytes.len == sizeof id.b)
-        memcpy(id.b, grant->values[RESOURCE_ID_AT].bytes.data, sizeof id.b);
+    if (grant->values[RESOURCE_ID_AT].bytes.len == sizeof id.bytes)
+        memcpy(id.bytes, grant->values[RESOURCE_ID_AT].bytes.data, sizeof id.bytes);
     const struct model_table *table = model_schema_table_by_id(r->selection->backup->schema, id);
 
     char names[128] = "";
@@ -484,7 +484,7 @@ enum fate {
 
 static bool has_id(const struct cql_value *value, struct base_uuid id)
 {
-    return base_slice_equal(value->bytes, base_slice(id.b, sizeof id.b));
+    return base_slice_equal(value->bytes, base_slice(id.bytes, sizeof id.bytes));
 }
 
 static bool is_in_schema(const struct cql_resource *resource)
@@ -547,9 +547,9 @@ static bool is_beyond_backup(const struct auth_restore *r, const struct row *gra
     const struct cql_value *id = &grant->values[RESOURCE_ID_AT];
     struct cql_resource resource;
     if (!cql_resource_decode(grant->values[RESOURCE_AT].bytes, &resource) ||
-        !is_in_schema(&resource) || id->bytes.len != sizeof resource.id.b)
+        !is_in_schema(&resource) || id->bytes.len != sizeof resource.id.bytes)
         return false;
-    memcpy(resource.id.b, id->bytes.data, sizeof resource.id.b);
+    memcpy(resource.id.bytes, id->bytes.data, sizeof resource.id.bytes);
     if (resource.kind == CQL_RESOURCE_TABLE)
         return !model_schema_table_by_id(schema, resource.id);
     const struct model_keyspace *from = model_schema_keyspace(schema, resource.keyspace);
@@ -659,7 +659,7 @@ static int restore_grant(struct auth_restore *r, struct row grant)
     if (fate != FATE_CREATED && !has_id(&values[RESOURCE_ID_AT], resource.id))
         return warn_unless_held(r, holder, &grant, &resource);
 
-    values[RESOURCE_ID_AT].bytes = base_slice(resource.id.b, sizeof resource.id.b);
+    values[RESOURCE_ID_AT].bytes = base_slice(resource.id.bytes, sizeof resource.id.bytes);
     return write_grant(r, &grant, epoch);
 }
 
@@ -803,8 +803,9 @@ static int add_gained_grants(struct auth_restore *r, const struct model_schema *
 
         if (base_arena_copy(&r->arena, base_slice_str(cql_resource_encode(&resource, name)),
                             &values[RESOURCE_AT].bytes) != BASE_OK ||
-            (is_named && base_arena_copy(&r->arena, base_slice(resource.id.b, sizeof resource.id.b),
-                                         &values[RESOURCE_ID_AT].bytes) != BASE_OK) ||
+            (is_named &&
+             base_arena_copy(&r->arena, base_slice(resource.id.bytes, sizeof resource.id.bytes),
+                             &values[RESOURCE_ID_AT].bytes) != BASE_OK) ||
             base_buf_put(&r->written_grants, &grants[i], sizeof *grants) != BASE_OK)
             rc = base_err_no_memory(r->err, "restore roles");
         else

@@ -425,8 +425,8 @@ static int create_types(struct editor *e, struct base_slice keyspace, const stru
 /* Replaces the second half of `id` by a checksum of its first half and of the ID of `from`. */
 static struct base_uuid make_successor_id(struct base_uuid id, const struct model_keyspace *from)
 {
-    base_put_be64(id.b + 8,
-                  base_checksum_seeded(from->id.b, sizeof from->id.b, base_get_be64(id.b)));
+    base_put_be64(id.bytes + 8, base_checksum_seeded(from->id.bytes, sizeof from->id.bytes,
+                                                     base_get_be64(id.bytes)));
     return id;
 }
 

@@ -50,8 +50,8 @@ static void parse_node_row(const struct cql_result_info *result, const struct cq
         node->host[0] = 0;
     if (!node->host[0] && contacted)
         snprintf(node->host, sizeof node->host, "%s", contacted);
-    if (id.len == sizeof node->host_id.b)
-        memcpy(node->host_id.b, id.data, id.len);
+    if (id.len == sizeof node->host_id.bytes)
+        memcpy(node->host_id.bytes, id.data, id.len);
 }
 
 /* Appends a node to the ring for each row of `result`. Skips rows without an address. */

@@ -50,8 +50,8 @@ int cli_stress_open_contact_node(const struct cli_stress_options *o, struct cass
 /* Returns the ring index of the member with this host id, or -1. */
 static int find_member_by_host_id(const struct cass_ring *ring, struct base_slice id)
 {
-    for (size_t i = 0; i < ring->node_count && id.len == sizeof ring->nodes[i].host_id.b; i++)
-        if (memcmp(ring->nodes[i].host_id.b, id.data, id.len) == 0)
+    for (size_t i = 0; i < ring->node_count && id.len == sizeof ring->nodes[i].host_id.bytes; i++)
+        if (memcmp(ring->nodes[i].host_id.bytes, id.data, id.len) == 0)
             return (int)i;
     return -1;
 }

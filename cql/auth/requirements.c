@@ -93,9 +93,9 @@ bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *sess
     if (only->value->kind != CQL_TERM_BIND || only->value->number >= exec->value_count)
         return false;
     const struct cql_value *value = &exec->values[only->value->number];
-    if (value->state != CQL_VALUE_SET || value->bytes.len != sizeof session_id->b)
+    if (value->state != CQL_VALUE_SET || value->bytes.len != sizeof session_id->bytes)
         return false;
-    memcpy(session_id->b, value->bytes.data, sizeof session_id->b);
+    memcpy(session_id->bytes, value->bytes.data, sizeof session_id->bytes);
     return true;
 }
 

@@ -85,16 +85,16 @@ static int malformed_error(struct parser *p)
 
 static void skip_blanks(struct parser *p)
 {
-    while (p->in.p < p->in.end && *p->in.p == ' ')
-        p->in.p++;
+    while (p->in.next < p->in.end && *p->in.next == ' ')
+        p->in.next++;
 }
 
 static bool accept_char(struct parser *p, char c)
 {
     skip_blanks(p);
-    if (p->in.p == p->in.end || *p->in.p != (uint8_t)c)
+    if (p->in.next == p->in.end || *p->in.next != (uint8_t)c)
         return false;
-    p->in.p++;
+    p->in.next++;
     return true;
 }
 
@@ -102,10 +102,10 @@ static bool accept_char(struct parser *p, char c)
 static struct base_slice read_word(struct parser *p)
 {
     skip_blanks(p);
-    const uint8_t *start = p->in.p;
-    while (p->in.p < p->in.end && !memchr("(),: ", *p->in.p, 5))
-        p->in.p++;
-    return base_slice(start, (size_t)(p->in.p - start));
+    const uint8_t *start = p->in.next;
+    while (p->in.next < p->in.end && !memchr("(),: ", *p->in.next, 5))
+        p->in.next++;
+    return base_slice(start, (size_t)(p->in.next - start));
 }
 
 /* Consumes a hexadecimal word, the form of UDT and field names, and decodes it into the arena. */
@@ -216,18 +216,18 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct mod
         return base_err_no_memory(p->err, "types");
 
     /* The class ends at the first comma or closing parenthesis outside its own parentheses. */
-    for (; p->in.p < p->in.end; p->in.p++) {
-        if (*p->in.p == '(')
+    for (; p->in.next < p->in.end; p->in.next++) {
+        if (*p->in.next == '(')
             paren_depth++;
-        else if (paren_depth == 0 && (*p->in.p == ',' || *p->in.p == ')'))
+        else if (paren_depth == 0 && (*p->in.next == ',' || *p->in.next == ')'))
             break;
-        else if (*p->in.p == ')')
+        else if (*p->in.next == ')')
             paren_depth--;
     }
 
     type->kind = MODEL_TYPE_CUSTOM;
     type->frozen = true;
-    type->name = base_slice(start, (size_t)(p->in.p - start));
+    type->name = base_slice(start, (size_t)(p->in.next - start));
     *out = type;
     return type->name.len && paren_depth == 0 ? BASE_OK : malformed_error(p);
 }
@@ -245,7 +245,7 @@ static int parse_class(struct parser *p, const uint8_t *start, struct base_slice
         *out = model_type_scalar(kind);
         return *out ? BASE_OK : parse_compound(p, kind, depth, frozen, out);
     }
-    p->in.p = start;
+    p->in.next = start;
     return parse_custom(p, start, out);
 }
 
@@ -261,7 +261,7 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
      * recursion. */
     for (;; wrappers++) {
         skip_blanks(p);
-        const uint8_t *start = p->in.p;
+        const uint8_t *start = p->in.next;
         struct base_slice name = read_word(p);
         if (name.len > PACKAGE_LEN && memcmp(name.data, package, PACKAGE_LEN) == 0)
             name = base_slice(name.data + PACKAGE_LEN, name.len - PACKAGE_LEN);
@@ -288,7 +288,7 @@ int cqli_wire_parse_class(struct base_arena *arena, struct base_slice text, unsi
     *out = NULL;
     int rc = parse_type(&p, depth, false, out);
     skip_blanks(&p);
-    if (rc == BASE_OK && p.in.p != p.in.end)
+    if (rc == BASE_OK && p.in.next != p.in.end)
         rc = malformed_error(&p);
     if (rc != BASE_OK)
         *out = NULL;

@@ -373,7 +373,7 @@ static void put_option(struct base_buf *out, bool *has_option, const char *name)
 
 static void put_id(struct base_buf *out, bool *has_option, const struct model_table *table)
 {
-    struct base_slice id = base_slice(table->id.b, sizeof table->id.b);
+    struct base_slice id = base_slice(table->id.bytes, sizeof table->id.bytes);
     put_option(out, has_option, "ID");
     base_buf_record(out, model_value_to_text(model_type_scalar(MODEL_TYPE_UUID), id, out, NULL));
 }

@@ -22,7 +22,7 @@ enum { CHUNK_KB_DEFAULT = 16, LZ4_HIGH_LEVEL_DEFAULT = 9 }; /* Cassandra's */
 
 /* One "name = value" property that is being validated. */
 struct option {
-    struct cqli_analysis *a;
+    struct cqli_analysis *analysis;
     struct base_slice name;
     const struct cql_term *value;
 };
@@ -32,7 +32,7 @@ static int require_scalar(const struct option *o)
 {
     return o->value->kind != CQL_TERM_MAP
                ? BASE_OK
-               : base_err_set(o->a->err, BASE_E_SYNTAX,
+               : base_err_set(o->analysis->err, BASE_E_SYNTAX,
                               "Invalid value for property '%.*s'. It should be a string",
                               BASE_SLICE_ARG(o->name));
 }
@@ -41,15 +41,17 @@ static int get_i32(const struct option *o, int64_t min, int64_t max, int32_t *ou
 {
     int64_t v;
     if (!cqli_slice_to_i64(o->value->text, &v) || v > INT32_MAX || v < INT32_MIN)
-        return base_err_set(o->a->err, BASE_E_SYNTAX, "Invalid integer value %.*s for '%.*s'",
-                            BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
+        return base_err_set(o->analysis->err, BASE_E_SYNTAX,
+                            "Invalid integer value %.*s for '%.*s'", BASE_SLICE_ARG(o->value->text),
+                            BASE_SLICE_ARG(o->name));
     if (v < min)
-        return base_err_set(
-            o->a->err, BASE_E_CONFIG, "%.*s must be greater than or equal to %lld (got %.*s)",
-            BASE_SLICE_ARG(o->name), (long long)min, BASE_SLICE_ARG(o->value->text));
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
+                            "%.*s must be greater than or equal to %lld (got %.*s)",
+                            BASE_SLICE_ARG(o->name), (long long)min,
+                            BASE_SLICE_ARG(o->value->text));
     if (v > max)
         return base_err_set(
-            o->a->err, BASE_E_CONFIG, "%.*s must be less than or equal to %lld (got %.*s)",
+            o->analysis->err, BASE_E_CONFIG, "%.*s must be less than or equal to %lld (got %.*s)",
             BASE_SLICE_ARG(o->name), (long long)max, BASE_SLICE_ARG(o->value->text));
     *out = (int32_t)v;
     return BASE_OK;
@@ -59,7 +61,8 @@ static int get_double(const struct option *o, double *out)
 {
     return cqli_slice_to_double(o->value->text, out)
                ? BASE_OK
-               : base_err_set(o->a->err, BASE_E_SYNTAX, "Invalid double value %.*s for '%.*s'",
+               : base_err_set(o->analysis->err, BASE_E_SYNTAX,
+                              "Invalid double value %.*s for '%.*s'",
                               BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
 }
 
@@ -67,7 +70,7 @@ static int get_bool(const struct option *o, bool *out)
 {
     return cqli_slice_to_bool(o->value->text, out)
                ? BASE_OK
-               : base_err_set(o->a->err, BASE_E_SYNTAX,
+               : base_err_set(o->analysis->err, BASE_E_SYNTAX,
                               "Invalid boolean value %.*s for '%.*s'. Positive values can be '1', "
                               "'true' or 'yes'. "
                               "Negative values can be '0', 'false' or 'no'.",
@@ -80,7 +83,7 @@ static int set_bloom_filter_fp_chance(const struct option *o, union model_table_
 {
     BASE_TRY(get_double(o, at.number));
     if (!(*at.number > 6.71e-05 && *at.number <= 1))
-        return base_err_set(o->a->err, BASE_E_CONFIG,
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
                             "bloom_filter_fp_chance must be larger than 6.71E-5 and less than or "
                             "equal to 1.0 (got %.*s)",
                             BASE_SLICE_ARG(o->value->text));
@@ -92,7 +95,7 @@ static int set_crc_check_chance(const struct option *o, union model_table_option
     BASE_TRY(get_double(o, at.number));
     if (!(*at.number >= 0 && *at.number <= 1))
         return base_err_set(
-            o->a->err, BASE_E_CONFIG,
+            o->analysis->err, BASE_E_CONFIG,
             "crc_check_chance must be larger than or equal to 0 and smaller than or "
             "equal to 1.0 (got %.*s)",
             BASE_SLICE_ARG(o->value->text));
@@ -178,14 +181,14 @@ static int put_policy(struct base_slice s, struct base_buf *out)
 static int set_retry_policy(const struct option *o, union model_table_option_ref at)
 {
     struct base_buf text;
-    base_buf_init_in_arena(&text, o->a->arena, 256);
+    base_buf_init_in_arena(&text, o->analysis->arena, 256);
     const int rc = put_policy(o->value->text, &text);
     *at.text = base_buf_view(&text);
     if (rc == BASE_E_NOMEM)
-        return cqli_no_memory(o->a);
+        return cqli_no_memory(o->analysis);
     return rc == BASE_OK
                ? rc
-               : base_err_set(o->a->err, BASE_E_CONFIG,
+               : base_err_set(o->analysis->err, BASE_E_CONFIG,
                               "Invalid value %.*s for option '%.*s': expected ALWAYS, NEVER, or a "
                               "value such as 99p, 50ms, MIN(99p,50ms) or MAX(99p,50ms)",
                               BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
@@ -198,7 +201,7 @@ static int set_read_repair(const struct option *o, union model_table_option_ref 
     else if (base_slice_equal_nocase(o->value->text, LIT("NONE")))
         *at.text = LIT("NONE");
     else
-        return base_err_set(o->a->err, BASE_E_CONFIG,
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
                             "read_repair must be BLOCKING or NONE (got %.*s)",
                             BASE_SLICE_ARG(o->value->text));
     return BASE_OK;
@@ -209,7 +212,7 @@ static int set_transactional_mode(const struct option *o, union model_table_opti
     *at.flag = base_slice_equal_nocase(o->value->text, LIT("full"));
     if (*at.flag || base_slice_equal_nocase(o->value->text, LIT("off")))
         return BASE_OK;
-    return base_err_set(o->a->err, BASE_E_CONFIG,
+    return base_err_set(o->analysis->err, BASE_E_CONFIG,
                         "transactional_mode must be off or full (got %.*s): either all plain reads "
                         "and writes of a table are transactional, or none are",
                         BASE_SLICE_ARG(o->value->text));
@@ -222,7 +225,7 @@ static int check_migration_from(const struct option *o)
     BASE_TRY(require_scalar(o));
     if (base_slice_equal_nocase(o->value->text, LIT("none")))
         return BASE_OK;
-    return base_err_set(o->a->err, BASE_E_CONFIG,
+    return base_err_set(o->analysis->err, BASE_E_CONFIG,
                         "transactional_migration_from must be none (got %.*s): a change of "
                         "transactional_mode takes effect immediately, without migration",
                         BASE_SLICE_ARG(o->value->text));
@@ -249,7 +252,7 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map;
     char digits[16];
-    BASE_TRY(cqli_map_from_term(o->a, "caching", o->value, &map));
+    BASE_TRY(cqli_map_from_term(o->analysis, "caching", o->value, &map));
     struct base_slice keys = cqli_map_take(&map, "keys"),
                       rows_text = cqli_map_take(&map, "rows_per_partition");
 
@@ -257,27 +260,27 @@ static int set_caching(const struct option *o, union model_table_option_ref at)
     const int32_t rows = parse_cached_rows(rows_text);
     if (keys.data && !caches_keys && !base_slice_equal_nocase(keys, LIT("NONE")))
         return base_err_set(
-            o->a->err, BASE_E_CONFIG,
+            o->analysis->err, BASE_E_CONFIG,
             "Invalid value '%.*s' for caching sub-option 'keys': only 'ALL' and 'NONE' are allowed",
             BASE_SLICE_ARG(keys));
     if (rows < 0)
-        return base_err_set(o->a->err, BASE_E_CONFIG,
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
                             "Invalid value '%.*s' for caching sub-option 'rows_per_partition': "
                             "only 'ALL', 'NONE', and integer values are allowed",
                             BASE_SLICE_ARG(rows_text));
 
     snprintf(digits, sizeof digits, "%d", (int)rows);
     const char *normal = rows == 0 ? "NONE" : rows == INT32_MAX ? "ALL" : digits;
-    if (base_arena_copy(o->a->arena, base_slice_str(normal), &rows_text) != BASE_OK)
-        return base_err_no_memory(o->a->err, "caching");
+    if (base_arena_copy(o->analysis->arena, base_slice_str(normal), &rows_text) != BASE_OK)
+        return base_err_no_memory(o->analysis->err, "caching");
     if (map.count)
-        return base_err_set(o->a->err, BASE_E_CONFIG,
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
                             "Properties specified [%.*s] are not understood by caching",
                             BASE_SLICE_ARG(map.items[0].key));
 
-    BASE_TRY(cqli_map_put(o->a, &map, "keys", caches_keys ? LIT("ALL") : LIT("NONE")));
-    BASE_TRY(cqli_map_put(o->a, &map, "rows_per_partition", rows_text));
-    return cqli_map_to_options(o->a, &map, at.map);
+    BASE_TRY(cqli_map_put(o->analysis, &map, "keys", caches_keys ? LIT("ALL") : LIT("NONE")));
+    BASE_TRY(cqli_map_put(o->analysis, &map, "rows_per_partition", rows_text));
+    return cqli_map_to_options(o->analysis, &map, at.map);
 }
 
 /* Validates chunk_length_in_kb, which must be a power of two. If it is absent, adds the default to
@@ -374,7 +377,7 @@ static int check_compression(struct cqli_analysis *a, struct base_slice name, st
 static int compression(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map, stored;
-    BASE_TRY(cqli_map_from_term(o->a, "compression", o->value, &map));
+    BASE_TRY(cqli_map_from_term(o->analysis, "compression", o->value, &map));
     struct base_slice enabled = cqli_map_take(&map, "enabled"),
                       class = cqli_map_take(&map, "class"), name = cqli_strip_java_package(class);
 
@@ -382,31 +385,31 @@ static int compression(const struct option *o, union model_table_option_ref at)
         (enabled.data && !base_slice_equal_nocase(enabled, LIT("true")))) {
         if (map.count || class.data)
             return base_err_set(
-                o->a->err, BASE_E_CONFIG,
+                o->analysis->err, BASE_E_CONFIG,
                 "If the 'enabled' option is set to false no other options must be specified");
-        BASE_TRY(cqli_map_put(o->a, &map, "enabled", LIT("false")));
-        return cqli_map_to_options(o->a, &map, at.map);
+        BASE_TRY(cqli_map_put(o->analysis, &map, "enabled", LIT("false")));
+        return cqli_map_to_options(o->analysis, &map, at.map);
     }
 
     if (!class.data)
-        return base_err_set(o->a->err, BASE_E_CONFIG,
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
                             "Missing sub-option 'class' for the 'compression' option.");
     if (!class.len)
         return base_err_set(
-            o->a->err, BASE_E_CONFIG,
+            o->analysis->err, BASE_E_CONFIG,
             "The 'class' option must not be empty. To disable compression use 'enabled' : false");
     if (!base_slice_equal(name, LIT("NoopCompressor")) &&
         base_compressor_by_name(name) <= BASE_COMPRESS_NONE)
         return base_err_set(
-            o->a->err, BASE_E_CONFIG,
+            o->analysis->err, BASE_E_CONFIG,
             "Could not create Compression for type %.*s: the supported classes are LZ4Compressor, "
             "ZstdCompressor, SnappyCompressor, DeflateCompressor and NoopCompressor",
             BASE_SLICE_ARG(class));
 
     stored = map;
-    BASE_TRY(check_compression(o->a, name, &map, &stored));
-    BASE_TRY(cqli_map_put(o->a, &stored, "class", name));
-    return cqli_map_to_options(o->a, &stored, at.map);
+    BASE_TRY(check_compression(o->analysis, name, &map, &stored));
+    BASE_TRY(cqli_map_put(o->analysis, &stored, "class", name));
+    return cqli_map_to_options(o->analysis, &stored, at.map);
 }
 
 static int check_tombstone_gc(const struct option *o, struct base_slice mode)
@@ -414,7 +417,7 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
     enum model_tombstone_gc gc;
     return model_tombstone_gc_parse(mode, &gc)
                ? BASE_OK
-               : base_err_set(o->a->err, BASE_E_CONFIG,
+               : base_err_set(o->analysis->err, BASE_E_CONFIG,
                               "Invalid value for tombstone_gc mode: %.*s: expected repair, "
                               "timeout, immediate or disabled",
                               BASE_SLICE_ARG(mode));
@@ -425,7 +428,7 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
 static int extensions(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map;
-    BASE_TRY(cqli_map_from_term(o->a, "extensions", o->value, &map));
+    BASE_TRY(cqli_map_from_term(o->analysis, "extensions", o->value, &map));
     for (size_t i = 0; i < map.count; i++)
         if (base_slice_equal(map.items[i].key, LIT(MODEL_TOMBSTONE_GC_KEY)))
             BASE_TRY(check_tombstone_gc(o, map.items[i].value));
@@ -441,13 +444,13 @@ static int extensions(const struct option *o, union model_table_option_ref at)
             continue;
         const size_t k = cqli_map_find(&map, old->key);
         if (k == map.count) {
-            BASE_TRY(cqli_map_put(o->a, &map, "", old->value));
+            BASE_TRY(cqli_map_put(o->analysis, &map, "", old->value));
             map.items[k].key = old->key;
         } else if (!map.items[k].value.len) {
             map.items[k] = map.items[--map.count];
         }
     }
-    return cqli_map_to_options(o->a, &map, at.map);
+    return cqli_map_to_options(o->analysis, &map, at.map);
 }
 
 /* Sets ScyllaDB's option tombstone_gc = {'mode': …}, which is stored as an extension. An empty
@@ -455,10 +458,10 @@ static int extensions(const struct option *o, union model_table_option_ref at)
 static int set_tombstone_gc(const struct option *o, struct model_table_options *t)
 {
     struct cqli_map map, all = {.what = "extensions"};
-    BASE_TRY(cqli_map_from_term(o->a, MODEL_TOMBSTONE_GC_KEY, o->value, &map));
+    BASE_TRY(cqli_map_from_term(o->analysis, MODEL_TOMBSTONE_GC_KEY, o->value, &map));
     struct base_slice mode = cqli_map_take(&map, "mode");
     if (map.count)
-        return base_err_set(o->a->err, BASE_E_CONFIG,
+        return base_err_set(o->analysis->err, BASE_E_CONFIG,
                             "Unknown tombstone_gc option %.*s: the only supported option is 'mode'",
                             BASE_SLICE_ARG(map.items[0].key));
     if (mode.data)
@@ -467,13 +470,13 @@ static int set_tombstone_gc(const struct option *o, struct model_table_options *
         all.items[all.count++] = t->extensions.items[i];
     (void)cqli_map_take(&all, MODEL_TOMBSTONE_GC_KEY);
     if (mode.data)
-        BASE_TRY(cqli_map_put(o->a, &all, MODEL_TOMBSTONE_GC_KEY, mode));
-    return cqli_map_to_options(o->a, &all, &t->extensions);
+        BASE_TRY(cqli_map_put(o->analysis, &all, MODEL_TOMBSTONE_GC_KEY, mode));
+    return cqli_map_to_options(o->analysis, &all, &t->extensions);
 }
 
 static int compaction(const struct option *o, union model_table_option_ref at)
 {
-    return cqli_parse_compaction_options(o->a, o->value, at.map);
+    return cqli_parse_compaction_options(o->analysis, o->value, at.map);
 }
 
 /* Dispatch. */
@@ -519,15 +522,15 @@ static int set_option(const struct option *o, const struct model_table_option *r
 /* Handles CREATE TABLE … WITH id = …, which is used to recreate a table with its old id. */
 static int set_id(const struct option *o, struct base_uuid *id)
 {
-    if (!id && o->a->statement->kind == CQL_CREATE_TABLE)
+    if (!id && o->analysis->statement->kind == CQL_CREATE_TABLE)
         return base_err_set(
-            o->a->err, BASE_E_CONFIG,
+            o->analysis->err, BASE_E_CONFIG,
             "CREATE TABLE LIKE cannot set the table id; omit the id, or list the columns");
     if (!id)
-        return base_err_set(o->a->err, BASE_E_CONFIG, "Cannot alter table id.");
+        return base_err_set(o->analysis->err, BASE_E_CONFIG, "Cannot alter table id.");
     return o->value->kind != CQL_TERM_MAP && base_uuid_parse(o->value->text, id)
                ? BASE_OK
-               : base_err_set(o->a->err, BASE_E_CONFIG, "Invalid table id");
+               : base_err_set(o->analysis->err, BASE_E_CONFIG, "Invalid table id");
 }
 
 static int set_property(const struct option *o, struct model_table_options *t, struct base_uuid *id)
@@ -540,12 +543,12 @@ static int set_property(const struct option *o, struct model_table_options *t, s
     if (base_slice_equal(o->name, LIT("transactional_migration_from")))
         return check_migration_from(o);
     if (base_slice_equal(o->name, LIT("fast_path"))) {
-        cqli_ignore_fast_path(o->a, o->value);
+        cqli_ignore_fast_path(o->analysis, o->value);
         return BASE_OK;
     }
     return base_slice_equal(o->name, LIT("id"))
                ? set_id(o, id)
-               : base_err_set(o->a->err, BASE_E_SYNTAX, "Unknown property '%.*s'",
+               : base_err_set(o->analysis->err, BASE_E_SYNTAX, "Unknown property '%.*s'",
                               BASE_SLICE_ARG(o->name));
 }
 

@@ -105,11 +105,11 @@ static int match_items(struct cqli_scope *scope, const struct cql_term *term,
 static int rewrite_as_map_of_columns(struct cqli_scope *scope, const struct cql_term *term,
                                      const struct cql_term **out)
 {
-    struct cql_term *terms = base_arena_zalloc(scope->p->arena,
+    struct cql_term *terms = base_arena_zalloc(scope->prepare->arena,
                                                (2 * term->item_count + 1) * sizeof *terms),
                     *at = terms + 1;
     if (!terms)
-        return cqli_prepare_no_memory(scope->p);
+        return cqli_prepare_no_memory(scope->prepare);
     *terms = *term;
     terms->kind = CQL_TERM_MAP;
     terms->items = at;
@@ -151,7 +151,7 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
     if (!cqli_term_has_intrinsic_type(term))
         return match_items(scope, term, type, out);
 
-    if (term->kind == CQL_TERM_CALL && scope->p->calls->takes_receiver(term)) {
+    if (term->kind == CQL_TERM_CALL && scope->prepare->calls->takes_receiver(term)) {
         *out = CQLI_MATCH_WEAK;
         return BASE_OK;
     }
@@ -180,12 +180,12 @@ static int make_collection_type(struct cqli_scope *scope, const struct cql_term 
     const bool map = term->kind == CQL_TERM_MAP;
     if (!params[0] || (map && !params[1]))
         return BASE_OK;
-    *out = cqli_make_collection_type(scope->p->arena,
+    *out = cqli_make_collection_type(scope->prepare->arena,
                                      map                           ? MODEL_TYPE_MAP
                                      : term->kind == CQL_TERM_LIST ? MODEL_TYPE_LIST
                                                                    : MODEL_TYPE_SET,
                                      params, map ? 2 : 1);
-    return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
+    return *out ? BASE_OK : cqli_prepare_no_memory(scope->prepare);
 }
 
 /* Returns the item that is `step` places after `item`, or NULL. `step` is 1 or 2. */
@@ -210,10 +210,10 @@ static int infer_tuple_type(struct cqli_scope *scope, const struct cql_term *ter
                             const struct model_type **out)
 {
     const struct model_type **params =
-        base_arena_zalloc(scope->p->arena, (term->item_count + 1) * sizeof *params);
+        base_arena_zalloc(scope->prepare->arena, (term->item_count + 1) * sizeof *params);
     uint32_t i = 0;
     if (!params)
-        return cqli_prepare_no_memory(scope->p);
+        return cqli_prepare_no_memory(scope->prepare);
     if (term->depth > MODEL_TYPE_DEPTH_MAX)
         return BASE_OK;
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
@@ -221,8 +221,8 @@ static int infer_tuple_type(struct cqli_scope *scope, const struct cql_term *ter
         if (!params[i])
             return BASE_OK;
     }
-    *out = cqli_make_collection_type(scope->p->arena, MODEL_TYPE_TUPLE, params, i);
-    return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
+    *out = cqli_make_collection_type(scope->prepare->arena, MODEL_TYPE_TUPLE, params, i);
+    return *out ? BASE_OK : cqli_prepare_no_memory(scope->prepare);
 }
 
 int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
@@ -238,7 +238,7 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
                                      : infer_tuple_type(scope, term, out);
 
     if (cqli_term_has_intrinsic_type(term)) {
-        if ((term->kind == CQL_TERM_CALL && scope->p->calls->takes_receiver(term)) ||
+        if ((term->kind == CQL_TERM_CALL && scope->prepare->calls->takes_receiver(term)) ||
             cqli_term_is_temporal(term))
             return BASE_OK;
         int rc = cqli_term_prepare_typed(scope, term, &prepared);
@@ -352,7 +352,7 @@ static int invalid_literal_error(struct cqli_scope *scope, const struct cql_term
                                  const struct cqli_receiver *to)
 {
     char type[CQLI_TYPE_TEXT_SIZE];
-    struct base_err *err = scope->p->err;
+    struct base_err *err = scope->prepare->err;
     cqli_format_type(to->type, type);
 
     if (term->kind == CQL_TERM_TUPLE && to->type->kind == MODEL_TYPE_TUPLE)
@@ -378,7 +378,7 @@ static int invalid_item_error(struct cqli_scope *scope, const struct cql_term *i
                               const struct cqli_receiver *to, const struct model_type *wanted)
 {
     char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
-    struct base_err *err = scope->p->err;
+    struct base_err *err = scope->prepare->err;
     cqli_format_type(wanted, type);
 
     switch (to->type->kind) {
@@ -406,7 +406,7 @@ static int invalid_item_error(struct cqli_scope *scope, const struct cql_term *i
 static int make_item_name(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
                           const struct cqli_receiver *to, struct base_slice *out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     if (to->type->kind == MODEL_TYPE_UDT)
         return cqli_format_name(p, out, "%.*s.%.*s", BASE_SLICE_ARG(to->name),
                                 BASE_SLICE_ARG(item->field));
@@ -425,17 +425,17 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
     if (!is_literal_shape_valid(term, type))
         return invalid_literal_error(scope, term, to);
 
-    struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_COLLECTION, type,
+    struct cqli_expr *expr = cqli_expr_new(scope->prepare, CQLI_EXPR_COLLECTION, type,
                                            udt ? type->param_count : term->item_count);
     struct cqli_receiver inner[2] = {{{0}, NULL}, {{0}, NULL}};
     if (!expr)
-        return cqli_prepare_no_memory(scope->p);
+        return cqli_prepare_no_memory(scope->prepare);
 
     uint32_t i = 0;
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
         const uint32_t at = item_index(type, item, i);
         if (at >= type->param_count)
-            return base_err_set(scope->p->err, BASE_E_INVALID,
+            return base_err_set(scope->prepare->err, BASE_E_INVALID,
                                 "Unknown field '%.*s' in value of user defined type %s",
                                 BASE_SLICE_ARG(item->field), cqli_format_type(type, text));
 
@@ -451,7 +451,7 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
 
         BASE_TRY(cqli_term_prepare(scope, item, receiver, &expr->items[udt ? at : i]));
     }
-    return cqli_expr_finish(scope->p, expr, out);
+    return cqli_expr_finish(scope->prepare, expr, out);
 }
 
 /* Prepares a bind marker and records its column spec. Returns INVALID if the marker was already
@@ -459,7 +459,7 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
 static int prepare_bind(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     BASE_ASSERT(term->number < p->bind_count);
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_BIND, to->type, 0);
     if (!expr)
@@ -483,7 +483,7 @@ static int prepare_bind(struct cqli_scope *scope, const struct cql_term *term,
 static int prepare_constant(struct cqli_scope *scope, const struct cql_term *term,
                             const struct cqli_receiver *to, const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_CONSTANT, to->type, 0);
     if (!expr)
         return cqli_prepare_no_memory(p);
@@ -502,7 +502,7 @@ static int untyped_term_error(struct cqli_scope *scope, const struct cql_term *t
 {
     char text[CQLI_TERM_TEXT_SIZE];
     return base_err_set(
-        scope->p->err, BASE_E_INVALID,
+        scope->prepare->err, BASE_E_INVALID,
         "Cannot infer type for term %s in selection clause (try using a cast to force a type)",
         cqli_format_term(term, text));
 }
@@ -516,13 +516,13 @@ static int prepare_typed(struct cqli_scope *scope, const struct cql_term *term,
                       term->kind == CQL_TERM_NEGATE;
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     if (to && call)
-        return scope->p->calls->prepare(scope, term, to, out);
+        return scope->prepare->calls->prepare(scope, term, to, out);
     BASE_TRY(cqli_term_prepare_typed(scope, term, out));
     if (!to || cqli_type_match(to->type, (*out)->type) != CQLI_MATCH_NONE)
         return BASE_OK;
-    return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot assign value %s to %.*s of type %s",
-                        cqli_format_term(term, text), BASE_SLICE_ARG(to->name),
-                        cqli_format_type(to->type, type));
+    return base_err_set(scope->prepare->err, BASE_E_INVALID,
+                        "Cannot assign value %s to %.*s of type %s", cqli_format_term(term, text),
+                        BASE_SLICE_ARG(to->name), cqli_format_type(to->type, type));
 }
 
 int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
@@ -557,7 +557,7 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
         return prepare_items(scope, term, to, out);
     case CQL_TERM_WORD:
     case CQL_TERM_STAR:
-        return base_err_set(scope->p->err, BASE_E_INVALID, "expected a value, got %.*s",
+        return base_err_set(scope->prepare->err, BASE_E_INVALID, "expected a value, got %.*s",
                             BASE_SLICE_ARG(term->text));
     default:
         return prepare_constant(scope, term, to, out);

@@ -171,7 +171,7 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
     while (it.left) {
         struct base_slice key, value;
         bool is_null;
-        const uint8_t *start = it.reader.p;
+        const uint8_t *start = it.reader.next;
         if (!model_elements_next(&it, &key, &is_null) || is_null)
             return cqli_eval_corrupt(eval, range->type);
         value = key;
@@ -184,7 +184,7 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
         range->found = (struct cql_value){.bytes = value};
         range->count++;
         if (range->out)
-            BASE_TRY(base_buf_put(range->out, start, (size_t)(it.reader.p - start)));
+            BASE_TRY(base_buf_put(range->out, start, (size_t)(it.reader.next - start)));
     }
     return BASE_OK;
 }

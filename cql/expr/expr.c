@@ -62,7 +62,7 @@ int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
                       struct base_slice receiver, const struct model_type *type,
                       const struct cqli_expr **out)
 {
-    struct cqli_scope scope = {.p = p};
+    struct cqli_scope scope = {.prepare = p};
     const struct cqli_receiver to = {receiver, type};
     const int rc = cqli_term_prepare(&scope, term, &to, out);
     if (rc != BASE_OK)
@@ -73,7 +73,7 @@ int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
 int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cql_term *term,
                                const struct cqli_expr **out)
 {
-    struct cqli_scope scope = {.p = p, .selection = true};
+    struct cqli_scope scope = {.prepare = p, .selection = true};
     const int rc = cqli_term_prepare(&scope, term, NULL, out);
     if (rc != BASE_OK)
         *out = NULL;

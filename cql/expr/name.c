@@ -106,7 +106,7 @@ static int put_type(const char *before, struct base_slice type, const char *afte
  * column name. */
 static bool is_noop_cast(struct cqli_prepare *p, const struct cql_term *term)
 {
-    struct cqli_scope scope = {.p = p, .selection = true};
+    struct cqli_scope scope = {.prepare = p, .selection = true};
     const struct model_type *from, *to;
     return cqli_term_type(&scope, term->items, &from) == BASE_OK && from &&
            cqli_parse_type_name(&scope, term->text, &to) == BASE_OK && cqli_type_same(from, to);

@@ -22,11 +22,11 @@ static const struct cqli_expr *memo_find(const struct cqli_scope *scope,
 static int memo_put(struct cqli_scope *scope, const struct cql_term *term,
                     const struct cqli_expr *expr)
 {
-    struct cqli_memo *memo = base_arena_alloc(scope->p->arena, sizeof *memo);
+    struct cqli_memo *memo = base_arena_alloc(scope->prepare->arena, sizeof *memo);
     if (!memo)
-        return cqli_prepare_no_memory(scope->p);
+        return cqli_prepare_no_memory(scope->prepare);
     memo->expr = expr;
-    scope->memo.arena = scope->p->arena;
+    scope->memo.arena = scope->prepare->arena;
     base_hash_insert(&scope->memo, &memo->in_table, (uintptr_t)term);
     return BASE_OK;
 }
@@ -37,7 +37,7 @@ static int memo_put(struct cqli_scope *scope, const struct cql_term *term,
 static int prepare_let_reference(struct cqli_scope *scope, const struct cql_term *term,
                                  const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const struct model_type *type = NULL;
     uint32_t number = 0;
     BASE_TRY(p->names->find(p->names, p, term, &number, &type));
@@ -51,7 +51,7 @@ static int prepare_let_reference(struct cqli_scope *scope, const struct cql_term
 static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
                           const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     if (p->names)
         return prepare_let_reference(scope, term, out);
     if (!scope->selection || !p->table)
@@ -70,7 +70,7 @@ static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
 static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
                          const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const struct cqli_expr *container;
     char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     if (p->names && term->items->kind == CQL_TERM_COLUMN)
@@ -105,7 +105,7 @@ static bool is_bound_omitted(const struct cql_term *bound)
 static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_term *term,
                                     const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const bool slice = term->kind == CQL_TERM_SLICE;
     const struct cql_term *from = term->items->next, *upto = slice && from ? from->next : NULL;
     const struct cqli_expr *container;
@@ -160,14 +160,14 @@ static const struct model_type *resolve_user_type(void *ctx, struct base_slice k
 int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
                          const struct model_type **out)
 {
-    const struct model_type_resolver resolver = {resolve_user_type, scope->p};
-    int rc = model_type_parse(scope->p->arena, text, &resolver, out, scope->p->err);
+    const struct model_type_resolver resolver = {resolve_user_type, scope->prepare};
+    int rc = model_type_parse(scope->prepare->arena, text, &resolver, out, scope->prepare->err);
     if (rc != BASE_OK)
-        return rc == BASE_E_NOTFOUND
-                   ? base_err_wrap(scope->p->err, BASE_E_INVALID, "type %.*s", BASE_SLICE_ARG(text))
-                   : rc;
-    if (!(*out = model_type_freeze(scope->p->arena, *out))) /* values are always frozen */
-        return cqli_prepare_no_memory(scope->p);
+        return rc == BASE_E_NOTFOUND ? base_err_wrap(scope->prepare->err, BASE_E_INVALID,
+                                                     "type %.*s", BASE_SLICE_ARG(text))
+                                     : rc;
+    if (!(*out = model_type_freeze(scope->prepare->arena, *out))) /* values are always frozen */
+        return cqli_prepare_no_memory(scope->prepare);
     return BASE_OK;
 }
 
@@ -182,22 +182,22 @@ static int prepare_type_hint(struct cqli_scope *scope, const struct cql_term *te
     BASE_TRY(cqli_parse_type_name(scope, term->text, &to.type));
     BASE_TRY(cqli_term_match(scope, term->items, to.type, &match));
     if (match == CQLI_MATCH_NONE)
-        return base_err_set(scope->p->err, BASE_E_INVALID, "Cannot cast value %s to type %s",
+        return base_err_set(scope->prepare->err, BASE_E_INVALID, "Cannot cast value %s to type %s",
                             cqli_format_term(term->items, text), cqli_format_type(to.type, type));
 
     if (!scope->selection)
-        BASE_TRY(cqli_term_name(scope->p, term, false, &to.name));
+        BASE_TRY(cqli_term_name(scope->prepare, term, false, &to.name));
     BASE_TRY(cqli_term_prepare(scope, term->items, &to, out));
 
     /* If the operand has another compatible type, its bytes are reinterpreted. */
     if (cqli_type_same((*out)->type, to.type))
         return BASE_OK;
 
-    struct cqli_expr *expr = cqli_expr_new(scope->p, CQLI_EXPR_REINTERPRET, to.type, 1);
+    struct cqli_expr *expr = cqli_expr_new(scope->prepare, CQLI_EXPR_REINTERPRET, to.type, 1);
     if (!expr)
-        return cqli_prepare_no_memory(scope->p);
+        return cqli_prepare_no_memory(scope->prepare);
     expr->items[0] = *out;
-    return cqli_expr_finish(scope->p, expr, out);
+    return cqli_expr_finish(scope->prepare, expr, out);
 }
 
 /* Terms with an intrinsic type. */
@@ -235,6 +235,6 @@ int cqli_term_prepare_typed(struct cqli_scope *scope, const struct cql_term *ter
     else if (term->kind == CQL_TERM_TYPE_HINT)
         BASE_TRY(prepare_type_hint(scope, term, out));
     else
-        BASE_TRY(scope->p->calls->prepare(scope, term, NULL, out));
+        BASE_TRY(scope->prepare->calls->prepare(scope, term, NULL, out));
     return memo_put(scope, term, *out);
 }

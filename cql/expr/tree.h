@@ -88,9 +88,9 @@ struct cqli_memo {
 };
 /* The context in which one expression tree is prepared. */
 struct cqli_scope {
-    struct cqli_prepare *p;
+    struct cqli_prepare *prepare;
     bool selection;              /* in a selector, where columns and aggregates are allowed */
-    struct base_hash_table memo; /* of struct cqli_memo, in the arena of `p` */
+    struct base_hash_table memo; /* of struct cqli_memo, in the arena of `prepare` */
 };
 
 /* Type matching and literals (type.c). */

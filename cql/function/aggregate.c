@@ -223,7 +223,7 @@ const struct cqli_function *cqli_find_aggregate(const struct cql_term *call)
 int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call,
                            const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const struct cqli_function *function = cqli_find_aggregate(call);
     const struct cql_term *arg = call->items;
     char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];

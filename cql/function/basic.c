@@ -53,10 +53,10 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
                        const struct cql_term *call, const struct cqli_receiver *to,
                        const struct model_type **types, const struct model_type **result)
 {
-    const struct model_table *table = scope->p->table;
+    const struct model_table *table = scope->prepare->table;
     (void)factory, (void)to;
     if (!table)
-        return base_err_set(scope->p->err, BASE_E_INVALID, "token() requires a table");
+        return base_err_set(scope->prepare->err, BASE_E_INVALID, "token() requires a table");
     for (uint32_t i = 0; i < call->item_count && i < table->partition_key_count; i++)
         types[i] = table->columns[i].type;
     *result = model_type_scalar(MODEL_TYPE_BIGINT);
@@ -123,7 +123,7 @@ static int infer_from_json(struct cqli_scope *scope, const struct cqli_factory *
 {
     (void)factory, (void)call;
     if (!to)
-        return base_err_set(scope->p->err, BASE_E_INVALID,
+        return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "%s() cannot be used in the selection clause of a SELECT statement",
                             factory->function.name);
     types[0] = model_type_scalar(MODEL_TYPE_TEXT);

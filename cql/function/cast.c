@@ -119,7 +119,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
     int rc = cqli_parse_type_name(scope, term->text, &to);
     if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= MODEL_TYPE_LIST))
         /* Cassandra's grammar allows only native types */
-        return base_err_set(scope->p->err, BASE_E_SYNTAX,
+        return base_err_set(scope->prepare->err, BASE_E_SYNTAX,
                             "CAST requires a native target type, got %.*s",
                             BASE_SLICE_ARG(term->text));
     BASE_TRY(rc);
@@ -127,7 +127,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
     if (!from)
         BASE_TRY(cqli_term_type(scope, term->items, &from));
     if (!from)
-        return base_err_set(scope->p->err, BASE_E_INVALID,
+        return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "Ambiguous call to function system.cast_as_%s: use type hint to "
                             "disambiguate, example '(int) ?'",
                             cqli_format_type(to, type));
@@ -137,7 +137,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
         return cqli_term_prepare(scope, term->items, &same, out);
     }
     if (!can_cast(from, to))
-        return base_err_set(scope->p->err, BASE_E_INVALID, "%s cannot be cast to %s",
+        return base_err_set(scope->prepare->err, BASE_E_INVALID, "%s cannot be cast to %s",
                             cqli_format_term(term->items, text), cqli_format_type(to, type));
     return cqli_call_make(scope, &cast, to, &from, term->items, 1, out);
 }

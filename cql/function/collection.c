@@ -104,7 +104,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
         return cqli_factory_untyped_error(scope, factory, call, 0);
     if (!accepts_type(op, types[0]))
         return base_err_set(
-            scope->p->err, BASE_E_INVALID,
+            scope->prepare->err, BASE_E_INVALID,
             "Function system.%s requires a %s argument, but found argument %s of type %s",
             factory->function.name, expected_type_name(op), cqli_format_term(call->items, text),
             cqli_format_type(types[0], type));
@@ -112,12 +112,12 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     if (op == COUNT)
         *result = model_type_scalar(MODEL_TYPE_INT);
     else if (op <= VALUES)
-        *result = cqli_make_collection_type(scope->p->arena,
+        *result = cqli_make_collection_type(scope->prepare->arena,
                                             op == KEYS ? MODEL_TYPE_SET : MODEL_TYPE_LIST,
                                             &types[0]->params[op == VALUES], 1);
     else
         *result = types[0]->params[0];
-    return *result ? BASE_OK : cqli_prepare_no_memory(scope->p);
+    return *result ? BASE_OK : cqli_prepare_no_memory(scope->prepare);
 }
 
 #define FACTORY(name, run, op, parameter_text)                                                     \

@@ -78,7 +78,7 @@ int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *functio
                    const struct model_type *result, const struct model_type *const *arg_types,
                    const struct cql_term *arg, uint32_t arg_count, const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     struct cqli_expr *expr =
         cqli_expr_new(p, function->flags & CQLI_FN_AGGREGATE ? CQLI_EXPR_AGGREGATE : CQLI_EXPR_CALL,
                       result, arg_count);
@@ -140,7 +140,7 @@ int cqli_check_arguments(struct cqli_scope *scope, const char *name, const struc
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     uint32_t i = 0;
     if (count != call->item_count)
-        return base_err_set(scope->p->err, BASE_E_INVALID,
+        return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "Invalid number of arguments in call to function system.%s: %zu "
                             "required but %u provided",
                             name, count, call->item_count);
@@ -150,7 +150,7 @@ int cqli_check_arguments(struct cqli_scope *scope, const char *name, const struc
         BASE_TRY(cqli_term_match(scope, arg, types[i], &match));
         if (match == CQLI_MATCH_NONE)
             return base_err_set(
-                scope->p->err, BASE_E_INVALID,
+                scope->prepare->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
                 cqli_format_term(arg, text), i, name, cqli_format_type(types[i], type));
     }
@@ -174,7 +174,7 @@ static int report_overload_error(struct cqli_scope *scope, const struct cql_term
             break; /* report a truncated list */
     }
 
-    base_err_set(scope->p->err, BASE_E_INVALID,
+    base_err_set(scope->prepare->err, BASE_E_INVALID,
                  ambiguous ? "Ambiguous call to function %.*s (can be matched by following "
                              "signatures: %.*s): use type hint to disambiguate, example '(int) ?'"
                            : "Invalid call to function %.*s, none of its type signatures match "
@@ -233,7 +233,7 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
                            const struct cql_term *call, const struct cqli_receiver *to,
                            const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const struct model_type **types =
                                 base_arena_zalloc(p->arena, (call->item_count + 1) * sizeof *types),
                             *result = NULL;
@@ -258,7 +258,7 @@ int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_facto
     const struct cql_term *arg = call->items;
     while (i--)
         arg = arg->next;
-    return base_err_set(scope->p->err, BASE_E_INVALID,
+    return base_err_set(scope->prepare->err, BASE_E_INVALID,
                         "Cannot infer type of argument %s in call to function system.%s(%s): use "
                         "type casts to disambiguate",
                         cqli_format_term(arg, text), factory->function.name,
@@ -270,7 +270,7 @@ int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_facto
 static int prepare_function_call(struct cqli_scope *scope, const struct cql_term *call,
                                  const struct cqli_receiver *to, const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const struct cqli_function *function = NULL;
     const bool native =
         !call->name.keyspace.len || base_slice_equal(call->name.keyspace, BASE_SLICE_LIT("system"));
@@ -312,13 +312,13 @@ static int check_result(struct cqli_scope *scope, const struct cql_term *term,
     cqli_format_type(to->type, type);
     if (term->kind == CQL_TERM_BINARY)
         return base_err_set(
-            scope->p->err, BASE_E_INVALID,
+            scope->prepare->err, BASE_E_INVALID,
             "Type error: cannot assign result of operation %c (type %s) to %.*s (type %s)",
             term->op, from, BASE_SLICE_ARG(to->name), type);
     struct base_slice name =
         term->kind == CQL_TERM_NEGATE ? BASE_SLICE_LIT("_negate") : term->name.name;
     return base_err_set(
-        scope->p->err, BASE_E_INVALID,
+        scope->prepare->err, BASE_E_INVALID,
         "Type error: cannot assign result of function system.%.*s (type %s) to %.*s (type %s)",
         BASE_SLICE_ARG(name), from, BASE_SLICE_ARG(to->name), type);
 }

@@ -161,7 +161,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
         types[1] = call->item_count > 1 ? model_type_scalar(MODEL_TYPE_TEXT) : NULL;
     else if (run == run_partial) {
         if (!model_type_is_textual(types[0]))
-            return base_err_set(scope->p->err, BASE_E_INVALID,
+            return base_err_set(scope->prepare->err, BASE_E_INVALID,
                                 "Function system.%s requires an argument of type "
                                 "[text|varchar|ascii], but found argument %s of type %s",
                                 factory->function.name, cqli_format_term(call->items, text),

@@ -32,7 +32,7 @@ static int infer_length(struct cqli_scope *scope, const struct cqli_factory *fac
     if (factory->function.op == OCTETS)
         return types[0] ? BASE_OK : cqli_factory_untyped_error(scope, factory, call, 0);
     if (types[0] && !model_type_is_textual(types[0]))
-        return base_err_set(scope->p->err, BASE_E_INVALID,
+        return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "Function system.length requires text: use octet_length for the size "
                             "of another value, or collection_count");
     types[0] = model_type_scalar(MODEL_TYPE_TEXT);
@@ -181,7 +181,7 @@ static int infer_format(struct cqli_scope *scope, const struct cqli_factory *fac
     case MODEL_TYPE_TEXT:
         return cqli_check_arguments(scope, factory->function.name, call, types, call->item_count);
     default:
-        return base_err_set(scope->p->err, BASE_E_INVALID,
+        return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "Function system.%s requires an integer or text, but found %s: convert "
                             "the value with CAST",
                             factory->function.name, cqli_format_type(types[0], type));

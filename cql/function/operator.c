@@ -336,11 +336,11 @@ static int operand_type_error(struct cqli_scope *scope, const struct cql_term *t
     char a[CQLI_TERM_TEXT_SIZE], b[CQLI_TERM_TEXT_SIZE];
     if (term->kind == CQL_TERM_NEGATE)
         return base_err_set(
-            scope->p->err, BASE_E_INVALID,
+            scope->prepare->err, BASE_E_INVALID,
             ambiguous ? "Ambiguous negation: use type hint to disambiguate, example '(int) ?'"
                       : "the '-' operation is not supported on %s",
             cqli_format_term(term->items, a));
-    return base_err_set(scope->p->err, BASE_E_INVALID,
+    return base_err_set(scope->prepare->err, BASE_E_INVALID,
                         ambiguous ? "Ambiguous '%c' operation with args %s and %s: use type hint "
                                     "to disambiguate, example '(int) ?'"
                                   : "the '%c' operation is not supported between %s and %s",

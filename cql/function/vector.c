@@ -72,12 +72,12 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
 
     if (arg->kind == CQL_TERM_LIST) {
         enum cqli_match match;
-        if (!(*type = new_float_vector_type(scope->p->arena, arg->item_count)))
-            return cqli_prepare_no_memory(scope->p);
+        if (!(*type = new_float_vector_type(scope->prepare->arena, arg->item_count)))
+            return cqli_prepare_no_memory(scope->prepare);
         BASE_TRY(cqli_term_match(scope, arg, *type, &match));
         if (match == CQLI_MATCH_NONE || arg->item_count == 0)
             return base_err_set(
-                scope->p->err, BASE_E_INVALID,
+                scope->prepare->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
                 cqli_format_term(arg, text), i, factory->function.name,
                 cqli_format_type(*type, name));
@@ -87,7 +87,7 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
     if (!*type || model_type_get_float_dimensions(*type))
         return BASE_OK;
     return base_err_set(
-        scope->p->err, BASE_E_INVALID,
+        scope->prepare->err, BASE_E_INVALID,
         "Function system.%s requires a float vector argument, but found argument %s of type %s",
         factory->function.name, cqli_format_term(arg, text), cqli_format_type(*type, name));
 }
@@ -105,7 +105,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     types[0] = types[0] ? types[0] : types[1];
     types[1] = types[1] ? types[1] : types[0];
     if (types[0]->dimension != types[1]->dimension)
-        return base_err_set(scope->p->err, BASE_E_INVALID,
+        return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "All arguments must have the same vector dimensions");
     *result = model_type_scalar(MODEL_TYPE_FLOAT);
     return BASE_OK;

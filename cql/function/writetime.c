@@ -104,11 +104,11 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
     for (uint32_t i = 0; rc == BASE_OK && i < cell_range->end; i++) {
         struct base_slice element;
         bool is_null;
-        const uint8_t *start = it.reader.p;
+        const uint8_t *start = it.reader.next;
         if (!it.left || !model_elements_next(&it, &element, &is_null))
             rc = corrupt_collection(eval);
         else if (i >= cell_range->first && is_list)
-            rc = base_buf_put(&buf, start, (size_t)(it.reader.p - start));
+            rc = base_buf_put(&buf, start, (size_t)(it.reader.next - start));
         else if (i >= cell_range->first && !is_null &&
                  (out->state != CQL_VALUE_SET ||
                   model_value_compare(entry, element, out->bytes) > 0))
@@ -195,7 +195,7 @@ static const struct cql_term *find_base_column(const struct cql_term *term, bool
 int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *call,
                               const struct cqli_expr **out)
 {
-    struct cqli_prepare *p = scope->p;
+    struct cqli_prepare *p = scope->prepare;
     const struct cqli_function *function = cqli_find_row_function(call);
     bool is_single_cell = false;
     const struct cql_term *column_term =

@@ -123,8 +123,8 @@ static int add_list(struct cell_collector *g, struct model_elements *it, bool pr
 
         struct base_uuid position = cqli_next_list_path(g->update->run, prepend);
         base_buf_init_in_arena(&path, g->update->eval.arena, 64);
-        BASE_TRY(model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
-                                g->update->eval.err));
+        BASE_TRY(model_path_put(list, base_slice(position.bytes, sizeof position.bytes), &path,
+                                NULL, g->update->eval.err));
         cell.path = base_buf_view(&path);
         cell.value = element;
         BASE_TRY(add_cell(g, &cell));
@@ -266,12 +266,12 @@ static int get_list_side(const struct cell_collector *g, const struct model_cell
     struct base_uuid position;
     struct base_slice bytes;
     struct base_buf scratch;
-    base_buf_init(&scratch, 2 * sizeof position.b);
+    base_buf_init(&scratch, 2 * sizeof position.bytes);
     const bool is_own =
         model_path_get(g->column->type, element, &scratch, &bytes, NULL) == BASE_OK &&
-        bytes.len == sizeof position.b && memcmp(bytes.data + 8, own.b + 8, 8) == 0;
+        bytes.len == sizeof position.bytes && memcmp(bytes.data + 8, own.bytes + 8, 8) == 0;
     if (is_own)
-        memcpy(position.b, bytes.data, sizeof position.b);
+        memcpy(position.bytes, bytes.data, sizeof position.bytes);
     base_buf_fini(&scratch);
     return !is_own ? 0 : model_list_position_ticks(position) < MODEL_LIST_MIDDLE_TICKS ? -1 : 1;
 }

@@ -33,7 +33,7 @@ struct column_cells {
 };
 
 struct validator {
-    struct cqli_update *u;
+    struct cqli_update *update;
     struct cqli_modify modify; /* the statement of invariant 2 */
     struct base_err *err;
     struct cqli_partition *partition; /* the mutation that is being filled, or NULL */
@@ -58,7 +58,7 @@ static int check_value(struct validator *v, const struct model_type *type, struc
     if (!value.len)
         return model_value_validate(type, value, v->err);
 
-    BASE_TRY(cqli_value_check_and_normalize(v->u->eval.arena, type, value, &normal, v->err));
+    BASE_TRY(cqli_value_check_and_normalize(v->update->eval.arena, type, value, &normal, v->err));
     return normal.data == value.data || base_slice_equal(normal, value)
                ? BASE_OK
                : refuse(v, "the value is not in its normalized form");
@@ -77,12 +77,12 @@ static int set_partition_key(struct validator *v, struct base_slice pk)
     for (size_t i = 0; i < table->partition_key_count; i++)
         BASE_TRY(check_value(v, table->columns[i].type, v->values[i]));
 
-    base_buf_init_in_arena(&pkey, v->u->eval.arena, MODEL_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, v->update->eval.arena, MODEL_PKEY_LEN_MAX);
     BASE_TRY(cqli_check_alloc(v->err, model_pkey_put(pk, &pkey)));
     v->pkey = base_buf_view(&pkey);
     v->partition = NULL;
-    BASE_TRY(cqli_authorize_partition(v->u->run->exec, table, v->pkey));
-    return cqli_check_alloc(v->err, base_arena_copy(v->u->eval.arena, pk, &v->pk));
+    BASE_TRY(cqli_authorize_partition(v->update->run->exec, table, v->pkey));
+    return cqli_check_alloc(v->err, base_arena_copy(v->update->eval.arena, pk, &v->pk));
 }
 
 /* Replaces *ckey and *originals by the encodings that a statement builds from their values. */
@@ -116,7 +116,7 @@ static int rebuild_clustering(struct validator *v, struct base_slice *ckey,
     }
 
     *originals = (struct base_slice){0};
-    BASE_TRY(cqli_update_build_ckey(v->u, v->values, ckey, originals));
+    BASE_TRY(cqli_update_build_ckey(v->update, v->values, ckey, originals));
     return base_slice_equal(*ckey, given) ? BASE_OK : refuse(v, "the clustering key is malformed");
 }
 
@@ -172,7 +172,7 @@ static int check_cell(struct validator *v, const struct model_type *type, struct
  * shortened to what remains of it if that is necessary for invariant 3. */
 static int date_expiry(struct validator *v, int64_t expires_s, int32_t *ttl)
 {
-    const int64_t remaining_s = expires_s - v->u->now_s;
+    const int64_t remaining_s = expires_s - v->update->now_s;
     if (remaining_s > *ttl + CQL_ROWS_AHEAD_MAX_S)
         return refuse(v, "the expiry time is further ahead than the TTL allows");
 
@@ -195,15 +195,15 @@ static int put_column(struct validator *v, struct column_cells from, struct mode
         if (cell.flags & MODEL_CELL_EXPIRING)
             BASE_TRY(date_expiry(v, cell.local_s, &cell.ttl));
         else
-            cell.local_s = v->u->now_s;
+            cell.local_s = v->update->now_s;
 
-        if (cqli_has_guardrails(v->u->run->exec))
+        if (cqli_has_guardrails(v->update->run->exec))
             cqli_measure_built_cell(&usage, from.column->type, &cell, key.len);
         cell.column = from.column->id;
         BASE_TRY(cqli_check_alloc(v->err, model_row_put_cell(b, &cell)));
     }
-    return cqli_has_guardrails(v->u->run->exec)
-               ? cqli_guard_column(v->u->run->exec, from.column, &usage)
+    return cqli_has_guardrails(v->update->run->exec)
+               ? cqli_guard_column(v->update->run->exec, from.column, &usage)
                : BASE_OK;
 }
 
@@ -249,26 +249,26 @@ static int copy_row(struct validator *v, bool has_expired, struct base_slice *ou
     struct model_row_builder b;
     struct model_cell cell;
     if (!has_expired || !model_row_decode(base_buf_view(&v->row), &row))
-        return base_arena_copy(v->u->eval.arena, base_buf_view(&v->row), out);
+        return base_arena_copy(v->update->eval.arena, base_buf_view(&v->row), out);
 
     base_buf_reset(&v->encoded);
     BASE_TRY(model_row_begin_like(&b, &v->encoded, &row));
     for (struct model_cells cells = model_cells_begin(&row); model_cells_next(&cells, &cell) > 0;) {
-        if (cell.flags & MODEL_CELL_EXPIRING && cell.local_s <= v->u->now_s) {
+        if (cell.flags & MODEL_CELL_EXPIRING && cell.local_s <= v->update->now_s) {
             cell.flags = MODEL_CELL_DEAD;
-            cell.local_s = v->u->now_s;
+            cell.local_s = v->update->now_s;
         }
         BASE_TRY(model_row_put_cell(&b, &cell));
     }
     model_row_end(&b);
-    return base_arena_copy(v->u->eval.arena, base_buf_view(&v->encoded), out);
+    return base_arena_copy(v->update->eval.arena, base_buf_view(&v->encoded), out);
 }
 
 /* Builds v->row from the client's row, and sets *ckey to its key. */
 static int rebuild_row(struct validator *v, const struct cql_row *in, struct model_row row,
                        struct base_slice *ckey)
 {
-    const int64_t now_s = v->u->now_s;
+    const int64_t now_s = v->update->now_s;
     struct model_row_builder b;
     *ckey = in->ckey;
     if (ckey->len)
@@ -291,7 +291,7 @@ static int rebuild_row(struct validator *v, const struct cql_row *in, struct mod
 
 static int collect_row(struct validator *v, struct base_slice ckey, struct base_slice row)
 {
-    struct cqli_mutations *collector = &v->u->run->mutations;
+    struct cqli_mutations *collector = &v->update->run->mutations;
     const struct cqli_row_part *last = v->partition ? v->partition->last_row : NULL;
     if (!v->partition || !ckey.len || v->partition_size > MUTATION_SIZE ||
         (last && base_slice_compare(last->ckey, ckey) >= 0)) {
@@ -317,9 +317,9 @@ static int add_row(struct validator *v, const struct cql_row *in, const struct m
                      : stats->expiring_count || stats->permanent_count ? CQL_UPDATE
                                                                        : CQL_DELETE;
     if (v->modify.table->has_checks)
-        BASE_TRY(cqli_update_check_row(v->u, v->pkey, ckey, base_buf_view(&v->row)));
+        BASE_TRY(cqli_update_check_row(v->update, v->pkey, ckey, base_buf_view(&v->row)));
 
-    const bool has_expired = stats->expiring_count && stats->local_s_min <= v->u->now_s;
+    const bool has_expired = stats->expiring_count && stats->local_s_min <= v->update->now_s;
     BASE_TRY(cqli_check_alloc(v->err, copy_row(v, has_expired, &row)));
     BASE_TRY(model_index_check_row(v->modify.table, row, v->err));
     return collect_row(v, ckey, row);
@@ -344,12 +344,12 @@ static int visit_row(void *ctx, const struct cql_row *in)
         !model_row_stats(in->row, &stats))
         return blame_rows(v, refuse(v, "the row is malformed"));
 
-    if (stats.ts_max > v->u->eval.now_us + CQL_ROWS_AHEAD_MAX_S * INT64_C(1000000))
+    if (stats.ts_max > v->update->eval.now_us + CQL_ROWS_AHEAD_MAX_S * INT64_C(1000000))
         return base_err_set(v->err, BASE_E_INVALID,
                             "the timestamp %lld is more than %d seconds ahead of this node's clock "
                             "(%lld); check the clocks of the cluster and of the client",
                             (long long)stats.ts_max, CQL_ROWS_AHEAD_MAX_S,
-                            (long long)v->u->eval.now_us);
+                            (long long)v->update->eval.now_us);
     v->ts_min = stats.ts_min < v->ts_min ? stats.ts_min : v->ts_min;
     v->ts_max = stats.ts_max > v->ts_max ? stats.ts_max : v->ts_max;
     return blame_rows(v, add_row(v, in, &row, &stats));
@@ -357,17 +357,17 @@ static int visit_row(void *ctx, const struct cql_row *in)
 
 static int read_rows(struct validator *v)
 {
-    struct cql_exec *exec = v->u->run->exec;
+    struct cql_exec *exec = v->update->run->exec;
     if (cqli_has_guardrails(exec))
         BASE_TRY(cqli_guard_consistency(exec, MODEL_GUARD_WRITE_CONSISTENCY, false));
     BASE_TRY(v->modify.rows->read(v->modify.rows, v->modify.table, visit_row, v, v->err));
     if (!v->partition)
         return BASE_OK;
 
-    v->u->ts = v->ts_min;
-    BASE_TRY(blame_rows(v, cqli_update_check_timestamp(v->u)));
-    v->u->ts = v->ts_max;
-    return v->ts_max == v->ts_min ? BASE_OK : blame_rows(v, cqli_update_check_timestamp(v->u));
+    v->update->ts = v->ts_min;
+    BASE_TRY(blame_rows(v, cqli_update_check_timestamp(v->update)));
+    v->update->ts = v->ts_max;
+    return v->ts_max == v->ts_min ? BASE_OK : blame_rows(v, cqli_update_check_timestamp(v->update));
 }
 
 int cqli_rows_collect(struct cqli_run *run, const struct cqli_modify *m)
@@ -378,7 +378,7 @@ int cqli_rows_collect(struct cqli_run *run, const struct cqli_modify *m)
         .eval = {.arena = exec->arena, .now_us = run->now_us, .err = &exec->err},
         .now_s = run->now_us / 1000000,
         .run = run};
-    struct validator v = {.u = &u,
+    struct validator v = {.update = &u,
                           .modify = *m,
                           .err = &exec->err,
                           .values = base_arena_alloc(exec->arena, count * sizeof *v.values),

@@ -22,7 +22,7 @@
 
 /* The state of one conversion. `ranges` collects the result, unsorted until merge_ranges(). */
 struct slice_builder {
-    const struct cqli_restrictions *r;
+    const struct cqli_restrictions *restrictions;
     struct cqli_eval *eval;
     struct model_range *ranges;
     size_t count, cap;
@@ -45,7 +45,7 @@ static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t 
         rc = base_buf_put_slice(&key, prefix);
 
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct model_column *column = &s->r->table->columns[first + i];
+        const struct model_column *column = &s->restrictions->table->columns[first + i];
         rc = model_ckey_put_bound(column->type, column->descending, values[i], 0, &key,
                                   s->eval->err);
     }
@@ -91,7 +91,7 @@ struct bound {
 static int bound_range(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
                        uint32_t equal_count, uint32_t count, struct model_range *out)
 {
-    bool low = b->start != s->r->table->columns[b->first + equal_count].descending;
+    bool low = b->start != s->restrictions->table->columns[b->first + equal_count].descending;
     bool before = low == (count == b->count && b->inclusive);
     *out = (struct model_range){{0}, {0}}; /* unbounded, unless limited to the prefix below */
     BASE_TRY(make_key(s, prefix, b->first, count, b->values,
@@ -105,7 +105,7 @@ static int bound_range(struct slice_builder *s, struct base_slice prefix, const 
 /* Returns true if all columns of the bound have the same clustering order. */
 static bool has_uniform_order(const struct slice_builder *s, const struct bound *b)
 {
-    const struct model_column *columns = &s->r->table->columns[b->first];
+    const struct model_column *columns = &s->restrictions->table->columns[b->first];
     for (uint32_t i = 1; i < b->count; i++) {
         if (columns[i].descending != columns[0].descending)
             return false;
@@ -182,7 +182,7 @@ static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
     if (!operand->count)
         return BASE_OK;
 
-    if (s->r->use == CQLI_FOR_SELECT && !operand->whole && !c->multi && !c->is_between) {
+    if (s->restrictions->use == CQLI_FOR_SELECT && !operand->whole && !c->multi && !c->is_between) {
         struct cql_value value;
         int rc = cqli_expr_eval(operand->items[0], s->eval, &value);
         if (rc != BASE_OK || value.state == CQL_VALUE_NULL) {
@@ -191,7 +191,7 @@ static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
             return rc;
         }
     }
-    return cqli_operand_eval(s->r, c->first, operand, s->eval, values);
+    return cqli_operand_eval(s->restrictions, c->first, operand, s->eval, values);
 }
 
 /* Prefixes. */
@@ -211,7 +211,7 @@ static int extend_prefixes(struct slice_builder *s, struct prefixes *prefixes,
                            const struct cqli_restriction *c)
 {
     struct cqli_alternatives alternatives;
-    BASE_TRY(cqli_alternatives(s->r, c, s->eval, &alternatives));
+    BASE_TRY(cqli_alternatives(s->restrictions, c, s->eval, &alternatives));
     if (alternatives.count && prefixes->count > RANGES_MAX / alternatives.count)
         return too_many_ranges_error(s);
 
@@ -242,7 +242,7 @@ static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *pre
 {
     for (size_t i = 0; i < prefixes->count; i++) {
         struct base_slice lo = {0}, hi, key = prefixes->items[i].key;
-        if (whole && s->r->use != CQLI_FOR_SELECT)
+        if (whole && s->restrictions->use != CQLI_FOR_SELECT)
             BASE_TRY(model_key_check_length(prefixes->items[i].len, s->eval->err));
         BASE_TRY(make_key(s, key, 0, 0, NULL, whole ? MODEL_KEY_AT : MODEL_KEY_BEFORE, &lo));
         hi = lo;
@@ -301,7 +301,7 @@ static int add_range_without_holes(struct slice_builder *s, struct model_range r
 static int apply_exclusions(const struct slice_builder *s, const struct prefixes *prefixes,
                             const struct cqli_restriction *slice, struct cqli_target *out)
 {
-    struct slice_builder holes = {.r = s->r, .eval = s->eval}, rest = holes;
+    struct slice_builder holes = {.restrictions = s->restrictions, .eval = s->eval}, rest = holes;
     for (const struct cqli_restriction *x = slice->excluded; x; x = x->excluded) {
         struct prefixes excluded = *prefixes;
         BASE_TRY(extend_prefixes(&holes, &excluded, x));
@@ -319,7 +319,7 @@ static int apply_exclusions(const struct slice_builder *s, const struct prefixes
 int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli_eval *eval,
                                   struct cqli_target *out)
 {
-    struct slice_builder s = {.r = r, .eval = eval};
+    struct slice_builder s = {.restrictions = r, .eval = eval};
     struct prefix empty = {0};
     struct prefixes prefixes = {&empty, 1};
     uint32_t position = 0, i = 0;

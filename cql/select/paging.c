@@ -28,7 +28,7 @@ uint64_t cqli_paging_compute_stamp(const struct model_table *table)
     base_put_be64(times, (uint64_t)table->truncated_us);
     base_put_be64(times + 8, drops);
     return base_checksum_seeded(times, sizeof times,
-                                base_checksum(table->id.b, sizeof table->id.b)) |
+                                base_checksum(table->id.bytes, sizeof table->id.bytes)) |
            1;
 }
 

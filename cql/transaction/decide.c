@@ -71,15 +71,15 @@ static int evaluate_let(struct cqli_transaction_run *run, size_t i, struct base_
         to[k] = (struct cql_value){.state = CQL_VALUE_NULL};
         int32_t len = -1;
         if (run->has_row[i]) {
-            BASE_ASSERT(in.end - in.p >= 4);
-            len = (int32_t)base_get_be32(in.p);
-            in.p += 4;
+            BASE_ASSERT(in.end - in.next >= 4);
+            len = (int32_t)base_get_be32(in.next);
+            in.next += 4;
         }
         if (len < 0)
             continue;
-        BASE_ASSERT(in.end - in.p >= len);
-        to[k] = (struct cql_value){CQL_VALUE_SET, base_slice(in.p, (size_t)len)};
-        in.p += len;
+        BASE_ASSERT(in.end - in.next >= len);
+        to[k] = (struct cql_value){CQL_VALUE_SET, base_slice(in.next, (size_t)len)};
+        in.next += len;
     }
     return rc == BASE_E_NOMEM ? base_err_no_memory(err, NULL) : rc;
 }

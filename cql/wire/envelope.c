@@ -135,7 +135,7 @@ static bool read_uncompressed_length(enum cql_wire_compression compression, stru
     if (!base_get_raw(&r, 4, &be))
         return false;
     *len = base_get_be32(be.data);
-    *body = base_slice(r.p, base_reader_left(&r));
+    *body = base_slice(r.next, base_reader_left(&r));
     return true;
 }
 

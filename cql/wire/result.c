@@ -206,21 +206,21 @@ static int get_rows(struct base_reader *r, struct base_arena *arena, struct cql_
     out->row_count = (uint32_t)rows;
 
     /* The rows are not decoded here, but every cell must lie within the message. */
-    const uint8_t *start = r->p;
+    const uint8_t *start = r->next;
     if (out->column_count && out->row_count > base_reader_left(r) / 4 / out->column_count)
         return malformed_error(err);
 
     for (size_t cells = (size_t)out->row_count * out->column_count; cells; cells--) {
         struct base_slice cell;
         bool is_null;
-        const size_t left = base_reader_left(r), len = left < 4 ? SIZE_MAX : base_get_be32(r->p);
+        const size_t left = base_reader_left(r), len = left < 4 ? SIZE_MAX : base_get_be32(r->next);
         if (BASE_LIKELY(left >= 4 && len <= left - 4))
-            r->p += 4 + len;
+            r->next += 4 + len;
         else if (!cql_wire_get_bytes(r, &cell, &is_null))
             return malformed_error(err);
     }
 
-    out->rows = base_slice(start, (size_t)(r->p - start));
+    out->rows = base_slice(start, (size_t)(r->next - start));
     return BASE_OK;
 }
 
@@ -313,10 +313,10 @@ bool cql_next_row(struct base_reader *rows, struct cql_value *cells, size_t colu
 {
     for (size_t i = 0; i < column_count; i++) {
         bool is_null = false;
-        size_t left = base_reader_left(rows), len = left < 4 ? SIZE_MAX : base_get_be32(rows->p);
+        size_t left = base_reader_left(rows), len = left < 4 ? SIZE_MAX : base_get_be32(rows->next);
         if (BASE_LIKELY(left >= 4 && len <= left - 4)) {
-            cells[i].bytes = (struct base_slice){rows->p + 4, len};
-            rows->p += 4 + len;
+            cells[i].bytes = (struct base_slice){rows->next + 4, len};
+            rows->next += 4 + len;
         } else if (!cql_wire_get_bytes(rows, &cells[i].bytes, &is_null)) {
             return false;
         }

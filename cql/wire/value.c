@@ -275,7 +275,7 @@ uint8_t cql_prefix_flags(const struct cql_prefix *prefix)
 int cql_put_prefix(struct base_buf *buf, const struct cql_prefix *prefix)
 {
     if (prefix->has_tracing_id)
-        BASE_TRY(base_buf_put(buf, prefix->tracing_id.b, sizeof prefix->tracing_id.b));
+        BASE_TRY(base_buf_put(buf, prefix->tracing_id.bytes, sizeof prefix->tracing_id.bytes));
     if (prefix->warning_count)
         BASE_TRY(cql_wire_put_string_list(buf, prefix->warnings, prefix->warning_count));
     if (!prefix->payload_count)
@@ -314,10 +314,10 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
 
     if (message->is_response && (message->flags & CQL_FLAG_TRACING)) {
         struct base_slice id;
-        ok = base_get_raw(&r, sizeof out->tracing_id.b, &id);
+        ok = base_get_raw(&r, sizeof out->tracing_id.bytes, &id);
         out->has_tracing_id = ok;
         if (ok)
-            memcpy(out->tracing_id.b, id.data, id.len);
+            memcpy(out->tracing_id.bytes, id.data, id.len);
     }
 
     if (ok && message->is_response && (message->flags & CQL_FLAG_WARNING)) {
@@ -334,7 +334,7 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
         return base_err_set(err, BASE_E_INVALID,
                             "Truncated tracing id, warnings or custom payload");
     }
-    message->body = base_slice(r.p, base_reader_left(&r));
+    message->body = base_slice(r.next, base_reader_left(&r));
     return BASE_OK;
 }
 

@@ -40,7 +40,7 @@ void lsmi_row_entry_release(struct lsmi_row_entry *entry)
 static uint64_t hash_key(struct base_uuid table_id, struct base_slice pkey)
 {
     return base_checksum_seeded(pkey.data, pkey.len,
-                                base_get_le64(table_id.b) ^ base_get_le64(table_id.b + 8));
+                                base_get_le64(table_id.bytes) ^ base_get_le64(table_id.bytes + 8));
 }
 
 static struct shard *get_shard(struct lsmi_row_cache *cache, struct base_slice pkey)

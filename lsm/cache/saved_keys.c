@@ -20,7 +20,7 @@ static bool add_row(void *ctx, const struct lsmi_row_entry *entry)
 {
     struct base_buf *keys = ctx;
     const size_t start = keys->len;
-    base_buf_add(keys, entry->table_id.b, sizeof entry->table_id.b);
+    base_buf_add(keys, entry->table_id.bytes, sizeof entry->table_id.bytes);
     base_buf_add_bytes(keys, entry->partition.pkey);
     return base_buf_end_or_undo(keys, start) == BASE_OK;
 }
@@ -68,7 +68,7 @@ void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
             continue;
 
         const size_t start = keys->len;
-        base_buf_add(keys, sst->info.table_id.b, sizeof sst->info.table_id.b);
+        base_buf_add(keys, sst->info.table_id.bytes, sizeof sst->info.table_id.bytes);
         base_buf_add_varint(keys, sst->info.id);
         base_buf_add_varint(keys, blocks[i].offset);
         base_buf_add_varint(keys, blocks[i].frame_len);
@@ -85,9 +85,9 @@ bool lsmi_saved_keys_next(struct base_reader *in, enum lsm_cache which, struct l
     struct base_slice id;
     uint64_t frame_len, level;
     *key = (struct lsmi_saved_key){0};
-    if (!base_get_raw(in, sizeof key->table_id.b, &id))
+    if (!base_get_raw(in, sizeof key->table_id.bytes, &id))
         return false;
-    memcpy(key->table_id.b, id.data, id.len);
+    memcpy(key->table_id.bytes, id.data, id.len);
     if (which == LSM_CACHE_ROW)
         return base_get_bytes(in, &key->pkey) && key->pkey.len >= TOKEN_LEN &&
                key->pkey.len <= MODEL_PKEY_LEN_MAX;

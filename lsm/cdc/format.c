@@ -33,12 +33,12 @@ static bool split_mutation(struct base_slice bytes, struct base_slice *head, uin
     uint64_t epoch;
     if (!base_get_raw(&in, sizeof(struct base_uuid), &skipped) || !base_get_bytes(&in, &skipped))
         return false;
-    *head = base_slice(bytes.data, (size_t)(in.p - bytes.data));
+    *head = base_slice(bytes.data, (size_t)(in.next - bytes.data));
     if (!base_get_u8(&in, flags) ||
         ((*flags & MODEL_MUTATION_EPOCH) && !base_get_varint(&in, &epoch)))
         return false;
     *flags &= (uint8_t)~MODEL_MUTATION_EPOCH;
-    *tail = base_slice(in.p, base_reader_left(&in));
+    *tail = base_slice(in.next, base_reader_left(&in));
     return true;
 }
 
@@ -53,7 +53,7 @@ struct base_uuid lsm_change_get_id(const struct lsm_change *change)
     base_put_le64(parts + 10, change->truncated_epoch);
     base_digest(head.data, head.len, parts + 18);
     base_digest(tail.data, tail.len, parts + 18 + BASE_DIGEST_LEN);
-    base_digest(parts, sizeof parts, id.b);
+    base_digest(parts, sizeof parts, id.bytes);
     return id;
 }
 

@@ -118,7 +118,7 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
         return base_err_no_memory(err, "capture changes");
 
     uint8_t *p = load->mutation.data;
-    memcpy(p, load->files->table_id.b, sizeof(struct base_uuid));
+    memcpy(p, load->files->table_id.bytes, sizeof(struct base_uuid));
     p = base_put_bytes(p + sizeof(struct base_uuid), base_buf_view(&load->pkey));
     *p++ = (uint8_t)flags;
     if (flags & MODEL_MUTATION_PARTITION_DELETION)

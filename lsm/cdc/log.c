@@ -188,7 +188,8 @@ struct lsmi_change_log *lsmi_change_log_new(const struct lsmi_change_config *con
             .config = config,
             .table_id = table_id,
             .id = id,
-            .seed = base_checksum_seeded(id.b, sizeof id.b, base_checksum(&table_id, sizeof id.b)),
+            .seed = base_checksum_seeded(id.bytes, sizeof id.bytes,
+                                         base_checksum(&table_id, sizeof id.bytes)),
             .is_unsaved = true,
             .has_remnants = true,
         };
@@ -360,14 +361,14 @@ static int write_block(struct lsmi_change_log *log, struct lsmi_change_segment *
 {
     const uint64_t room = log->config->segment_size - tail->size_bytes;
     const size_t size_max = room < BLOCK_SIZE ? (size_t)room : BLOCK_SIZE;
-    const uint8_t *start = in->p;
+    const uint8_t *start = in->next;
     struct lsm_change change = {.position = log->state.last};
     uint8_t header[LSMI_CHANGE_BLOCK_HEADER];
 
-    while (base_reader_left(in) && (size_t)(in->p - start) < size_max)
+    while (base_reader_left(in) && (size_t)(in->next - start) < size_max)
         if (!lsmi_change_get(in, change.position, &change))
             return base_err_set(err, BASE_E_LIMIT, "the positions of the log are exhausted");
-    const size_t length = (size_t)(in->p - start);
+    const size_t length = (size_t)(in->next - start);
     if (length > UINT32_MAX)
         return base_err_set(err, BASE_E_LIMIT, "a change of %zu bytes is too large", length);
 

@@ -225,7 +225,7 @@ static int compute_ids(struct lsmi_change_log *log, uint64_t after, uint64_t upt
         if (ids->len == 2 * RECENT_SIZE_MAX)
             keep_newest_ids(ids);
         if (base_buf_put_le64(ids, change.position) != BASE_OK ||
-            base_buf_put(ids, id.b, sizeof id.b) != BASE_OK) {
+            base_buf_put(ids, id.bytes, sizeof id.bytes) != BASE_OK) {
             rc = base_err_no_memory(err, "read changes");
             break;
         }

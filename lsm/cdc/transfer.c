@@ -46,8 +46,8 @@ int lsmi_change_log_export(struct lsmi_change_log *log, uint64_t position, size_
     uint8_t *header = piece->data + at;
     header[8] = PIECE_VERSION;
     header[9] = (uint8_t)((is_last ? IS_LAST : 0) | (log->saved.is_optional ? IS_OPTIONAL : 0));
-    memcpy(header + 10, log->table_id.b, 16);
-    memcpy(header + 26, log->id.b, 16);
+    memcpy(header + 10, log->table_id.bytes, 16);
+    memcpy(header + 26, log->id.bytes, 16);
     base_put_le64(header + 42, log->saved.floor);
     base_put_le64(header + 50, start);
     base_put_le64(header + 58, log->saved.schema.raised_epoch);
@@ -78,8 +78,8 @@ static bool decode_piece(struct base_slice bytes, struct lsmi_change_piece *out)
         .raised_epoch = base_get_le64(header + 58),
         .changes = base_slice(header + PIECE_HEADER, bytes.len - PIECE_HEADER),
     };
-    memcpy(out->table_id.b, header + 10, 16);
-    memcpy(out->log_id.b, header + 26, 16);
+    memcpy(out->table_id.bytes, header + 10, 16);
+    memcpy(out->log_id.bytes, header + 26, 16);
 
     struct base_reader in = base_reader(out->changes);
     struct lsm_change change = {.position = out->previous};

@@ -84,7 +84,8 @@ struct lsmi_dead_cache *lsmi_dead_cache_new(size_t size_max)
 
 static uint64_t hash_partition(struct base_uuid table_id, struct base_slice pkey)
 {
-    return base_get_be64(pkey.data) ^ base_get_le64(table_id.b) ^ base_get_le64(table_id.b + 8);
+    return base_get_be64(pkey.data) ^ base_get_le64(table_id.bytes) ^
+           base_get_le64(table_id.bytes + 8);
 }
 
 static struct lsmi_dead_entry *find_entry(struct lsmi_dead_shard *shard, struct base_uuid table_id,

@@ -128,8 +128,9 @@ static struct base_uuid make_record_id(int64_t now_us, uint64_t number)
 {
     const uint64_t ticks = (uint64_t)now_us * 10 + 0x01B21DD213814000; /* 100 ns since 1582 */
     struct base_uuid id;
-    base_put_be64(id.b, ticks << 32 | (ticks >> 16 & 0xFFFF0000) | 0x1000 | (ticks >> 48 & 0xFFF));
-    base_put_be64(id.b + 8, UINT64_C(1) << 63 | number);
+    base_put_be64(id.bytes,
+                  ticks << 32 | (ticks >> 16 & 0xFFFF0000) | 0x1000 | (ticks >> 48 & 0xFFF));
+    base_put_be64(id.bytes + 8, UINT64_C(1) << 63 | number);
     return id;
 }
 

@@ -42,7 +42,7 @@ enum {
 
 static void put_uuid(struct base_buf *edit, struct base_uuid id)
 {
-    base_buf_add(edit, id.b, sizeof id.b);
+    base_buf_add(edit, id.bytes, sizeof id.bytes);
 }
 
 /* Appends the start of a change: its lsm_edit_kind and a number. */
@@ -150,9 +150,9 @@ void lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
 static bool get_uuid(struct base_reader *in, struct base_uuid *id)
 {
     struct base_slice s;
-    if (!base_get_raw(in, sizeof id->b, &s))
+    if (!base_get_raw(in, sizeof id->bytes, &s))
         return false;
-    memcpy(id->b, s.data, sizeof id->b);
+    memcpy(id->bytes, s.data, sizeof id->bytes);
     return true;
 }
 

@@ -239,7 +239,7 @@ struct search {
     struct sketch *sketch;           /* of the query, with `centre` */
     const float *centre;
     double constant, linear, quadratic;
-    float *x;             /* the query's offset after the rotation, whose length is `bits` */
+    float *rotated;       /* the query's offset after the rotation, whose length is `bits` */
     double cosine_margin; /* that refine_score() allows for */
     double slack;         /* by which a score may exceed the limit; see visit_vector() */
 };
@@ -262,8 +262,8 @@ static void sketch_query(struct search *s, const float *centre)
 {
     const float *query = s->query->nearest->query;
     const bool is_dot = s->def->metric == MODEL_METRIC_DOT_PRODUCT;
-    memcpy(s->x, query, s->def->dimensions * sizeof *query);
-    make_sketch(s->def, s->x, is_dot ? NULL : centre, s->sketch);
+    memcpy(s->rotated, query, s->def->dimensions * sizeof *query);
+    make_sketch(s->def, s->rotated, is_dot ? NULL : centre, s->sketch);
     const double length = s->sketch->length;
     s->centre = centre;
     s->quadratic = is_dot ? 0 : s->def->metric == MODEL_METRIC_COSINE ? 0.5 : 1;
@@ -329,7 +329,7 @@ static double refine_score(const struct search *s, const struct sketch *sketch)
         {-1, 1, -1, -1},  {-1, 1, -1, 1},  {-1, 1, 1, -1},  {-1, 1, 1, 1},
         {1, -1, -1, -1},  {1, -1, -1, 1},  {1, -1, 1, -1},  {1, -1, 1, 1},
         {1, 1, -1, -1},   {1, 1, -1, 1},   {1, 1, 1, -1},   {1, 1, 1, 1}};
-    const lanes *x = (const lanes *)s->x;
+    const lanes *x = (const lanes *)s->rotated;
     lanes sum = {0};
     for (size_t word = 0; word < s->bits / 64; word++) {
         uint64_t rest = sketch->signs[word];
@@ -427,7 +427,7 @@ int lsmi_mt_sketches_search(struct lsmi_memtable *mt, size_t index,
     s.sketch = malloc(get_sketch_size(s.bits) + (s.bits + starts[mt->shard_count]) * sizeof(float));
     if (!s.sketch)
         return BASE_E_NOMEM;
-    s.x = (void *)(s.sketch->signs + s.bits / 64);
+    s.rotated = (void *)(s.sketch->signs + s.bits / 64);
     bound_cosines(&s);
     int rc = BASE_OK;
 
@@ -436,7 +436,7 @@ int lsmi_mt_sketches_search(struct lsmi_memtable *mt, size_t index,
         slack = s.slack;
         for (unsigned i = 0; rc == BASE_OK && i < mt->shard_count; i++)
             rc = search_list(&s, get_list(&mt->shards[i], index), starts[i + 1] - starts[i],
-                             pass == 0, s.x + s.bits + starts[i]);
+                             pass == 0, s.rotated + s.bits + starts[i]);
     }
 
     free(s.sketch);

@@ -93,7 +93,7 @@ static inline struct record get_record(const struct lsmi_block *b, const struct 
         struct base_reader in = {p, r.end};
         bool ok = base_get_varint(&in, &v);
         BASE_ASSERT(ok);
-        p = in.p;
+        p = in.next;
     }
     r.flag_bit = v & 1;
     r.suffix_len = (uint32_t)(v >> 1);
@@ -317,7 +317,7 @@ bool lsmi_partition_decode(struct base_slice body, bool extra, struct lsmi_block
     if (!base_get_varint(&in, &row_begin) || row_begin > UINT32_MAX ||
         !base_get_bytes(&in, &ckey_prefix) || ckey_prefix.len > MODEL_CKEY_LEN_MAX ||
         extra != (base_reader_left(&in) > 0) ||
-        !lsmi_extras_decode(base_slice(in.p, base_reader_left(&in)), p))
+        !lsmi_extras_decode(base_slice(in.next, base_reader_left(&in)), p))
         return false;
     p->row_begin = (uint32_t)row_begin;
     p->ckey_prefix = ckey_prefix;

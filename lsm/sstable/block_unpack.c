@@ -115,7 +115,7 @@ static bool get_column(struct base_reader *in, uint64_t count, struct lsmi_colum
     if (!base_get_u8(in, &width) || width > 8 || !base_get_varint(in, &c->least) ||
         !base_get_raw(in, count * width, &numbers))
         return false;
-    c->at = in->p - numbers.len;
+    c->at = in->next - numbers.len;
     c->width = width;
     c->mask = width == 8 ? UINT64_MAX : ((uint64_t)1 << 8 * width) - 1;
     return true;
@@ -159,7 +159,7 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
         !base_get_raw(&in, u->common_len, &common))
         return false;
 
-    u->common = base_get_le64(in.p - u->common_len);
+    u->common = base_get_le64(in.next - u->common_len);
     u->ts_min = base_unzigzag(ts);
     u->key_format = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
 
@@ -185,7 +185,7 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
         keys + prefixes + extras + bodies > left)
         return false;
 
-    u->pkeys = in.p;
+    u->pkeys = in.next;
     u->prefixes = u->pkeys + keys;
     u->extras = u->prefixes + prefixes;
     u->suffixes = u->extras + extras;
@@ -510,7 +510,7 @@ static int parse_columnar(struct lsmi_block *b)
         b->prefix.len > MODEL_PKEY_LEN_MAX || !base_get_bytes(&in, &b->extras) ||
         !lsmi_extras_decode(b->extras, &p) || p.has_markers)
         return BASE_E_CORRUPT;
-    BASE_TRY(model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &b->columnar));
+    BASE_TRY(model_columnar_parse(base_slice(in.next, base_reader_left(&in)), &b->columnar));
     b->expanded_size = (uint32_t)expanded_size;
     b->keys.count = 1;
     b->rows.count = b->columnar->row_count;

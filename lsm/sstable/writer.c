@@ -722,8 +722,8 @@ static void free_writer(struct lsmi_sst_writer *w)
 uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info)
 {
     uint8_t identity[40];
-    memcpy(identity, info->table_id.b, 16);
-    memcpy(identity + 16, info->host_id.b, 16);
+    memcpy(identity, info->table_id.bytes, 16);
+    memcpy(identity + 16, info->host_id.bytes, 16);
     base_put_le64(identity + 32, info->id);
     return base_checksum(identity, sizeof identity);
 }

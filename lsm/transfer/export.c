@@ -135,7 +135,7 @@ static bool decode_cursor(const struct lsmi_export *export, struct base_slice by
               base_get_varint(&in, &place->upto) && *file < export->file_count &&
               span < export->token_count &&
               base_reader_left(&in) <= MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX + 64 &&
-              base_buf_put(place->key, in.p, base_reader_left(&in)) == BASE_OK;
+              base_buf_put(place->key, in.next, base_reader_left(&in)) == BASE_OK;
     place->span = span;
     return ok;
 }

@@ -42,7 +42,7 @@ struct member {
 
 struct lsmi_vector_builder {
     struct base_arena arena;
-    struct lsmi_quantizer q;
+    struct lsmi_quantizer quantizer;
     size_t memory_max;
 
     struct base_fs *fs;
@@ -82,7 +82,7 @@ static size_t min_size(size_t a, size_t b)
 
 static size_t get_point_size(const struct lsmi_vector_builder *b)
 {
-    return b->q.width * sizeof(float);
+    return b->quantizer.width * sizeof(float);
 }
 
 /* The spool. */
@@ -126,12 +126,12 @@ static int write_page(struct lsmi_vector_builder *b, struct lsmi_page_draft *dra
                       struct base_err *err)
 {
     float radius;
-    BASE_TRY(explain(lsmi_page_encode(draft, &b->q, &b->page, &radius), err));
+    BASE_TRY(explain(lsmi_page_encode(draft, &b->quantizer, &b->page, &radius), err));
     BASE_TRY(lsmi_page_write(b->writer, b->page_count++, base_buf_view(&b->page), err));
     if (draft == &b->directory)
         return BASE_OK;
     const struct base_slice payload = base_slice(&radius, sizeof radius);
-    return explain(lsmi_page_add(&b->directory, &b->q, b->q.point, payload), err);
+    return explain(lsmi_page_add(&b->directory, &b->quantizer, b->quantizer.point, payload), err);
 }
 
 /* Writes as much of the first group as fits into one list. */
@@ -143,7 +143,7 @@ static int write_list(struct lsmi_vector_builder *b, struct base_err *err)
         const float *point;
         BASE_TRY(load_member(b, b->first++, &point, err));
         const struct base_slice key = {b->record.data + point_size, b->record.len - point_size};
-        BASE_TRY(explain(lsmi_page_add(&b->list, &b->q, point, key), err));
+        BASE_TRY(explain(lsmi_page_add(&b->list, &b->quantizer, point, key), err));
     }
     BASE_TRY(write_page(b, &b->list, err));
     if (b->directory.count == b->page_capacity || b->first == b->count)
@@ -223,7 +223,7 @@ static int begin_segment(struct lsmi_vector_builder *b, struct base_err *err)
     const size_t page_size = min_size(b->count, b->page_capacity) * point_size;
     b->list.points = base_arena_alloc(&b->segment_arena, page_size);
     b->directory.points = base_arena_alloc(&b->segment_arena, page_size);
-    b->kmeans = lsmi_kmeans_new(&b->q, b->cluster_count_max, &b->segment_arena);
+    b->kmeans = lsmi_kmeans_new(&b->quantizer, b->cluster_count_max, &b->segment_arena);
     return explain(b->list.points && b->directory.points && b->kmeans ? BASE_OK : BASE_E_NOMEM,
                    err);
 }
@@ -273,8 +273,8 @@ int lsmi_vector_builder_open(const struct lsmi_vector_config *config,
     b->memory_max = config->memory_max > MEMORY_MIN ? (size_t)config->memory_max : MEMORY_MIN;
     b->fs = config->file.fs;
     b->spool_path = strdup(config->spool_path);
-    if (!b->spool_path ||
-        lsmi_quantizer_init(&b->q, config->metric, config->dimensions, &b->arena) != BASE_OK)
+    if (!b->spool_path || lsmi_quantizer_init(&b->quantizer, config->metric, config->dimensions,
+                                              &b->arena) != BASE_OK)
         return explain(BASE_E_NOMEM, err);
 
     struct lsmi_sst_params params = config->file;
@@ -296,14 +296,15 @@ int lsmi_vector_builder_add(struct lsmi_vector_builder *b, struct base_slice row
     if (get_fullness(b) >= 1)
         BASE_TRY(index_segment(b, SIZE_MAX, err));
 
-    if (!model_nearest_decode(b->q.metric, b->q.dimensions, value, b->q.point))
+    if (!model_nearest_decode(b->quantizer.metric, b->quantizer.dimensions, value,
+                              b->quantizer.point))
         return BASE_OK;
-    lsmi_quantizer_rotate(&b->q);
+    lsmi_quantizer_rotate(&b->quantizer);
 
     if (b->tail.len && b->tail.len + len > b->memory_max / 16)
         BASE_TRY(spill_tail(b, err));
     const size_t start = b->tail.len;
-    base_buf_add(&b->tail, b->q.point, get_point_size(b));
+    base_buf_add(&b->tail, b->quantizer.point, get_point_size(b));
     base_buf_add(&b->tail, row_key.data, row_key.len);
     BASE_TRY(explain(base_buf_end(&b->tail), err));
 

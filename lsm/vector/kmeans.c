@@ -16,7 +16,7 @@ struct cluster {
 };
 
 struct lsmi_kmeans {
-    struct lsmi_quantizer *q;
+    struct lsmi_quantizer *quantizer;
     size_t count, round, round_left;
     struct cluster *clusters;
     float *centroids, *means; /* of the previous round and of this one */
@@ -33,7 +33,7 @@ struct lsmi_kmeans *lsmi_kmeans_new(struct lsmi_quantizer *q, size_t capacity,
     struct lsmi_kmeans *k = base_arena_alloc(arena, sizeof *k);
     if (!k)
         return NULL;
-    k->q = q;
+    k->quantizer = q;
     k->clusters = base_arena_alloc(arena, capacity * sizeof *k->clusters);
     k->centroids = base_arena_alloc(arena, capacity * point_size);
     k->means = base_arena_alloc(arena, capacity * point_size);
@@ -60,7 +60,7 @@ bool lsmi_kmeans_is_trained(const struct lsmi_kmeans *k)
 /* Makes the means the new centroids, and drops the clusters that received no point. */
 static void end_round(struct lsmi_kmeans *k)
 {
-    struct lsmi_quantizer *q = k->q;
+    struct lsmi_quantizer *q = k->quantizer;
     size_t kept = 0;
     for (size_t i = 0; i < k->count; i++) {
         const double size = (double)k->clusters[i].size;
@@ -92,14 +92,15 @@ void lsmi_kmeans_train(struct lsmi_kmeans *k, const float *point)
     const size_t i = k->round ? lsmi_kmeans_assign(k, point, &distance) : k->round_left - 1;
     struct cluster *cluster = &k->clusters[i];
     cluster->square_sum += distance * distance - cluster->noise;
-    lsmi_quantizer_update_mean(k->q, k->means + i * k->q->width, point, ++cluster->size);
+    lsmi_quantizer_update_mean(k->quantizer, k->means + i * k->quantizer->width, point,
+                               ++cluster->size);
     if (--k->round_left == 0)
         end_round(k);
 }
 
 size_t lsmi_kmeans_assign(struct lsmi_kmeans *k, const float *point, double *distance)
 {
-    struct lsmi_quantizer *q = k->q;
+    struct lsmi_quantizer *q = k->quantizer;
     const double reach = *distance = lsmi_quantizer_subtract(q, point, k->center);
     double *scores = k->scores, upper = INFINITY, least = INFINITY;
     size_t nearest = 0, contender_count = 0;

@@ -60,7 +60,7 @@ struct probe {
 struct lsmi_vector_search {
     struct lsmi_vector_query query;
     struct base_arena arena;
-    struct lsmi_quantizer q; /* its point is the query */
+    struct lsmi_quantizer quantizer; /* its point is the query */
     bool is_dot_product, has_begun;
     double margin;    /* LIST_MARGIN, widened by the effort */
     double alignment; /* the greatest cosine that is likely between unrelated residuals */
@@ -130,7 +130,7 @@ static double convert_to_score(const struct lsmi_vector_search *s, double distan
     const double scale = LSMI_POINT_SCALE * LSMI_POINT_SCALE;
     if (s->is_dot_product)
         return distance * (1 + side * copysign(SCORE_ROUNDING, distance)) * scale;
-    const bool is_cosine = s->q.metric == MODEL_METRIC_COSINE;
+    const bool is_cosine = s->quantizer.metric == MODEL_METRIC_COSINE;
     const double query_length = is_cosine ? 1 : sqrt(s->query.nearest->query_square);
     double length = is_cosine ? sqrt(2 * fabs(distance)) : distance;
     length = length * (1 + side * SCORE_ROUNDING) + side * query_length * POINT_ROUNDING;
@@ -141,7 +141,7 @@ static double convert_to_score(const struct lsmi_vector_search *s, double distan
 static double get_priority(const struct lsmi_vector_search *s, double center_score, double radius)
 {
     if (s->is_dot_product)
-        return center_score - s->alignment * s->q.length * radius;
+        return center_score - s->alignment * s->quantizer.length * radius;
     /* This is the squared length of the residual that comes nearest to the query. */
     const double square = s->alignment * s->alignment * center_score;
     if (square <= radius * radius)
@@ -157,13 +157,13 @@ static int read_page(struct lsmi_vector_search *s, size_t component, uint32_t nu
         lsmi_cursor_detach(s->cursor);
         lsmi_cursor_attach(s->cursor, s->query.components[component], false);
     }
-    return lsmi_page_read(s->cursor, &s->q, number, &s->page, err);
+    return lsmi_page_read(s->cursor, &s->quantizer, number, &s->page, err);
 }
 
 /* Computes the score of the current page's center, and the products of its entries. */
 static void multiply_page(struct lsmi_vector_search *s)
 {
-    struct lsmi_quantizer *q = &s->q;
+    struct lsmi_quantizer *q = &s->quantizer;
     if (s->is_dot_product) { /* the residual is always the query itself */
         s->center_score = -lsmi_quantizer_dot(q, q->point, s->page.center);
     } else {
@@ -176,7 +176,7 @@ static void multiply_page(struct lsmi_vector_search *s)
 /* Returns the estimated score of entry i of the current page, and sets its standard deviation. */
 static inline double estimate_score(const struct lsmi_vector_search *s, size_t i, double *deviation)
 {
-    const struct lsmi_quantizer *q = &s->q;
+    const struct lsmi_quantizer *q = &s->quantizer;
     const struct lsmi_code *code = lsmi_code_at(q, s->page.codes, i);
     if (s->is_dot_product) {
         *deviation = lsmi_code_get_deviation(q, code, q->length);
@@ -231,7 +231,7 @@ static void offer_leader(struct lsmi_vector_search *s, double score)
 /* Returns the first entry from i on that may be a leader or have a bound up to `cutoff`. */
 static size_t skip_far_entries(const struct lsmi_vector_search *s, size_t i, double cutoff)
 {
-    const struct lsmi_quantizer *q = &s->q;
+    const struct lsmi_quantizer *q = &s->quantizer;
     const double margin = 2 * s->margin, last_leader = s->leaders[LEADER_COUNT - 1];
     cutoff = cutoff > last_leader ? cutoff : last_leader;
     for (; i < s->page.count; i++) {
@@ -393,7 +393,8 @@ int lsmi_vector_search_open(const struct lsmi_vector_query *query, struct lsmi_v
 
     base_arena_init(&s->arena);
     if (lsmi_cursor_new(&s->cursor) != BASE_OK ||
-        lsmi_quantizer_init(&s->q, nearest->metric, nearest->dimensions, &s->arena) != BASE_OK)
+        lsmi_quantizer_init(&s->quantizer, nearest->metric, nearest->dimensions, &s->arena) !=
+            BASE_OK)
         return fail_no_memory(err);
 
     s->query = *query;
@@ -404,9 +405,9 @@ int lsmi_vector_search_open(const struct lsmi_vector_query *query, struct lsmi_v
     for (size_t i = 0; i < LEADER_COUNT; i++)
         s->leaders[i] = INFINITY;
 
-    memcpy(s->q.point, nearest->query, nearest->dimensions * sizeof(float));
-    lsmi_quantizer_rotate(&s->q);
-    lsmi_quantizer_subtract(&s->q, s->q.point, s->q.zero);
+    memcpy(s->quantizer.point, nearest->query, nearest->dimensions * sizeof(float));
+    lsmi_quantizer_rotate(&s->quantizer);
+    lsmi_quantizer_subtract(&s->quantizer, s->quantizer.point, s->quantizer.zero);
     return BASE_OK;
 }
 

@@ -178,13 +178,13 @@ int model_bulk_get_ckeys(const struct model_columnar *b, size_t begin, size_t co
 /* Reads a component of an ascending string, unless it is empty or contains a zero. */
 static inline bool read_plain_string(struct base_reader *key, struct base_slice *value)
 {
-    const uint8_t *p = key->p, *const end = key->end;
+    const uint8_t *p = key->next, *const end = key->end;
     while (p < end && *p)
         p++;
-    if (end - p < 2 || p[1] != 1 || key->p[0] != MODEL_KEY_NEXT)
+    if (end - p < 2 || p[1] != 1 || key->next[0] != MODEL_KEY_NEXT)
         return false;
-    *value = base_slice(key->p + 1, (size_t)(p - key->p - 1));
-    key->p = p + 2;
+    *value = base_slice(key->next + 1, (size_t)(p - key->next - 1));
+    key->next = p + 2;
     return true;
 }
 
@@ -223,14 +223,14 @@ int model_bulk_read_component(const struct model_column *column, struct base_rea
     flip = __builtin_bswap64(flip);
 
     for (size_t i = 0; i < count; i++) {
-        const uint8_t *p = keys[i].p;
+        const uint8_t *p = keys[i].next;
         if (BASE_UNLIKELY(base_reader_left(&keys[i]) <= len || *p++ != MODEL_KEY_NEXT)) {
             BASE_TRY(read_any_component(column, &keys[i], arena, &values[i]));
             continue;
         }
         words[i] = (len == sizeof *words ? base_get_le64(p) : base_get_le32(p)) ^ flip;
         values[i] = base_slice(&words[i], len);
-        keys[i].p = p + len;
+        keys[i].next = p + len;
     }
     return BASE_OK;
 }

@@ -78,16 +78,16 @@ static bool find_head(struct model_columnar_column *column, uint32_t previous_id
 static bool parse_column(struct parser *p, const struct model_columnar *b,
                          struct model_columnar_column *column)
 {
-    column->forms_at = (uint32_t)(p->in.p - b->bytes.data);
+    column->forms_at = (uint32_t)(p->in.next - b->bytes.data);
     if (!parse_numbers(p, &column->forms) || !are_forms_valid(column->forms, p->row_count))
         return false;
-    column->times_at = (uint32_t)(p->in.p - b->bytes.data);
+    column->times_at = (uint32_t)(p->in.next - b->bytes.data);
     if (!parse_times(p, &column->times))
         return false;
-    column->values_at = (uint32_t)(p->in.p - b->bytes.data);
+    column->values_at = (uint32_t)(p->in.next - b->bytes.data);
     if (!model_strings_parse(&p->in, p->row_count, &p->pool, &column->values))
         return false;
-    column->end_at = (uint32_t)(p->in.p - b->bytes.data);
+    column->end_at = (uint32_t)(p->in.next - b->bytes.data);
     return true;
 }
 

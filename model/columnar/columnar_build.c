@@ -106,10 +106,10 @@ static int put_ckeys(struct builder *b, const struct model_item *rows)
  * is not copied as a whole, because loading a struct that was just written in parts stalls. */
 static inline void peek_column(struct row_reader *r)
 {
-    const uint8_t *p = r->cells.reader.p;
+    const uint8_t *p = r->cells.reader.next;
     uint64_t delta = 0;
     const bool has_cell = p < r->cells.reader.end && base_get_varint(&r->cells.reader, &delta);
-    r->cells.reader.p = p;
+    r->cells.reader.next = p;
     r->column = has_cell ? (uint32_t)(r->cells.column + delta) : NO_COLUMN;
 }
 
@@ -183,7 +183,7 @@ static void collect_cells(struct builder *b, size_t i)
     struct row_reader *r = &b->readers[i];
     const uint64_t column = r->column;
     const uint8_t *after_column =
-        r->cells.reader.p + get_varint_len((uint32_t)column - r->cells.column);
+        r->cells.reader.next + get_varint_len((uint32_t)column - r->cells.column);
     struct model_cell cell;
 
     read_cell(r, &cell);
@@ -204,7 +204,7 @@ static void collect_cells(struct builder *b, size_t i)
     /* The cells of a multi-cell column are stored together, in their row encoding. */
     while (r->column == column)
         read_cell(r, &cell);
-    const size_t actual_len = (size_t)(r->cells.reader.p - after_column);
+    const size_t actual_len = (size_t)(r->cells.reader.next - after_column);
     if (flags & (MODEL_CELL_PATH | MODEL_CELL_COMPLEX_DELETION)) {
         b->forms[i] = MODEL_COLUMNAR_ENCODED;
         b->strings[i] = (struct base_slice){after_column, actual_len};

@@ -115,7 +115,7 @@ bool model_numbers_parse(struct base_reader *in, size_t count, struct model_numb
         !base_get_varint(in, &greatest) || (greatest > 0 && !base_get_varint(in, &factor)))
         return false;
     const uint32_t width = get_width(greatest);
-    *out = (struct model_numbers){.residuals = in->p,
+    *out = (struct model_numbers){.residuals = in->next,
                                   .base = (uint64_t)base_unzigzag(base),
                                   .slope = (uint64_t)base_unzigzag(slope),
                                   .factor = factor,

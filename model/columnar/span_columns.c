@@ -57,7 +57,7 @@ static bool select_component(struct base_slice *key, size_t position)
         if (!base_get_raw(&in, 2, &len) || !base_get_raw(&in, base_get_be16(len.data), key) ||
             !base_get_u8(&in, &end) || end != 0)
             return false;
-    key->data = in.p - 1 - key->len; /* an empty value must not look like null */
+    key->data = in.next - 1 - key->len; /* an empty value must not look like null */
     return true;
 }
 

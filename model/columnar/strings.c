@@ -31,7 +31,7 @@ static bool parse_plain(struct base_reader *in, size_t count, struct model_numbe
         v->len_max = end - begin > v->len_max ? (uint32_t)(end - begin) : v->len_max;
         begin = end;
     }
-    v->bytes = in->p;
+    v->bytes = in->next;
     return ends && base_get_raw(in, (size_t)begin, &bytes);
 }
 
@@ -62,8 +62,8 @@ static bool parse_fixed(struct base_reader *in, size_t count, struct model_numbe
         !base_get_u8(in, &v->lane_count) || v->lane_count > MODEL_STRINGS_LANES_MAX ||
         !base_get_raw(in, 2u * v->lane_count, &lanes))
         return false;
-    v->bytes = in->p - lanes.len - 1 - common.len;
-    v->lanes = in->p - lanes.len;
+    v->bytes = in->next - lanes.len - 1 - common.len;
+    v->lanes = in->next - lanes.len;
     v->len_max = (uint32_t)common.len;
     for (size_t k = 0; k < v->lane_count; k++) {
         const size_t offset = v->lanes[2 * k], len = v->lanes[2 * k + 1];

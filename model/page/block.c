@@ -48,7 +48,7 @@ int model_page_block_open(struct model_page_block *b, struct base_slice payload,
     if (!base_get_varint(&in, &begin) || !base_get_varint(&in, &end) || begin >= end)
         return BASE_E_CORRUPT;
 
-    BASE_TRY(model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &columnar));
+    BASE_TRY(model_columnar_parse(base_slice(in.next, base_reader_left(&in)), &columnar));
     const size_t ckey_capacity = model_columnar_get_ckey_capacity(columnar);
     const bool is_in_block = end <= columnar->row_count;
     uint8_t *space = is_in_block ? malloc(ckey_capacity + columnar->row_len_max) : NULL;

@@ -177,7 +177,7 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
     };
 
     base_buf_add_u8(out, flags);
-    base_buf_add(out, r->cmd.table_id.b, sizeof r->cmd.table_id.b);
+    base_buf_add(out, r->cmd.table_id.bytes, sizeof r->cmd.table_id.bytes);
     put_key_range(r, out);
     model_slices_put(&r->cmd.slices, out);
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
@@ -436,7 +436,7 @@ static int get_command(struct base_reader *in, struct base_arena *arena, struct 
     uint8_t flags;
     if (!base_get_u8(in, &flags) || !base_get_raw(in, 16, &id))
         return BASE_E_CORRUPT;
-    memcpy(out->cmd.table_id.b, id.data, 16);
+    memcpy(out->cmd.table_id.bytes, id.data, 16);
 
     /* READ_COUNT needs either READ_BY_INDEX or the digest flag. Together with the latter, it asks
      * for subrange digests. */

@@ -233,13 +233,13 @@ void model_page_subrange_digests(struct base_slice page, int64_t after, int64_t 
     struct record record;
     uint64_t width = subrange_width((uint64_t)upto - (uint64_t)after), subrange = 0;
     memset(digests, 0, MODEL_PAGE_SUBRANGES * sizeof *digests);
-    for (const uint8_t *at = in.p; get_record(&in, &record); at = in.p) {
+    for (const uint8_t *at = in.next; get_record(&in, &record); at = in.next) {
         if (record.tag == MODEL_PAGE_END || record.tag == MODEL_PAGE_MORE)
             return;
         if (record.tag == MODEL_PAGE_PARTITION)
             subrange = ((uint64_t)model_token_get(record.pkey.data) - (uint64_t)after - 1) / width;
         if (subrange < MODEL_PAGE_SUBRANGES) /* the digest depends on record order */
-            digests[subrange] = digests[subrange] * 31 + base_checksum(at, (size_t)(in.p - at));
+            digests[subrange] = digests[subrange] * 31 + base_checksum(at, (size_t)(in.next - at));
     }
 }
 
@@ -415,7 +415,7 @@ static int page_batch(struct model_source *source, const struct model_batch_limi
     if (s->items_ended || is_partition_cut(s))
         return BASE_OK;
     if (!model_page_block_has_rows(&s->block)) {
-        if (!base_reader_left(&s->in) || *s->in.p != MODEL_PAGE_BLOCK)
+        if (!base_reader_left(&s->in) || *s->in.next != MODEL_PAGE_BLOCK)
             return BASE_OK;
         BASE_TRY(get_record(&s->in, &record) ? open_block(s, &record, err) : fail_corrupt(s, err));
     }

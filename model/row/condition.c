@@ -89,7 +89,7 @@ static bool decode_column(struct base_reader *in, struct model_condition *out)
     for (uint64_t i = 0; i < out->operand_count; i++)
         if (!next_operand(in, &operand))
             return false;
-    out->operands.end = in->p;
+    out->operands.end = in->next;
     return true;
 }
 

@@ -10,7 +10,7 @@ int model_counter_next_shard(struct base_reader *in, struct model_counter_shard 
     if (base_reader_left(in) == 0)
         return 0;
     struct base_slice last = shard->host;
-    const uint8_t *begin = in->p;
+    const uint8_t *begin = in->next;
     uint64_t clock, count;
     if (!base_get_raw(in, 16, &shard->host) || !base_get_varint(in, &clock) ||
         !base_get_varint(in, &count))
@@ -19,7 +19,7 @@ int model_counter_next_shard(struct base_reader *in, struct model_counter_shard 
         return -1;
     shard->clock = base_unzigzag(clock);
     shard->count = base_unzigzag(count);
-    shard->encoded = base_slice(begin, (size_t)(in->p - begin));
+    shard->encoded = base_slice(begin, (size_t)(in->next - begin));
     return 1;
 }
 

@@ -13,9 +13,9 @@
 struct base_uuid model_counters_get_shard_id(struct base_uuid counter_id,
                                              const struct model_table *table)
 {
-    const uint64_t hash =
-        base_checksum_seeded(table->id.b, sizeof table->id.b, (uint64_t)table->truncated_us);
-    base_put_le64(counter_id.b + 8, base_get_le64(counter_id.b + 8) ^ hash);
+    const uint64_t hash = base_checksum_seeded(table->id.bytes, sizeof table->id.bytes,
+                                               (uint64_t)table->truncated_us);
+    base_put_le64(counter_id.bytes + 8, base_get_le64(counter_id.bytes + 8) ^ hash);
     return counter_id;
 }
 
@@ -71,12 +71,12 @@ static int put_updated_shard(struct counter_update *a, struct model_row_builder 
     int64_t clock = 0, count = 0, sum;
     bool is_stored = existing && existing->flags & MODEL_CELL_COUNTER;
     if (!model_counter_total(delta->value, &sum) ||
-        (is_stored && !model_counter_get_shard(existing->value, a->host.b, &clock, &count)))
+        (is_stored && !model_counter_get_shard(existing->value, a->host.bytes, &clock, &count)))
         return BASE_E_CORRUPT;
     clock = clock < a->now ? a->now : clock + 1;
     cell.value = base_slice(
-        context, model_counter_encode(a->host.b, clock, (int64_t)((uint64_t)count + (uint64_t)sum),
-                                      context));
+        context, model_counter_encode(a->host.bytes, clock,
+                                      (int64_t)((uint64_t)count + (uint64_t)sum), context));
     return model_row_put_cell(b, &cell);
 }
 

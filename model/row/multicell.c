@@ -24,19 +24,19 @@ struct base_uuid model_list_position(int64_t ticks, const uint8_t node[8])
 {
     struct base_uuid id;
     uint64_t since = (uint64_t)ticks + (uint64_t)UUID_EPOCH_TICKS;
-    base_put_be32(id.b, (uint32_t)since);
-    base_put_be16(id.b + 4, (uint16_t)(since >> 32));
-    base_put_be16(id.b + 6, (uint16_t)((since >> 48 & 0x0FFF) | 0x1000));
-    memcpy(id.b + 8, node, 8);
-    id.b[8] = (uint8_t)((id.b[8] & 0x3F) | 0x80);
+    base_put_be32(id.bytes, (uint32_t)since);
+    base_put_be16(id.bytes + 4, (uint16_t)(since >> 32));
+    base_put_be16(id.bytes + 6, (uint16_t)((since >> 48 & 0x0FFF) | 0x1000));
+    memcpy(id.bytes + 8, node, 8);
+    id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3F) | 0x80);
     return id;
 }
 
 int64_t model_list_position_ticks(struct base_uuid position)
 {
-    uint64_t since = (uint64_t)base_get_be32(position.b) |
-                     (uint64_t)base_get_be16(position.b + 4) << 32 |
-                     (uint64_t)(base_get_be16(position.b + 6) & 0x0FFF) << 48;
+    uint64_t since = (uint64_t)base_get_be32(position.bytes) |
+                     (uint64_t)base_get_be16(position.bytes + 4) << 32 |
+                     (uint64_t)(base_get_be16(position.bytes + 6) & 0x0FFF) << 48;
     return (int64_t)(since - (uint64_t)UUID_EPOCH_TICKS);
 }
 
@@ -99,7 +99,7 @@ static int next_cell(struct model_cell_splitter *it, struct base_slice element,
     case MODEL_TYPE_LIST:
         BASE_ASSERT(list_item);
         cell->value = element;
-        return next_path(it, base_slice(list_item->b, 16), cell, err);
+        return next_path(it, base_slice(list_item->bytes, 16), cell, err);
 
     default: /* UDT */
         it->path.len = 0;

@@ -44,7 +44,7 @@ __attribute__((noinline)) static bool decode_mutation(struct base_reader *in,
     if (!base_get_raw(in, 16, &id) || !base_get_bytes(in, &m->pkey) || m->pkey.len == 0 ||
         !base_get_u8(in, &flags) || (flags & ~MUTATION_FLAGS_KNOWN))
         return false;
-    memcpy(m->table_id.b, id.data, 16);
+    memcpy(m->table_id.bytes, id.data, 16);
 
     if ((flags & MODEL_MUTATION_EPOCH) && (!base_get_varint(in, &m->epoch) || m->epoch == 0))
         return false;
@@ -58,25 +58,25 @@ __attribute__((noinline)) static bool decode_mutation(struct base_reader *in,
     if (flags & MODEL_MUTATION_RANGES) {
         if (!base_get_varint(in, &m->range_count) || m->range_count == 0)
             return false;
-        m->ranges.p = in->p;
+        m->ranges.next = in->next;
         struct model_range_deletion range;
         for (uint64_t i = 0; i < m->range_count; i++) {
             if (!model_mutation_next_range(in, &range))
                 return false;
         }
-        m->ranges.end = in->p;
+        m->ranges.end = in->next;
     }
 
     if (flags & MODEL_MUTATION_ROWS) {
         if (!base_get_varint(in, &m->row_count) || m->row_count == 0)
             return false;
-        m->rows.p = in->p;
+        m->rows.next = in->next;
         struct base_slice ckey, row;
         for (uint64_t i = 0; i < m->row_count; i++) {
             if (!base_get_bytes(in, &ckey) || !base_get_bytes(in, &row))
                 return false;
         }
-        m->rows.end = in->p;
+        m->rows.end = in->next;
     }
     return true;
 }
@@ -85,8 +85,8 @@ __attribute__((noinline)) static bool decode_mutation(struct base_reader *in,
  * commit decodes each mutation several times. Returns false, having changed nothing, for others. */
 static bool decode_short_mutation(struct base_reader *in, struct model_mutation *m)
 {
-    const uint8_t *p = in->p;
-    const size_t len = base_reader_left(in), id_len = sizeof m->table_id.b;
+    const uint8_t *p = in->next;
+    const size_t len = base_reader_left(in), id_len = sizeof m->table_id.bytes;
     if (len <= id_len || p[id_len] == 0 || p[id_len] > INT8_MAX)
         return false;
 
@@ -99,11 +99,11 @@ static bool decode_short_mutation(struct base_reader *in, struct model_mutation 
     if (len <= row_at || p[row_at] > INT8_MAX || len <= row_at + p[row_at])
         return false;
 
-    memcpy(m->table_id.b, p, id_len);
+    memcpy(m->table_id.bytes, p, id_len);
     m->pkey = base_slice(p + id_len + 1, p[id_len]);
     m->row_count = 1;
     m->rows = (struct base_reader){p + ckey_at, p + row_at + 1 + p[row_at]};
-    in->p = m->rows.end;
+    in->next = m->rows.end;
     return true;
 }
 
@@ -154,7 +154,7 @@ int model_mutation_put_row(struct base_buf *out, struct base_uuid table_id, stru
     BASE_TRY(
         base_buf_reserve(out, 16 + 2 + 3 * BASE_VARINT_LEN_MAX + pkey.len + ckey.len + row.len));
     uint8_t *p = out->data + out->len;
-    memcpy(p, table_id.b, 16);
+    memcpy(p, table_id.bytes, 16);
     p = base_put_bytes(p + 16, pkey);
     *p++ = MODEL_MUTATION_ROWS;
     *p++ = 1;
@@ -189,7 +189,7 @@ int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct b
         out, max_encoded_size(pkey, static_row, ranges, range_count, rows, row_count)));
 
     uint8_t *p = out->data + out->len;
-    memcpy(p, table_id.b, 16);
+    memcpy(p, table_id.bytes, 16);
     p = base_put_bytes(p + 16, pkey);
     *p++ = (uint8_t)((model_deletion_is_none(deletion) ? 0 : MODEL_MUTATION_PARTITION_DELETION) |
                      (static_row.len ? MODEL_MUTATION_STATIC : 0) |
@@ -229,16 +229,16 @@ int model_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutat
         return BASE_E_CORRUPT;
 
     while (base_reader_left(&in) > 0) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
 
-        BASE_TRY(base_buf_reserve(out, (size_t)(in.p - start) + BASE_VARINT_LEN_MAX));
+        BASE_TRY(base_buf_reserve(out, (size_t)(in.next - start) + BASE_VARINT_LEN_MAX));
 
         /* The flags follow the partition key, and the epoch is inserted after them. */
         const uint8_t *flags = m.pkey.data + m.pkey.len;
-        const size_t head_len = (size_t)(flags - start), tail_len = (size_t)(in.p - flags) - 1;
+        const size_t head_len = (size_t)(flags - start), tail_len = (size_t)(in.next - flags) - 1;
         uint8_t *p = out->data + out->len;
         memcpy(p, start, head_len);
         p += head_len;
@@ -369,7 +369,7 @@ int model_mutation_put_merged(struct base_buf *out, const struct model_mutation 
 /* Splitting a mutation. */
 
 struct splitter {
-    const struct model_mutation *m;
+    const struct model_mutation *whole;
     size_t size_bytes;
     int (*emit)(void *ctx, struct base_slice mutation);
     void *ctx;
@@ -384,7 +384,7 @@ static int emit_mutation(struct splitter *s)
 
 static int emit_deletions(struct splitter *s)
 {
-    const struct model_mutation *m = s->m;
+    const struct model_mutation *m = s->whole;
     struct base_reader in = m->ranges;
     if (!m->range_count && model_deletion_is_none(m->deletion))
         return BASE_OK;
@@ -402,7 +402,7 @@ static int emit_deletions(struct splitter *s)
 /* Emits s->row under `ckey`, which is empty for the static row. */
 static int emit_part(struct splitter *s, struct base_slice ckey)
 {
-    const struct model_mutation *m = s->m;
+    const struct model_mutation *m = s->whole;
     const struct base_slice row = base_buf_view(&s->row);
     base_buf_reset(&s->mutation);
     BASE_TRY(ckey.len ? model_mutation_put_row(&s->mutation, m->table_id, m->pkey, ckey, row)
@@ -457,7 +457,7 @@ int model_mutation_split(const struct model_mutation *m, size_t size_bytes,
                          int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
                          struct base_err *err)
 {
-    struct splitter s = {.m = m, .size_bytes = size_bytes, .emit = emit, .ctx = ctx};
+    struct splitter s = {.whole = m, .size_bytes = size_bytes, .emit = emit, .ctx = ctx};
     struct base_reader rows = m->rows;
     struct base_slice ckey = {0}, row;
     base_buf_init(&s.row, SIZE_MAX / 2);

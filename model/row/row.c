@@ -49,9 +49,9 @@ static inline bool decode_tombstone(struct base_slice encoded, struct model_dele
 
 static inline bool get_seconds(struct base_reader *in, int64_t *seconds)
 {
-    uint64_t v = base_reader_left(in) >= SECONDS_LEN ? get_usual_seconds(in->p) : UINT64_MAX;
+    uint64_t v = base_reader_left(in) >= SECONDS_LEN ? get_usual_seconds(in->next) : UINT64_MAX;
     if (BASE_LIKELY(v <= (uint64_t)MODEL_EXPIRES_MAX)) {
-        in->p += SECONDS_LEN;
+        in->next += SECONDS_LEN;
         *seconds = (int64_t)v;
         return true;
     }
@@ -77,7 +77,7 @@ __attribute__((noinline)) static bool decode_row(struct base_slice encoded, stru
         return false;
 
     struct base_reader in = base_reader(encoded);
-    in.p += MODEL_ROW_HEAD_LEN;
+    in.next += MODEL_ROW_HEAD_LEN;
     r->flags = encoded.data[0];
     r->row_ts = (int64_t)base_get_le64(encoded.data + 1);
     if ((r->flags & ~ROW_FLAGS_KNOWN) || r->row_ts == MODEL_TS_NONE)
@@ -102,7 +102,7 @@ __attribute__((noinline)) static bool decode_row(struct base_slice encoded, stru
     if ((r->flags & MODEL_ROW_LATER) && (!base_get_bytes(&in, &later) || later.len == 0))
         return false;
 
-    r->cells = base_slice(in.p, base_reader_left(&in));
+    r->cells = base_slice(in.next, base_reader_left(&in));
     return true;
 }
 

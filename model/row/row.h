@@ -193,13 +193,13 @@ static inline struct model_cells model_cells_begin(const struct model_row *row)
  * other cell and at the end. */
 static inline bool model_cells_next_plain(struct model_cells *it, struct base_slice *value)
 {
-    const uint8_t *p = it->reader.p;
+    const uint8_t *p = it->reader.next;
     if (BASE_LIKELY(it->reader.end - p >= 3 && p[0] < 0x80 && p[1] == 0 && p[2] < 0x80)) {
         size_t len = p[2];
         if (BASE_LIKELY((size_t)(it->reader.end - p) >= 3 + len)) {
             it->column += p[0];
             *value = (struct base_slice){p + 3, len};
-            it->reader.p = p + 3 + len;
+            it->reader.next = p + 3 + len;
             return true;
         }
     }

@@ -35,15 +35,15 @@ __attribute__((noinline)) static const uint8_t *decode_times(const uint8_t *p, c
     uint64_t ttl, expires_s;
     if (!base_get_varint(&in, &ttl) || ttl == 0 || ttl > MODEL_TTL_MAX ||
         !base_get_varint(&in, &expires_s) || expires_s > MODEL_EXPIRES_MAX ||
-        (int64_t)expires_s <= known->now_s || in.p - p > TIMES_LEN_MAX)
+        (int64_t)expires_s <= known->now_s || in.next - p > TIMES_LEN_MAX)
         return NULL;
     if (end - p >= TIMES_LEN_MAX) {
-        known->len = (size_t)(in.p - p);
+        known->len = (size_t)(in.next - p);
         known->head_mask = known->len < 8 ? (UINT64_C(1) << 8 * known->len) - 1 : UINT64_MAX;
         known->head = base_get_le64(p) & known->head_mask;
-        known->tail = base_get_le16(in.p - 2);
+        known->tail = base_get_le16(in.next - 2);
     }
-    return in.p;
+    return in.next;
 }
 
 ALWAYS_INLINE const uint8_t *skip_times(const uint8_t *p, const uint8_t *end,
@@ -88,12 +88,12 @@ __attribute__((noinline)) static struct cell read_unusual_cell(const uint8_t *p,
     if (ok && flags & MODEL_CELL_OWN_TS)
         ok = base_get_varint(&in, &time);
     if (ok && flags & MODEL_CELL_EXPIRING)
-        ok = (in.p = skip_times(in.p, end, known)) != NULL;
+        ok = (in.next = skip_times(in.next, end, known)) != NULL;
     if (ok && flags & MODEL_CELL_DEAD)
         ok = !(flags & (MODEL_CELL_EXPIRING | MODEL_CELL_EMPTY)) && base_get_varint(&in, &time);
     else if (ok && !(flags & MODEL_CELL_EMPTY))
         ok = base_get_bytes(&in, &value);
-    return (struct cell){ok ? in.p : NULL, value.len};
+    return (struct cell){ok ? in.next : NULL, value.len};
 }
 
 /* Reads a cell that has the step to its column in p[0] and its flags in p[1]. */

@@ -476,7 +476,7 @@ static inline int find_cell(struct model_entry *entry, uint32_t column, struct m
         const int more = base_reader_left(&it.reader) ? model_cells_next(&it, cell) : 0;
         if (more <= 0 || cell->column >= column)
             return more > 0 ? cell->column == column : more;
-        entry->cell_at = (uint32_t)(it.reader.p - entry->row);
+        entry->cell_at = (uint32_t)(it.reader.next - entry->row);
         entry->cell_column = it.column;
     }
     return -1;

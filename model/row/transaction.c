@@ -17,7 +17,7 @@ void model_transaction_close_rows(struct model_transaction *t)
 static int compare_partitions(const void *a, const void *b)
 {
     const struct model_transaction_partition *x = a, *y = b;
-    int c = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
+    int c = memcmp(x->table_id.bytes, y->table_id.bytes, sizeof x->table_id.bytes);
     return c ? c : base_slice_compare(x->pkey, y->pkey);
 }
 

@@ -18,7 +18,7 @@ struct model_write_fence model_table_get_fence(const struct model_table *table)
               : (struct base_slice){0};
     uint8_t raw[RAW_LEN];
     if (text.len != 2 * RAW_LEN || !base_hex_parse(text.data, raw, RAW_LEN) ||
-        memcmp(raw, table->id.b, ID_LEN) != 0)
+        memcmp(raw, table->id.bytes, ID_LEN) != 0)
         return (struct model_write_fence){0};
 
     const uint8_t *p = raw + ID_LEN;
@@ -37,7 +37,7 @@ int model_table_set_fence(struct base_arena *arena, struct model_table *table,
     if (!text)
         return BASE_E_NOMEM;
 
-    memcpy(raw, table->id.b, ID_LEN);
+    memcpy(raw, table->id.bytes, ID_LEN);
     for (size_t i = 0; i < FIELD_COUNT; i++)
         base_put_le64(raw + ID_LEN + 8 * i, fields[i]);
     base_hex_print(base_slice(raw, RAW_LEN), text);
@@ -136,7 +136,7 @@ int model_lift_fence(struct base_arena *arena, const struct model_schema *schema
     char orphan[MODEL_SHORT_NAME_LEN_MAX + 1];
     struct base_slice name = table->name;
     snprintf(orphan, sizeof orphan, "orphan_%.*s_%012llx", name.len < 28 ? (int)name.len : 28,
-             (const char *)name.data, (unsigned long long)(base_get_be64(table->id.b) >> 16));
+             (const char *)name.data, (unsigned long long)(base_get_be64(table->id.bytes) >> 16));
     if (kind != MODEL_FENCE_SHARED)
         BASE_TRY(base_arena_copy(arena, base_slice_str(orphan), &name));
 

@@ -707,7 +707,7 @@ static int compare_table_ids(const void *a, const void *b)
 {
     const struct model_table *x = *(const struct model_table *const *)a,
                              *y = *(const struct model_table *const *)b;
-    return memcmp(x->id.b, y->id.b, sizeof x->id.b);
+    return memcmp(x->id.bytes, y->id.bytes, sizeof x->id.bytes);
 }
 
 /* Builds schema->tables_by_id and checks that table ids are unique. */

@@ -82,8 +82,8 @@ static struct base_uuid get_uuid(struct decoder *d)
 {
     struct base_uuid id = {{0}};
     struct base_slice s;
-    if (require(d, base_get_raw(&d->in, sizeof id.b, &s)))
-        memcpy(id.b, s.data, sizeof id.b);
+    if (require(d, base_get_raw(&d->in, sizeof id.bytes, &s)))
+        memcpy(id.bytes, s.data, sizeof id.bytes);
     return id;
 }
 

@@ -20,7 +20,7 @@ const struct model_table_option *modeli_find_option_at(unsigned slot)
 
 static void put_uuid(struct base_buf *out, struct base_uuid id)
 {
-    base_buf_add(out, id.b, sizeof id.b);
+    base_buf_add(out, id.bytes, sizeof id.bytes);
 }
 
 static void put_double(struct base_buf *out, double v)

@@ -148,7 +148,7 @@ const struct model_table *model_schema_table_by_id(const struct model_schema *sc
     size_t low = 0, high = schema->table_count;
     while (low < high) {
         size_t mid = low + (high - low) / 2;
-        int c = memcmp(schema->tables_by_id[mid]->id.b, id.b, sizeof id.b);
+        int c = memcmp(schema->tables_by_id[mid]->id.bytes, id.bytes, sizeof id.bytes);
         if (c == 0)
             return schema->tables_by_id[mid];
         if (c < 0)

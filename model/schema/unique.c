@@ -198,7 +198,7 @@ int modeli_uniques_follow(struct base_arena *arena, const struct model_table *ol
         u.state = state;
         BASE_TRY(add_followed(table, u, &list, err));
     }
-    base_buf_add(&list, in.p, base_reader_left(&in)); /* for modeli_uniques_check() to refuse */
+    base_buf_add(&list, in.next, base_reader_left(&in)); /* for modeli_uniques_check() to refuse */
 
     struct model_option *items = base_arena_alloc(arena, extensions->count * sizeof *items);
     if (base_buf_end(&list) != BASE_OK || !items)
@@ -216,7 +216,7 @@ int modeli_uniques_follow(struct base_arena *arena, const struct model_table *ol
 
 static struct base_uuid derive_id(struct base_uuid id, uint32_t tag)
 {
-    uint8_t *last = id.b + sizeof id.b - sizeof tag;
+    uint8_t *last = id.bytes + sizeof id.bytes - sizeof tag;
     base_put_be32(last, base_get_be32(last) ^ tag);
     return id;
 }

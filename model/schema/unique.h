@@ -68,7 +68,7 @@ static inline bool model_table_is_claims(const struct model_table *table)
 /* Returns true if the IDs are equal, or if one may be that of a claims table of the other. */
 static inline bool model_are_tables_related(struct base_uuid a, struct base_uuid b)
 {
-    return memcmp(a.b, b.b, sizeof a.b - sizeof(uint32_t)) == 0;
+    return memcmp(a.bytes, b.bytes, sizeof a.bytes - sizeof(uint32_t)) == 0;
 }
 /* Returns the number of tables that a keyspace of a snapshot stores. In keyspace->tables, the
  * claims tables follow the `table_count` named ones. */

@@ -92,9 +92,9 @@ bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int6
 /* Consumes `wanted` if it is the next character. */
 static bool accept_char(struct base_reader *c, char wanted)
 {
-    if (c->p >= c->end || *c->p != (uint8_t)wanted)
+    if (c->next >= c->end || *c->next != (uint8_t)wanted)
         return false;
-    c->p++;
+    c->next++;
     return true;
 }
 
@@ -102,8 +102,8 @@ static bool accept_char(struct base_reader *c, char wanted)
 static bool parse_digits(struct base_reader *c, int min, int max, int *out)
 {
     int n = 0, v = 0;
-    for (; n < max && c->p < c->end && modeli_is_digit(*c->p); n++)
-        v = v * 10 + (*c->p++ - '0');
+    for (; n < max && c->next < c->end && modeli_is_digit(*c->next); n++)
+        v = v * 10 + (*c->next++ - '0');
     *out = v;
     return n >= min;
 }
@@ -111,10 +111,10 @@ static bool parse_digits(struct base_reader *c, int min, int max, int *out)
 /* Parses 1 to 9 fractional digits as nanoseconds. */
 static bool parse_fraction(struct base_reader *c, int *ns)
 {
-    const uint8_t *start = c->p;
+    const uint8_t *start = c->next;
     if (!parse_digits(c, 1, 9, ns))
         return false;
-    for (ptrdiff_t count = c->p - start; count < 9; count++)
+    for (ptrdiff_t count = c->next - start; count < 9; count++)
         *ns *= 10;
     return true;
 }
@@ -162,14 +162,14 @@ static bool parse_zone(struct base_reader *c, int64_t *utc_offset_s)
         ;
 
     *utc_offset_s = 0;
-    struct base_slice rest = base_slice(c->p, (size_t)(c->end - c->p));
+    struct base_slice rest = base_slice(c->next, (size_t)(c->end - c->next));
     if (rest.len == 0)
         return true;
 
     if (base_slice_equal_nocase(rest, BASE_SLICE_LIT("Z")) ||
         base_slice_equal_nocase(rest, BASE_SLICE_LIT("UTC")) ||
         base_slice_equal_nocase(rest, BASE_SLICE_LIT("GMT"))) {
-        c->p = c->end;
+        c->next = c->end;
         return true;
     }
 
@@ -178,7 +178,7 @@ static bool parse_zone(struct base_reader *c, int64_t *utc_offset_s)
     if ((!west && !accept_char(c, '+')) || !parse_digits(c, 2, 2, &hours))
         return false;
     accept_char(c, ':');
-    if (c->p < c->end && !parse_digits(c, 2, 2, &minutes))
+    if (c->next < c->end && !parse_digits(c, 2, 2, &minutes))
         return false;
 
     if (hours > 18 || minutes > 59)
@@ -213,13 +213,13 @@ static bool parse_date_time(struct base_slice text, struct date_time *out)
     *out = (struct date_time){0};
     if (!parse_civil_date(&c, &out->days))
         return false;
-    if (c.p < c.end && (*c.p == 'T' || *c.p == 't' ||
-                        (*c.p == ' ' && c.end - c.p > 1 && modeli_is_digit(c.p[1])))) {
-        c.p++;
+    if (c.next < c.end && (*c.next == 'T' || *c.next == 't' ||
+                           (*c.next == ' ' && c.end - c.next > 1 && modeli_is_digit(c.next[1])))) {
+        c.next++;
         if (!parse_time_of_day(&c, &out->ns))
             return false;
     }
-    return parse_zone(&c, &out->utc_offset_s) && c.p == c.end;
+    return parse_zone(&c, &out->utc_offset_s) && c.next == c.end;
 }
 
 /* Parses milliseconds since 1970, or a date with an optional time and zone. Digits beyond the
@@ -271,8 +271,8 @@ static bool time_parse(struct base_slice text, int64_t *ns)
         return *ns >= 0 && *ns < DAY_NS;
     struct base_reader c = base_reader(text);
     if (text.len > strlen(no_date) && memcmp(text.data, no_date, strlen(no_date)) == 0)
-        c.p += strlen(no_date);
-    return parse_time_of_day(&c, ns) && c.p == c.end;
+        c.next += strlen(no_date);
+    return parse_time_of_day(&c, ns) && c.next == c.end;
 }
 
 /* Printing. These functions return the end of their output, and write no terminating NUL. */
@@ -452,7 +452,7 @@ static int date_from_cql(const struct modeli_kind *kind, struct base_slice text,
     /* Unlike from_text, CQL allows nothing after the date. */
     struct base_reader c = base_reader(modeli_trim(text));
     int64_t days;
-    return is_date_form(text) && parse_civil_date(&c, &days) && c.p == c.end
+    return is_date_form(text) && parse_civil_date(&c, &days) && c.next == c.end
                ? kind->from_text(kind, modeli_trim(text), out)
                : BASE_E_INVALID;
 }

@@ -237,23 +237,23 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
     for (int i = 0; i < 6; i++)
         biased = biased << 8 | (uint8_t)(head.data[i] ^ mask);
 
-    const uint8_t *end = memchr(in->p, mask, base_reader_left(in));
-    if (!end || end == in->p || (size_t)(end - in->p) > MODELI_DIGITS_MAX / 2 + 1)
+    const uint8_t *end = memchr(in->next, mask, base_reader_left(in));
+    if (!end || end == in->next || (size_t)(end - in->next) > MODELI_DIGITS_MAX / 2 + 1)
         return BASE_E_CORRUPT;
 
     /* Each byte holds two digits, plus one so that it differs from the terminator. */
     char small[SMALL_DIGITS], *digits = small;
-    size_t pairs = (size_t)(end - in->p), len = 0;
+    size_t pairs = (size_t)(end - in->next), len = 0;
     if (2 * pairs > sizeof small && !(digits = malloc(2 * pairs)))
         return BASE_E_NOMEM;
     bool valid = true;
-    for (; in->p < end; in->p++) {
-        int pair = (uint8_t)(*in->p ^ mask) - 1;
+    for (; in->next < end; in->next++) {
+        int pair = (uint8_t)(*in->next ^ mask) - 1;
         valid = valid && pair < 100;
         digits[len++] = (char)('0' + pair / 10 % 10);
         digits[len++] = (char)('0' + pair % 10);
     }
-    in->p++;
+    in->next++;
 
     len -= digits[len - 1] == '0';
     valid = valid && digits[0] != '0' && digits[len - 1] != '0';

@@ -318,14 +318,14 @@ int model_ckey_put_bound(const struct model_type *type, bool descending, struct 
  * contains 00, or is text that is not ASCII. */
 static bool get_string_fast(enum model_type_kind kind, struct base_reader *in, struct base_buf *out)
 {
-    const uint8_t *zero = memchr(in->p, 0, base_reader_left(in));
-    if (!zero || zero == in->p || in->end - zero < 2 || zero[1] != 0x01)
+    const uint8_t *zero = memchr(in->next, 0, base_reader_left(in));
+    if (!zero || zero == in->next || in->end - zero < 2 || zero[1] != 0x01)
         return false;
-    struct base_slice text = base_slice(in->p, (size_t)(zero - in->p));
+    struct base_slice text = base_slice(in->next, (size_t)(zero - in->next));
     if ((kind != MODEL_TYPE_BLOB && !base_ascii_valid(text)) ||
         base_buf_put_slice(out, text) != BASE_OK)
         return false;
-    in->p = zero + 2;
+    in->next = zero + 2;
     return true;
 }
 
@@ -340,17 +340,17 @@ static inline bool get_component_fast(enum model_type_kind kind, bool descending
     case MODEL_TYPE_TIMESTAMP:
         if (base_reader_left(in) < 8 || base_buf_reserve(out, 8) != BASE_OK)
             return false;
-        base_put_be64(out->data + out->len, base_get_be64(in->p) ^ 1ULL << 63 ^ flip);
+        base_put_be64(out->data + out->len, base_get_be64(in->next) ^ 1ULL << 63 ^ flip);
         out->len += 8;
-        in->p += 8;
+        in->next += 8;
         return true;
 
     case MODEL_TYPE_INT:
         if (base_reader_left(in) < 4 || base_buf_reserve(out, 4) != BASE_OK)
             return false;
-        base_put_be32(out->data + out->len, base_get_be32(in->p) ^ 1U << 31 ^ (uint32_t)flip);
+        base_put_be32(out->data + out->len, base_get_be32(in->next) ^ 1U << 31 ^ (uint32_t)flip);
         out->len += 4;
-        in->p += 4;
+        in->next += 4;
         return true;
 
     case MODEL_TYPE_TEXT:

@@ -117,7 +117,7 @@ static int elements_put(const struct model_type *type, struct base_slice value,
     uint32_t nulls = 0, i = 0;
     for (; it.left; i++) {
         struct base_slice element;
-        const uint8_t *at = it.reader.p;
+        const uint8_t *at = it.reader.next;
         bool is_null;
         if (!model_elements_next(&it, &element, &is_null) || (is_null && !is_tuple))
             return modeli_report_error(type, BASE_E_CORRUPT, err);

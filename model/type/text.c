@@ -68,10 +68,11 @@ int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
     int rc = BASE_E_CORRUPT;
 
     for (;;) {
-        const uint8_t *zero = in->p < in->end ? memchr(in->p, mask, base_reader_left(in)) : NULL;
+        const uint8_t *zero =
+            in->next < in->end ? memchr(in->next, mask, base_reader_left(in)) : NULL;
         if (!zero || zero + 1 >= in->end)
             break;
-        size_t n = (size_t)(zero - in->p);
+        size_t n = (size_t)(zero - in->next);
         uint8_t next = zero[1] ^ mask;
         if (next != 0x01 && next != 0xFF)
             break;
@@ -81,12 +82,12 @@ int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
             break;
         uint8_t *to = out->data + out->len;
         for (size_t i = 0; inverted && i < n; i++)
-            to[i] = (uint8_t)~in->p[i];
+            to[i] = (uint8_t)~in->next[i];
         if (!inverted && n)
-            memcpy(to, in->p, n);
+            memcpy(to, in->next, n);
         out->len += n;
 
-        in->p = zero + 2;
+        in->next = zero + 2;
         if (next == 0x01)
             return BASE_OK;
         out->data[out->len++] = 0x00;

@@ -18,9 +18,9 @@ static int from_cql(const struct modeli_kind *kind, struct base_slice text, stru
 {
     struct base_uuid id;
     if (!base_uuid_parse(text, &id) ||
-        (kind->invalid_reason && kind->invalid_reason(base_slice(id.b, 16))))
+        (kind->invalid_reason && kind->invalid_reason(base_slice(id.bytes, 16))))
         return BASE_E_INVALID;
-    return base_buf_put(out, id.b, 16);
+    return base_buf_put(out, id.bytes, 16);
 }
 
 /* Also accepts 32 digits without hyphens, which is how ORMs write a UUID to SQLite. */
@@ -38,7 +38,7 @@ static int to_text(struct base_slice value, struct base_buf *out)
 {
     struct base_uuid id;
     char text[37];
-    memcpy(id.b, value.data, 16);
+    memcpy(id.bytes, value.data, 16);
     base_uuid_print(id, text);
     return base_buf_put(out, text, 36);
 }

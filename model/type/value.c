@@ -300,14 +300,14 @@ static int split_entries(const struct model_type *type, struct base_slice value,
         return BASE_E_CORRUPT;
 
     for (uint32_t i = 0; i < count; i++) {
-        const uint8_t *from = it.reader.p;
+        const uint8_t *from = it.reader.next;
         if (!model_elements_next(&it, &entries[i].key, &is_null) || is_null)
             return BASE_E_CORRUPT;
         if (type->kind == MODEL_TYPE_MAP &&
             (!model_elements_next(&it, &ignored, &is_null) || is_null))
             return BASE_E_CORRUPT;
 
-        entries[i].serialized = base_slice(from, (size_t)(it.reader.p - from));
+        entries[i].serialized = base_slice(from, (size_t)(it.reader.next - from));
         entries[i].index = i;
         if (i && model_value_compare(type->params[0], entries[i - 1].key, entries[i].key) >= 0)
             *sorted = false;

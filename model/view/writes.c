@@ -46,7 +46,7 @@ int model_view_find_partitions(const struct model_schema *schema, struct base_sl
     struct model_mutation m;
     *out = NULL;
     while (base_reader_left(&in)) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         if (!model_mutation_decode(&in, &m))
             break; /* the store reports the corruption when it applies the group */
         const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
@@ -54,7 +54,7 @@ int model_view_find_partitions(const struct model_schema *schema, struct base_sl
         if (table && table->view_count && rows &&
             !model_mutation_is_truncated(&m, table->truncated_epoch))
             BASE_TRY(add_mutation(arena, slots, &end, table, m.pkey,
-                                  base_slice(start, (size_t)(in.p - start))));
+                                  base_slice(start, (size_t)(in.next - start))));
     }
     return BASE_OK;
 }

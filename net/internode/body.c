@@ -211,7 +211,7 @@ int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int 
     if (base_reader_left(in) < NETI_CHUNK_HEADER)
         return base_err_set(err, BASE_E_BUSY, "response: truncated chunk header");
 
-    const uint8_t *p = in->p;
+    const uint8_t *p = in->next;
     size_t size = base_get_le32(p), raw_size = base_get_le32(p + 4);
     unsigned flags = base_get_le32(p + 12);
     if (size > raw_size_max || raw_size > raw_size_max)
@@ -238,6 +238,6 @@ int neti_chunk_decode(struct base_reader *in, struct neti_session *session, int 
 
     out->flags = flags;
     out->raw_size = raw_size;
-    in->p += NETI_CHUNK_HEADER + size;
+    in->next += NETI_CHUNK_HEADER + size;
     return BASE_OK;
 }

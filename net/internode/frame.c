@@ -80,7 +80,7 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
     p[3] = (uint8_t)items;
     base_put_le32(p + 4, (uint32_t)message->body.len);
     base_put_le64(p + 8, message->id);
-    memcpy(p + 16, message->sender.b, 16);
+    memcpy(p + 16, message->sender.bytes, 16);
     base_put_le32(p + 32, message->generation);
     base_put_le32(p + 36, message->timeout_ms);
     base_put_le64(p + 40, message->epoch);
@@ -113,13 +113,13 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
 {
     memset(out, 0, sizeof *out);
     size_t left = base_reader_left(in);
-    if (left > 0 && in->p[0] != NET_FRAME_VERSION)
+    if (left > 0 && in->next[0] != NET_FRAME_VERSION)
         return base_err_set(err, BASE_E_VERSION, "frame: unsupported version %u (expected %u)",
-                            in->p[0], NET_FRAME_VERSION);
+                            in->next[0], NET_FRAME_VERSION);
     if (left < NETI_FRAME_HEADER)
         return base_err_set(err, BASE_E_BUSY, "frame: truncated header");
 
-    const uint8_t *p = in->p;
+    const uint8_t *p = in->next;
     size_t size = base_get_le32(p + 4);
     if (size > frame_size_max)
         return base_err_set(err, BASE_E_LIMIT, "frame: body of %zu bytes exceeds the limit of %zu",
@@ -140,13 +140,13 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
     out->flags = p[1];
     out->verb = p[2];
     out->id = base_get_le64(p + 8);
-    memcpy(out->sender.b, p + 16, 16);
+    memcpy(out->sender.bytes, p + 16, 16);
     out->generation = base_get_le32(p + 32);
     out->timeout_ms = base_get_le32(p + 36);
     out->epoch = base_get_le64(p + 40);
     out->trace_id = base_get_le64(p + 48);
     out->body = base_slice(p + NETI_FRAME_HEADER + items, size);
 
-    in->p += NETI_FRAME_HEADER + items + size;
+    in->next += NETI_FRAME_HEADER + items + size;
     return BASE_OK;
 }

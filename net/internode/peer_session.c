@@ -46,7 +46,7 @@ static int negotiate_version(const struct net_internode_config *config, const ui
     *version = own.greatest < peer.greatest ? own.greatest : peer.greatest;
     if (*version >= own.least && *version >= peer.least)
         return BASE_OK;
-    memcpy(host_id.b, peer_bytes + 8, sizeof host_id.b);
+    memcpy(host_id.bytes, peer_bytes + 8, sizeof host_id.bytes);
     base_uuid_print(host_id, id);
     base_uuid_print(config->host_id, own_id);
     return base_err_set(err, BASE_E_VERSION,
@@ -163,7 +163,7 @@ static struct neti_session *session_new(const struct neti_credential *credential
     session->refs = 1;
     session->version = version;
     memcpy(session->id, response_body.data + 24, NETI_SESSION_ID_LEN);
-    memcpy(session->peer.b, peer_bytes + 8, 16);
+    memcpy(session->peer.bytes, peer_bytes + 8, 16);
     if (derive_session_keys(session, credential, hello, response_body))
         return session;
     neti_session_release(session);
@@ -220,7 +220,7 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
     p[2] = config->versions.least;
     p[3] = config->versions.greatest;
     base_put_le32(p + 4, config->generation);
-    memcpy(p + 8, config->host_id.b, 16);
+    memcpy(p + 8, config->host_id.bytes, 16);
     config->random->ops->fill(config->random, p + 24, NETI_NONCE_LEN);
     p[56] = (uint8_t)name_len;
     memcpy(p + HELLO_HEADER_LEN, config->cluster_name, name_len);
@@ -469,7 +469,7 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
         goto out;
 
     base_put_le32(p + 4, config->generation);
-    memcpy(p + 8, config->host_id.b, 16);
+    memcpy(p + 8, config->host_id.bytes, 16);
     config->random->ops->fill(config->random, p + 24, NETI_SESSION_ID_LEN + NETI_NONCE_LEN);
 
     rc = base_buf_put(response_body, p, signed_len + NETI_MAC_LEN);

@@ -88,8 +88,9 @@ static int process_chunks(struct neti_post *post, struct base_err *err)
         rc = base_err_set(err, BASE_E_CORRUPT, "response: unexpected data after the last chunk");
 
     size_t left = base_reader_left(&in);
-    if (left && in.p != post->in.data) /* avoid moving a large chunk for each piece that arrives */
-        memmove(post->in.data, in.p, left);
+    if (left &&
+        in.next != post->in.data) /* avoid moving a large chunk for each piece that arrives */
+        memmove(post->in.data, in.next, left);
     post->in.len = left;
     return rc == BASE_E_BUSY ? BASE_OK : rc;
 }

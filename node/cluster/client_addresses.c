@@ -39,7 +39,7 @@ static int encode(const struct nodei_client_addresses *n, struct base_buf *out)
     base_buf_add_u8(out, VERSION);
     for (size_t i = 0; i < n->count; i++) {
         const struct repl_native *at = &n->known[i].native;
-        base_buf_add(out, n->known[i].host_id.b, sizeof n->known[i].host_id.b);
+        base_buf_add(out, n->known[i].host_id.bytes, sizeof n->known[i].host_id.bytes);
         base_buf_add_bytes(out, base_slice(at->address, at->address_len));
         base_buf_add_varint(out, at->port);
         base_buf_add_bytes(out, base_slice_str(at->release));
@@ -53,12 +53,12 @@ static bool decode_entry(struct base_reader *in, struct known *out)
     struct base_slice host_id, address, release;
     uint64_t port;
     *out = (struct known){0};
-    if (!base_get_raw(in, sizeof out->host_id.b, &host_id) || !base_get_bytes(in, &address) ||
+    if (!base_get_raw(in, sizeof out->host_id.bytes, &host_id) || !base_get_bytes(in, &address) ||
         !base_get_varint(in, &port) || !base_get_bytes(in, &release) ||
         (address.len != 4 && address.len != 16) || port > UINT16_MAX ||
         release.len > REPL_RELEASE_LEN_MAX)
         return false;
-    memcpy(out->host_id.b, host_id.data, sizeof out->host_id.b);
+    memcpy(out->host_id.bytes, host_id.data, sizeof out->host_id.bytes);
     memcpy(out->native.address, address.data, address.len);
     memcpy(out->native.release, release.data, release.len);
     out->native.address_len = (uint8_t)address.len;

@@ -888,7 +888,7 @@ const struct nodei_row_sizes *nodei_row_sizes(struct node_cluster *cluster,
 {
     uint64_t now = net_loop_now(cluster->loop).ns;
     struct nodei_row_sizes *sizes =
-        &cluster->row_sizes[table_id.b[0] % BASE_COUNT(cluster->row_sizes)];
+        &cluster->row_sizes[table_id.bytes[0] % BASE_COUNT(cluster->row_sizes)];
     if (base_uuid_equal(sizes->table_id, table_id) && now < sizes->until_ns)
         return sizes;
 

@@ -5,7 +5,8 @@ struct nodei_lock_id nodei_identify(struct base_uuid table_id, struct base_slice
 {
     /* A table's hash is odd, so that it differs from the gate of locks.c. A partition key begins
      * with its token, which is a hash. */
-    const uint64_t table = base_get_le64(table_id.b) * 3 ^ base_get_be64(table_id.b + 8) << 1;
+    const uint64_t table = base_get_le64(table_id.bytes) * 3 ^ base_get_be64(table_id.bytes + 8)
+                                                                   << 1;
     return (struct nodei_lock_id){table | 1, pkey.len >= 8 ? base_get_be64(pkey.data) | 1 : 0};
 }
 

@@ -13,7 +13,7 @@ int nodei_read_set_append(struct base_buf *reads, struct base_uuid table_id,
                           const struct model_read *cmd, bool is_limited)
 {
     const size_t len = reads->len;
-    base_buf_add(reads, table_id.b, sizeof table_id.b);
+    base_buf_add(reads, table_id.bytes, sizeof table_id.bytes);
     base_buf_add_bytes(reads, cmd ? cmd->pkey : (struct base_slice){0});
     if (cmd) {
         base_buf_add_u8(reads, cmd->reversed);
@@ -44,15 +44,15 @@ bool nodei_read_set_next(struct base_reader *in, struct nodei_read_entry *out)
 {
     struct base_reader rest = *in;
     struct base_slice table_id;
-    if (!base_get_raw(&rest, sizeof out->table_id.b, &table_id) ||
+    if (!base_get_raw(&rest, sizeof out->table_id.bytes, &table_id) ||
         !base_get_bytes(&rest, &out->pkey))
         return false;
-    memcpy(out->table_id.b, table_id.data, sizeof out->table_id.b);
+    memcpy(out->table_id.bytes, table_id.data, sizeof out->table_id.bytes);
 
-    const uint8_t *selection = rest.p;
+    const uint8_t *selection = rest.next;
     if (out->pkey.len && !skip_selection(&rest))
         return false;
-    out->selection = base_slice(selection, (size_t)(rest.p - selection));
+    out->selection = base_slice(selection, (size_t)(rest.next - selection));
     *in = rest;
     return true;
 }

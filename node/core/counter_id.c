@@ -61,7 +61,7 @@ static uint64_t fingerprint_store(const struct node *node)
  * fingerprint. */
 static void encode_saved_id(const struct node *node, uint8_t out[VALUE_LEN])
 {
-    memcpy(out, node->counter_id.host.b, 16);
+    memcpy(out, node->counter_id.host.bytes, 16);
     base_put_le32(out + 16, node->identity.generation);
     base_put_le64(out + 20, fingerprint_store(node));
 }
@@ -76,7 +76,7 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
     int rc = cat_local_get(node->catalog, COUNTER_HOST, &value, err);
     c->is_reused = c->closed_cleanly = false;
     if (rc == BASE_OK && value.len == VALUE_LEN) {
-        memcpy(c->host.b, value.data, 16);
+        memcpy(c->host.bytes, value.data, 16);
         encode_saved_id(node, expected);
         c->is_reused = memcmp(expected, value.data, VALUE_LEN) == 0;
         if (!c->is_reused)

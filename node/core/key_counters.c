@@ -55,7 +55,7 @@ static int map_counters(struct node *node, bool is_shared, int flags,
 
 static uint64_t hash_id(struct base_uuid id)
 {
-    return base_checksum(id.b, sizeof id.b) | UINT64_C(1) << 63;
+    return base_checksum(id.bytes, sizeof id.bytes) | UINT64_C(1) << 63;
 }
 
 static bool is_dropped(struct node *node, uint64_t hash)

@@ -8,9 +8,9 @@
 struct base_uuid node_uuid_v4(struct base_random *random)
 {
     struct base_uuid id;
-    random->ops->fill(random, id.b, sizeof id.b);
-    id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x40);
-    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
+    random->ops->fill(random, id.bytes, sizeof id.bytes);
+    id.bytes[6] = (uint8_t)((id.bytes[6] & 0x0f) | 0x40);
+    id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3f) | 0x80);
     return id;
 }
 

@@ -41,7 +41,7 @@ static struct nodei_progress read_file(const struct node *node)
     if (rc != BASE_OK || len != FILE_LEN ||
         base_get_le64(bytes + CHECKSUM_AT) != base_checksum(bytes, CHECKSUM_AT))
         return progress;
-    memcpy(progress.host_id.b, bytes, sizeof progress.host_id.b);
+    memcpy(progress.host_id.bytes, bytes, sizeof progress.host_id.bytes);
     progress.epoch = base_get_le64(bytes + EPOCH_AT);
     progress.log_end = base_get_le64(bytes + LOG_END_AT);
     return progress;
@@ -99,7 +99,7 @@ static int write_progress(const struct node *node, uint64_t epoch, uint64_t log_
 {
     uint8_t bytes[FILE_LEN];
     struct base_file *file;
-    memcpy(bytes, node->identity.host_id.b, sizeof node->identity.host_id.b);
+    memcpy(bytes, node->identity.host_id.bytes, sizeof node->identity.host_id.bytes);
     base_put_le64(bytes + EPOCH_AT, epoch);
     base_put_le64(bytes + LOG_END_AT, log_end);
     base_put_le64(bytes + CHECKSUM_AT, base_checksum(bytes, CHECKSUM_AT));

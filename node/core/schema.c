@@ -338,7 +338,7 @@ static int truncate_listed_tables(struct node *node, struct base_slice ids, stru
     int rc = BASE_OK;
     for (size_t at = 0; rc == BASE_OK && ids.len - at >= 16; at += 16) {
         struct base_uuid id;
-        memcpy(id.b, ids.data + at, 16);
+        memcpy(id.bytes, ids.data + at, 16);
         struct lsm_table *stored = lsm_table_find(node->store, id);
         if (stored)
             rc = lsm_table_truncate(stored, err);
@@ -347,7 +347,7 @@ static int truncate_listed_tables(struct node *node, struct base_slice ids, stru
         rc = cat_local_put(node->catalog, TRUNCATING_KEY, (struct base_slice){0}, err);
     for (size_t at = 0; ids.len - at >= 16; at += 16) {
         struct base_uuid id;
-        memcpy(id.b, ids.data + at, 16);
+        memcpy(id.bytes, ids.data + at, 16);
         set_suspended(node, id, rc != BASE_OK);
     }
     return rc;
@@ -756,7 +756,7 @@ static int prepare_metadata_snapshot(struct node *node, const struct model_schem
         const struct model_table *table = after->tables_by_id[i];
         const struct model_table *old = model_schema_table_by_id(before, table->id);
         if (old && nodei_was_truncated(old, table))
-            BASE_TRY(base_buf_put(truncated, table->id.b, sizeof table->id.b));
+            BASE_TRY(base_buf_put(truncated, table->id.bytes, sizeof table->id.bytes));
     }
     return open_new_tables(node, before, after, err);
 }

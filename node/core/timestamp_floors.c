@@ -45,7 +45,7 @@ static int64_t raise_to(_Atomic int64_t *value, int64_t least)
 /* Returns the slot of a table, and claims one if it has none. */
 static struct nodei_floor *find_floor(const struct node *node, struct base_uuid table_id)
 {
-    const uint64_t key = base_checksum(table_id.b, sizeof table_id.b) | UINT64_C(1) << 63;
+    const uint64_t key = base_checksum(table_id.bytes, sizeof table_id.bytes) | UINT64_C(1) << 63;
 
     for (uint64_t i = 0;; i++) {
         struct nodei_floor *floor = &node->shared_state->floors[(key + i) % NODEI_FLOORS];

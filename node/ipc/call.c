@@ -366,7 +366,7 @@ int nodei_parse_response(const struct base_buf *response, struct base_slice *bod
     if (!base_get_u8(&in, &rc) || (rc != BASE_OK && !base_get_bytes(&in, &text)))
         return base_err_set(err, BASE_E_CORRUPT,
                             "malformed response from the process that owns the data directory");
-    *body = base_slice(in.p, base_reader_left(&in));
+    *body = base_slice(in.next, base_reader_left(&in));
     if (rc == BASE_E_VERSION)
         return base_err_set(err, rc,
                             "%.*s (if the process that owns the data directory runs an earlier "

@@ -552,7 +552,7 @@ static int check_available_at_owner(struct node_session *session, const struct m
 {
     const uint8_t head[] = {NODEI_REQUEST_AVAILABLE, (uint8_t)consistency, out->all_partitions};
     const struct base_slice parts[] = {
-        {head, sizeof head}, {table->id.b, sizeof table->id.b}, pkey};
+        {head, sizeof head}, {table->id.bytes, sizeof table->id.bytes}, pkey};
     struct base_buf response;
     struct base_slice body = {0};
     uint8_t all_partitions;
@@ -581,7 +581,7 @@ static int put_calls(const struct node_log_call *calls, size_t count, struct bas
     base_buf_add_u8(out, NODEI_REQUEST_CHANGE_LOGS);
     base_buf_add_varint(out, count);
     for (size_t i = 0; i < count; i++) {
-        base_buf_add(out, calls[i].host_id.b, sizeof calls[i].host_id.b);
+        base_buf_add(out, calls[i].host_id.bytes, sizeof calls[i].host_id.bytes);
         base_buf_add_bytes(out, calls[i].request);
     }
     return base_buf_end(out);

@@ -151,7 +151,7 @@ static int handle_page(struct nodei_handler *handler, struct base_reader *in, st
     if (!base_get_u8(in, &consistency))
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
     p.consistency = consistency;
-    BASE_TRY(model_command_decode(base_slice(in->p, base_reader_left(in)), &handler->arena,
+    BASE_TRY(model_command_decode(base_slice(in->next, base_reader_left(in)), &handler->arena,
                                   &p.command, err));
 
     struct model_schema *schema = node_schema(handler->node);
@@ -207,7 +207,7 @@ static int handle_write(struct nodei_handler *handler, bool has_shards, struct b
     spec.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
     spec.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
     spec.mutation_count = (size_t)count;
-    spec.mutations = base_slice(in->p, base_reader_left(in));
+    spec.mutations = base_slice(in->next, base_reader_left(in));
     BASE_TRY(nodei_check_consistency(spec.consistency, true, err));
 
     struct model_schema *schema = node_schema(handler->node);
@@ -256,8 +256,8 @@ static int handle_schema_change(struct nodei_handler *handler, struct base_reade
                                 struct base_err *err)
 {
     struct model_change change;
-    BASE_TRY(model_change_decode(&handler->arena, base_slice(in->p, base_reader_left(in)), &change,
-                                 err));
+    BASE_TRY(model_change_decode(&handler->arena, base_slice(in->next, base_reader_left(in)),
+                                 &change, err));
     return handler->backend->change(handler->node, &change, err);
 }
 
@@ -284,8 +284,8 @@ static int handle_available(struct nodei_handler *handler, struct base_reader *i
     int rc = BASE_OK;
     if (table && handler->backend->check_available)
         rc = handler->backend->check_available(handler->session, table,
-                                               base_slice(in->p, base_reader_left(in)), consistency,
-                                               &found, err);
+                                               base_slice(in->next, base_reader_left(in)),
+                                               consistency, &found, err);
     model_schema_release(schema);
     if (rc == BASE_OK && (base_buf_put_u8(out, found.all_partitions) != BASE_OK ||
                           base_buf_put_varint(out, found.cluster_size_max) != BASE_OK))
@@ -404,7 +404,7 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
     case NODEI_REQUEST_CHANGE_LOGS:
         return handle_log_calls(handler, in, out, err);
     case NODEI_REQUEST_SYNC:
-        return handler->backend->sync(handler->session, base_reader_left(in) && *in->p, err);
+        return handler->backend->sync(handler->session, base_reader_left(in) && *in->next, err);
     case NODEI_REQUEST_TIMESTAMP:
         nodei_timestamps_renew(handler->node);
         return BASE_OK;
@@ -427,7 +427,7 @@ int nodei_handle_request(struct nodei_handler *handler, struct base_slice reques
     /* These two types enclose another request. */
     struct base_reader in = base_reader(request);
     const uint8_t type = request.len ? request.data[0] : 0;
-    in.p += type == NODEI_REQUEST_COMMIT || type == NODEI_REQUEST_IN_TXN;
+    in.next += type == NODEI_REQUEST_COMMIT || type == NODEI_REQUEST_IN_TXN;
     int rc = type == NODEI_REQUEST_COMMIT ? skip_old_read_set(&in, &err) : BASE_OK;
     if (rc == BASE_OK)
         rc = type == NODEI_REQUEST_IN_TXN ? nodei_handle_in_txn(handler, &in, out, &err)

@@ -119,7 +119,7 @@ int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader 
     struct lsm_spill *spill = nodei_spill_new(handler->node);
     int rc = spill ? BASE_OK : base_err_no_memory(err, "commit");
     for (uint64_t i = 0; rc == BASE_OK && i < run_count; i++)
-        rc = receive_run(handler->socket, spill, i < base_reader_left(in) && in->p[i], err);
+        rc = receive_run(handler->socket, spill, i < base_reader_left(in) && in->next[i], err);
     node_session_on_interrupt(handler->session, nodei_handler_is_cancelled, handler);
     if (rc == BASE_OK)
         rc = handler->backend->commit_spill(handler->session, spill, err);

@@ -147,7 +147,7 @@ static int decode_mutations(struct nodei_handler *handler, struct base_reader *i
     if (!all)
         return base_err_no_memory(err, "transaction");
 
-    request->mutations = base_slice(in->p, base_reader_left(in));
+    request->mutations = base_slice(in->next, base_reader_left(in));
     request->mutation_count = (size_t)count;
     t->footprint = request->mutations;
 

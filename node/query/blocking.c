@@ -674,7 +674,7 @@ int node_query_row_json(const struct cql_result *result, size_t *at, struct base
 
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, '}');
-    *at = (size_t)(in.p - result->rows.data);
+    *at = (size_t)(in.next - result->rows.data);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 

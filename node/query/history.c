@@ -172,7 +172,7 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
         *id = nodei_timeuuid(h->node);
         const struct cql_value row[] = {text_of(r->keyspace),
                                         text_of(table->name),
-                                        node_value(id->b, sizeof id->b),
+                                        node_value(id->bytes, sizeof id->bytes),
                                         *parent,
                                         node_value_text(h->tokens[0]),
                                         node_value_text(h->tokens[1]),
@@ -207,8 +207,8 @@ void nodei_record_repair_history(struct node_cluster *cluster, const struct repl
     uint8_t times_ms[2][8];
     base_put_be64(times_ms[0], (uint64_t)(r->began_s * 1000));
     base_put_be64(times_ms[1], (uint64_t)(base_clock_wall(h->node->clock).us / 1000));
-    struct cql_value id = node_value(parent.b, sizeof parent.b), began = node_value(times_ms[0], 8),
-                     ended = node_value(times_ms[1], 8);
+    struct cql_value id = node_value(parent.bytes, sizeof parent.bytes),
+                     began = node_value(times_ms[0], 8), ended = node_value(times_ms[1], 8);
 
     struct base_buf text;
     base_buf_init(&text, TEXT_MAX);
@@ -253,7 +253,7 @@ void nodei_record_view_status(struct node_cluster *cluster, struct base_uuid vie
         return;
     const struct cql_value values[] = {
         text_of(view->keyspace), text_of(view->name),
-        node_value(h->node->identity.host_id.b, sizeof h->node->identity.host_id.b),
+        node_value(h->node->identity.host_id.bytes, sizeof h->node->identity.host_id.bytes),
         node_value_text(built ? "SUCCESS" : "STARTED")};
     if (node_async_start(&h->write, h->node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==
         CQL_DONE)

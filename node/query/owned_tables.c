@@ -55,7 +55,7 @@ struct node_cql_name node_make_provisional_name(const char *sql_name, struct bas
     struct node_cql_name name = fold_name(sql_name, STEM_LEN_MAX);
     size_t len = strlen(name.text);
     name.text[len++] = '_';
-    base_hex_print(base_slice(id.b, ID_SUFFIX_BYTES), name.text + len);
+    base_hex_print(base_slice(id.bytes, ID_SUFFIX_BYTES), name.text + len);
     return name;
 }
 
@@ -72,7 +72,7 @@ struct node_cql_name node_make_shared_name(const char *sql_name)
     for (const uint8_t *c = (const uint8_t *)sql_name; *c; c++)
         hash = base_checksum_seeded(&(uint8_t){*c < 0x80 && isupper(*c) ? *c | 0x20 : *c}, 1, hash);
     struct base_uuid suffix = {{0}};
-    base_put_le64(suffix.b, hash);
+    base_put_le64(suffix.bytes, hash);
     return node_make_preferred_name(sql_name, suffix);
 }
 
@@ -108,7 +108,7 @@ struct base_uuid node_make_adopted_id(const struct model_table *table, const cha
          i++) {
         const char *digits =
             (const char *)table->name.data + table->name.len - 2 * (ID_SUFFIX_BYTES - i);
-        id.b[i] = (uint8_t)strtoul((char[]){digits[0], digits[1], 0}, NULL, 16);
+        id.bytes[i] = (uint8_t)strtoul((char[]){digits[0], digits[1], 0}, NULL, 16);
     }
     return id;
 }

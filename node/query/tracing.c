@@ -92,11 +92,11 @@ struct base_uuid nodei_timeuuid(struct node *node)
     uint64_t ticks = (uint64_t)node_date_write(node, NULL, node_timestamp(node)) * 10 +
                      UINT64_C(0x01B21DD213814000);
     struct base_uuid id = node->identity.host_id;
-    base_put_be32(id.b, (uint32_t)ticks);
-    base_put_be16(id.b + 4, (uint16_t)(ticks >> 32));
-    base_put_be16(id.b + 6, (uint16_t)(0x1000 | (ticks >> 48 & 0x0fff)));
-    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
-    id.b[10] |= 0x01; /* the multicast bit marks it as not a MAC address */
+    base_put_be32(id.bytes, (uint32_t)ticks);
+    base_put_be16(id.bytes + 4, (uint16_t)(ticks >> 32));
+    base_put_be16(id.bytes + 6, (uint16_t)(0x1000 | (ticks >> 48 & 0x0fff)));
+    id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3f) | 0x80);
+    id.bytes[10] |= 0x01; /* the multicast bit marks it as not a MAC address */
     return id;
 }
 
@@ -116,15 +116,15 @@ static bool tag_with_role(struct base_uuid *id, const struct node_client *client
 
     const size_t role_len = strlen(role);
     BASE_ASSERT(role_len <= ROLE_LEN_MAX);
-    memcpy(input, id->b, NODE_AT);
+    memcpy(input, id->bytes, NODE_AT);
     base_put_be64(input + NODE_AT, (uint64_t)lifetime);
     memcpy(input + ROLE_AT, role, role_len);
 
     const size_t len =
         base_digest_named(BASE_SLICE_LIT("SHA-256"), base_slice(input, ROLE_AT + role_len), digest);
-    BASE_ASSERT(len >= sizeof id->b - NODE_AT);
-    memcpy(id->b + NODE_AT, digest, sizeof id->b - NODE_AT);
-    id->b[NODE_AT] |= 0x01; /* the multicast bit */
+    BASE_ASSERT(len >= sizeof id->bytes - NODE_AT);
+    memcpy(id->bytes + NODE_AT, digest, sizeof id->bytes - NODE_AT);
+    id->bytes[NODE_AT] |= 0x01; /* the multicast bit */
     return true;
 }
 
@@ -402,7 +402,7 @@ static void write_session(struct nodei_trace *trace)
     base_put_be64(started, (uint64_t)(trace->began_us / 1000));
 
     const struct cql_value values[SESSION_VALUES] = {
-        node_value(trace->id.b, sizeof trace->id.b),
+        node_value(trace->id.bytes, sizeof trace->id.bytes),
         encode_inet(trace->client, trace->client_len),
         node_value_text("QUERY"),
         encode_inet(trace->coordinator, trace->coordinator_len),
@@ -458,8 +458,8 @@ static void write_events(struct nodei_trace *trace, int consistency)
     for (const struct event *e = trace->events; rc == BASE_OK && e; e = e->next) {
         rc = base_buf_put(&text, insert, sizeof insert - 1);
         const struct cql_value row[EVENT_VALUES] = {
-            node_value(trace->id.b, sizeof trace->id.b),
-            node_value(e->id.b, sizeof e->id.b),
+            node_value(trace->id.bytes, sizeof trace->id.bytes),
+            node_value(e->id.bytes, sizeof e->id.bytes),
             node_value_text(e->text),
             encode_inet(trace->coordinator, trace->coordinator_len),
             encode_int(trace, trace->coordinator_port),

@@ -58,7 +58,7 @@ static int64_t visit_slot(struct node *node, uint64_t hash, int64_t now_us)
  * and one for those that concern more than a row. */
 static int64_t visit_slots(struct node *node, struct model_mutation m, int64_t now_us)
 {
-    const uint64_t partition = base_get_le64(m.table_id.b) ^ base_get_le64(m.pkey.data);
+    const uint64_t partition = base_get_le64(m.table_id.bytes) ^ base_get_le64(m.pkey.data);
     const bool is_wide = !model_deletion_is_none(m.deletion) || m.range_count || m.static_row.len;
     const int64_t any_us = visit_slot(node, partition, now_us);
     int64_t newest_us = visit_slot(node, partition + 1, is_wide ? now_us : 0);
@@ -310,10 +310,10 @@ static int redate_group(struct node_session *session, struct model_write *spec,
     int rc = all ? BASE_OK : BASE_E_NOMEM;
 
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         rc = model_mutation_decode(&in, &all[count]) ? BASE_OK : BASE_E_CORRUPT;
         if (rc == BASE_OK && is_given(session, i))
-            rc = base_buf_put(out, start, (size_t)(in.p - start));
+            rc = base_buf_put(out, start, (size_t)(in.next - start));
         else
             count++;
     }

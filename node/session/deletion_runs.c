@@ -33,7 +33,7 @@ void node_begin_deletion_run(struct node_session *session, struct base_slice mut
     struct model_mutation m;
     struct base_slice ckey, row;
     const bool is_decoded = model_mutation_decode(&in, &m);
-    const uint8_t *count = m.rows.p - 1;
+    const uint8_t *count = m.rows.next - 1;
     const bool has_row = is_decoded && model_mutation_next_row(&m.rows, &ckey, &row);
     BASE_ASSERT(has_row && m.row_count == 1 && *count == 1 && row.data[0] == MODEL_ROW_DELETION);
 

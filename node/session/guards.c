@@ -330,10 +330,10 @@ static int commit_by_partition(struct node_session *session, const struct model_
     int rc = items && sorted ? BASE_OK : base_err_no_memory(err, NULL);
 
     for (size_t i = 0, next_guard = 0; rc == BASE_OK && i < count; i++) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
         BASE_ASSERT(is_decoded); /* this process encoded it */
-        items[i].bytes = base_slice(start, (size_t)(in.p - start));
+        items[i].bytes = base_slice(start, (size_t)(in.next - start));
         if (next_guard < guard_count && spec->mutations.data + guards[next_guard].offset == start)
             items[i].guard = &guards[next_guard++];
         sorted[i] = &items[i];

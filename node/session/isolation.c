@@ -185,7 +185,7 @@ static void shrink_reads(struct nodei_isolation *isolation, bool keeps_all,
     reads->len = isolation->scanned.count = 0;
 
     struct nodei_read_entry entry;
-    for (const uint8_t *from = in.p; nodei_read_set_next(&in, &entry); from = in.p) {
+    for (const uint8_t *from = in.next; nodei_read_set_next(&in, &entry); from = in.next) {
         if (!(keeps_all || is_held(isolation, entry.table_id)) ||
             has_id(&isolation->scanned, entry.table_id) ||
             (schema && !model_schema_table_by_id(schema, entry.table_id)))
@@ -193,8 +193,8 @@ static void shrink_reads(struct nodei_isolation *isolation, bool keeps_all,
 
         /* An entry is never replaced by a longer one, so the buffer has room. */
         if (entry.pkey.len && !is_long) {
-            memmove(reads->data + reads->len, from, (size_t)(in.p - from));
-            reads->len += (size_t)(in.p - from);
+            memmove(reads->data + reads->len, from, (size_t)(in.next - from));
+            reads->len += (size_t)(in.next - from);
         } else {
             (void)!nodei_read_set_append(reads, entry.table_id, NULL, false);
             (void)!add_id(&isolation->scanned, entry.table_id);

@@ -115,15 +115,15 @@ static int raise_own_times(struct node_session *session, const struct model_tabl
 {
     const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME};
     struct base_reader in = base_reader(*mutations);
-    const uint8_t *copied = in.p;
+    const uint8_t *copied = in.next;
     struct base_buf all;
     base_buf_init_in_arena(&all, arena, SIZE_MAX / 2);
 
     struct model_mutation m;
-    for (const uint8_t *start = in.p; base_reader_left(&in); start = in.p) {
+    for (const uint8_t *start = in.next; base_reader_left(&in); start = in.next) {
         if (!model_mutation_decode(&in, &m))
             return describe_failure(BASE_E_CORRUPT, err);
-        const struct base_slice old = base_slice(start, (size_t)(in.p - start));
+        const struct base_slice old = base_slice(start, (size_t)(in.next - start));
         struct base_slice raised = old;
         if (base_uuid_equal(m.table_id, table->id))
             BASE_TRY(raise_timestamps(session, table, rule, consistency, arena, &raised, err));
@@ -132,11 +132,11 @@ static int raise_own_times(struct node_session *session, const struct model_tabl
 
         base_buf_add(&all, copied, (size_t)(start - copied));
         base_buf_add_slice(&all, raised);
-        copied = in.p;
+        copied = in.next;
     }
 
     if (copied != mutations->data) {
-        base_buf_add(&all, copied, (size_t)(in.p - copied));
+        base_buf_add(&all, copied, (size_t)(in.next - copied));
         *mutations = base_buf_view(&all);
     }
     return describe_failure(base_buf_end(&all), err);
@@ -320,10 +320,10 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
     base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
 
     while (rc == BASE_OK && base_reader_left(&in)) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         rc = describe_failure(model_mutation_decode(&in, &m) ? BASE_OK : BASE_E_CORRUPT, err);
-        struct base_slice mutation = base_slice(start, (size_t)(in.p - start));
+        struct base_slice mutation = base_slice(start, (size_t)(in.next - start));
         if (rc == BASE_OK && is_transactional(schema, m.table_id))
             rc = stamp_buffered_mutation(session, model_schema_table_by_id(schema, m.table_id), &m,
                                          arena, &mutation, err);

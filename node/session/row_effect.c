@@ -373,13 +373,14 @@ int nodei_effects_add_group(struct nodei_effects *e, struct base_slice mutations
     struct base_reader in = base_reader(mutations);
     struct model_mutation m;
     int rc = BASE_OK;
-    for (const uint8_t *start = in.p;
-         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m); start = in.p) {
+    for (const uint8_t *start = in.next;
+         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m);
+         start = in.next) {
         struct base_slice ckey, row;
         if (!base_uuid_equal(m.table_id, e->table->id))
             continue;
         if (overlay)
-            rc = lsm_overlay_apply(overlay, base_slice(start, (size_t)(in.p - start)), err);
+            rc = lsm_overlay_apply(overlay, base_slice(start, (size_t)(in.next - start)), err);
         else if (model_mutation_next_row(&m.rows, &ckey, &row))
             rc = e->emit(e, m.pkey, ckey, row, err);
     }

@@ -170,13 +170,13 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
 
     while (base_reader_left(&in)) {
         const size_t first = position;
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         while (next_savepoint < savepoints->count && savepoints->positions[next_savepoint] <= first)
             next_savepoint++;
         const uint64_t end =
             next_savepoint < savepoints->count ? savepoints->positions[next_savepoint] : txn->count;
 
-        for (; position < end && (size_t)(in.p - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
+        for (; position < end && (size_t)(in.next - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
              position++) {
             struct model_mutation m;
             const bool is_decoded = model_mutation_decode(&in, &m);

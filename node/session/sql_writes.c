@@ -24,7 +24,7 @@ void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now
     struct base_reader rows = out->mutation.rows;
     decoded = decoded && (!out->mutation.row_count || model_mutation_next_row(&rows, &ckey, &row));
     BASE_ASSERT(decoded);
-    out->bytes = base_slice(mutations.data, (size_t)(in.p - mutations.data));
+    out->bytes = base_slice(mutations.data, (size_t)(in.next - mutations.data));
     out->row = (struct model_range){ckey, ckey};
     out->cmd = MODEL_READ_INIT;
     out->cmd.table_id = out->mutation.table_id;

@@ -294,11 +294,11 @@ int nodei_txn_send_selected(struct node_session *session,
                                          .count = kept_count,
                                          .is_passed = txn->savepoints[next].is_passed};
 
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         if (i == txn->count || !model_mutation_decode(&in, &m))
             break;
-        const size_t len = (size_t)(in.p - start);
+        const size_t len = (size_t)(in.next - start);
         if (selects(session, m.table_id)) {
             passed = next;
             txn->has_sent = true;
@@ -784,11 +784,11 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
         mark_overlay(txn, &next_mark);
         struct base_reader reader = {txn->buf.data + txn->overlay_upto,
                                      txn->buf.data + txn->buf.len};
-        const uint8_t *from = reader.p;
+        const uint8_t *from = reader.next;
         struct model_mutation mutation;
         bool decoded = model_mutation_decode(&reader, &mutation);
         BASE_ASSERT(decoded); /* our own encoding */
-        size_t len = (size_t)(reader.p - from);
+        size_t len = (size_t)(reader.next - from);
         BASE_TRY(lsm_overlay_apply(txn->overlay, base_slice(from, len), err));
         txn->overlay_upto += len;
     }

@@ -147,7 +147,8 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
 
 uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
 {
-    return base_checksum_seeded(pkey.data, pkey.len, base_checksum(table_id.b, sizeof table_id.b));
+    return base_checksum_seeded(pkey.data, pkey.len,
+                                base_checksum(table_id.bytes, sizeof table_id.bytes));
 }
 
 /* Counts the mutation's partition if it is new. The count stops at one above the limit. */

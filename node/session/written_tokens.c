@@ -72,7 +72,7 @@ bool nodei_may_have_written(struct node_session *session, struct base_slice pkey
         uint64_t *slot = find_slot(set, get_entry(m.pkey));
         set->count += *slot == 0;
         *slot = get_entry(m.pkey);
-        set->upto = (size_t)(in.p - buffer.data);
+        set->upto = (size_t)(in.next - buffer.data);
     }
 
     return set->count && *find_slot(set, get_entry(pkey)) != 0;

@@ -126,7 +126,7 @@ void nodei_fill_bool(struct nodei_fill *fill, const char *column, bool value)
 
 void nodei_fill_uuid(struct nodei_fill *fill, const char *column, struct base_uuid value)
 {
-    nodei_fill_put(fill, column, base_slice(value.b, sizeof value.b));
+    nodei_fill_put(fill, column, base_slice(value.bytes, sizeof value.bytes));
 }
 
 bool nodei_fill_inet(struct nodei_fill *fill, const char *column, const char *host)

@@ -107,7 +107,7 @@ static void put_truncations(struct nodei_fill *fill)
         if (table->truncated_us == INT64_MIN)
             continue;
         base_put_be64(blob + 12, (uint64_t)(table->truncated_us / 1000));
-        nodei_fill_add_element(fill, base_slice(table->id.b, sizeof table->id.b));
+        nodei_fill_add_element(fill, base_slice(table->id.bytes, sizeof table->id.bytes));
         nodei_fill_add_element(fill, base_slice(blob, sizeof blob));
     }
     if (fill->collection_count)
@@ -368,8 +368,8 @@ static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table 
     for (size_t i = 0; i < count; i++) {
         struct base_uuid id = table->id;
         /* The column is a timeuuid, so mark the id as a version 1 UUID. */
-        id.b[6] = (uint8_t)(0x10 | (tasks[i].kind & 0x0F));
-        id.b[8] = (uint8_t)(0x80 | (id.b[8] & 0x3F));
+        id.bytes[6] = (uint8_t)(0x10 | (tasks[i].kind & 0x0F));
+        id.bytes[8] = (uint8_t)(0x80 | (id.bytes[8] & 0x3F));
 
         nodei_fill_table_name(fill, table);
         nodei_fill_uuid(fill, "task_id", id);

@@ -41,9 +41,9 @@ static bool is_virtual_keyspace(struct base_slice name)
 static struct base_uuid make_name_uuid(const void *bytes, size_t len)
 {
     struct base_uuid id;
-    base_digest(bytes, len, id.b);
-    id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x30);
-    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
+    base_digest(bytes, len, id.bytes);
+    id.bytes[6] = (uint8_t)((id.bytes[6] & 0x0f) | 0x30);
+    id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3f) | 0x80);
     return id;
 }
 

@@ -9,7 +9,7 @@ enum { FLAG_OMITTED = 0x80 };
 static int put_fields(struct base_buf *out, struct base_uuid id, const uint64_t *numbers,
                       size_t count)
 {
-    BASE_TRY(base_buf_put(out, id.b, sizeof id.b));
+    BASE_TRY(base_buf_put(out, id.bytes, sizeof id.bytes));
     for (size_t i = 0; i < count; i++)
         BASE_TRY(base_buf_put_varint(out, numbers[i]));
     return BASE_OK;
@@ -18,9 +18,9 @@ static int put_fields(struct base_buf *out, struct base_uuid id, const uint64_t 
 bool repl_log_id_get(struct base_reader *in, struct base_uuid *id)
 {
     struct base_slice bytes;
-    if (!base_get_raw(in, sizeof id->b, &bytes))
+    if (!base_get_raw(in, sizeof id->bytes, &bytes))
         return false;
-    memcpy(id->b, bytes.data, bytes.len);
+    memcpy(id->bytes, bytes.data, bytes.len);
     return true;
 }
 

@@ -76,9 +76,9 @@ bool repli_internal_pkey_get(struct base_slice pkey, struct base_uuid *id)
 {
     uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
     struct base_buf decoded = {.data = storage, .cap = sizeof storage, .len_max = sizeof storage};
-    if (model_pkey_decode(pkey, &decoded, NULL) != BASE_OK || decoded.len != sizeof id->b)
+    if (model_pkey_decode(pkey, &decoded, NULL) != BASE_OK || decoded.len != sizeof id->bytes)
         return false;
-    memcpy(id->b, storage, sizeof id->b);
+    memcpy(id->bytes, storage, sizeof id->bytes);
     return true;
 }
 

@@ -59,7 +59,7 @@ bool repli_piece_decode(struct base_slice body, struct repli_piece *out)
     if (!base_get_u8(&in, &out->verb) || !base_get_varint(&in, &out->number) ||
         !base_get_varint(&in, &out->total) || !base_get_varint(&in, &out->offset))
         return false;
-    out->bytes = base_slice(in.p, base_reader_left(&in));
+    out->bytes = base_slice(in.next, base_reader_left(&in));
     return out->total <= REPLI_BODY_SIZE_MAX && out->offset < out->total &&
            out->bytes.len <= out->total - out->offset;
 }

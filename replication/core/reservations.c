@@ -25,7 +25,7 @@ size_t repli_estimate_row_size(const struct repl *repl, const struct model_read 
 /* The key begins with its token, which is a hash already. */
 static uint64_t hash_partition(const struct model_read *cmd)
 {
-    return cmd->pkey.len ? base_get_le64(cmd->pkey.data) ^ base_get_le64(cmd->table_id.b) : 0;
+    return cmd->pkey.len ? base_get_le64(cmd->pkey.data) ^ base_get_le64(cmd->table_id.bytes) : 0;
 }
 
 size_t repli_estimate_response_size(const struct repl *repl, const struct model_read *cmd)

@@ -18,7 +18,7 @@ struct table_entry {
 
 static uint64_t hash_id(struct base_uuid id)
 {
-    return base_get_le64(id.b) ^ base_get_le64(id.b + 8);
+    return base_get_le64(id.bytes) ^ base_get_le64(id.bytes + 8);
 }
 
 static struct table_entry *find_entry(const struct repl *repl, struct base_uuid id)

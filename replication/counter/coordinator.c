@@ -83,7 +83,7 @@ static void start_task(struct repl *repl, struct repli_counter_task *task);
 static struct peer_generation *get_generation_slot(const struct repl *repl,
                                                    struct base_uuid host_id)
 {
-    return &repl->counters->known[base_get_le64(host_id.b) % PEERS_MAX];
+    return &repl->counters->known[base_get_le64(host_id.bytes) % PEERS_MAX];
 }
 
 /* Returns the host's cached generation, or 0 if it is unknown. */
@@ -476,7 +476,7 @@ static void advance_request(struct repl *repl, struct counter_request *c)
         *task = (struct repli_counter_task){
             .request = c,
             .timer.fired = task_timer_fired,
-            .mutation = {c->remaining.p, (size_t)(in.p - c->remaining.p)},
+            .mutation = {c->remaining.next, (size_t)(in.next - c->remaining.next)},
             .pkey = m.pkey,
             .deadline_ns = repli_now(repl) + c->timeout_ns,
             .busy = true};
@@ -497,9 +497,9 @@ static void advance_request(struct repl *repl, struct counter_request *c)
 bool repli_is_counter_write(const struct repl *repl, const struct repl_write *write)
 {
     struct base_uuid id;
-    if (write->spec.keeps_timestamps || write->spec.mutations.len < sizeof id.b)
+    if (write->spec.keeps_timestamps || write->spec.mutations.len < sizeof id.bytes)
         return false;
-    memcpy(id.b, write->spec.mutations.data, sizeof id.b);
+    memcpy(id.bytes, write->spec.mutations.data, sizeof id.bytes);
     const struct model_table *table = model_schema_table_by_id(repl->schema, id);
     return table && model_table_has_counters(table);
 }
@@ -515,12 +515,12 @@ static int validate_request(struct repl *repl, struct repl_write *write)
                          "Conditional updates are not supported on counter tables");
 
     for (; base_reader_left(&in) > 0; n++) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         int leader;
         if (!model_mutation_decode(&in, &m))
             return set_error(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
-        BASE_TRY(repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
+        BASE_TRY(repli_counter_find_leader(repl, base_slice(start, (size_t)(in.next - start)),
                                            write->spec.consistency, NULL, &m, &leader,
                                            &write->outcome));
     }

@@ -241,8 +241,8 @@ static struct base_uuid get_counter_id(struct repl *repl)
 {
     struct repli_counter_leader *leader = repl->counter_leader;
     if (!leader->has_counter_id)
-        repl->ports.random->ops->fill(repl->ports.random, leader->counter_id.b,
-                                      sizeof leader->counter_id.b);
+        repl->ports.random->ops->fill(repl->ports.random, leader->counter_id.bytes,
+                                      sizeof leader->counter_id.bytes);
     leader->has_counter_id = true;
     return leader->counter_id;
 }
@@ -532,7 +532,8 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
 /* Returns true if the message is a duplicate. Otherwise records it as seen. */
 static bool check_duplicate(struct repli_counter_leader *leader, const struct base_message *message)
 {
-    struct seen *seen = &leader->seen[(base_get_le64(message->sender.b) ^ message->id) % SEEN_MAX];
+    struct seen *seen =
+        &leader->seen[(base_get_le64(message->sender.bytes) ^ message->id) % SEEN_MAX];
     if (seen->id == message->id && seen->generation == message->generation &&
         base_uuid_equal(seen->sender, message->sender))
         return true;
@@ -565,7 +566,7 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
             update->in = in;
             update->consistency = level;
             update->deadline_ns = in->deadline_ns;
-            update->mutation = base_slice(body.p, base_reader_left(&body));
+            update->mutation = base_slice(body.next, base_reader_left(&body));
             repli_counter_lead(repl, update);
             return;
         }

@@ -19,7 +19,7 @@ size_t repli_gossip_find(const struct repli_gossip *gossip, struct base_uuid hos
     size_t lo = 0, hi = gossip->count;
     while (lo < hi) {
         size_t mid = (lo + hi) / 2;
-        int c = memcmp(gossip->peers[mid]->host_id.b, host_id.b, sizeof host_id.b);
+        int c = memcmp(gossip->peers[mid]->host_id.bytes, host_id.bytes, sizeof host_id.bytes);
         if (c == 0)
             return mid;
         if (c < 0)
@@ -70,7 +70,8 @@ static void put_member_ref(struct repli_gossip *gossip, struct base_buf *body,
     size_t gap = at - cursor->next;
     cursor->next = at + 1;
     if (cursor->form == REPLI_GOSSIP_BY_ID)
-        base_buf_add(body, gossip->peers[at]->host_id.b, sizeof gossip->peers[at]->host_id.b);
+        base_buf_add(body, gossip->peers[at]->host_id.bytes,
+                     sizeof gossip->peers[at]->host_id.bytes);
     else
         base_buf_add_varint(body, gap);
 }
@@ -221,7 +222,8 @@ int repli_gossip_put_digests(struct repli_gossip *gossip, struct base_buf *body,
 {
     for (size_t i = 0; i < gossip->count; i++) {
         if (cursor->form == REPLI_GOSSIP_BY_ID)
-            base_buf_add(body, gossip->peers[i]->host_id.b, sizeof gossip->peers[i]->host_id.b);
+            base_buf_add(body, gossip->peers[i]->host_id.bytes,
+                         sizeof gossip->peers[i]->host_id.bytes);
         put_version(body, repli_gossip_state_at(gossip, i));
     }
     return base_buf_end(body);
@@ -246,7 +248,7 @@ void repli_liveness_handle(struct repl *repl, struct repl_inbound *in)
     base_buf_add_varint(body, gossip->count);
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
-        base_buf_add(body, peer->host_id.b, sizeof peer->host_id.b);
+        base_buf_add(body, peer->host_id.bytes, sizeof peer->host_id.bytes);
         base_buf_add_u8(body, repli_gossip_is_alive(repl, peer->host_id));
         base_buf_add_varint(body, (uint64_t)(repli_snitch_latency_ms(repl, peer->host_id) * 1000));
     }

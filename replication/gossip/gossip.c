@@ -697,8 +697,8 @@ static uint64_t hash_member_list(const struct repli_gossip *gossip)
 {
     uint64_t hash = gossip->count;
     for (size_t i = 0; i < gossip->count; i++)
-        hash = base_checksum_seeded(gossip->peers[i]->host_id.b, sizeof gossip->peers[i]->host_id.b,
-                                    hash);
+        hash = base_checksum_seeded(gossip->peers[i]->host_id.bytes,
+                                    sizeof gossip->peers[i]->host_id.bytes, hash);
     return hash;
 }
 

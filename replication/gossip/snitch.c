@@ -70,7 +70,7 @@ static bool rebuild_entries(struct repl *repl, struct repli_snitch *snitch)
     for (size_t i = 0, old = 0; i < ring->member_count; i++) {
         struct base_uuid host_id = ring->members[i].host_id;
         while (old < snitch->count &&
-               memcmp(snitch->entries[old].host_id.b, host_id.b, sizeof host_id.b) < 0)
+               memcmp(snitch->entries[old].host_id.bytes, host_id.bytes, sizeof host_id.bytes) < 0)
             old++;
         if (old < snitch->count && base_uuid_equal(snitch->entries[old].host_id, host_id))
             entries[i] = snitch->entries[old];

@@ -134,7 +134,7 @@ static int evaluate_conditions(struct repl_store_op *op, struct model_source *so
 
 static struct past_result *get_result_slot(struct repl *repl, const struct base_message *message)
 {
-    return &repl->lwt->results[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
+    return &repl->lwt->results[(base_get_le64(message->sender.bytes) ^ message->id) % RESULTS_MAX];
 }
 
 /* Records the result of a peer's request (invariant 4). `mutation` is what was written, if the
@@ -513,10 +513,11 @@ static int accept_write_if(struct repl *repl, struct repl_inbound *in, struct ba
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many conditional writes are queued on this node");
 
-    const int rc = base_get_bytes(&reader, &conditions)
-                       ? new_request(repl, in, conditions,
-                                     base_slice(reader.p, base_reader_left(&reader)), &request, err)
-                       : base_err_set(err, BASE_E_CORRUPT, "truncated conditions");
+    const int rc =
+        base_get_bytes(&reader, &conditions)
+            ? new_request(repl, in, conditions, base_slice(reader.next, base_reader_left(&reader)),
+                          &request, err)
+            : base_err_set(err, BASE_E_CORRUPT, "truncated conditions");
     if (rc != BASE_OK) {
         repli_release_admission(repl, cost);
         return rc;

@@ -32,14 +32,14 @@ int repli_ballot_compare(const struct repli_ballot *a, const struct repli_ballot
         return a->round < b->round ? -1 : 1;
     if (a->generation != b->generation)
         return a->generation < b->generation ? -1 : 1;
-    return memcmp(a->host_id.b, b->host_id.b, sizeof a->host_id.b);
+    return memcmp(a->host_id.bytes, b->host_id.bytes, sizeof a->host_id.bytes);
 }
 
 int repli_ballot_put(struct base_buf *out, const struct repli_ballot *ballot)
 {
     base_buf_add_varint(out, ballot->round);
     base_buf_add_varint(out, ballot->generation);
-    base_buf_add(out, ballot->host_id.b, sizeof ballot->host_id.b);
+    base_buf_add(out, ballot->host_id.bytes, sizeof ballot->host_id.bytes);
     return base_buf_end(out);
 }
 
@@ -60,7 +60,7 @@ static int record_encode(const struct repli_acceptor_record *record, struct base
 {
     base_buf_reset(out);
     base_buf_add_u8(out, RECORD_VERSION);
-    base_buf_add(out, record->cluster_id.b, sizeof record->cluster_id.b);
+    base_buf_add(out, record->cluster_id.bytes, sizeof record->cluster_id.bytes);
     base_buf_add_varint(out, record->epoch);
     base_buf_record(out, repli_ballot_put(out, &record->promised));
     base_buf_record(out, repli_ballot_put(out, &record->accepted));

@@ -57,7 +57,7 @@ struct base_slice repli_seed_address(const struct repl *repl, size_t index)
 
 int repli_seed_card_put(struct base_buf *out, const struct repli_seed_card *card)
 {
-    base_buf_add(out, card->cluster_id.b, sizeof card->cluster_id.b);
+    base_buf_add(out, card->cluster_id.bytes, sizeof card->cluster_id.bytes);
     base_buf_add_bytes(out, card->cluster_name);
     base_buf_add_bytes(out, card->address);
     base_buf_add_u8(out, card->may_form);
@@ -137,7 +137,7 @@ static void yield_to_founder(struct repl *repl, struct base_uuid peer_id,
         return;
 
     if (card->may_form && base_slice_equal(card->cluster_name, repl->config.cluster_name) &&
-        memcmp(peer_id.b, repl->config.host_id.b, sizeof peer_id.b) < 0 &&
+        memcmp(peer_id.bytes, repl->config.host_id.bytes, sizeof peer_id.bytes) < 0 &&
         ring_address_is_valid(card->address)) {
         discovery->yield_until_ns = UINT64_MAX;
         snprintf(discovery->founder_address, sizeof discovery->founder_address, "%.*s",

@@ -292,9 +292,9 @@ static void propose_own_change(struct repl *repl, enum ring_change_kind kind)
     struct base_err err = {0};
 
     if (kind == RING_CHANGE_FORM) {
-        repl->ports.random->ops->fill(repl->ports.random, change.cluster_id.b,
-                                      sizeof change.cluster_id.b);
-        change.cluster_id.b[0] |= 1; /* never zero */
+        repl->ports.random->ops->fill(repl->ports.random, change.cluster_id.bytes,
+                                      sizeof change.cluster_id.bytes);
+        change.cluster_id.bytes[0] |= 1; /* never zero */
         change.cluster_name = repl->config.cluster_name;
     }
 

@@ -451,7 +451,7 @@ static bool choose_source(struct repl *repl)
 int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id, uint64_t after,
                             const struct repli_incoming_snapshot *incoming)
 {
-    base_buf_add(out, cluster_id.b, sizeof cluster_id.b);
+    base_buf_add(out, cluster_id.bytes, sizeof cluster_id.bytes);
     base_buf_add_varint(out, after);
     base_buf_add_varint(out, PAGE_BYTES);
     base_buf_add_u8(out, incoming ? REPLI_FETCH_PIECE : 0);

@@ -83,7 +83,7 @@ static void schedule_round(struct repl *repl)
 static void put_route(struct base_buf *body, struct base_uuid host_id, uint32_t generation,
                       struct base_slice address)
 {
-    base_buf_add(body, host_id.b, sizeof host_id.b);
+    base_buf_add(body, host_id.bytes, sizeof host_id.bytes);
     base_buf_add_varint(body, generation);
     base_buf_add_bytes(body, address);
 }

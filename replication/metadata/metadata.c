@@ -205,9 +205,9 @@ int repli_change_encode(struct repl *repl, const struct model_change *change,
     BASE_TRY(repli_check_change_supported(repl, change, err));
 
     if (model_uuid_is_zero(proposed.proposal)) {
-        repl->ports.random->ops->fill(repl->ports.random, proposed.proposal.b,
-                                      sizeof proposed.proposal.b);
-        proposed.proposal.b[0] |= 1; /* never zero */
+        repl->ports.random->ops->fill(repl->ports.random, proposed.proposal.bytes,
+                                      sizeof proposed.proposal.bytes);
+        proposed.proposal.bytes[0] |= 1; /* never zero */
     }
 
     int rc = model_change_encode(&proposed, entry);

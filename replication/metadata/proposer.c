@@ -187,7 +187,7 @@ void repli_proposer_announce(struct repl *repl, uint64_t epoch, struct base_slic
 {
     struct base_buf body;
     base_buf_init(&body, REPLI_PROPOSAL_SIZE_MAX + 64);
-    int rc = base_buf_put(&body, repl->ring->cluster_id.b, sizeof repl->ring->cluster_id.b);
+    int rc = base_buf_put(&body, repl->ring->cluster_id.bytes, sizeof repl->ring->cluster_id.bytes);
     if (rc == BASE_OK)
         rc = repl_entry_put(&body, epoch, entry);
     for (size_t i = 0; i < repl->ring->member_count && rc == BASE_OK; i++)
@@ -311,7 +311,7 @@ static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
 static int put_phase_request(struct repl *repl, struct base_buf *body)
 {
     struct repli_proposer *p = proposer_of(repl);
-    base_buf_add(body, repl->ring->cluster_id.b, sizeof repl->ring->cluster_id.b);
+    base_buf_add(body, repl->ring->cluster_id.bytes, sizeof repl->ring->cluster_id.bytes);
     base_buf_add_varint(body, repl_epoch(repl) + 1);
     base_buf_record(body, repli_ballot_put(body, &p->ballot));
     if (p->round == REPLI_ROUND_ACCEPT)

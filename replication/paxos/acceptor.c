@@ -764,7 +764,7 @@ static bool decode_prepare(struct repli_paxos_request *request, struct base_read
     request->has_reads = flags & REPLI_PREPARE_READS;
     request->is_confirmation = flags & REPLI_PREPARE_CONFIRM;
     request->is_own_transaction = flags & REPLI_PREPARE_OWN_TRANSACTION;
-    request->mutation = base_slice(in->p, base_reader_left(in));
+    request->mutation = base_slice(in->next, base_reader_left(in));
     return model_mutation_decode(in, &request->footprint) && base_reader_left(in) == 0 &&
            model_mutation_check(&request->footprint);
 }
@@ -776,7 +776,7 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
     struct base_reader in = base_reader(request->body);
 
     const bool has_ballot = base_get_u64le(&in, &request->ballot);
-    request->value_bytes = base_slice(in.p, base_reader_left(&in));
+    request->value_bytes = base_slice(in.next, base_reader_left(&in));
     if (!has_ballot || request->ballot == 0 || request->ballot > BALLOT_MAX ||
         !(request->accept ? repli_value_get(request->value_bytes, &request->value)
                           : decode_prepare(request, &in)))
@@ -966,7 +966,7 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
 {
     struct base_reader in = base_reader(group);
     while (base_reader_left(&in) > 0) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m))
             return; /* the store's internal tables use other formats */
@@ -974,7 +974,7 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         struct repli_instance *i = repli_instance_find(repl, &m.table_id, m.pkey);
         if (!i || i->written || !i->accepted ||
             !base_slice_equal(base_slice(i->value_bytes.data, i->mutation_len),
-                              base_slice(start, (size_t)(in.p - start))))
+                              base_slice(start, (size_t)(in.next - start))))
             continue;
 
         i->written = true;

@@ -66,7 +66,7 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
         bool is_decoded =
             base_get_u64le(&in, &out->ballot) && (!out->rows_only || base_get_u64le(&in, &newest));
         out->newest_us = (int64_t)newest;
-        out->page = base_slice(in.p, base_reader_left(&in));
+        out->page = base_slice(in.next, base_reader_left(&in));
         return is_decoded && (out->rows_only ? has_valid_pages(out) : !out->page.len);
     }
 
@@ -85,6 +85,6 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
 
     out->written = flags & WRITTEN;
     out->is_partial = flags & PARTIAL;
-    out->page = base_slice(in.p, base_reader_left(&in));
+    out->page = base_slice(in.next, base_reader_left(&in));
     return out->page.len == 0 || has_valid_pages(out);
 }

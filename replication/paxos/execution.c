@@ -30,7 +30,7 @@
 static int compare_partitions(const void *a, const void *b)
 {
     const struct model_transaction_partition *x = a, *y = b;
-    const int order = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
+    const int order = memcmp(x->table_id.bytes, y->table_id.bytes, sizeof x->table_id.bytes);
     return order ? order : base_slice_compare(x->pkey, y->pkey);
 }
 
@@ -171,8 +171,8 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
 
 static void draw_id(struct repli_txn *t)
 {
-    base_put_le64(t->id.b, base_random_u64(t->repl->ports.random));
-    base_put_le64(t->id.b + 8, base_random_u64(t->repl->ports.random));
+    base_put_le64(t->id.bytes, base_random_u64(t->repl->ports.random));
+    base_put_le64(t->id.bytes + 8, base_random_u64(t->repl->ports.random));
 }
 
 void repli_txn_begin_attempt(struct repli_txn *t)
@@ -271,13 +271,13 @@ static int build_part_values(struct repli_txn *t, const struct model_transaction
     }
 
     for (size_t i = 0; i < spec->mutation_count; i++) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         struct repli_part *part = next_mutation(t, &in, &m);
         if (!part)
             return base_err_set(err, BASE_E_INVALID,
                                 "the transaction writes to a partition that it did not declare");
-        part->value = base_slice(start, (size_t)(in.p - start));
+        part->value = base_slice(start, (size_t)(in.next - start));
         if (!spec->keeps_timestamps && i + spec->kept_count < spec->mutation_count)
             BASE_TRY(
                 assign_timestamps(t, part, repli_date_write(t->repl, &m.table_id, commit_us), err));

@@ -14,7 +14,7 @@
 
 static uint64_t hash_key(const struct base_uuid *table_id, struct base_slice pkey)
 {
-    return base_get_be64(pkey.data) ^ base_get_le64(table_id->b);
+    return base_get_be64(pkey.data) ^ base_get_le64(table_id->bytes);
 }
 
 /* Returns the slot that holds the partition's highest promised ballot while it has no instance.
@@ -22,8 +22,8 @@ static uint64_t hash_key(const struct base_uuid *table_id, struct base_slice pke
 static uint64_t *get_promise_slot(const struct repl *repl, const struct base_uuid *table_id,
                                   struct base_slice pkey)
 {
-    uint64_t mixed =
-        (base_get_be64(pkey.data) ^ base_get_le64(table_id->b + 8)) * UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t mixed = (base_get_be64(pkey.data) ^ base_get_le64(table_id->bytes + 8)) *
+                     UINT64_C(0x9e3779b97f4a7c15);
     return &repl->paxos->promises[mixed >> 48];
 }
 
@@ -140,7 +140,7 @@ void repli_paxos_record_accept_latency(struct repl *repl, uint64_t latency_ns)
 static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repli_instance *i)
 {
     uint64_t mixed =
-        (base_get_le64(repl->config.host_id.b) ^ i->accepted) * UINT64_C(0x9e3779b97f4a7c15);
+        (base_get_le64(repl->config.host_id.bytes) ^ i->accepted) * UINT64_C(0x9e3779b97f4a7c15);
     return i->recovery_delay_ns + mixed % i->recovery_delay_ns + 4 * repl->paxos->accept_latency_ns;
 }
 

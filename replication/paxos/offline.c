@@ -109,7 +109,7 @@ static int read_done_ballot(struct completion *c, size_t node, const struct repl
 static int compare_partitions(const struct repli_value *a, const struct base_uuid *table_id,
                               struct base_slice pkey)
 {
-    const int order = memcmp(a->table_id.b, table_id->b, sizeof table_id->b);
+    const int order = memcmp(a->table_id.bytes, table_id->bytes, sizeof table_id->bytes);
     return order ? order : base_slice_compare(a->pkey, pkey);
 }
 

@@ -305,7 +305,7 @@ static inline bool repli_instance_is_part(const struct repli_instance *instance)
 static inline bool repli_instance_is_part_of(const struct repli_instance *i, struct base_uuid id)
 {
     return repli_instance_is_part(i) &&
-           memcmp(i->value_bytes.data + i->mutation_len, id.b, sizeof id.b) == 0;
+           memcmp(i->value_bytes.data + i->mutation_len, id.bytes, sizeof id.bytes) == 0;
 }
 /* Returns whether the instance holds a value that may have been accepted before range ownership
  * last changed. A value loaded from disk counts, because its epoch is not stored. */

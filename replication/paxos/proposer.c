@@ -339,7 +339,7 @@ static uint64_t hash_replicas(const struct repli_round *round)
 {
     uint64_t hash = 0;
     for (size_t i = 0; !round->range->move && i < round->vote_count; i++)
-        hash += base_checksum(round->votes[i].host_id.b, sizeof round->votes[i].host_id.b);
+        hash += base_checksum(round->votes[i].host_id.bytes, sizeof round->votes[i].host_id.bytes);
     return hash;
 }
 

@@ -79,7 +79,7 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
         uint8_t *p = batches->entries.data + batches->entries.len;
         base_put_le64(p, ballot);
         p[8] = (uint8_t)end;
-        memcpy(p + 9, table_id->b, 16);
+        memcpy(p + 9, table_id->bytes, 16);
         batches->entries.len = (size_t)(base_put_bytes(p + 25, pkey) - batches->entries.data);
     }
 
@@ -223,7 +223,7 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
     base_buf_init(&prune_write->deferred_entries, SIZE_MAX);
 
     while (base_reader_left(&in) > 0) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct base_slice id, pkey;
         struct base_uuid table_id;
         uint64_t ballot;
@@ -235,11 +235,12 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
         if (!is_valid)
             break;
 
-        memcpy(table_id.b, id.data, 16);
+        memcpy(table_id.bytes, id.data, 16);
         const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
-        int rc = end == END_WRITTEN && !have_written && is_unwritten_here(repl, i, ballot)
-                     ? add_missing_write(prune_write, i, base_slice(start, (size_t)(in.p - start)))
-                     : end_round(repl, prune_write, &table_id, pkey, ballot, (enum round_end)end);
+        int rc =
+            end == END_WRITTEN && !have_written && is_unwritten_here(repl, i, ballot)
+                ? add_missing_write(prune_write, i, base_slice(start, (size_t)(in.next - start)))
+                : end_round(repl, prune_write, &table_id, pkey, ballot, (enum round_end)end);
         if (rc != BASE_OK)
             break;
     }

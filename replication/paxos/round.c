@@ -164,7 +164,7 @@ bool repli_round_has_local_replica(struct repl *repl, const struct repli_round *
 static uint64_t get_ballot_node_slot(const struct repl *repl)
 {
     const int member = ring_member_find(repl->ring, repl->config.host_id);
-    return member >= 0 ? (uint64_t)member : repl->config.host_id.b[0];
+    return member >= 0 ? (uint64_t)member : repl->config.host_id.bytes[0];
 }
 
 uint64_t repli_paxos_pick_ballot(struct repl *repl, uint64_t rejected)

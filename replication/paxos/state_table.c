@@ -28,7 +28,7 @@
 static void put_ckey(uint8_t ckey[CKEY_LEN], const struct base_uuid *table_id)
 {
     ckey[0] = MODEL_KEY_NEXT;
-    memcpy(ckey + 1, table_id->b, 16);
+    memcpy(ckey + 1, table_id->bytes, 16);
     ckey[CKEY_LEN - 1] = MODEL_KEY_AT;
 }
 
@@ -147,10 +147,10 @@ void repli_paxos_collect_rows(struct repli_rows *rows, struct base_buf *out)
 bool repli_paxos_row_get(struct base_reader *in, struct repli_paxos_row *out)
 {
     struct base_slice id, value;
-    if (!base_get_raw(in, sizeof out->table_id.b, &id) || !base_get_bytes(in, &out->pkey) ||
+    if (!base_get_raw(in, sizeof out->table_id.bytes, &id) || !base_get_bytes(in, &out->pkey) ||
         !base_get_bytes(in, &value) || value.len < REPLI_BALLOT_LEN)
         return false;
-    memcpy(out->table_id.b, id.data, id.len);
+    memcpy(out->table_id.bytes, id.data, id.len);
     out->ballot = base_get_le64(value.data);
     out->value = base_slice(value.data + REPLI_BALLOT_LEN, value.len - REPLI_BALLOT_LEN);
     return true;

@@ -8,10 +8,10 @@
 bool repli_value_next_partition(struct base_reader *in, struct model_transaction_partition *out)
 {
     struct base_slice id;
-    if (!base_get_raw(in, sizeof out->table_id.b, &id) || !base_get_bytes(in, &out->pkey) ||
+    if (!base_get_raw(in, sizeof out->table_id.bytes, &id) || !base_get_bytes(in, &out->pkey) ||
         out->pkey.len == 0 || model_pkey_len(out->pkey) != out->pkey.len)
         return false;
-    memcpy(out->table_id.b, id.data, id.len);
+    memcpy(out->table_id.bytes, id.data, id.len);
     return true;
 }
 
@@ -28,25 +28,25 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
         return false;
 
-    out->mutation = base_slice(bytes.data, (size_t)(in.p - bytes.data));
+    out->mutation = base_slice(bytes.data, (size_t)(in.next - bytes.data));
     out->table_id = m.table_id;
     out->pkey = m.pkey;
     out->epoch = m.epoch;
     out->has_changes = !model_mutation_is_empty(&m);
     out->is_local = base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN &&
-                    (base_get_le64(in.p) & REPLI_PROPOSAL_ID_LOCAL);
+                    (base_get_le64(in.next) & REPLI_PROPOSAL_ID_LOCAL);
 
     if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
         return true;
 
     /* Any other suffix makes the value a part of a multi-partition transaction. */
-    out->transaction = base_slice(in.p, base_reader_left(&in));
-    if (!base_get_raw(&in, sizeof out->id.b, &id) || !base_get_u8(&in, &flags) ||
+    out->transaction = base_slice(in.next, base_reader_left(&in));
+    if (!base_get_raw(&in, sizeof out->id.bytes, &id) || !base_get_u8(&in, &flags) ||
         flags >= 2 * REPLI_PART_LINKED || !base_get_varint(&in, &count) || count == 0 ||
         count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return false;
 
-    memcpy(out->id.b, id.data, id.len);
+    memcpy(out->id.bytes, id.data, id.len);
     out->aborted = flags & REPLI_PART_ABORTED;
     out->is_local = flags & REPLI_PART_LOCAL;
     out->is_linked = flags & REPLI_PART_LINKED;
@@ -70,11 +70,11 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, unsigned flags,
                                 const struct model_transaction_partition *partitions, size_t count)
 {
-    base_buf_add(out, id.b, sizeof id.b);
+    base_buf_add(out, id.bytes, sizeof id.bytes);
     base_buf_add_u8(out, (uint8_t)flags);
     base_buf_add_varint(out, count);
     for (size_t i = 0; i < (flags & REPLI_PART_LINKED ? 1 : count); i++) {
-        base_buf_add(out, partitions[i].table_id.b, sizeof partitions[i].table_id.b);
+        base_buf_add(out, partitions[i].table_id.bytes, sizeof partitions[i].table_id.bytes);
         base_buf_add_bytes(out, partitions[i].pkey);
     }
     return base_buf_end(out);

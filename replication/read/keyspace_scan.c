@@ -158,7 +158,7 @@ static const struct model_table *next_table(const struct repli_keyspace_scan *sc
         const struct model_table *table = schema->tables_by_id[i];
         if (base_slice_equal(table->keyspace, scan->keyspace) &&
             is_table_selected(scan, table->id) &&
-            memcmp(table->id.b, scan->table_id.b, sizeof table->id.b) > 0)
+            memcmp(table->id.bytes, scan->table_id.bytes, sizeof table->id.bytes) > 0)
             return table;
     }
     return NULL;

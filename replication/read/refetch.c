@@ -513,7 +513,7 @@ static void query_fences(struct repli_refetch *r)
 {
     struct repl *repl = r->repl;
     uint8_t body[FENCES_REQUEST_LEN];
-    memcpy(body, r->table_id.b, 16);
+    memcpy(body, r->table_id.bytes, 16);
     memcpy(body + 16, r->keys.first.bytes, MODEL_KEY_BOUND_LEN);
     for (size_t i = 0; i < r->source_count; i++) {
         struct source *source = &r->sources[i];
@@ -622,7 +622,7 @@ void repli_fences_handle(struct repl *repl, struct repl_inbound *in)
         repli_refuse(repl, in, BASE_E_CORRUPT, "the FENCES request is malformed");
         return;
     }
-    memcpy(table_id.b, body.data, 16);
+    memcpy(table_id.bytes, body.data, 16);
     memcpy(key.bytes, body.data + 16, sizeof key.bytes);
     repli_fences_refresh(repl);
     reply[0] = find_fence(repl, table_id, true, &key, &upto);

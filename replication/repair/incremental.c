@@ -159,7 +159,7 @@ void repli_incremental_begin(struct repli_incremental *session)
     base_buf_add_u8(&body, REPLI_INCREMENTAL_BEGIN);
     base_buf_add_varint(&body, base_zigzag(session->since_s));
     for (size_t i = 0; i < session->table_count; i++)
-        base_buf_add(&body, session->tables[i].id.b, sizeof session->tables[i].id.b);
+        base_buf_add(&body, session->tables[i].id.bytes, sizeof session->tables[i].id.bytes);
     const int rc = base_buf_end(&body);
     for (size_t i = 0; i < session->member_count && rc == BASE_OK; i++)
         send_step(session, session->members[i], base_buf_view(&body));

@@ -37,7 +37,7 @@ int repli_incremental_put_repaired(struct base_buf *out, const struct model_repa
 static bool decode_table_ids(struct base_reader *in, uint64_t count, const struct base_uuid **out)
 {
     struct base_slice ids;
-    *out = (const struct base_uuid *)in->p;
+    *out = (const struct base_uuid *)in->next;
     return count <= base_reader_left(in) / sizeof **out &&
            base_get_raw(in, count * sizeof **out, &ids);
 }

@@ -3,7 +3,7 @@
 
 static void put_open(const struct repli_blocks_request *r, struct base_buf *out)
 {
-    base_buf_add(out, r->table_id.b, sizeof r->table_id.b);
+    base_buf_add(out, r->table_id.bytes, sizeof r->table_id.bytes);
     base_buf_add_varint(out, base_zigzag(r->truncated_us));
     base_buf_add_varint(out, r->span_count);
     for (size_t i = 0; i < r->span_count; i++) {
@@ -57,9 +57,10 @@ bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_reques
     out->kind = (enum repli_blocks_kind)kind;
 
     if (kind == REPLI_BLOCKS_OPEN) {
-        if (!base_get_raw(&in, sizeof out->table_id.b, &id) || !base_get_varint(&in, &truncated))
+        if (!base_get_raw(&in, sizeof out->table_id.bytes, &id) ||
+            !base_get_varint(&in, &truncated))
             return false;
-        memcpy(out->table_id.b, id.data, sizeof out->table_id.b);
+        memcpy(out->table_id.bytes, id.data, sizeof out->table_id.bytes);
         out->truncated_us = base_unzigzag(truncated);
         return get_spans(&in, out);
     }
@@ -67,6 +68,6 @@ bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_reques
     if (!base_get_varint(&in, &out->number) ||
         (kind == REPLI_BLOCKS_READ && !base_get_varint(&in, &out->size_max)))
         return false;
-    out->place = base_slice(in.p, base_reader_left(&in));
+    out->place = base_slice(in.next, base_reader_left(&in));
     return kind == REPLI_BLOCKS_READ || out->place.len == 0;
 }

@@ -354,7 +354,7 @@ static const struct model_table *next_table(const struct repli_stream_session *d
     for (size_t i = 0; i < schema->table_count; i++) {
         const struct model_table *table = schema->tables_by_id[i];
         if (base_slice_equal(table->keyspace, base_slice(d->keyspace, d->keyspace_len)) &&
-            memcmp(table->id.b, d->table_id.b, sizeof table->id.b) > 0)
+            memcmp(table->id.bytes, d->table_id.bytes, sizeof table->id.bytes) > 0)
             return table;
     }
     return NULL;

@@ -476,8 +476,8 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
 static bool has_records_of(const struct repl *repl, const struct repli_copy *copy, uint16_t member)
 {
     const struct base_uuid host_id = repl->ring->members[member].host_id;
-    for (size_t at = 0; at < copy->records.finished.len; at += sizeof host_id.b)
-        if (memcmp(copy->records.finished.data + at, host_id.b, sizeof host_id.b) == 0)
+    for (size_t at = 0; at < copy->records.finished.len; at += sizeof host_id.bytes)
+        if (memcmp(copy->records.finished.data + at, host_id.bytes, sizeof host_id.bytes) == 0)
             return true;
     return repli_is_self(repl, host_id);
 }
@@ -561,8 +561,8 @@ static void finish_records_page(struct repl_store_op *op)
         return;
     }
     if (rc == BASE_OK && copy->records.after == copy->scan.upto)
-        rc = base_buf_put(&copy->records.finished, copy->records.host_id.b,
-                          sizeof copy->records.host_id.b);
+        rc = base_buf_put(&copy->records.finished, copy->records.host_id.bytes,
+                          sizeof copy->records.host_id.bytes);
     if (rc == BASE_OK) {
         copy->state = READING_PAXOS_RECORDS;
         repli_timer_arm_after(copy->scan.repl, &copy->records.next, 0);
@@ -586,7 +586,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
     if (!base_get_u64le(&in, &last) || (int64_t)last <= copy->records.after ||
         (int64_t)last > copy->scan.upto ||
         repl->paxos_hooks->decode_records(repl, copy->scan.keyspace,
-                                          base_slice(in.p, base_reader_left(&in)), &copy->group,
+                                          base_slice(in.next, base_reader_left(&in)), &copy->group,
                                           &count) != BASE_OK) {
         requeue(copy);
         return;

@@ -86,7 +86,8 @@ int repl_view_progress_put(struct base_buf *out, struct base_uuid view_id,
                            const struct repl_view_progress *p, int64_t ts_us)
 {
     uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
-    const struct base_slice pkey = repli_internal_pkey(storage, view_id.b, sizeof view_id.b);
+    const struct base_slice pkey =
+        repli_internal_pkey(storage, view_id.bytes, sizeof view_id.bytes);
     struct base_buf value;
     base_buf_init(&value, SIZE_MAX);
     base_buf_add_u8(&value, p->done);
@@ -105,7 +106,8 @@ int repl_view_progress_delete(struct base_buf *out, struct base_uuid view_id, in
                               int64_t now_s)
 {
     uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
-    const struct base_slice pkey = repli_internal_pkey(storage, view_id.b, sizeof view_id.b);
+    const struct base_slice pkey =
+        repli_internal_pkey(storage, view_id.bytes, sizeof view_id.bytes);
     return model_mutation_put(out, repl_views_table_id, pkey, (struct model_deletion){ts_us, now_s},
                               (struct base_slice){0}, NULL, 0, NULL, 0);
 }
@@ -122,7 +124,7 @@ static bool decode_value(struct base_slice value, struct repl_view_progress *out
     out->count = base_reader_left(&in) / 16;
     out->bounds = malloc((2 * out->count + 2) * sizeof *out->bounds);
     for (size_t i = 0; out->bounds && i < 2 * out->count; i++)
-        out->bounds[i] = (int64_t)base_get_le64(in.p + 8 * i);
+        out->bounds[i] = (int64_t)base_get_le64(in.next + 8 * i);
     return out->bounds != NULL;
 }
 

@@ -247,13 +247,13 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
     struct model_mutation m;
 
     w->local_offset = w->group.len;
-    for (const uint8_t *at = in.p; base_reader_left(&in) && model_mutation_decode(&in, &m);
-         at = in.p) {
+    for (const uint8_t *at = in.next; base_reader_left(&in) && model_mutation_decode(&in, &m);
+         at = in.next) {
         const struct model_table *view = model_schema_table_by_id(repl->schema, m.table_id);
         if (!view || !repli_owns(repl, model_schema_keyspace(repl->schema, view->keyspace),
                                  model_token_get(m.pkey.data)))
             continue;
-        BASE_TRY(base_buf_put(&w->group, at, (size_t)(in.p - at)));
+        BASE_TRY(base_buf_put(&w->group, at, (size_t)(in.next - at)));
         w->local_count++;
     }
     return BASE_OK;

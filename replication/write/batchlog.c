@@ -411,7 +411,7 @@ static int collect_ids(struct repl_store_op *store_op, struct model_source *sour
     struct base_uuid id;
     while (repli_rows_next_partition(&rows))
         if (repli_rows_next(&rows) && repli_internal_pkey_get(rows.pkey, &id))
-            rows.rc = base_buf_put(&scan->ids, id.b, ID_LEN);
+            rows.rc = base_buf_put(&scan->ids, id.bytes, ID_LEN);
     return rows.rc;
 }
 

@@ -80,10 +80,10 @@ bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t crea
                          int64_t now_s, struct model_mutation *m, struct base_slice *out)
 {
     while (base_reader_left(in) > 0) {
-        const uint8_t *start = in->p;
+        const uint8_t *start = in->next;
         if (!model_mutation_decode(in, m))
             return false;
-        *out = base_slice(start, (size_t)(in->p - start));
+        *out = base_slice(start, (size_t)(in->next - start));
         const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
         if (table && repli_deferred_is_valid(table, m, created_us, now_s,
                                              repli_gc_before(repl, table, now_s)))
@@ -167,7 +167,7 @@ bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
     if (!base_get_u64le(&in, &created) || !base_get_varint(&in, &count) || !base_reader_left(&in))
         return false;
     size_t valid_count;
-    struct base_slice rest = {in.p, base_reader_left(&in)};
+    struct base_slice rest = {in.next, base_reader_left(&in)};
     if (!repli_mutations_check(rest, &valid_count) || valid_count != count)
         return false;
     *created_us = (int64_t)created;

@@ -53,7 +53,7 @@ static int forward_hint(struct repl *repl, const struct repli_hint *spec);
 
 static uint64_t hash_host_id(struct base_uuid host_id)
 {
-    return host_id.b[15] ^ host_id.b[3] ^ host_id.b[9];
+    return host_id.bytes[15] ^ host_id.bytes[3] ^ host_id.bytes[9];
 }
 
 struct repli_hint_host *repli_hint_host_find(const struct repl *repl, struct base_uuid host_id)
@@ -82,7 +82,7 @@ static struct repli_hint_host *get_or_create_host(struct repl *repl, struct base
     host = calloc(1, sizeof *host);
     if (!host)
         return NULL;
-    host->pkey = repli_internal_pkey(host->pkey_storage, host_id.b, sizeof host_id.b);
+    host->pkey = repli_internal_pkey(host->pkey_storage, host_id.bytes, sizeof host_id.bytes);
     host->host_id = host_id;
     STAILQ_INIT(&host->puts);
     host->expiry_s = INT64_MAX;
@@ -392,7 +392,7 @@ static int forward_hint(struct repl *repl, const struct repli_hint *spec)
 
     if (spec->deferred_us)
         base_buf_add_le64(&hint->body, (uint64_t)spec->deferred_us);
-    base_buf_add(&hint->body, spec->host_id.b, sizeof spec->host_id.b);
+    base_buf_add(&hint->body, spec->host_id.bytes, sizeof spec->host_id.bytes);
     base_buf_add_slice(&hint->body, spec->mutations);
     const int rc = base_buf_end(&hint->body);
     if (rc != BASE_OK) {
@@ -478,8 +478,8 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
         repli_refuse(repl, in, BASE_E_CORRUPT, "the message is too short");
         return;
     }
-    memcpy(hint.host_id.b, id.data, 16);
-    hint.mutations = base_slice(reader.p, base_reader_left(&reader));
+    memcpy(hint.host_id.bytes, id.data, 16);
+    hint.mutations = base_slice(reader.next, base_reader_left(&reader));
     hint.deferred_us = (int64_t)deferred_us;
 
     /* At ANY the hint would acknowledge a write that the holder of a fence has not seen. */

@@ -35,12 +35,12 @@ static int replay_row(const struct repl_offline *cluster, struct base_slice valu
     if (!repli_deferred_value_get(value, &created_us, &mutations))
         return base_err_set(err, BASE_E_CORRUPT, "a batchlog entry or a hint is malformed");
     struct base_reader in = base_reader(mutations);
-    for (const uint8_t *start = in.p; base_reader_left(&in) > 0 && model_mutation_decode(&in, &m);
-         start = in.p) {
+    for (const uint8_t *start = in.next;
+         base_reader_left(&in) > 0 && model_mutation_decode(&in, &m); start = in.next) {
         const struct model_table *table = model_schema_table_by_id(cluster->schema, m.table_id);
         if (table && is_valid(cluster, table, &m, created_us))
-            BASE_TRY(cluster->apply(cluster->ctx, table, base_slice(start, (size_t)(in.p - start)),
-                                    err));
+            BASE_TRY(cluster->apply(cluster->ctx, table,
+                                    base_slice(start, (size_t)(in.next - start)), err));
     }
     return BASE_OK;
 }

@@ -182,7 +182,7 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
     size_t n = 0;
 
     for (; base_reader_left(&in) > 0; n++) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         struct model_mutation m;
         if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             return refuse(p, BASE_E_INVALID, "write: malformed mutations");
@@ -190,7 +190,7 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
 
         const struct ring_range *range =
             ring_placement_find(p->placement, model_token_get(m.pkey.data));
-        struct base_slice bytes = {start, (size_t)(in.p - start)};
+        struct base_slice bytes = {start, (size_t)(in.next - start)};
         struct repli_write_unit *unit = find_unit(p, range, bytes.len);
         if (!unit || unit_append(p, unit, bytes) != BASE_OK)
             return refuse(p, BASE_E_NOMEM, "write: out of memory");

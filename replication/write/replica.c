@@ -190,12 +190,12 @@ static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool 
 {
     struct base_reader reader = base_reader(body);
     while (base_reader_left(&reader) > 0) {
-        const uint8_t *start = reader.p;
+        const uint8_t *start = reader.next;
         struct model_mutation m;
         if (!model_mutation_decode(&reader, &m))
             return BASE_E_CORRUPT;
         if (!is_obsolete(model_schema_table_by_id(repl->schema, m.table_id), &m, is_older_epoch))
-            BASE_TRY(base_buf_put(out, start, (size_t)(reader.p - start)));
+            BASE_TRY(base_buf_put(out, start, (size_t)(reader.next - start)));
     }
     return BASE_OK;
 }

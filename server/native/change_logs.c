@@ -141,7 +141,7 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
         base_buf_init(call->response, r->rows.len_max);
         const bool has_host =
             r->options.values[i].state == CQL_VALUE_SET && repl_log_id_get(&in, &call->host_id);
-        call->request = base_slice(in.p, base_reader_left(&in));
+        call->request = base_slice(in.next, base_reader_left(&in));
         if (!has_host || !repl_log_request_get(call->request, &request))
             return base_err_set(err, BASE_E_INVALID, "the change log request is malformed");
 

@@ -40,7 +40,7 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
 /* An offloaded PREPARE. It is allocated in the arena of its request. */
 struct preparation {
     struct node_offload_job job;
-    struct serveri_native_request *r;
+    struct serveri_native_request *request;
     struct serveri_prepared *statement;
     int rc;
     struct base_err err;
@@ -49,14 +49,14 @@ struct preparation {
 static void run_offloaded_prepare(struct node_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
-    p->rc = serveri_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace,
-                                  &p->statement, &p->err);
+    p->rc = serveri_prepared_make(p->request->conn->native->node, p->request->text,
+                                  p->request->keyspace, &p->statement, &p->err);
 }
 
 static void finish_offloaded_prepare(struct node_offload_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
-    struct serveri_native_request *r = p->r;
+    struct serveri_native_request *r = p->request;
     serveri_audit_prepare(r->conn, r->text, r->keyspace, p->statement, p->rc, &p->err);
     r->is_audited = true;
     if (r->conn->is_closed)
@@ -88,7 +88,7 @@ static void offload_prepare(struct serveri_native_request *r)
         return;
     }
 
-    p->r = r;
+    p->request = r;
     p->job.run = run_offloaded_prepare;
     p->job.done = finish_offloaded_prepare;
     if (!node_offload_submit(&r->conn->native->node->cluster->offload, &p->job,

@@ -239,7 +239,7 @@ int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table
     free(columns);
     BASE_TRY(rc);
 
-    BASE_TRY(base_buf_put(buf, table->id.b, sizeof table->id.b));
+    BASE_TRY(base_buf_put(buf, table->id.bytes, sizeof table->id.bytes));
     BASE_TRY(base_buf_put(buf, columns_id, sizeof columns_id));
 
     const uint32_t numbers[] = {table->next_column_id,

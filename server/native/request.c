@@ -421,7 +421,7 @@ static void drive_request(struct serveri_native_request *r, bool ended);
 /* An offloaded request. It is allocated in the request's arena. */
 struct offloaded {
     struct node_offload_job job;
-    struct serveri_native_request *r;
+    struct serveri_native_request *request;
     struct node_client client; /* a copy of the connection's, with deferring ports */
     struct cql_port_ops ops;   /* the operations of those ports */
     int rc;
@@ -487,7 +487,7 @@ static enum cql_progress defer_refresh(struct cql_ports *ports, struct cql_refre
 static void run_offloaded(struct node_offload_job *job)
 {
     struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
-    offloaded->rc = bind_and_start(offloaded->r, &offloaded->progress, &offloaded->err);
+    offloaded->rc = bind_and_start(offloaded->request, &offloaded->progress, &offloaded->err);
 }
 
 /* Performs the deferred operation on the event loop. Deferred reads are not performed here: their
@@ -495,7 +495,7 @@ static void run_offloaded(struct node_offload_job *job)
  * The first read, which the executor waits for, is notified last. */
 static void run_deferred(struct offloaded *offloaded)
 {
-    struct serveri_native_request *r = offloaded->r;
+    struct serveri_native_request *r = offloaded->request;
     struct cql_ports *ports = &offloaded->client.ports;
 
     if (offloaded->write) {
@@ -530,7 +530,7 @@ static void run_deferred(struct offloaded *offloaded)
 static void finish_offloaded(struct node_offload_job *job)
 {
     struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
-    struct serveri_native_request *r = offloaded->r;
+    struct serveri_native_request *r = offloaded->request;
     int rc = offloaded->rc;
     offloaded->client.ports.ops = r->conn->client.ports.ops;
     if (handle_start_result(r, rc, offloaded->progress, &offloaded->err))
@@ -557,7 +557,7 @@ static bool offload_request(struct serveri_native_request *r)
     offloaded->ops.admin = defer_admin;
     offloaded->ops.refresh_permissions = defer_refresh;
 
-    offloaded->r = r;
+    offloaded->request = r;
     offloaded->job.run = run_offloaded;
     offloaded->job.done = finish_offloaded;
     offloaded->client = conn->client;

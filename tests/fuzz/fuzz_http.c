@@ -43,15 +43,15 @@ static void fuzz_chunks(struct base_slice bytes)
     struct base_reader in = base_reader(bytes);
     struct neti_chunk chunk;
     for (uint32_t number = 0;; number++) {
-        const uint8_t *at = in.p;
+        const uint8_t *at = in.next;
         int rc = neti_chunk_decode(&in, NULL, 1, 1, number, FUZZ_SIZE_MAX, &chunk, NULL);
         if (rc != BASE_OK) {
-            require(in.p == at &&
+            require(in.next == at &&
                     (rc == BASE_E_BUSY || rc == BASE_E_CORRUPT || rc == BASE_E_LIMIT));
             break;
         }
         /* With one byte missing, the decoder must wait for more input. */
-        struct base_reader shorter = base_reader(base_slice(at, (size_t)(in.p - at) - 1));
+        struct base_reader shorter = base_reader(base_slice(at, (size_t)(in.next - at) - 1));
         struct neti_chunk none;
         require(neti_chunk_decode(&shorter, NULL, 1, 1, number, FUZZ_SIZE_MAX, &none, NULL) ==
                 BASE_E_BUSY);

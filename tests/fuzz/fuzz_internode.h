@@ -24,10 +24,10 @@ static inline void fuzz_frames(struct base_slice frames)
     base_buf_init(&again, frames.len + 64);
     for (;;) {
         struct base_message message;
-        const uint8_t *at = in.p;
+        const uint8_t *at = in.next;
         int rc = net_frame_get(&in, FUZZ_SIZE_MAX, &message, &err);
         if (rc != BASE_OK) {
-            require(in.p == at && !message.body.data &&
+            require(in.next == at && !message.body.data &&
                     (rc == BASE_E_BUSY || rc == BASE_E_VERSION || rc == BASE_E_LIMIT ||
                      rc == BASE_E_CORRUPT));
             break;
@@ -35,7 +35,7 @@ static inline void fuzz_frames(struct base_slice frames)
         base_buf_reset(&again);
         require(net_frame_put(&message, &again) == BASE_OK);
         require(at[3] != 0 || /* Unknown items are not re-encoded. */
-                base_slice_equal(base_buf_view(&again), base_slice(at, (size_t)(in.p - at))));
+                base_slice_equal(base_buf_view(&again), base_slice(at, (size_t)(in.next - at))));
     }
     base_buf_fini(&again);
 }

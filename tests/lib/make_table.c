@@ -102,7 +102,7 @@ struct model_table *make_table(struct base_arena *arena, const char *keyspace, c
         DIE("out of memory");
     table->keyspace = base_slice_str(base_arena_strdup(arena, base_slice_str(keyspace)));
     table->name = base_slice_str(base_arena_strdup(arena, base_slice_str(name)));
-    snprintf((char *)table->id.b, sizeof table->id.b, "%.7s.%.7s", keyspace, name);
+    snprintf((char *)table->id.bytes, sizeof table->id.bytes, "%.7s.%.7s", keyspace, name);
     table->next_column_id = 1;
     table->truncated_us = INT64_MIN;
     table->options = (struct model_table_options){.gc_grace_s = 864000,

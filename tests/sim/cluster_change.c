@@ -470,7 +470,7 @@ static const struct model_table *make(struct cl_load *load, struct base_arena *a
     struct rng *rng = &load->w->rng;
     struct model_table *table =
         make_table(arena, keyspace, name, rng_chance(rng, 50) ? CM_COLUMNS : CM_COLUMNS_DESC);
-    rng_fill(rng, table->id.b, sizeof table->id.b);
+    rng_fill(rng, table->id.bytes, sizeof table->id.bytes);
     table->options.speculative_retry = base_slice_str(load->options.speculative_retry);
     table->options.additional_write_policy = BASE_SLICE_LIT("99p");
     table->options.read_repair = BASE_SLICE_LIT("BLOCKING");

@@ -293,7 +293,7 @@ static size_t record_len(const struct repl_store_op *op)
     struct model_mutation m;
     bool record = model_mutation_decode(&in, &m) && op->mutation_count > 1 &&
                   base_uuid_equal(m.table_id, repl_batches_table_id) && m.row_count > 0;
-    return record ? (size_t)(in.p - op->group.data) : 0;
+    return record ? (size_t)(in.next - op->group.data) : 0;
 }
 
 /* Writes the table, token and timestamps of a stored mutation to the trace file. */

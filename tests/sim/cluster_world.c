@@ -636,7 +636,7 @@ static void machine_init(struct cluster_world *w, size_t index)
     node->addresses = base_slice_str(node->address);
     snprintf(node->dc, sizeof node->dc, "dc%zu", 1 + index % o->dcs);
     snprintf(node->rack, sizeof node->rack, "rack%zu", 1 + index / o->dcs % o->racks);
-    rng_fill(&w->rng, node->host_id.b, sizeof node->host_id.b);
+    rng_fill(&w->rng, node->host_id.bytes, sizeof node->host_id.bytes);
     sim_clock_init(&node->clock, 0);
     int64_t skew = (int64_t)cluster_draw_ns(w, o->skew_max_us);
     sim_clock_jump_wall(&node->clock, rng_chance(&w->rng, 50) ? skew : -skew);
@@ -822,7 +822,7 @@ void cluster_world_form(struct cluster_world *w)
             .tokens = tokens,
             .token_count = count,
         };
-        rng_fill(&w->rng, change.cluster_id.b, sizeof change.cluster_id.b);
+        rng_fill(&w->rng, change.cluster_id.bytes, sizeof change.cluster_id.bytes);
         if (i)
             draw_tokens(w, node, count, tokens);
         else

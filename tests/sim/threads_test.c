@@ -39,7 +39,7 @@ _Noreturn static void fail(const char *what, const struct base_err *err)
 static struct base_uuid table_id(uint64_t n)
 {
     struct base_uuid id = {{0x7d}};
-    base_put_be64(id.b + 8, n);
+    base_put_be64(id.bytes + 8, n);
     return id;
 }
 

@@ -154,8 +154,8 @@ static void table_init(struct world *w, struct world_table *t, const struct lsm_
                        struct model *model)
 {
     *t = (struct world_table){.desc = *desc};
-    t->desc.id.b[0] = 0xab;
-    base_put_be64(t->desc.id.b + 8, ++w->table_ids);
+    t->desc.id.bytes[0] = 0xab;
+    base_put_be64(t->desc.id.bytes + 8, ++w->table_ids);
     snprintf(t->name, sizeof t->name, "sim.table%" PRIu64, w->table_ids);
     t->desc.name = t->name;
     t->desc.drop_filters = t->drop_filters;

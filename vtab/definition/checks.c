@@ -19,7 +19,7 @@
 #define DEPTH_MAX 32
 
 struct translator {
-    struct vtabi_parser *p;
+    struct vtabi_parser *parser;
     struct base_slice label; /* of the constraint */
     /* The latest column, subject and term. They are valid unless the parser has failed. */
     struct vtabi_declared_column *column;
@@ -49,13 +49,13 @@ static const enum model_check_op negations[MODEL_CHECK_OP_COUNT] = {
 static bool require(struct translator *t, bool condition)
 {
     if (!condition)
-        vtabi_parser_fail(t->p, BASE_E_INVALID, "the CHECK has no equivalent in CQL");
-    return t->p->rc == BASE_OK;
+        vtabi_parser_fail(t->parser, BASE_E_INVALID, "the CHECK has no equivalent in CQL");
+    return t->parser->rc == BASE_OK;
 }
 
 static void expect(struct translator *t, const char *phrase)
 {
-    require(t, vtabi_parser_accept(t->p, phrase));
+    require(t, vtabi_parser_accept(t->parser, phrase));
 }
 
 static bool is_at_name(const struct vtabi_parser *p)
@@ -67,7 +67,7 @@ static bool is_at_name(const struct vtabi_parser *p)
 
 static void parse_column(struct translator *t)
 {
-    struct vtabi_parser *p = t->p;
+    struct vtabi_parser *p = t->parser;
     require(t, is_at_name(p) && !vtabi_token_is(vtabi_parser_peek(p, 1), "("));
     struct vtabi_declared_column *column =
         vtabi_parser_find_column(p, vtabi_parser_unquote(p, vtabi_parser_take(p), true));
@@ -80,10 +80,10 @@ static void parse_column(struct translator *t)
 
 static void parse_subject(struct translator *t)
 {
-    t->subject = vtabi_parser_accept(t->p, "length (")         ? MODEL_CHECK_CHAR_LENGTH
-                 : vtabi_parser_accept(t->p, "octet_length (") ? MODEL_CHECK_OCTET_LENGTH
-                 : vtabi_parser_accept(t->p, "json_valid (")   ? MODEL_CHECK_JSON
-                                                               : MODEL_CHECK_VALUE;
+    t->subject = vtabi_parser_accept(t->parser, "length (")         ? MODEL_CHECK_CHAR_LENGTH
+                 : vtabi_parser_accept(t->parser, "octet_length (") ? MODEL_CHECK_OCTET_LENGTH
+                 : vtabi_parser_accept(t->parser, "json_valid (")   ? MODEL_CHECK_JSON
+                                                                    : MODEL_CHECK_VALUE;
     parse_column(t);
     if (t->subject != MODEL_CHECK_VALUE)
         expect(t, ")");
@@ -92,14 +92,14 @@ static void parse_subject(struct translator *t)
 static struct model_sql_value parse_constant(struct translator *t)
 {
     struct model_sql_value value = {0};
-    require(t, !is_at_name(t->p) && vtabi_parse_constant(t->p, &value));
+    require(t, !is_at_name(t->parser) && vtabi_parse_constant(t->parser, &value));
     return value;
 }
 
 static const struct comparison *parse_comparison(struct translator *t)
 {
     for (size_t i = 0; i < BASE_COUNT(comparisons); i++)
-        if (vtabi_parser_accept(t->p, comparisons[i].phrase))
+        if (vtabi_parser_accept(t->parser, comparisons[i].phrase))
             return &comparisons[i];
     require(t, false);
     return comparisons;
@@ -110,20 +110,20 @@ static const struct comparison *parse_comparison(struct translator *t)
 static void add_term(struct translator *t, enum model_check_subject subject, enum model_check_op op,
                      struct base_slice literal)
 {
-    struct vtabi_check *check = base_arena_alloc(t->p->arena, sizeof *check);
-    if (!vtabi_parser_check(t->p, check ? BASE_OK : BASE_E_NOMEM))
+    struct vtabi_check *check = base_arena_alloc(t->parser->arena, sizeof *check);
+    if (!vtabi_parser_check(t->parser, check ? BASE_OK : BASE_E_NOMEM))
         return;
     *check = (struct vtabi_check){.term = {subject, op, literal}, .label = t->label};
 
     /* This fails if CQL has no such test for the type. A malformed pattern is reported later. */
     struct base_buf encoded;
-    base_buf_init_in_arena(&encoded, t->p->arena, t->p->columns.len_max);
-    if (vtabi_parser_check(t->p, model_check_put_term(&check->term, &encoded)) &&
+    base_buf_init_in_arena(&encoded, t->parser->arena, t->parser->columns.len_max);
+    if (vtabi_parser_check(t->parser, model_check_put_term(&check->term, &encoded)) &&
         subject != MODEL_CHECK_REGEXP_FIND) {
         const struct model_column column = {.name = t->column->name,
                                             .type = model_sql_get_cql_type(t->column->type),
                                             .check = base_buf_view(&encoded)};
-        vtabi_parser_check(t->p, model_check_validate(&column, NULL));
+        vtabi_parser_check(t->parser, model_check_validate(&column, NULL));
     }
 
     struct vtabi_check **link = &t->column->checks;
@@ -153,7 +153,7 @@ static const struct model_type *get_subject_type(const struct translator *t)
 
 static bool is_text(const struct translator *t)
 {
-    return t->p->rc == BASE_OK && model_type_is_textual(get_subject_type(t));
+    return t->parser->rc == BASE_OK && model_type_is_textual(get_subject_type(t));
 }
 
 /* Appends a pattern that matches only the constant. CQL has no other way to compare text. */
@@ -163,7 +163,7 @@ static void put_pattern(struct translator *t, struct model_sql_value constant, s
         return;
     for (size_t i = 0; i < constant.bytes.len; i++) {
         const uint8_t c = constant.bytes.data[i];
-        VTABI_PARSER_PRINT(t->p, out, "%s%c", strchr("\\^$.|?*+()[]{}", c) ? "\\" : "", c);
+        VTABI_PARSER_PRINT(t->parser, out, "%s%c", strchr("\\^$.|?*+()[]{}", c) ? "\\" : "", c);
     }
 }
 
@@ -171,8 +171,8 @@ static void add_comparison(struct translator *t, enum model_check_op op,
                            struct model_sql_value constant)
 {
     struct base_buf bytes, text;
-    base_buf_init_in_arena(&bytes, t->p->arena, t->p->columns.len_max);
-    base_buf_init_in_arena(&text, t->p->arena, t->p->columns.len_max);
+    base_buf_init_in_arena(&bytes, t->parser->arena, t->parser->columns.len_max);
+    base_buf_init_in_arena(&text, t->parser->arena, t->parser->columns.len_max);
 
     if (!require(t, t->subject != MODEL_CHECK_JSON))
         return;
@@ -191,18 +191,18 @@ static void add_comparison(struct translator *t, enum model_check_op op,
                           model_sql_to_column(type, &constant, &bytes, NULL) == BASE_OK &&
                           !is_rounded(type, base_buf_view(&bytes), &constant, &text);
     if (require(t, is_exact))
-        vtabi_parser_check(t->p, model_value_to_text(model_sql_get_cql_type(type),
-                                                     base_buf_view(&bytes), &text, NULL));
+        vtabi_parser_check(t->parser, model_value_to_text(model_sql_get_cql_type(type),
+                                                          base_buf_view(&bytes), &text, NULL));
     add_term(t, t->subject, op, base_buf_view(&text));
 }
 
 static void parse_text_list(struct translator *t, enum model_check_op op)
 {
     struct base_buf pattern;
-    base_buf_init_in_arena(&pattern, t->p->arena, t->p->columns.len_max);
+    base_buf_init_in_arena(&pattern, t->parser->arena, t->parser->columns.len_max);
     put_pattern(t, parse_constant(t), &pattern);
-    while (vtabi_parser_accept(t->p, ",")) {
-        VTABI_PARSER_PRINT(t->p, &pattern, "|");
+    while (vtabi_parser_accept(t->parser, ",")) {
+        VTABI_PARSER_PRINT(t->parser, &pattern, "|");
         put_pattern(t, parse_constant(t), &pattern);
     }
     add_term(t, MODEL_CHECK_REGEXP, op, base_buf_view(&pattern));
@@ -225,7 +225,7 @@ static void parse_integer_list(struct translator *t)
         low = constant.integer < low ? constant.integer : low;
         high = constant.integer > high ? constant.integer : high;
         listed |= UINT64_C(1) << (constant.integer & 63);
-    } while (vtabi_parser_accept(t->p, ","));
+    } while (vtabi_parser_accept(t->parser, ","));
 
     const struct model_type *type = get_subject_type(t);
     if (type->kind == MODEL_TYPE_BOOLEAN) { /* the type refuses all other values */
@@ -256,7 +256,7 @@ static void parse_list(struct translator *t, enum model_check_op op)
     } else {
         do
             add_comparison(t, op, parse_constant(t));
-        while (vtabi_parser_accept(t->p, ","));
+        while (vtabi_parser_accept(t->parser, ","));
     }
     expect(t, ")");
 }
@@ -264,7 +264,7 @@ static void parse_list(struct translator *t, enum model_check_op op)
 /* Parses a factor that starts with its subject. */
 static void parse_test(struct translator *t)
 {
-    struct vtabi_parser *p = t->p;
+    struct vtabi_parser *p = t->parser;
     parse_subject(t);
     const enum model_check_op op = vtabi_parser_is_at(p, "not") ? MODEL_CHECK_NE : MODEL_CHECK_EQ;
 
@@ -295,15 +295,15 @@ static void parse_factor(struct translator *t, int depth)
     const struct translator start = *t;
     require(t, depth < DEPTH_MAX);
 
-    if (vtabi_parser_accept(t->p, "not")) {
+    if (vtabi_parser_accept(t->parser, "not")) {
         parse_factor(t, depth + 1);
         if (require(t, t->term_count == start.term_count + 1 && t->subject != MODEL_CHECK_JSON &&
                            t->omitted_count == start.omitted_count))
             t->last->term.op = negations[t->last->term.op];
-    } else if (vtabi_parser_accept(t->p, "(")) {
+    } else if (vtabi_parser_accept(t->parser, "(")) {
         parse_expression(t, depth + 1);
         expect(t, ")");
-    } else if (is_at_name(t->p)) {
+    } else if (is_at_name(t->parser)) {
         parse_test(t);
     } else {
         const struct model_sql_value constant = parse_constant(t);
@@ -324,16 +324,16 @@ static void parse_null_test(struct translator *t)
 static void parse_expression(struct translator *t, int depth)
 {
     const size_t first_name = t->name_count;
-    bool has_or = vtabi_token_is(vtabi_parser_peek(t->p, 1), "is") &&
-                  vtabi_token_is(vtabi_parser_peek(t->p, 2), "null");
+    bool has_or = vtabi_token_is(vtabi_parser_peek(t->parser, 1), "is") &&
+                  vtabi_token_is(vtabi_parser_peek(t->parser, 2), "null");
     if (has_or) {
         parse_null_test(t);
         expect(t, "or");
     }
     do
         parse_factor(t, depth);
-    while (vtabi_parser_accept(t->p, "and"));
-    if (vtabi_parser_accept(t->p, "or")) {
+    while (vtabi_parser_accept(t->parser, "and"));
+    if (vtabi_parser_accept(t->parser, "or")) {
         parse_null_test(t);
         has_or = true;
     }
@@ -405,7 +405,7 @@ static void put_terms(struct vtabi_parser *p, struct vtabi_declared_column *decl
 static bool translate(struct vtabi_parser *p, const struct vtabi_check_clause *clause)
 {
     struct vtabi_parser trial = *p;
-    struct translator t = {.p = &trial, .label = clause->label};
+    struct translator t = {.parser = &trial, .label = clause->label};
     trial.err = NULL;
     trial.rest = clause->expression;
     vtabi_parser_take(&trial);

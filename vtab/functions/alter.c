@@ -338,7 +338,7 @@ static int check_new_name(const struct vtabi_alter *a, const struct model_column
 int vtabi_alter_create_column(struct vtabi_alter *a, struct vtabi_definition added, uint32_t *id)
 {
     char text[sizeof MODEL_SQL_PENDING_PREFIX + 12] = MODEL_SQL_PENDING_PREFIX;
-    base_hex_print(base_slice(vtabi_make_random_uuid().b, 6), text + strlen(text));
+    base_hex_print(base_slice(vtabi_make_random_uuid().bytes, 6), text + strlen(text));
     const struct base_slice pending = base_slice_str(text), name = added.declared->name;
     struct base_slice cql;
     BASE_TRY(vtabi_definition_rename(&a->arena, &added, name, pending, a->err));

@@ -297,7 +297,7 @@ enum { COLUMN_NAME, COLUMN_UNIQUE, COLUMN_ORIGIN, COLUMN_COLUMNS, COLUMN_SQL, RE
 
 struct index_cursor {
     struct vtabi_function_cursor base; /* must be first */
-    struct vtabi_alter a;
+    struct vtabi_alter alter;
     const struct vtabi_index *index; /* the current row */
 };
 
@@ -359,15 +359,15 @@ int vtabi_alter_open_argument(struct vtabi_alter *a, const struct vtabi_function
 static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct base_err *err)
 {
     struct index_cursor *c = cursor;
-    BASE_TRY(vtabi_alter_open_argument(&c->a, &c->base, argc, argv, err));
-    return c->a.table ? append_other_indexes(&c->a) : BASE_OK;
+    BASE_TRY(vtabi_alter_open_argument(&c->alter, &c->base, argc, argv, err));
+    return c->alter.table ? append_other_indexes(&c->alter) : BASE_OK;
 }
 
 static int advance_listing(void *cursor, struct base_err *err)
 {
     struct index_cursor *c = cursor;
     (void)err;
-    c->index = c->index ? c->index->next : c->a.indexes;
+    c->index = c->index ? c->index->next : c->alter.indexes;
     c->base.has_row = c->index != NULL;
     return BASE_OK;
 }
@@ -375,14 +375,14 @@ static int advance_listing(void *cursor, struct base_err *err)
 static void stop_listing(void *cursor)
 {
     struct index_cursor *c = cursor;
-    if (c->a.host)
-        vtabi_alter_fini(&c->a);
+    if (c->alter.host)
+        vtabi_alter_fini(&c->alter);
 }
 
 /* Adds the columns as a JSON array, spelled as the table declares them. An expression is null. */
 static void put_columns(const struct index_cursor *c, struct base_buf *out)
 {
-    const struct vtabi_table *table = c->a.table;
+    const struct vtabi_table *table = c->alter.table;
     for (size_t i = 0; i < c->index->column_count; i++) {
         const struct base_slice name = c->index->columns[i];
         const int column = vtabi_find_column(table, name) - table->first_user_column;
@@ -418,7 +418,7 @@ static int get_listing_column(void *cursor, sqlite3_context *context, int column
         base_buf_add_str(out, index->is_unique ? "CREATE UNIQUE INDEX " : "CREATE INDEX ");
         base_buf_record(out, model_put_quoted(out, index->name));
         base_buf_add_str(out, " ON ");
-        base_buf_record(out, model_put_quoted(out, base_slice_str(c->a.table->name)));
+        base_buf_record(out, model_put_quoted(out, base_slice_str(c->alter.table->name)));
         base_buf_addf(out, " %.*s", BASE_SLICE_ARG(index->body));
     }
 

@@ -6,7 +6,7 @@
 
 struct element_cursor {
     struct vtabi_function_cursor base; /* must be first */
-    struct vtabi_alter a;
+    struct vtabi_alter alter;
     struct vtabi_definition definition;
     const struct vtabi_element *element; /* the current row */
 };
@@ -14,7 +14,7 @@ struct element_cursor {
 static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct base_err *err)
 {
     struct element_cursor *c = cursor;
-    struct vtabi_alter *a = &c->a;
+    struct vtabi_alter *a = &c->alter;
     BASE_TRY(vtabi_alter_open_argument(a, &c->base, argc, argv, err));
     if (!a->table)
         return BASE_OK;
@@ -48,8 +48,8 @@ static int advance_listing(void *cursor, struct base_err *err)
 static void stop_listing(void *cursor)
 {
     struct element_cursor *c = cursor;
-    if (c->a.host)
-        vtabi_alter_fini(&c->a);
+    if (c->alter.host)
+        vtabi_alter_fini(&c->alter);
 }
 
 /* Returns the literal or the expression in parentheses that follows `keyword` in the definition of
@@ -76,7 +76,7 @@ static int get_column_property(void *cursor, sqlite3_context *context, int index
 {
     const struct element_cursor *c = cursor;
     const struct vtabi_declared_column *listed = &c->definition.declared[c->base.rowid];
-    const struct model_column *column = vtabi_find_listed_column(c->a.found, listed);
+    const struct model_column *column = vtabi_find_listed_column(c->alter.found, listed);
     const struct base_slice text = c->element->text,
                             texts[] = {vtabi_get_sql_name(listed), listed->source_type,
                                        find_operand(text, "default"), find_operand(text, "as"),

@@ -185,8 +185,8 @@ int vtabi_registry_has_mark(sqlite3 *db, const char *schema, const struct base_u
 static struct base_uuid make_detached_id(struct base_slice name, struct base_slice node_spec)
 {
     struct base_uuid id;
-    base_put_be64(id.b, base_checksum(name.data, name.len));
-    base_put_be64(id.b + 8, node_spec.len ? base_checksum(node_spec.data, node_spec.len) : 0);
+    base_put_be64(id.bytes, base_checksum(name.data, name.len));
+    base_put_be64(id.bytes + 8, node_spec.len ? base_checksum(node_spec.data, node_spec.len) : 0);
     return id;
 }
 

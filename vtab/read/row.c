@@ -174,7 +174,7 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
     }
 
     while (upto < id) {
-        const uint8_t *at = it.reader.p;
+        const uint8_t *at = it.reader.next;
         uint32_t column_before = it.column;
         struct model_cell cell;
         int n = model_cells_next(&it, &cell);
@@ -218,7 +218,7 @@ static int assemble_multicell_value(struct vtabi_row *row, const struct vtabi_ce
     bool is_null = true;
     int n = 0;
 
-    it.reader.p = slot->at;
+    it.reader.next = slot->at;
     it.column = slot->column_before;
 
     base_buf_reset(&row->value);

@@ -26,7 +26,7 @@ SQLITE_EXTENSION_INIT3
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
     const struct model_type *type;
-    struct base_buf a, b; /* scratch buffers for the two serialized operands */
+    struct base_buf left, right; /* scratch buffers for the two serialized operands */
 };
 
 /* Collation names by type, such as "ringlet_date". */
@@ -226,7 +226,7 @@ static int locate_among_timeuuids(const struct model_sql_value *in, bool is_afte
     if (*operand != MODEL_OPERAND_ROUNDED_DOWN)
         return BASE_OK;
     const struct base_uuid last = vtabi_bound_timeuuid(ms - is_before, true);
-    return base_buf_put(out, last.b, sizeof last.b);
+    return base_buf_put(out, last.bytes, sizeof last.bytes);
 }
 
 /* Locates any operand, and sets *is_valid to whether it is comparable with the type's values. */
@@ -315,12 +315,12 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
     struct base_slice a = base_slice(a_data, (size_t)a_len), b = base_slice(b_data, (size_t)b_len);
     if (base_slice_equal(a, b))
         return 0;
-    const enum model_operand x = convert_text_operand(collation, a, &collation->a);
-    const enum model_operand y = convert_text_operand(collation, b, &collation->b);
+    const enum model_operand x = convert_text_operand(collation, a, &collation->left);
+    const enum model_operand y = convert_text_operand(collation, b, &collation->right);
     int c = compare_with_type_range(x) - compare_with_type_range(y);
     if (c == 0 && compare_with_type_range(x) == 0)
-        c = model_value_compare(collation->type, base_buf_view(&collation->a),
-                                base_buf_view(&collation->b));
+        c = model_value_compare(collation->type, base_buf_view(&collation->left),
+                                base_buf_view(&collation->right));
     if (c == 0)
         c = (x == MODEL_OPERAND_ROUNDED_DOWN) - (y == MODEL_OPERAND_ROUNDED_DOWN);
     return c || x == MODEL_OPERAND_EXACT ? c : base_slice_compare(a, b);
@@ -329,8 +329,8 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
 static void collation_free(void *arg)
 {
     struct collation *collation = arg;
-    base_buf_fini(&collation->a);
-    base_buf_fini(&collation->b);
+    base_buf_fini(&collation->left);
+    base_buf_fini(&collation->right);
     sqlite3_free(collation);
 }
 
@@ -340,8 +340,8 @@ static int register_collation(sqlite3 *db, const char *name, const struct model_
     if (!collation)
         return SQLITE_NOMEM;
     *collation = (struct collation){.type = type};
-    base_buf_init(&collation->a, SIZE_MAX / 2);
-    base_buf_init(&collation->b, SIZE_MAX / 2);
+    base_buf_init(&collation->left, SIZE_MAX / 2);
+    base_buf_init(&collation->right, SIZE_MAX / 2);
     const int rc =
         sqlite3_create_collation_v2(db, name, SQLITE_UTF8, collation, collate, collation_free);
     if (rc != SQLITE_OK)

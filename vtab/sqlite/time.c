@@ -39,7 +39,7 @@ static int serialize(enum model_type_kind kind, const struct model_sql_value *in
 static int get_uuid_time(const struct model_sql_value *in, int64_t *ms, struct base_err *err)
 {
     struct base_uuid id = {0};
-    const int rc = serialize(MODEL_TYPE_TIMEUUID, in, id.b, sizeof id.b, err);
+    const int rc = serialize(MODEL_TYPE_TIMEUUID, in, id.bytes, sizeof id.bytes, err);
     *ms = floor_divide(model_list_position_ticks(id), TICKS_PER_MS);
     return rc;
 }
@@ -54,7 +54,7 @@ struct base_uuid vtabi_bound_timeuuid(int64_t ms, bool is_greatest)
 {
     struct base_uuid id = model_list_position(
         ms * TICKS_PER_MS + (is_greatest ? TICKS_PER_MS - 1 : 0), (const uint8_t[8]){0});
-    memset(id.b + 8, is_greatest ? 0x7f : 0x80, 8); /* these bytes compare as signed */
+    memset(id.bytes + 8, is_greatest ? 0x7f : 0x80, 8); /* these bytes compare as signed */
     return id;
 }
 

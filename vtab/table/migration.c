@@ -63,8 +63,8 @@ static bool is_private(const struct vtabi_link *link, struct base_uuid id)
 static struct base_uuid make_creator_mark(sqlite3 *db, const char *schema, struct base_uuid id)
 {
     const char *file = sqlite3_db_filename(db, schema);
-    base_put_le64(
-        id.b, base_checksum_seeded(file ? file : "", file ? strlen(file) : 0, base_get_le64(id.b)));
+    base_put_le64(id.bytes, base_checksum_seeded(file ? file : "", file ? strlen(file) : 0,
+                                                 base_get_le64(id.bytes)));
     return id;
 }
 

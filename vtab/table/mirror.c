@@ -274,7 +274,7 @@ static int hash_tables(sqlite3 *db, const struct model_keyspace *keyspace, uint6
         if (!name.len)
             continue;
 
-        *hash = mix(mix(*hash, name), base_slice(table->id.b, sizeof table->id.b));
+        *hash = mix(mix(*hash, name), base_slice(table->id.bytes, sizeof table->id.bytes));
         *hash = mix(mix(*hash, model_table_get_sql_definition(table)),
                     get_entry(table, NODE_SQL_OPTIONS_KEY));
         for (size_t i = 0; i < table->column_count; i++)

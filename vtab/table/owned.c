@@ -424,8 +424,8 @@ struct base_uuid vtabi_make_random_uuid(void)
 {
     struct base_uuid id;
     node_random(&id, sizeof id);
-    id.b[6] = (uint8_t)((id.b[6] & 0x0f) | 0x40); /* version 4 */
-    id.b[8] = (uint8_t)((id.b[8] & 0x3f) | 0x80);
+    id.bytes[6] = (uint8_t)((id.bytes[6] & 0x0f) | 0x40); /* version 4 */
+    id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3f) | 0x80);
     return id;
 }
 

@@ -19,7 +19,7 @@
 #define BATCH_BYTES (64u << 10)
 
 struct backfill {
-    struct vtabi_write w; /* its writer holds the serialized default and the unsent mutations */
+    struct vtabi_write write; /* its writer holds the serialized default and the unsent mutations */
     const struct model_column *column;
     bool has_default;
     const char *problem; /* why no row may exist, or NULL */
@@ -39,7 +39,7 @@ static void note_part(struct vtabi_write *w, int64_t ts, int64_t expires_s)
 static bool adopt_row_times(struct backfill *b, const struct model_row *head,
                             struct base_slice value)
 {
-    struct vtabi_write *w = &b->w;
+    struct vtabi_write *w = &b->write;
     struct model_cell cell;
     int64_t present_s = -1;
     w->ts = MODEL_TS_NONE;
@@ -68,28 +68,28 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head,
 
 static int send_mutations(struct backfill *b)
 {
-    struct node_session *session = b->w.table->link->session;
-    const struct model_write spec = {.mutations = base_buf_view(&b->w.writer->mutation),
+    struct node_session *session = b->write.table->link->session;
+    const struct model_write spec = {.mutations = base_buf_view(&b->write.writer->mutation),
                                      .mutation_count = b->mutation_count,
-                                     .consistency = b->w.consistency};
+                                     .consistency = b->write.consistency};
     const unsigned flags = NODE_WRITE_UNGUARDED | (b->has_written ? 0 : NODE_WRITE_GIVEN_TIMESTAMP);
 
     const int rc = !spec.mutation_count ? BASE_OK
                    : b->is_in_transaction
-                       ? node_write_rows(session, b->w.schema, &spec, flags, b->w.err)
-                       : node_write(session, b->w.schema, &spec, NULL, b->w.err);
-    base_buf_reset(&b->w.writer->mutation);
+                       ? node_write_rows(session, b->write.schema, &spec, flags, b->write.err)
+                       : node_write(session, b->write.schema, &spec, NULL, b->write.err);
+    base_buf_reset(&b->write.writer->mutation);
     b->mutation_count = 0;
     return rc;
 }
 
 static int fill_row(struct backfill *b, const struct model_live_row *live)
 {
-    struct vtabi_writer *buffers = b->w.writer;
+    struct vtabi_writer *buffers = b->write.writer;
     struct model_row_builder row;
     struct model_row head;
     if (b->problem)
-        return base_err_set(b->w.err, BASE_E_INVALID, "%s", b->problem);
+        return base_err_set(b->write.err, BASE_E_INVALID, "%s", b->problem);
     if (!live->ckey.len)
         return BASE_OK;
     if (!model_row_decode(live->row, &head))
@@ -98,31 +98,31 @@ static int fill_row(struct backfill *b, const struct model_live_row *live)
     struct base_slice value = {0};
     if (b->has_default)
         value = buffers->value.len ? base_buf_view(&buffers->value) : BASE_SLICE_LIT("");
-    const bool is_computed = b->w.binding->is_computed;
-    int rc = is_computed ? vtabi_compute_row(&b->w, live, b->column, value) : BASE_OK;
+    const bool is_computed = b->write.binding->is_computed;
+    int rc = is_computed ? vtabi_compute_row(&b->write, live, b->column, value) : BASE_OK;
     if (rc == BASE_OK && is_computed)
-        value = b->w.derived_values[b->column->id];
+        value = b->write.derived_values[b->column->id];
 
     /* Nothing would evaluate the expressions again when a single value expires. */
     const bool needs_write = adopt_row_times(b, &head, value);
-    if (rc == BASE_OK && is_computed && b->first_expiry_s < b->w.expires_s)
-        rc = base_err_set(b->w.err, BASE_E_INVALID,
+    if (rc == BASE_OK && is_computed && b->first_expiry_s < b->write.expires_s)
+        rc = base_err_set(b->write.err, BASE_E_INVALID,
                           "%s: a value expires before its row, which " MODEL_SQL_COMPUTED_FEATURES
                           " cannot follow; first run UPDATE with SET ringlet_ttl = ringlet_ttl",
-                          b->w.table->name);
+                          b->write.table->name);
 
     /* The transaction may have corrected the row, so the second pass decides. */
     if (rc != BASE_OK || !needs_write)
         return rc == BASE_E_INVALID && b->has_written && !b->is_in_transaction ? BASE_OK : rc;
 
     base_buf_reset(&buffers->row);
-    BASE_TRY(model_row_begin(&row, &buffers->row, b->w.ts));
+    BASE_TRY(model_row_begin(&row, &buffers->row, b->write.ts));
     if (head.originals.len)
         BASE_TRY(model_row_put_originals(&row, head.originals));
-    BASE_TRY(vtabi_put_value_or_null(&b->w, &row, b->column, value));
+    BASE_TRY(vtabi_put_value_or_null(&b->write, &row, b->column, value));
     model_row_end(&row);
 
-    BASE_TRY(model_mutation_put_row(&buffers->mutation, b->w.schema->id, live->pkey, live->ckey,
+    BASE_TRY(model_mutation_put_row(&buffers->mutation, b->write.schema->id, live->pkey, live->ckey,
                                     base_buf_view(&buffers->row)));
     b->mutation_count++;
     return b->is_in_transaction || buffers->mutation.len >= BATCH_BYTES ? send_mutations(b)
@@ -136,13 +136,13 @@ static int fill_rows(void *arg, struct base_err *err)
     struct node_read *read = NULL;
     struct model_live_row live;
     struct model_read cmd = MODEL_READ_INIT;
-    cmd.table_id = b->w.schema->id;
-    cmd.epoch = b->w.binding->schema->epoch;
+    cmd.table_id = b->write.schema->id;
+    cmd.epoch = b->write.binding->schema->epoch;
     cmd.slices = model_slices_all;
     cmd.times = cmd.spares_cache = true;
 
-    int rc =
-        node_read_open(b->w.table->link->session, b->w.schema, &cmd, b->w.consistency, &read, err);
+    int rc = node_read_open(b->write.table->link->session, b->write.schema, &cmd,
+                            b->write.consistency, &read, err);
     while (rc == BASE_OK && (rc = node_read_next(read, &live, err)) == BASE_OK && live.pkey.len)
         rc = fill_row(b, &live);
     node_read_free(read);
@@ -153,7 +153,7 @@ static int fill_rows(void *arg, struct base_err *err)
 /* Serializes the default, or sets b->problem if it cannot be given to existing rows. */
 static int prepare_value(struct backfill *b, int column)
 {
-    struct vtabi_write *w = &b->w;
+    struct vtabi_write *w = &b->write;
     const struct vtabi_declared_column *declared = vtabi_get_declaration(w->table, b->column);
     const struct vtabi_default *clause = &declared->default_value;
     struct model_check_term term;
@@ -194,12 +194,12 @@ static int backfill(struct vtabi_table *table, uint32_t column_id, struct base_e
 {
     const struct vtabi_link *link = table->link;
     struct vtabi_binding *binding = table->binding;
-    struct backfill b = {.w = {.table = table,
-                               .binding = binding,
-                               .schema = binding->table,
-                               .writer = &table->writer,
-                               .consistency = BASE_CL_QUORUM,
-                               .err = err},
+    struct backfill b = {.write = {.table = table,
+                                   .binding = binding,
+                                   .schema = binding->table,
+                                   .writer = &table->writer,
+                                   .consistency = BASE_CL_QUORUM,
+                                   .err = err},
                          .column = model_table_column_by_id(binding->table, column_id),
                          .has_written = has_written(table)};
     base_buf_reset(&table->writer.mutation);

@@ -18,8 +18,8 @@
 /* A write of one row. `row` is empty where there is no such row, and so are the keys of `new` in a
  * DELETE. */
 struct change {
-    struct vtabi_write *w;
-    struct vtabi_writer *b;
+    struct vtabi_write *write;
+    struct vtabi_writer *writer;
     struct model_live_row old;
     struct model_live_row new; /* only the cells that are written */
     struct base_slice kept;    /* the encoded row that supplies the other cells */
@@ -41,8 +41,8 @@ static bool is_permanent(const struct model_live_row *row)
 /* Reads the row with the keys of *row into `storage`. */
 static int read_row(const struct change *c, struct model_live_row *row, struct base_buf *storage)
 {
-    const int rc =
-        vtabi_copy_row(c->w->table, c->w->schema, row, c->consistency, storage, c->w->err);
+    const int rc = vtabi_copy_row(c->write->table, c->write->schema, row, c->consistency, storage,
+                                  c->write->err);
     row->row = base_buf_view(storage);
     return rc;
 }
@@ -52,13 +52,13 @@ static int read_row(const struct change *c, struct model_live_row *row, struct b
 static int find_keys(const struct change *c, const struct vtabi_unique *unique,
                      const struct model_live_row *other)
 {
-    struct vtabi_writer *b = c->b;
+    struct vtabi_writer *b = c->writer;
     if (other)
-        BASE_TRY(model_claim_find_for_row(&b->claim_builder, c->w->schema, &unique->constraint,
+        BASE_TRY(model_claim_find_for_row(&b->claim_builder, c->write->schema, &unique->constraint,
                                           other, (struct base_slice){0}, &b->other_claim_key,
-                                          c->w->err));
-    return model_claim_find_for_row(&b->claim_builder, c->w->schema, &unique->constraint, &c->new,
-                                    c->kept, &b->claim_key, c->w->err);
+                                          c->write->err));
+    return model_claim_find_for_row(&b->claim_builder, c->write->schema, &unique->constraint,
+                                    &c->new, c->kept, &b->claim_key, c->write->err);
 }
 
 static bool are_keys_equal(const struct vtabi_writer *b)
@@ -70,7 +70,7 @@ static bool are_keys_equal(const struct vtabi_writer *b)
 static int put_claim(struct change *c, const struct vtabi_unique *unique,
                      const struct base_buf *key, const struct model_live_row *claimant)
 {
-    struct vtabi_write *w = c->w;
+    struct vtabi_write *w = c->write;
     const bool needs_clock = !claimant || w->expires_s != MODEL_EXPIRY_NEVER;
     const struct model_claim claim = {
         .table_id = unique->claims->id,
@@ -80,7 +80,7 @@ static int put_claim(struct change *c, const struct vtabi_unique *unique,
         .now_s = needs_clock ? vtabi_write_get_now_s(w) : 0,
         .expires_s = w->expires_s};
     c->count++;
-    return model_claim_put(&c->b->claim_builder, &claim, &c->b->claim_mutations);
+    return model_claim_put(&c->writer->claim_builder, &claim, &c->writer->claim_mutations);
 }
 
 /* Deletes the claims of a row that this write removes or changes, except those that the new row
@@ -88,13 +88,13 @@ static int put_claim(struct change *c, const struct vtabi_unique *unique,
  * claimant. */
 static int release_claims(struct change *c, const struct model_live_row *row)
 {
-    const struct vtabi_binding *binding = c->w->binding;
+    const struct vtabi_binding *binding = c->write->binding;
     for (size_t i = 0; is_permanent(row) && i < binding->unique_count; i++) {
         if (binding->uniques[i].constraint.state != MODEL_UNIQUE_ENFORCED)
             continue;
         BASE_TRY(find_keys(c, &binding->uniques[i], row));
-        if (c->b->other_claim_key.len && !are_keys_equal(c->b))
-            BASE_TRY(put_claim(c, &binding->uniques[i], &c->b->other_claim_key, NULL));
+        if (c->writer->other_claim_key.len && !are_keys_equal(c->writer))
+            BASE_TRY(put_claim(c, &binding->uniques[i], &c->writer->other_claim_key, NULL));
     }
     return BASE_OK;
 }
@@ -103,7 +103,7 @@ static int release_claims(struct change *c, const struct model_live_row *row)
 static int resolve_conflict(struct change *c, const struct vtabi_unique *unique,
                             const struct model_live_row *rival)
 {
-    struct vtabi_write *w = c->w;
+    struct vtabi_write *w = c->write;
     if (w->conflict != SQLITE_REPLACE &&
         !(unique->constraint.replaces && w->conflict == SQLITE_ABORT &&
           !vtabi_says_or_abort(w->table->host->db))) {
@@ -123,8 +123,8 @@ static int resolve_conflict(struct change *c, const struct vtabi_unique *unique,
     BASE_TRY(vtabi_retire_key(w, rival->pkey));
     BASE_TRY(vtabi_build_row_deletion(w));
     c->count++;
-    BASE_TRY(model_mutation_put_row(&c->b->claim_mutations, w->schema->id, rival->pkey, rival->ckey,
-                                    base_buf_view(&c->b->row)));
+    BASE_TRY(model_mutation_put_row(&c->writer->claim_mutations, w->schema->id, rival->pkey,
+                                    rival->ckey, base_buf_view(&c->writer->row)));
     return release_claims(c, rival);
 }
 
@@ -132,36 +132,36 @@ static int resolve_conflict(struct change *c, const struct vtabi_unique *unique,
 static int displace(struct change *c, const struct vtabi_unique *unique,
                     struct model_live_row *claimant)
 {
-    BASE_TRY(read_row(c, claimant, &c->b->claimant));
+    BASE_TRY(read_row(c, claimant, &c->writer->claimant));
     BASE_TRY(find_keys(c, unique, claimant));
-    if (are_keys_equal(c->b)) {
+    if (are_keys_equal(c->writer)) {
         BASE_TRY(resolve_conflict(c, unique, claimant));
         return find_keys(c, unique, NULL);
     }
-    if (node_is_standalone(c->w->table->link->node))
+    if (node_is_standalone(c->write->table->link->node))
         return BASE_OK;
 
     /* The read may have missed the other half of the commit that wrote the claim. An empty mutation
      * makes the cluster check it. */
     c->count++;
-    return model_mutation_put(&c->b->claim_mutations, c->w->schema->id, claimant->pkey,
+    return model_mutation_put(&c->writer->claim_mutations, c->write->schema->id, claimant->pkey,
                               MODEL_DELETION_NONE, (struct base_slice){0}, NULL, 0, NULL, 0);
 }
 
 static int take_claim(struct change *c, const struct vtabi_unique *unique)
 {
-    struct vtabi_write *w = c->w;
+    struct vtabi_write *w = c->write;
     const bool may_keep = is_permanent(&c->old) && w->expires_s == MODEL_EXPIRY_NEVER &&
                           is_same_row(&c->old, &c->new);
     BASE_TRY(find_keys(c, unique, may_keep ? &c->old : NULL));
-    if (!c->b->claim_key.len || (may_keep && are_keys_equal(c->b)))
+    if (!c->writer->claim_key.len || (may_keep && are_keys_equal(c->writer)))
         return BASE_OK;
 
     struct model_live_row claimant;
     BASE_TRY(vtabi_find_claimant(w->table, unique, c->consistency, &claimant, w->err));
     if (claimant.pkey.len && !is_same_row(&claimant, &c->new) && !is_same_row(&claimant, &c->old))
         BASE_TRY(displace(c, unique, &claimant));
-    return put_claim(c, unique, &c->b->claim_key, &c->new);
+    return put_claim(c, unique, &c->writer->claim_key, &c->new);
 }
 
 /* Returns the keys and the row of the next mutation. They are empty if it has only static
@@ -180,15 +180,15 @@ static struct model_live_row decode_row(struct base_reader *in)
 /* Builds b->claim_mutations for the `count` mutations of the row. */
 static int build_claims(struct change *c, size_t count)
 {
-    struct vtabi_write *w = c->w;
-    struct base_reader in = base_reader(base_buf_view(&c->b->mutation));
+    struct vtabi_write *w = c->write;
+    struct base_reader in = base_reader(base_buf_view(&c->writer->mutation));
     const struct model_live_row first = decode_row(&in);
     c->new = w->argv ? first : (struct model_live_row){0};
     c->old = count > 1 ? decode_row(&in) : first;
     c->count = 0;
-    base_buf_reset(&c->b->claim_mutations);
+    base_buf_reset(&c->writer->claim_mutations);
 
-    BASE_TRY(read_row(c, &c->old, &c->b->old_row));
+    BASE_TRY(read_row(c, &c->old, &c->writer->old_row));
     if (c->old.row.len && vtabi_is_conditional_insert(w))
         return vtabi_fail_duplicate_key(w);
     c->kept = w->insert || count > 1 ? (struct base_slice){0} : c->old.row;
@@ -201,12 +201,12 @@ static int build_claims(struct change *c, size_t count)
 /* Adds the row's mutations and those of its claims to the transaction, as one write. */
 static int write_row(struct change *c, size_t count)
 {
-    struct vtabi_write *w = c->w;
-    struct base_buf *mutations = &c->b->mutation;
+    struct vtabi_write *w = c->write;
+    struct base_buf *mutations = &c->writer->mutation;
     const size_t len = mutations->len;
     const int64_t oldest_us = w->ts - 1; /* that of the tombstones under a replaced value */
     BASE_TRY(build_claims(c, count));
-    BASE_TRY(base_buf_put_slice(mutations, base_buf_view(&c->b->claim_mutations)));
+    BASE_TRY(base_buf_put_slice(mutations, base_buf_view(&c->writer->claim_mutations)));
 
     const struct model_write spec = {.mutations = base_buf_view(mutations),
                                      .mutation_count = count + c->count,
@@ -222,7 +222,7 @@ static int write_row(struct change *c, size_t count)
  * what it has read, so it can simply start again after a conflict. */
 static int insert_alone(struct change *c)
 {
-    struct vtabi_write *w = c->w;
+    struct vtabi_write *w = c->write;
     struct node_session *session = w->table->link->session;
     for (int tries = 1;; tries++) {
         int rc = write_row(c, 1);
@@ -280,8 +280,8 @@ bool vtabi_affects_claims(const struct vtabi_write *w)
 int vtabi_submit_with_claims(struct vtabi_write *w, size_t count)
 {
     struct vtabi_table *table = w->table;
-    struct change c = {.w = w,
-                       .b = w->writer,
+    struct change c = {.write = w,
+                       .writer = w->writer,
                        .consistency = w->consistency == BASE_CL_ALL ? BASE_CL_ALL : BASE_CL_QUORUM};
     enum node_insert_scope scope = NODE_INSERT_GUARDED;
     BASE_TRY(check_writable(w));

@@ -6,7 +6,7 @@
 #include "vtab/table/expressions.h"
 
 struct computation {
-    struct vtabi_write *w;
+    struct vtabi_write *write;
     struct vtabi_evaluator *evaluator;
     struct base_slice *values; /* serialized, by column id */
     struct vtabi_row results;  /* decodes `values` */
@@ -26,7 +26,7 @@ static int get_sql_value(const struct vtabi_write *w, struct vtabi_row *row,
 static int convert_value(struct computation *c, const struct model_column *stored,
                          sqlite3_value *in, struct model_sql_value *out)
 {
-    struct vtabi_write *w = c->w;
+    struct vtabi_write *w = c->write;
     struct base_buf *value = &w->writer->value;
     const size_t start = value->len;
     const int column = w->binding->declared_by_id[stored->id]; /* negative for an index */
@@ -54,11 +54,11 @@ static void store_value(void *arg, sqlite3_context *context, sqlite3_int64 id, s
 {
     struct computation *c = arg;
     struct model_sql_value out;
-    if (id < 0 || id >= c->w->binding->id_count || !c->evaluator->is_derived[id] ||
+    if (id < 0 || id >= c->write->binding->id_count || !c->evaluator->is_derived[id] ||
         sqlite3_value_type(in) == SQLITE_NULL)
         return;
 
-    c->rc = convert_value(c, model_table_column_by_id(c->w->schema, (uint32_t)id), in, &out);
+    c->rc = convert_value(c, model_table_column_by_id(c->write->schema, (uint32_t)id), in, &out);
     if (c->rc == BASE_OK)
         vtabi_set_result(context, &out);
     else
@@ -84,7 +84,7 @@ static int bind_value(sqlite3_stmt *insert, int number, const struct model_sql_v
 /* Inserts the row into the sandbox's table. c->values supplies the column `added`. */
 static int evaluate(struct computation *c, struct vtabi_row *row, const struct model_column *added)
 {
-    struct vtabi_write *w = c->w;
+    struct vtabi_write *w = c->write;
     struct vtabi_evaluator *e = c->evaluator;
     for (int i = 0; i < e->input_count; i++) {
         struct model_sql_value value;
@@ -109,7 +109,7 @@ static int evaluate(struct computation *c, struct vtabi_row *row, const struct m
 int vtabi_compute_row(struct vtabi_write *w, const struct model_live_row *live,
                       const struct model_column *added, struct base_slice added_value)
 {
-    struct computation c = {.w = w};
+    struct computation c = {.write = w};
     BASE_TRY(vtabi_get_evaluator(w->table, w->binding, &c.evaluator, w->err));
 
     struct base_arena *arena = &c.evaluator->row_arena;

@@ -131,11 +131,11 @@ static int get_position(const struct model_type *list, const struct model_cell *
 {
     struct base_slice bytes;
     struct base_buf scratch;
-    base_buf_init_in_arena(&scratch, arena, 2 * sizeof out->b);
+    base_buf_init_in_arena(&scratch, arena, 2 * sizeof out->bytes);
     const int rc = model_path_get(list, cell, &scratch, &bytes, NULL);
-    if (rc != BASE_OK || bytes.len != sizeof out->b)
+    if (rc != BASE_OK || bytes.len != sizeof out->bytes)
         return rc == BASE_E_NOMEM ? rc : BASE_E_CORRUPT;
-    memcpy(out->b, bytes.data, bytes.len);
+    memcpy(out->bytes, bytes.data, bytes.len);
     return BASE_OK;
 }
 
@@ -144,9 +144,9 @@ static int set_position(const struct model_type *list, struct model_cell *cell,
                         struct base_uuid position, struct base_arena *arena)
 {
     struct base_buf path;
-    base_buf_init_in_arena(&path, arena, 4 * sizeof position.b);
+    base_buf_init_in_arena(&path, arena, 4 * sizeof position.bytes);
     const int rc =
-        model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL, NULL);
+        model_path_put(list, base_slice(position.bytes, sizeof position.bytes), &path, NULL, NULL);
     cell->path = base_buf_view(&path);
     return rc;
 }
@@ -175,7 +175,8 @@ int model_overwrite_renumber_lists(const struct model_table *table, struct model
         *is_changed = true;
         for (size_t i = first; i < end; i++) {
             const int64_t ticks = MODEL_LIST_MIDDLE_TICKS + (int64_t)(i - first);
-            BASE_TRY(set_position(list, &cells[i], model_list_position(ticks, least.b + 8), arena));
+            BASE_TRY(
+                set_position(list, &cells[i], model_list_position(ticks, least.bytes + 8), arena));
         }
     }
     return BASE_OK;
@@ -205,7 +206,8 @@ static int move_past_stored(const struct model_type *list, struct cells written,
             break; /* this element and the remaining ones already lie beyond the stored ones */
 
         end_ticks += step;
-        BASE_TRY(set_position(list, cell, model_list_position(end_ticks, position.b + 8), arena));
+        BASE_TRY(
+            set_position(list, cell, model_list_position(end_ticks, position.bytes + 8), arena));
     }
     return BASE_OK;
 }

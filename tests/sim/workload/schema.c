@@ -40,7 +40,7 @@ static struct model_change compile_ddl(struct wl_run *run, const struct cm_table
     struct cql_statement *statement;
     struct cql_ddl ddl;
     struct base_err err = {0};
-    rng_fill(&run->w->rng, context.new_id.b, sizeof context.new_id.b);
+    rng_fill(&run->w->rng, context.new_id.bytes, sizeof context.new_id.bytes);
     text = cluster_must(base_arena_strdup(arena, base_slice_str(text)));
     if (cql_parse(arena, base_slice_str(text), &statement, &err) != BASE_OK ||
         cql_analyze_ddl(arena, statement, &context, &ddl, &err) != BASE_OK)

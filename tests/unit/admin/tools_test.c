@@ -221,7 +221,7 @@ TEST(a_hint_is_shown_with_its_mutations)
                               base_slice(ckey, sizeof ckey), base_buf_view(&row)));
     base_buf_reset(&pkey);
     base_buf_reset(&row);
-    OK(model_pkey_put(base_slice(host.b, sizeof host.b), &pkey));
+    OK(model_pkey_put(base_slice(host.bytes, sizeof host.bytes), &pkey));
     OK(model_row_begin(&builder, &row, 5000000));
     OK(model_row_put_value(&builder, 1, base_buf_view(&mutation)));
     model_row_end(&builder);

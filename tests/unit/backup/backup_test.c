@@ -486,7 +486,7 @@ TEST(the_nodes_must_intersect_every_quorum)
         struct backup_node nodes[4] = {0};
         struct backup_set b = {.schema = &schema, .ring = ring, .member_count = 4, .nodes = nodes};
         for (const char *n = cases[i].present; *n; n++)
-            nodes[b.node_count++].host_id.b[0] = (uint8_t)(*n - '0');
+            nodes[b.node_count++].host_id.bytes[0] = (uint8_t)(*n - '0');
         int warning_count = 0;
         EXPECT(cases[i].rc, backup_check_coverage(&b, count_warning, &warning_count, &err));
         ck_assert_int_eq(warning_count, cases[i].warning_count);

@@ -246,7 +246,7 @@ static struct model_source *open_shard(const struct model_table *table, uint32_t
         .column = column,
         .flags = MODEL_CELL_COUNTER,
         .ts = 1,
-        .value = {shard, model_counter_encode(table->id.b, 1, 7, shard)}};
+        .value = {shard, model_counter_encode(table->id.bytes, 1, 7, shard)}};
     struct model_read all = MODEL_READ_INIT;
     struct model_source *stored, *out;
     struct model_partition partition;

@@ -200,7 +200,7 @@ static void put_recent_ids(const struct log *log, const struct repl_log_request 
 
 static int serve(int member, const struct repl_log_request *r, struct base_buf *out)
 {
-    struct log *log = &world.logs[r->log_id.b[0]];
+    struct log *log = &world.logs[r->log_id.bytes[0]];
     if (r->verb == REPL_LOG_MEMBERS)
         put_members(out);
     else if (world.down >> member & 1)
@@ -230,7 +230,7 @@ static int call_members(struct cdci_feed_port *port, struct node_log_call *calls
         struct repl_log_request request;
         ck_assert(repl_log_request_get(calls[i].request, &request));
         base_buf_reset(calls[i].response);
-        calls[i].rc = serve(calls[i].host_id.b[0], &request, calls[i].response);
+        calls[i].rc = serve(calls[i].host_id.bytes[0], &request, calls[i].response);
     }
     return BASE_OK;
 }

@@ -33,7 +33,7 @@ static inline void data_reset(void)
 static int stored_compare(const void *a, const void *b)
 {
     const struct stored *x = a, *y = b;
-    int c = memcmp(x->table.b, y->table.b, sizeof x->table.b);
+    int c = memcmp(x->table.bytes, y->table.bytes, sizeof x->table.bytes);
     if (c == 0)
         c = base_slice_compare(x->pkey, y->pkey);
     return c ? c : base_slice_compare(x->ckey, y->ckey);

@@ -62,7 +62,7 @@ static uint64_t edits_in(const struct lsmi_manifest *m)
         const struct lsmi_manifest_sstable *sstable = lsmi_manifest_find(m, id);
         ck_assert_ptr_eq(sstable, &m->sstables[i]);
         ck_assert_uint_eq(sstable->file_size, (id - 1) * 10);
-        ck_assert_uint_eq(sstable->table_id.b[0], (id - 1) % 3 + 1);
+        ck_assert_uint_eq(sstable->table_id.bytes[0], (id - 1) % 3 + 1);
     }
     ck_assert_uint_eq(m->next_id, n + 1);
     ck_assert_uint_eq(m->log_low, (n - 1) * 50);
@@ -95,7 +95,7 @@ TEST(test_edits)
     ck_ok(lsmi_manifest_commit(&m, base_buf_view(&edit), &err), err);
     base_buf_fini(&edit);
     for (size_t i = 0; i < m.sstable_count; i++)
-        ck_assert_uint_ne(m.sstables[i].table_id.b[0], 1);
+        ck_assert_uint_ne(m.sstables[i].table_id.bytes[0], 1);
     ck_assert_uint_eq(lsmi_manifest_flushed_upto(&m, (struct base_uuid){{1}}), 0);
     lsmi_manifest_close(&m);
     sim_fs_free(fs);

@@ -156,9 +156,9 @@ static struct lsm_overlay *make_overlay(struct fixture *f)
     struct lsm_overlay *overlay = lsm_overlay_new();
     struct base_reader in = base_reader(base_buf_view(&f->group));
     for (struct model_mutation m; base_reader_left(&in);) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         ck_assert(model_mutation_decode(&in, &m));
-        ck_ok(lsm_overlay_apply(overlay, base_slice(start, (size_t)(in.p - start)), &f->w.s.err),
+        ck_ok(lsm_overlay_apply(overlay, base_slice(start, (size_t)(in.next - start)), &f->w.s.err),
               f->w.s.err);
     }
     clear_group(f);

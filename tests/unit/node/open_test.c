@@ -37,7 +37,7 @@ TEST(identity_is_generated_once)
     fixture_open();
     struct cat_identity first = fixture.node->identity;
     ck_assert_uint_eq(first.generation, 1);
-    ck_assert_uint_eq(first.host_id.b[6] >> 4, 4);
+    ck_assert_uint_eq(first.host_id.bytes[6] >> 4, 4);
     struct stat st;
     ck_assert_int_eq(stat(fixture.dir, &st), 0);
     ck_assert_int_eq(st.st_mode & 0777, 0700);

@@ -116,7 +116,7 @@ static void accept_part(size_t node, char partition, uint64_t ballot, char name,
     partitions += is_linked;
     for (size_t i = 0; partitions[i]; i++) {
         all[i] = get_partition(partitions[i]);
-        id.b[i] = (uint8_t)partitions[i];
+        id.bytes[i] = (uint8_t)partitions[i];
     }
     ck_assert_int_eq(repli_value_put_transaction(&value, id, flags, all, strlen(partitions)),
                      BASE_OK);

@@ -13,7 +13,7 @@
 static inline struct base_uuid host(size_t n)
 {
     struct base_uuid id = {{0}};
-    base_put_be64(id.b, n);
+    base_put_be64(id.bytes, n);
     return id;
 }
 

@@ -29,7 +29,7 @@ static struct base_err err;
 
 static size_t host_of(const struct world *w, uint16_t member)
 {
-    return (size_t)base_get_be64(w->state->members[member].host_id.b);
+    return (size_t)base_get_be64(w->state->members[member].host_id.bytes);
 }
 
 static void draw_replication(struct world *w, size_t k)

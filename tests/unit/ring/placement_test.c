@@ -41,7 +41,8 @@ static void check_ranges(const struct ring_placement *p, const struct want *want
         ck_assert_int_eq(range->upto, want[i].upto);
         ck_assert_uint_eq(range->read.count, strlen(want[i].hosts));
         for (uint16_t k = 0; k < range->read.count; k++) {
-            size_t host_number = base_get_be64(p->state->members[range->read.members[k]].host_id.b);
+            size_t host_number =
+                base_get_be64(p->state->members[range->read.members[k]].host_id.bytes);
             ck_assert_msg(host_number == (size_t)(want[i].hosts[k] - 'A' + 1),
                           "range %zu, replica %u: host %zu, want %c", i, k, host_number,
                           want[i].hosts[k]);

@@ -467,7 +467,7 @@ TEST(invalid_voter_flags_are_rejected)
     ck_fails(ring_state_decode(base_buf_view(&buf), &out, &err), BASE_E_CORRUPT, err);
     base_buf_reset(&buf);
     ck_assert_int_eq(ring_state_encode(state, &buf), BASE_OK);
-    uint8_t *flags = memmem(buf.data, buf.len, host(6).b, 16);
+    uint8_t *flags = memmem(buf.data, buf.len, host(6).bytes, 16);
     ck_assert_ptr_nonnull(flags);
     flags += 17;
     ck_assert_uint_eq(*flags, 0);
@@ -485,7 +485,7 @@ TEST(too_many_members)
     struct ring_state *out;
     base_buf_init(&buf, 1 << 16);
     ck_assert_int_eq(base_buf_put_u8(&buf, 1) | base_buf_put_varint(&buf, 1) |
-                         base_buf_put(&buf, host(1).b, 16) |
+                         base_buf_put(&buf, host(1).bytes, 16) |
                          base_buf_put_bytes(&buf, BASE_SLICE_LIT("c")) |
                          base_buf_put_varint(&buf, RING_MEMBERS_MAX + 1),
                      BASE_OK);

@@ -266,7 +266,7 @@ TEST(options_are_set_and_altered)
         "false AND "
         "id = 123e4567-e89b-12d3-a456-426614174000");
     const struct model_table_options *o = &table("t")->options;
-    ck_assert_uint_eq(table("t")->id.b[0], 0x12);
+    ck_assert_uint_eq(table("t")->id.bytes[0], 0x12);
     ck_assert(base_slice_equal(o->comment, S("it's")));
     ck_assert_int_eq(o->gc_grace_s, 60);
     ck_assert_double_eq(o->bloom_filter_fp_chance, 0.1);

@@ -253,7 +253,7 @@ TEST_LOOP(malformed_conditions_are_refused, 0, BASE_COUNT(malformed))
         .table_id = table("t")->id, .conditions = &malformed[_i], .condition_count = 1};
     struct model_table copy = *table("v");
     copy.name = S("w");
-    copy.id.b[0] ^= 0x80;
+    copy.id.bytes[0] ^= 0x80;
     copy.view = &view;
     const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
                                         .expected_epoch = schema->epoch,

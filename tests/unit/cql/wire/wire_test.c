@@ -272,7 +272,7 @@ TEST(maps_and_prefixes)
             continue;
         }
         ck_ok(cql_get_prefix(&m, &arena, &got, &err), err);
-        ck_assert(got.has_tracing_id && got.tracing_id.b[2] == 3 && got.warning_count == 2 &&
+        ck_assert(got.has_tracing_id && got.tracing_id.bytes[2] == 3 && got.warning_count == 2 &&
                   got.payload_count == 2);
         ck_assert(got.payload[0].value.data == NULL &&
                   base_slice_equal(got.payload[1].value, S("v")));

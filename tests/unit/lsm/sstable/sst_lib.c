@@ -471,9 +471,9 @@ struct lsmi_sst_params test_params(struct base_fs *fs, const char *path)
         .commitlog_upto = 99,
         .repaired_at_ms = 123,
     };
-    memset(params.table_id.b, 0x11, 16);
-    memset(params.host_id.b, 0x22, 16);
-    memset(params.pending_repair.b, 0x33, 16);
+    memset(params.table_id.bytes, 0x11, 16);
+    memset(params.host_id.bytes, 0x22, 16);
+    memset(params.pending_repair.bytes, 0x33, 16);
     return params;
 }
 

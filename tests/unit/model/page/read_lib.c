@@ -169,12 +169,12 @@ void lib_store_apply(struct lib_store *store, struct base_slice mutations)
     struct base_reader in = base_reader(mutations);
     while (base_reader_left(&in)) {
         struct model_mutation m;
-        const uint8_t *at = in.p;
+        const uint8_t *at = in.next;
         ck_assert(model_mutation_decode(&in, &m) && model_mutation_check(&m));
         struct base_err err = {0};
-        ck_assert_msg(
-            lsm_overlay_apply(store->overlay, base_slice(at, (size_t)(in.p - at)), &err) == BASE_OK,
-            "%s", err.text);
+        ck_assert_msg(lsm_overlay_apply(store->overlay, base_slice(at, (size_t)(in.next - at)),
+                                        &err) == BASE_OK,
+                      "%s", err.text);
     }
 }
 

@@ -61,7 +61,7 @@ static struct base_slice make_row(int64_t ts, struct base_uuid host, int64_t clo
         .column = 3,
         .ts = ts,
         .flags = MODEL_CELL_COUNTER,
-        .value = {context, model_counter_encode(host.b, clock, count, context)}};
+        .value = {context, model_counter_encode(host.bytes, clock, count, context)}};
     base_buf_init_in_arena(&out, &arena, 1000);
     OK(model_row_begin(&b, &out, ts));
     if (!model_deletion_is_none(deletion))
@@ -110,7 +110,7 @@ static void add(struct base_slice mutation, struct base_slice stored, int64_t no
     ck_assert(model_mutation_next_row(&m.rows, &key, &row) && model_row_decode(row, &decoded));
     struct model_cells it = model_cells_begin(&decoded);
     ck_assert_int_eq(model_cells_next(&it, &cell), 1);
-    ck_assert(model_counter_get_shard(cell.value, own.b, clock, count));
+    ck_assert(model_counter_get_shard(cell.value, own.bytes, clock, count));
     int64_t total;
     ck_assert(model_counter_total(cell.value, &total));
     ck_assert_int_eq(total, *count); /* no other shard contributes */

@@ -139,7 +139,7 @@ TEST(equal_changes_of_two_proposers_differ)
     }
     ck_assert(!base_slice_equal(base_buf_view(&bytes[0]), base_buf_view(&bytes[1])));
     a = change_through_bytes(&a);
-    ck_assert_uint_eq(a.proposal.b[0], 1);
+    ck_assert_uint_eq(a.proposal.bytes[0], 1);
     ck_assert_int_eq(model_schema_apply(schema, &a, &after, &err), BASE_OK);
     model_schema_release(after);
     /* A change without a proposal id must use encoding version 1. */
@@ -178,7 +178,7 @@ TEST(a_table_replaces_another_in_one_change)
     ck_assert(base_uuid_equal(model_schema_table(after, S("lab"), staged.name)->id, staged.id));
     model_schema_release(after);
 
-    staged.id.b[0] ^= 0xff; /* the drop must not take effect alone */
+    staged.id.bytes[0] ^= 0xff; /* the drop must not take effect alone */
     ck_assert_int_eq(model_schema_apply(both, &c, &after, &err), BASE_E_NOTFOUND);
 
     struct base_buf bytes;
@@ -323,7 +323,7 @@ TEST(an_alter_that_would_break_stored_rows_is_refused)
     ((struct model_column *)bad->columns)[2].descending = false; /* another order */
     ck_assert_int_eq(alter(&schema, bad), BASE_E_INVALID);
     bad = altered_table(t, NULL, NULL);
-    bad->id.b[0] ^= 1; /* another table of this name */
+    bad->id.bytes[0] ^= 1; /* another table of this name */
     ck_assert_int_eq(alter(&schema, bad), BASE_E_STALE);
     bad = altered_table(t, NULL, NULL);
     bad->next_column_id--;

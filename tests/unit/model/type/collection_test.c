@@ -26,9 +26,9 @@ static const struct model_type *multicell_type(struct rng *r, struct base_arena 
 static struct base_uuid item_id(uint32_t i)
 {
     struct base_uuid id = {{0}};
-    base_put_be32(id.b, i); /* the UUID's time_low field */
-    id.b[6] = 0x10;
-    id.b[8] = 0x80;
+    base_put_be32(id.bytes, i); /* the UUID's time_low field */
+    id.bytes[6] = 0x10;
+    id.bytes[8] = 0x80;
     return id;
 }
 

@@ -60,9 +60,9 @@ static void remember(const struct base_buf *out)
     struct base_reader in = base_reader(base_buf_view(out));
     struct model_mutation m;
     while (base_reader_left(&in)) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         ck_assert(model_mutation_decode(&in, &m) && model_mutation_check(&m));
-        size_t len = (size_t)(in.p - start);
+        size_t len = (size_t)(in.next - start);
         ck_assert_uint_lt(update_count, UPDATES_MAX);
         updates[update_count].data = malloc(len);
         memcpy(updates[update_count].data, start, len);
@@ -91,9 +91,9 @@ static void write_to(struct lsm_overlay *store, struct base_slice mutations)
     struct base_reader in = base_reader(mutations);
     struct model_mutation m;
     while (base_reader_left(&in)) {
-        const uint8_t *start = in.p;
+        const uint8_t *start = in.next;
         ck_assert(model_mutation_decode(&in, &m));
-        ck_ok(lsm_overlay_apply(store, base_slice(start, (size_t)(in.p - start)), &err), err);
+        ck_ok(lsm_overlay_apply(store, base_slice(start, (size_t)(in.next - start)), &err), err);
     }
     base_buf_fini(&out);
     base_arena_fini(&scratch);
@@ -247,9 +247,10 @@ static void run_seed(uint64_t seed)
         struct base_reader in = base_reader(base_buf_view(&writes[i]));
         struct model_mutation m;
         while (base_reader_left(&in)) {
-            const uint8_t *start = in.p;
+            const uint8_t *start = in.next;
             ck_assert(model_mutation_decode(&in, &m));
-            ck_ok(lsm_overlay_apply(truth, base_slice(start, (size_t)(in.p - start)), &err), err);
+            ck_ok(lsm_overlay_apply(truth, base_slice(start, (size_t)(in.next - start)), &err),
+                  err);
         }
     }
     for (size_t r = 0; r < REPLICAS; r++) {

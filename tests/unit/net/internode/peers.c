@@ -187,7 +187,7 @@ void peer_prepare(struct peer_node *node, uint8_t id, const char *secret)
     node->config.loop = peers_loop;
     node->config.random = &random_port;
     node->config.log = &node->log;
-    node->config.host_id.b[15] = id;
+    node->config.host_id.bytes[15] = id;
     node->config.generation = 1;
     node->config.cluster_name = "Test Cluster";
     node->secrets.len[0] = strlen(secret);

@@ -101,7 +101,8 @@ TEST(a_finished_truncate_is_not_repeated)
     OK(fixture_write(fixture.session, "s1", 1, 20));
     OK(cat_local_put_i64(fixture.node->catalog, "truncated_epoch", 0, &fixture.err));
     OK(cat_local_put(fixture.node->catalog, "truncating",
-                     base_slice(fixture.table->id.b, sizeof fixture.table->id.b), &fixture.err));
+                     base_slice(fixture.table->id.bytes, sizeof fixture.table->id.bytes),
+                     &fixture.err));
     fixture_close();
     fixture_open();
     fixture_find_table();
@@ -116,7 +117,8 @@ TEST(a_takeover_that_was_cut_off_is_finished)
     base_buf_init(&left, 1024);
     OK(fixture_write(fixture.session, "s1", 1, 20));
     OK(cat_local_put(fixture.node->catalog, "truncating",
-                     base_slice(fixture.table->id.b, sizeof fixture.table->id.b), &fixture.err));
+                     base_slice(fixture.table->id.bytes, sizeof fixture.table->id.bytes),
+                     &fixture.err));
     fixture_close();
     remove_progress_file();
     fixture_open();

@@ -83,8 +83,8 @@ TEST(schema_versions_differ)
     ck_assert(!base_uuid_equal(a, b));
     ck_assert(base_uuid_equal(a, node_schema_version("unit", 1)));
     ck_assert(!base_uuid_equal(a, node_schema_version("unix", 1)));
-    ck_assert_int_eq(a.b[6] >> 4, 3);
-    ck_assert_int_eq(a.b[8] >> 6, 2);
+    ck_assert_int_eq(a.bytes[6] >> 4, 3);
+    ck_assert_int_eq(a.bytes[8] >> 6, 2);
 }
 
 TEST(truncations)

@@ -390,7 +390,7 @@ TEST(a_fork_is_detected_after_a_quorum_recovery)
     for (size_t i = 1; i < 3; i++) { /* they join as new nodes */
         mem_catalog_free(NODE(i)->disk_catalog);
         NODE(i)->disk_catalog = mem_catalog_new();
-        NODE(i)->host_id.b[0]++;
+        NODE(i)->host_id.bytes[0]++;
     }
     start_range(1, 3);
     fork_logs(1, 1);

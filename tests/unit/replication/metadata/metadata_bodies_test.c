@@ -179,13 +179,13 @@ static void good_body(enum repl_verb verb, struct base_buf *body)
     switch (verb) {
     case REPL_VERB_META_PREPARE:
     case REPL_VERB_META_ACCEPT:
-        rc |= base_buf_put(body, cluster_id.b, 16) |
+        rc |= base_buf_put(body, cluster_id.bytes, 16) |
               base_buf_put_varint(body, repl_epoch(t.repl) + 1) | repli_ballot_put(body, &ballot);
         if (verb == REPL_VERB_META_ACCEPT)
             rc |= base_buf_put_bytes(body, base_buf_view(&entry));
         break;
     case REPL_VERB_META_LEARN:
-        rc |= base_buf_put(body, cluster_id.b, 16) |
+        rc |= base_buf_put(body, cluster_id.bytes, 16) |
               repl_entry_put(body, repl_epoch(t.repl) + 2, base_buf_view(&entry));
         break;
     case REPL_VERB_META_FETCH: {
@@ -251,7 +251,7 @@ TEST(an_entry_that_cannot_be_applied_stops_the_log)
     begin();
     uint64_t epoch = repl_epoch(t.repl);
     struct base_uuid cluster_id = repl_ring(t.repl)->cluster_id;
-    ck_assert_int_eq(base_buf_put(&body, cluster_id.b, 16), BASE_OK);
+    ck_assert_int_eq(base_buf_put(&body, cluster_id.bytes, 16), BASE_OK);
     ck_assert_int_eq(repl_entry_put(&body, epoch + 1, BASE_SLICE_LIT("of the next version")),
                      BASE_OK);
     for (int i = 0; i < 5; i++) { /* a single failure may be a corrupt copy */

@@ -433,7 +433,7 @@ TEST(a_replica_checks_what_it_is_asked)
         struct base_arena arena;
         base_arena_init(&arena);
         if (i == 2)
-            request.cmd.table_id.b[3] = 9;
+            request.cmd.table_id.bytes[3] = 9;
         if (i == 3) { /* a replica that has not seen the coordinator's TRUNCATE */
             request.truncated_us = 5;
             while (!rw_is_replica(&world, node_index, lib_pkey(1)))

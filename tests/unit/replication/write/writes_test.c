@@ -366,7 +366,7 @@ TEST_LOOP(garbage_bodies, 0, 9)
     if (verb == REPL_VERB_HINT_DATED)
         ck_assert_int_eq(base_buf_put(&body, "TIMEtime", 8), BASE_OK);
     if (verb == REPL_VERB_HINT || verb == REPL_VERB_HINT_DATED)
-        ck_assert_int_eq(base_buf_put(&body, w.nodes[0].host_id.b, 16), BASE_OK);
+        ck_assert_int_eq(base_buf_put(&body, w.nodes[0].host_id.bytes, 16), BASE_OK);
     if (verb == REPL_VERB_WRITE_IF)
         ck_assert_int_eq(base_buf_put(&body, "\x03\x01\x02\x00", 4),
                          BASE_OK); /* condition: the static row does not exist */
