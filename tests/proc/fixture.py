@@ -43,6 +43,9 @@ KEYSPACE = "CREATE KEYSPACE IF NOT EXISTS app WITH replication = {'class': 'Simp
 # Options of nodes with which a slow machine causes no timeout.
 LONG_TIMEOUTS = [f"--{name}_timeout=60s" for name in ("write_request", "read_request", "range_request",
                                                       "counter_write_request", "cas_contention", "metadata_request")]
+# Options of nodes with which a replica keeps missing the writes that it has missed. The first auto repair would start
+# at a random time.
+STAY_STALE = ["--hinted_handoff_enabled=false", "--repair_interval=0s"]
 
 
 def make_random(*labels):
