@@ -48,14 +48,14 @@ def enter_private_namespace():
 
 
 class PowerDisk:
-    """An empty file system that is mounted at `path`."""
+    """An empty file system that is mounted at `path`, which is by default a new directory."""
 
-    def __init__(self, size_mib=1024):
+    def __init__(self, size_mib=1024, path=None):
         self.directory = make_directory()
         self.image = self.directory + "/image"
-        self.path = self.directory + "/disk"
+        self.path = path or self.directory + "/disk"
         try:
-            os.mkdir(self.path)
+            os.makedirs(self.path, exist_ok=True)
             with open(self.image, "wb") as image:
                 image.truncate(size_mib << 20)
             run("mkfs.ext4", "-q", "-b", "4096", self.image)

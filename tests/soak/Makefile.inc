@@ -2,6 +2,7 @@
 EXTRA_DIST += \
 	tests/soak/README.md \
 	tests/soak/access_workloads.py \
+	tests/soak/application_workloads.py \
 	tests/soak/data_centres.py \
 	tests/soak/faults.py \
 	tests/soak/feature_workloads.py \

@@ -7,6 +7,7 @@ import subprocess
 import time
 
 from fixture import FAKETIME, TIMEOUT, wait_until
+from power_disk import PowerDisk
 
 DISK_SIZE = "1g"
 HOSTS = range(1, 30)  # the last numbers of the addresses that nodes may have
@@ -37,13 +38,20 @@ class Faults:
 
     def add(self, dc):
         node = self.cluster.add("--dc", dc)
-        node.disk, node.data = node.data, node.data + "/data"
+        node.disk = node.data
+        node.data += "/data"
         os.mkdir(node.disk)
         if self.private_disks:
-            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=" + DISK_SIZE, "none", node.disk], check=True)
+            self.mount(node)
         node.host = self.unused_host()
         self.set_clock(node)
         return node
+
+    def mount(self, node):
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=" + DISK_SIZE, "none", node.disk], check=True)
+
+    def resize(self, node, size):
+        subprocess.run(["mount", "-o", f"remount,size={size}", node.disk], check=True)
 
     def close(self):
         for node in self.cluster.nodes:
@@ -144,9 +152,7 @@ class Faults:
 
     def fill_disk(self):
         node = self.pick(will_stop=False)
-        mount = ["mount", "-o"]
-        used = shutil.disk_usage(node.disk).used
-        subprocess.run([*mount, f"remount,size={used + (64 << 20)}", node.disk], check=True)
+        self.resize(node, shutil.disk_usage(node.disk).used + (64 << 20))
         filler = node.disk + "/filler"
         with contextlib.suppress(OSError), open(filler, "wb", buffering=0) as file:
             while True:
@@ -158,7 +164,7 @@ class Faults:
             node.spawn()
             self.linger()
         os.remove(filler)
-        subprocess.run([*mount, "remount,size=" + DISK_SIZE, node.disk], check=True)
+        self.resize(node, DISK_SIZE)
 
     def change_addresses(self):
         """Restarts one, two or all nodes at new addresses or at each other's, with one correct seed."""
@@ -244,3 +250,54 @@ class ThreeNodeFaults(Faults):
 
     def list_faults(self):
         return self.list_local_faults()
+
+
+class PowerFaults(ThreeNodeFaults):
+    """Owns three nodes on ext4 disks whose power can be cut. No node is steady, because a cut may end all of them."""
+
+    def __init__(self, *arguments):
+        self.disks = {}
+        super().__init__(*arguments)
+        self.steady = None
+        self.pause_unsynced_workloads = None  # Soak's method of this name
+
+    def list_faults(self):
+        return [*super().list_faults(), self.cut_one, self.cut_two, self.cut_all]
+
+    def mount(self, node):
+        self.disks[node] = PowerDisk(size_mib=256, path=node.disk)
+
+    def resize(self, node, size):
+        """The disk is small enough to be filled as it is."""
+
+    def close(self):
+        for node, disk in self.disks.items():
+            node.kill()
+            disk.close()
+
+    def cut(self, nodes):
+        self.log("  " + ", ".join(node.name for node in nodes))
+        for node in nodes:
+            self.disks[node].cut()
+        for node in nodes:
+            node.kill()
+            self.disks[node].restart()
+        self.linger()
+        self.start(nodes)
+
+    def cut_majority(self, count):
+        """A cut of a majority may lose the latest plain writes, so only the workloads with synced writes continue."""
+        with self.pause_unsynced_workloads():
+            for disk in self.disks.values():
+                disk.sync()
+            self.linger()
+            self.cut(self.rng.sample(self.nodes, count))
+
+    def cut_one(self):
+        self.cut([self.rng.choice(self.nodes)])
+
+    def cut_two(self):
+        self.cut_majority(2)
+
+    def cut_all(self):
+        self.cut_majority(3)

@@ -17,6 +17,7 @@ class Stock(Bounded):
     schema = ("CREATE TABLE IF NOT EXISTS soak.stock (k int PRIMARY KEY, stock int CHECK stock >= 0, tally bigint)",)
     threads = 3
     think = 0.1
+    is_synced = True
     BITS = 21
 
     def __init__(self, client):

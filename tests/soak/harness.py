@@ -46,6 +46,7 @@ class Soak:
         self.faults = faults_kind(self.cluster, self.client, self.rng, self.log, arguments.private_disks)
         self.stopping = threading.Event()
         self.workloads, self.violations = [], []
+        self.unsynced_locks = []  # each client whose writes are not synced holds one during a step
         self.succeeded, self.errors, self.injected = (collections.Counter() for _ in range(3))
 
     def log(self, text):
@@ -64,13 +65,24 @@ class Soak:
     def run_client(self, workload, thread):
         name = type(workload).__name__
         rng = random.Random(f"{self.arguments.seed} {name} {thread}")
+        lock = threading.Lock()
+        self.unsynced_locks += [lock] * (not workload.is_synced)
         with self.recording_failure():
             while not self.stopping.wait(workload.think or self.arguments.think or self.THINK):
                 try:
-                    if workload.step(thread, rng) is not False:
-                        self.succeeded[name] += 1
+                    with lock:
+                        has_succeeded = workload.step(thread, rng) is not False
+                    self.succeeded[name] += has_succeeded
                 except RequestError as error:
                     self.errors[f"{error.status} " + re.sub(r"[0-9a-f-]{36}|\d+", "N", str(error))[:200]] += 1
+
+    @contextlib.contextmanager
+    def pause_unsynced_workloads(self):
+        """Waits for the current steps of the workloads whose writes are not synced, and delays their next ones."""
+        with contextlib.ExitStack() as held:
+            for lock in self.unsynced_locks:
+                held.enter_context(lock)
+            yield
 
     def wait_for_progress(self):
         """Every workload must succeed again after a fault. The first step to end may have begun during the fault."""

@@ -4,7 +4,8 @@ import json
 
 from fixture import wait_until
 from access_workloads import Audit, Grants, Guardrails
-from faults import ThreeNodeFaults
+from application_workloads import Devices, Members, Wallets
+from faults import PowerFaults, ThreeNodeFaults
 from feature_workloads import Arrow, Masks, Searches, Stock
 from harness import Client, Soak
 from levels import Levels
@@ -23,10 +24,12 @@ ROLES = (f"ALTER ROLE cassandra WITH PASSWORD = '{PASSWORDS['cassandra']}'",
 class ReleaseSoak(Soak):
     THINK = 0.15
     CALM = 12
-    WORKLOADS = (*WORKLOADS, Series, Pairs, Grants, Stock, Masks, Searches)  # those whose tables are checked in the backups too
+    # The tables of these workloads are checked in the backups too.
+    WORKLOADS = (*WORKLOADS, Series, Pairs, Grants, Stock, Masks, Searches, Members, Wallets, Devices)
 
     def __init__(self, arguments):
-        super().__init__(arguments, SecureCluster, ThreeNodeFaults)
+        super().__init__(arguments, SecureCluster, PowerFaults if arguments.power_cuts else ThreeNodeFaults)
+        self.faults.pause_unsynced_workloads = self.pause_unsynced_workloads
         self.models, self.backups = [], None
 
     def create_schema(self):
@@ -40,7 +43,7 @@ class ReleaseSoak(Soak):
         self.backups = Backups(client, self.models)
         pairs = self.models[self.WORKLOADS.index(Pairs)]
         return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups,
-                Levels(client, self.faults.steady, self.backups.directory, self.log)]
+                Levels(client, self.cluster.nodes[0], self.backups.directory, self.log)]
 
     def inject_faults(self):
         super().inject_faults()
@@ -62,7 +65,7 @@ class ReleaseSoak(Soak):
                 wait_until(f"{metric} of {node.name} to be 0", lambda: node.metric(metric) == 0)
 
     def check_columnar_blocks(self):
-        node = self.faults.steady
+        node = self.cluster.nodes[0]
         self.faults.run_tool(node, "flush")
         wait_until("a columnar block", lambda: any(
             '"columnar"' in node.run("inspect", "--json", path).stdout for path in self.faults.sstables(node)))

@@ -13,7 +13,7 @@ from fixture import CQL_PORT, PORT, TIMEOUT, Cluster, Node, RequestError, connec
 from faults import HOSTS
 from workloads import require
 
-PASSWORDS = {role: secrets.token_hex(12) for role in ("cassandra", "app", "analyst", "outsider", "nobody")}
+PASSWORDS = {role: secrets.token_hex(12) for role in ("cassandra", "app", "analyst", "outsider", "nobody", "till1", "till2")}
 VALIDITY_SECONDS = 2
 AUDIT_LOG_MIB = 2
 # Every cache and log is small, so that it is full within the first minutes.
@@ -31,7 +31,7 @@ OPTIONS = {
     "page_size_fail_threshold": "100000",
     "partition_keys_in_select_fail_threshold": "100",
     "partition_size_warn_threshold": "1MiB",
-    "tables_fail_threshold": "20",
+    "tables_fail_threshold": "30",
     "write_consistency_levels_disallowed": "ANY",
     "server_encryption_options.internode_encryption": "all",
     "server_encryption_options.require_client_auth": "true",
@@ -92,14 +92,15 @@ class SecureCluster(Cluster):
     def url(self):
         return "https://" + ",".join(f"{node.host}:{PORT}" for node in self.nodes)
 
-    def connect_as(self, role):
-        """Returns a SQLite connection over cassandra://, or over https:// with the cluster secret if `role` is None."""
+    def connect_as(self, role, path=""):
+        """Returns a SQLite connection over cassandra://, or over https:// with the cluster secret if `role` is None.
+        In that case `path` may name a keyspace as the main database."""
         if role:
             hosts = ",".join(f"{node.host}:{CQL_PORT}" for node in self.nodes)
             arguments = [f"cassandra://{role}@{hosts}?tls=1&timeout={TIMEOUT * 1000 // 2}",
                          "cacert=" + self.files["cacert"], f"secret_file={self.directory}/{role}.password"]
         else:
-            arguments = [self.url(), *map("=".join, self.files.items()), "secret_file=" + self.secret_file]
+            arguments = [self.url() + path, *map("=".join, self.files.items()), "secret_file=" + self.secret_file]
         db = connect(":memory:")
         rows(db, f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", *arguments)
         return db

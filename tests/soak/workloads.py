@@ -29,6 +29,7 @@ class Workload:
     threads = 1
     think = None  # seconds between steps, if they differ from the option --think
     is_periodic = False  # the next fault does not wait for a successful step
+    is_synced = False  # a write is acknowledged only after it is synced, so it survives any power cut
 
     def __init__(self, client):
         self.client = client
@@ -163,6 +164,7 @@ class Registers(Workload):
     """Lightweight transactions that append to shared lists. All observed lists must be prefixes of one history."""
     schema = ("CREATE TABLE IF NOT EXISTS soak.registers (k int PRIMARY KEY, length int, items list<bigint>)",)
     threads = 2
+    is_synced = True
     LENGTH_MAX = 40  # the clients move to the next key at this length
 
     def __init__(self, client):
@@ -236,6 +238,7 @@ class Bank(Bounded):
     schema = tuple(f"CREATE TABLE IF NOT EXISTS soak.{table} (k int PRIMARY KEY, n bigint) WITH transactional_mode = 'full'"
                    for table in ("checking", "savings", "ledger"))
     threads = 2
+    is_synced = True
     ACCOUNTS = [(table, k) for table in ("checking", "savings") for k in range(3)]
 
     def __init__(self, client):
