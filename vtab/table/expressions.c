@@ -153,7 +153,7 @@ static int create_table(const struct vtabi_evaluator *e, const struct vtabi_tabl
     if (!node_is_standalone(table->link->node) && !vtabi_can_migrate(table->link))
         return base_err_set(err, BASE_E_INVALID,
                             "%s: " MODEL_SQL_COMPUTED_FEATURES " need http://, and a cluster whose "
-                            "members all run a release after 0.4.0",
+                            "members all run release 0.5.0 or later",
                             table->name);
 
     put_unqualified(definition->checks, columns);
