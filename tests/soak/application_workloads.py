@@ -133,6 +133,7 @@ class Wallets(SqlWorkload, Bounded):
 
     def __init__(self, client):
         super().__init__(client)
+        self.rebuilds = 0
         for k in (*self.WRITERS, *self.WALLETS):
             self.application.retry("INSERT OR IGNORE INTO wallets (k, n) VALUES (?, 0)", k)
 
@@ -159,6 +160,7 @@ class Wallets(SqlWorkload, Bounded):
                 extras = rows(db, "SELECT DISTINCT extra FROM wallets")
                 require(extras == [(7,)], f"the added column has the values {extras}")
             db.executescript(f"BEGIN; {self.REBUILD if has_extra else self.ADD_COLUMN}; COMMIT")
+        self.rebuilds += bool(has_extra)
 
     def audit(self, *writers):
         """A cluster has no snapshots, so the audit writes every row that it reads. Its COMMIT then checks them."""
@@ -176,13 +178,14 @@ class Wallets(SqlWorkload, Bounded):
 
     def step(self, thread, rng):
         if thread not in self.WRITERS:
-            return self.migrate() if rng.random() < 0.05 else False
+            return self.migrate() if rng.random() < 0.05 or not self.rebuilds else False
         return self.audit(thread) if rng.random() < 0.2 else self.transfer(thread, rng)
 
     def settle(self):
         wait_until("the last transfer", lambda: [self.audit()])
 
     def check(self):
+        require(self.rebuilds, "no rebuild has succeeded")
         wait_until("the audit", lambda: [self.audit(*self.WRITERS)])
 
 

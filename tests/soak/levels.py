@@ -2,10 +2,12 @@
 
 The samples are divided into thirds. The first third is the warm-up. A resource has grown if the median of the last third
 exceeds that of the middle third by more than its tolerance. A restart hides a leak of memory, descriptors or threads,
-so only the steady node can show one. The other nodes must stay within the higher of its level and their own."""
+so only the steady node can show one. The other nodes must stay within the higher of its level and their own.
+If no node is steady, these resources of the nodes are only printed."""
 import collections
 import contextlib
 import glob
+import math
 import os
 import re
 import statistics
@@ -98,13 +100,19 @@ class Levels(Workload):
         self.sampled = time.monotonic()
         if self.sampled - self.reported[0] >= self.REPORT_SECONDS:
             (then, before), self.reported = self.reported, (self.sampled, self.measure_all_cpu())
-            levels = (f"{resource} {self.samples[resource, self.steady.name][-1]:.4g}" for resource in TOLERANCES)
-            self.log(f"{self.steady.name}: {', '.join(levels)}; the test uses"
+            name = self.client.cluster.nodes[0].name
+            levels = (f"{resource} {self.samples[resource, name][-1]:.4g}" for resource in TOLERANCES)
+            self.log(f"{name}: {', '.join(levels)}; the test uses"
                      f" {(self.reported[1] - before) / (self.sampled - then):.2f} cores")
 
     def find_limit(self, resource, owner):
         """Returns the greatest acceptable median of the last third."""
-        peers = [owner, self.steady.name] if owner.startswith("node") and resource in RESET_BY_RESTART else [owner]
+        peers = [owner]
+        if owner.startswith("node") and resource in RESET_BY_RESTART:
+            if not self.steady:
+                return math.inf
+            peers.append(self.steady.name)
+
         level = max(find_medians(self.samples[resource, peer], 3)[1] for peer in peers)
         share, constant = TOLERANCES[resource]
         # The clients' process also holds the models, which grow, and the backups hold several copies of all nodes.

@@ -43,7 +43,7 @@ class ReleaseSoak(Soak):
         self.backups = Backups(client, self.models)
         pairs = self.models[self.WORKLOADS.index(Pairs)]
         return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups,
-                Levels(client, self.cluster.nodes[0], self.backups.directory, self.log)]
+                Levels(client, self.faults.steady, self.backups.directory, self.log)]
 
     def inject_faults(self):
         super().inject_faults()
