@@ -244,7 +244,8 @@ static void on_majority_written(struct repl_write *write)
     if (h->responds)
         respond_committed(t, write->outcome.rc == BASE_OK);
 
-    bool is_lazy = t->is_in_series;
+    /* The write also fails when the node closes, and the queues have been freed by then. */
+    bool is_lazy = t->is_in_series && write->outcome.rc == BASE_OK;
     for (size_t i = 0; is_lazy && i < t->part_count; i++)
         is_lazy = repli_contention_queue_allow_delay(h->repl, &t->parts[i].round);
     repli_sync_wait(h->repl, &h->sync, is_lazy ? REPLI_SYNC_LAZY : REPLI_SYNC_URGENT,

@@ -315,3 +315,18 @@ TEST(series_of_transactions_shares_syncs)
     ck_assert(!transact(COUNT));
     wt_end();
 }
+
+/* The client has its result while the commit is still being written. Closing ends that write after
+ * it has freed the state of Paxos. */
+TEST(node_can_stop_during_a_series_of_transactions)
+{
+    is_fast = true;
+    wt_init(&(struct wt_options){.nodes = 3, .coordinator_only_count = 1, .rf = 3, .tune = tune});
+    wt_start_all();
+    wt_settle();
+    ck_assert(!transact(0));
+    ck_assert(transact(1));
+
+    cluster_node_kill(&w.nodes[3], false);
+    wt_end();
+}
