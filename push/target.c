@@ -32,6 +32,7 @@ static int init_target(struct push_target *t, const struct push_target_config *c
                             "cassandra://[USER@]HOST[:PORT],…[/KEYSPACE]");
 
     t->consistency = config->consistency;
+    t->compare_tables = config->compare_tables;
     t->location.tls |= config->requires_tls || config->ca || config->certificate || config->key;
     t->uplink = (struct cass_uplink){
         .location = &t->location,

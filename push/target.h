@@ -26,6 +26,10 @@ struct push_target_config {
     /* If not NULL, it is polled during waits, which fail with INTERRUPTED once it returns true. */
     bool (*is_interrupted)(void *ctx);
     void *ctx;
+    /* If not NULL, it is called once the columns of the device's table and the cluster's match in
+     * CQL. Its error pauses the table. It compares the SQL definitions, which only vtab/ can parse. */
+    int (*compare_tables)(const struct model_table *from, const struct model_table *to,
+                          struct base_err *err);
 };
 /* Creates a target without connecting, and copies the strings of `config`. Returns INVALID if the
  * URL is malformed or has another scheme, or NOMEM. */

@@ -12,6 +12,8 @@ struct push_target {
     struct base_arena strings;                   /* holds the description and the credentials */
     const char *description;
     int consistency;
+    int (*compare_tables)(const struct model_table *from, const struct model_table *to,
+                          struct base_err *err);
     struct cass_uplink uplink;
     struct base_arena arena; /* is reset by each call */
 

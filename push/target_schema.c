@@ -351,6 +351,9 @@ static int match_table(struct push_target *t, const struct model_table *to, stru
                                 "its column %.*s is in the primary key or NOT NULL, but the "
                                 "device's table lacks it",
                                 BASE_SLICE_ARG(c->name));
+
+    if (t->compare_tables)
+        BASE_TRY(t->compare_tables(t->from, to, err));
     t->to = to;
     return BASE_OK;
 }
