@@ -298,8 +298,20 @@ static int alter_stand_in(struct vtabi_alter *a, const struct schema_row *row, c
     BASE_TRY(write_schema_row(a, row, "view", "ringlet_altered",
                               BASE_SLICE_LIT("CREATE VIEW ringlet_altered AS SELECT 1")));
     BASE_TRY(reload(a));
-    return vtabi_exec(db, a->err, "CREATE TABLE \"%w\".\"%w\"(%s); %s\n; DROP TABLE \"%w\".\"%w\"",
-                      schema, name, columns, text, schema, name);
+
+    /* The stand-in is created under a fixed name, by which an authorizer can recognize it. A legacy
+     * RENAME does not resolve the views, whose table is missing at this point. */
+    int is_legacy = 0;
+    sqlite3_db_config(db, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, -1, &is_legacy);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, 1, NULL);
+    const int rc = vtabi_exec(db, a->err,
+                              "CREATE TABLE \"%w\".ringlet_stand_in(%s); "
+                              "ALTER TABLE \"%w\".ringlet_stand_in RENAME TO \"%w\"",
+                              schema, columns, schema, name);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, is_legacy, NULL);
+    BASE_TRY(rc);
+
+    return vtabi_exec(db, a->err, "%s\n; DROP TABLE \"%w\".\"%w\"", text, schema, name);
 }
 
 /* Makes the row state the new definition, and declares the table accordingly. */

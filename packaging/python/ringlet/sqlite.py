@@ -9,6 +9,7 @@ import os
 import re
 import sqlite3
 import urllib.parse
+import warnings
 from typing import Any, Dict, List, NamedTuple, Optional, Union
 
 from ringlet import files
@@ -87,12 +88,29 @@ def connect_arguments(url: ClusterURL) -> List[str]:
     return [f"{url.address}/{url.keyspace}?{query}", *options]
 
 
+def _refuse_ordinary_tables(action: int, name: Optional[str], _: Any, schema: Optional[str], *__: Any) -> int:
+    """Deny a table that would take commits and then vanish. An authorizer cannot give a reason, so this one warns."""
+    if action != sqlite3.SQLITE_CREATE_TABLE or schema != "main":
+        return sqlite3.SQLITE_OK
+    if str(name).startswith("sqlite_") or name == "ringlet_stand_in":  # ANALYZE and ringlet_alter create these
+        return sqlite3.SQLITE_OK
+
+    warnings.warn(
+        f"the cluster cannot store the ordinary table {name}; use CREATE VIRTUAL TABLE … USING ringlet, "
+        "or create the table in temp if it may end with the connection",
+        RuntimeWarning,
+        stacklevel=2,
+    )
+    return sqlite3.SQLITE_DENY
+
+
 def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: Any) -> sqlite3.Connection:
     """Open a database file with Ringlet loaded. Ringlet stores its data next to the file, in `DATABASE-ringlet/`.
 
     With a URL such as `http://10.0.0.1:7000,10.0.0.2:7000/shop?secret_file=PATH`, the main database is that keyspace of
     a cluster instead. The query may also have `cacert`, `cert`, `key` and `dc`. Run `SELECT ringlet_refresh()` between
-    transactions to see the tables that other clients have changed.
+    transactions to see the tables that other clients have changed. An authorizer refuses ordinary tables in
+    that database, which would exist only in memory.
 
     The options are those of sqlite3.connect.
     """
@@ -103,6 +121,7 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
         if url:
             arguments = connect_arguments(url)
             connection.execute(f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", arguments).fetchall()
+            connection.set_authorizer(_refuse_ordinary_tables)
     except BaseException:
         connection.close()
         raise
