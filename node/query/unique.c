@@ -283,8 +283,8 @@ int node_uniques_refuse_load(const struct model_table *table, struct base_err *e
 {
     return base_err_set(err, BASE_E_INVALID,
                         "cannot merge rows into %.*s.%.*s, because they could violate its UNIQUE "
-                        "constraints; empty it first, or load another table and use INSERT … "
-                        "SELECT in SQL",
+                        "constraints; empty it first (as `ringlet copy --delete` does), or load "
+                        "another table and use INSERT … SELECT in SQL",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
