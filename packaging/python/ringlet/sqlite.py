@@ -92,7 +92,7 @@ def _refuse_ordinary_tables(action: int, name: Optional[str], _: Any, schema: Op
     """Deny a table that would take commits and then vanish. An authorizer cannot give a reason, so this one warns."""
     if action != sqlite3.SQLITE_CREATE_TABLE or schema != "main":
         return sqlite3.SQLITE_OK
-    if str(name).startswith("sqlite_") or name == "ringlet_stand_in":  # ANALYZE and ringlet_alter create these
+    if str(name).startswith(("sqlite_", "ringlet_")):  # SQLite and the extension have tables of their own
         return sqlite3.SQLITE_OK
 
     warnings.warn(

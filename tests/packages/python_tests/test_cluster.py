@@ -43,7 +43,7 @@ def test_a_driver_on_the_fixture(ringlet_cluster, ringlet_keyspace):
 def test_a_keyspace_as_the_main_database(ringlet_cluster, ringlet_keyspace):
     url = f"{ringlet_cluster.url}/{ringlet_keyspace}"
     db = ringlet.connect(url, timeout=TIMEOUT_S)
-    db.executescript("CREATE VIRTUAL TABLE Notes USING ringlet(k INT PRIMARY KEY); INSERT INTO notes VALUES (1)")
+    db.executescript("BEGIN; CREATE VIRTUAL TABLE Notes USING ringlet(k INT PRIMARY KEY); INSERT INTO notes VALUES (1); COMMIT")
     assert ringlet.connect(url).execute("SELECT k FROM notes WHERE k = 1").fetchall() == [(1,)]
 
     with pytest.warns(RuntimeWarning, match="USING ringlet"), pytest.raises(ringlet.Error, match="not authorized"):
