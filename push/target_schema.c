@@ -322,9 +322,11 @@ static int match_column(struct push_target *t, const struct model_column *column
                             "else push to another keyspace",
                             BASE_SLICE_ARG(column->name));
     if (!found)
-        return base_err_set(err, BASE_E_INVALID,
-                            "it lacks a column; run ALTER TABLE \"%.*s\".\"%s\" ADD %.*s there",
-                            BASE_SLICE_ARG(to->keyspace), t->name, BASE_SLICE_ARG(wanted));
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "it lacks a column; if that was renamed or dropped there, do the same on the "
+            "device, or else run ALTER TABLE \"%.*s\".\"%s\" ADD %.*s there",
+            BASE_SLICE_ARG(to->keyspace), t->name, BASE_SLICE_ARG(wanted));
 
     const struct base_buf actual = describe_column(t, found);
     return base_err_set(err, BASE_E_INVALID,
