@@ -18,6 +18,8 @@ libvtab_la_SOURCES = \
 	vtab/definition/options.c \
 	vtab/definition/parser.c \
 	vtab/definition/parser.h \
+	vtab/definition/pushed.c \
+	vtab/definition/pushed.h \
 	vtab/definition/rewrite.c \
 	vtab/definition/statement.c \
 	vtab/definition/stored.c \

@@ -3,8 +3,6 @@
 #ifndef VTAB_EXTENSION_H
 #define VTAB_EXTENSION_H
 
-struct base_err;
-struct model_table;
 struct sqlite3;
 struct sqlite3_api_routines;
 struct vtabi_host;
@@ -29,11 +27,5 @@ int vtab_load(struct sqlite3 *db, char **message, const struct sqlite3_api_routi
  * Call it from the connection's thread while no statement is running. Returns an SQLite result
  * code; after a failure the connection must not run untrusted SQL. */
 int vtab_confine(struct vtabi_host *host);
-
-/* Implements push_target_config.compare_tables. Returns INVALID if the rows of the device's table
- * `from` would get another meaning in the SQL definition of `to`, or miss one of its NOT NULL or
- * DEFAULT clauses. It needs no connection, and is thread-safe. */
-int vtab_compare_pushed_tables(const struct model_table *from, const struct model_table *to,
-                               struct base_err *err);
 
 #endif

@@ -118,7 +118,8 @@ static const uint64_t storage_regressions[] = {
     1028,
     /* Hints for a moving range multiplied (replication/write/hint_dispatch.c). */
     1589,
-    /* A node that stopped during a series of transactions crashed (replication/paxos/transaction.c). */
+    /* A node that stopped during a series of transactions crashed
+     * (replication/paxos/transaction.c). */
     281,
 };
 
