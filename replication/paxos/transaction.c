@@ -40,6 +40,7 @@
 /* The number of partitions that may await a majority at once. More would exhaust the acceptors'
  * admission limits and delay other requests. */
 #define OPEN_PARTS_MAX 256u
+#define BACKOFF_MAX 6u /* a delay of 320 to 640 ms */
 /* A transaction that starts so soon after the previous commit belongs to a series. */
 #define SERIES_GAP_NS UINT64_C(2000000)
 
@@ -535,8 +536,13 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
     const bool is_outranked = t->insists && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) > 0;
     const bool is_outbid = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !is_outranked &&
                            !r->outdated && !t->may_be_accepted;
-    const uint64_t delay_ns =
-        REPLI_TXN_RETRY_NS + (is_outranked ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
+    const uint64_t delay_ns = (REPLI_TXN_RETRY_NS << t->backoff) +
+                              (is_outranked ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
+
+    /* Without leases, as beside a member of release 0.4.0, only backing off lets one of several
+     * resolvers finish. */
+    if (t->may_be_accepted && !t->is_extended && t->backoff < BACKOFF_MAX)
+        t->backoff++;
     repli_txn_retry(t, is_outbid ? 0 : delay_ns + base_random_u64(repl->ports.random) % delay_ns);
 }
 

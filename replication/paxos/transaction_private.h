@@ -83,6 +83,7 @@ struct repli_txn {
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
     unsigned attempts;    /* begun for the client */
+    unsigned backoff;     /* how often the delay after a rejection has been doubled */
     bool is_in_series;    /* it began right after a commit, and no partition is contended */
     bool is_renewed;      /* the current attempt has renewed its promises */
     bool may_be_accepted; /* some acceptor may have accepted a part */
