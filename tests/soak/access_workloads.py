@@ -1,7 +1,9 @@
 """The workloads of the release test that check permissions, guardrails and the audit log."""
 import contextlib
+import errno
 import glob
 import json
+import os
 import time
 
 from fixture import RequestError, wait_until
@@ -128,7 +130,7 @@ class Audit(Workload):
     def read(self, path, is_newest):
         """Checks the new lines of a file, and returns its size. Only the newest file may end within a line."""
         with open(path, "rb") as file:
-            file.seek(self.offsets.get(path, 0))
+            file.seek(min(self.offsets.get(path, 0), os.fstat(file.fileno()).st_size))  # a power cut may shorten it
             *lines, rest = file.read().split(b"\n")
             size = file.tell()
         require(is_newest or not rest, f"{path} ends within a line")
@@ -141,8 +143,11 @@ class Audit(Workload):
         for node in self.client.cluster.nodes:
             paths, total = sorted(glob.glob(node.data + "/audit/*")), 0
             for path in reversed(paths):  # so that a file which is deleted to make room does not count
-                with contextlib.suppress(FileNotFoundError):
+                try:
                     total += self.read(path, path == paths[-1])
+                except OSError as error:
+                    if error.errno not in (errno.ENOENT, errno.EIO):  # the latter during a power cut
+                        raise
             require(total <= AUDIT_LOG_MIB << 20, f"the audit log of {node.name} has {total} bytes")
 
     def step(self, thread, rng):
