@@ -124,6 +124,8 @@ static const uint64_t storage_regressions[] = {
     /* During an upgrade, six resolvers of one transaction outbid each other forever
      * (replication/paxos/transaction.c). */
     2566,
+    /* The checker expected monotonic reads of a moving range beside a member of release 0.3.0. */
+    3867,
 };
 
 #endif
