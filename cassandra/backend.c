@@ -65,14 +65,13 @@ static int change_schema(struct node *node, const struct model_change *change, s
     struct base_buf text;
     struct base_arena arena;
     struct cass_reply reply;
-    struct cassi_connection_spec wanted = {0};
     base_buf_init(&text, NODE_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
 
     int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
-        rc = cassi_run_unprepared(node->foreign, &wanted, &query, "", &arena, &reply, err);
+        rc = cassi_run_ddl(node->foreign, NULL, &query, "", &arena, &reply, err);
     if ((rc == BASE_E_SYNTAX || rc == BASE_E_INVALID) && creates_checks(change))
         rc = base_err_wrap(err, rc,
                            "the server refused a table with a CHECK (remove it for Cassandra 5, "

@@ -148,7 +148,8 @@ BASE_MUST int cassi_measure_mutation(struct node_session *session,
                                      const struct model_mutation *mutation, size_t *statement_count,
                                      size_t *message_size, struct base_err *err);
 /* Consumes mutations from `in` until they add up to `size_bytes`, and passes their statements, if
- * there are any, to `send`, which may reorder them. TTLs count from `now_s`. Returns the errors of
+ * there are any, to `send`, which may reorder them. A statement's `group` is the number of bytes
+ * that `in` had left before its mutation. TTLs count from `now_s`. Returns the errors of
  * the translation or the result of `send`. (write.c) */
 BASE_MUST int cassi_translate_mutations(struct model_schema *schema, struct base_reader *in,
                                         size_t size_bytes, int64_t now_s,
@@ -309,6 +310,12 @@ BASE_MUST int cassi_execute_batch(struct cassi_client *f, const struct cassi_sta
 /* Returns CONDITION if the reply to a conditional write says that it was not applied. */
 BASE_MUST int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena,
                                   struct base_err *err);
+/* Works like cassi_run_unprepared() for a schema change. If a node refuses it for a reason of its
+ * own, the next one receives it. `session` may be NULL. */
+BASE_MUST int cassi_run_ddl(struct cassi_client *f, const struct node_session *session,
+                            const struct cql_query *query, const char *keyspace,
+                            struct base_arena *arena, struct cass_reply *reply,
+                            struct base_err *err);
 /* Executes an unprepared query in `keyspace`, which may be empty, on a connection that meets
  * *wanted. The node that was used is the last one in wanted->route.tried. The query is sent only
  * once, so the outcome is unknown after CLOSED. */

@@ -507,6 +507,27 @@ int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *w
     return end_request(f, conn, rc, reply, err);
 }
 
+int cassi_run_ddl(struct cassi_client *f, const struct node_session *session,
+                  const struct cql_query *query, const char *keyspace, struct base_arena *arena,
+                  struct cass_reply *reply, struct base_err *err)
+{
+    /* The schema host knows this client's earlier changes, which a node with a full disk may not. */
+    const size_t host = atomic_load(&f->schema_host);
+    struct cassi_connection_spec wanted = {
+        .route = {.has_first = host != CASS_NO_HOST, .first = (uint16_t)host}, .session = session};
+    int rc = cassi_run_unprepared(f, &wanted, query, keyspace, arena, reply, err);
+
+    while (reply->is_error && reply->error.code != CQL_ERROR_TRUNCATE &&
+           cass_retry(&reply->error, true, 0) == CASS_RETRY_NEXT) {
+        const struct cql_error refusal = reply->error;
+        base_err_clear(err);
+        rc = cassi_run_unprepared(f, &wanted, query, keyspace, arena, reply, err);
+        if (rc == BASE_E_UNAVAILABLE && !reply->is_error) /* No other node is left. */
+            return cass_translate_error(&refusal, err);
+    }
+    return rc;
+}
+
 int cassi_describe(struct cassi_client *f, struct base_slice text, struct node_session *session,
                    struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {

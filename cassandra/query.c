@@ -70,6 +70,10 @@ static int run_statement(struct node_session *session, struct base_slice text,
                     .timestamp_us = node_timestamp(node)},
     };
 
+    if (exec->prepared->kind <= CQL_SECURITY_LABEL) /* a schema change, TRUNCATE or USE */
+        return cassi_run_ddl(node->foreign, session, &query, node_session_keyspace(session),
+                             exec->arena, reply, &exec->err);
+
     for (int tries = 1;; tries++) {
         if (query.options.page_size > (int32_t)limits.page_rows)
             query.options.page_size = (int32_t)limits.page_rows;

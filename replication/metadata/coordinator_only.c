@@ -48,7 +48,13 @@ struct forwarded_change {
     struct repli_timer timer; /* armed while a known outcome waits for its epoch */
     struct base_buf entry;
     uint64_t deadline_ns;
-    unsigned tries; /* META_PROPOSE requests sent */
+    uint32_t generation; /* of the contact, as the latest request has named it */
+    unsigned tries;      /* META_PROPOSE requests sent */
+    /* After a contact has refused, the live members are tried in order, from `next_member` on and
+     * until `failover_end_ns`. change->outcome holds the refusal meanwhile. */
+    struct base_uuid refuser;
+    size_t next_member;
+    uint64_t failover_end_ns;
     LIST_ENTRY(forwarded_change) link;
 };
 struct repli_coordinator_only {
@@ -731,6 +737,26 @@ static void change_await_epoch(struct forwarded_change *forwarded, uint64_t epoc
     catch_up(repl, epoch);
 }
 
+/* Sends a refused change to the next live member, or completes it with the refusal. */
+static void fail_over(struct forwarded_change *forwarded)
+{
+    struct repl *repl = forwarded->repl;
+    struct repli_coordinator_only *node = repl->coordinator_only;
+    while (forwarded->next_member < repl->ring->member_count &&
+           repli_now(repl) < forwarded->failover_end_ns) {
+        const size_t i = forwarded->next_member++;
+        if (node->alive[i] &&
+            !base_uuid_equal(repl->ring->members[i].host_id, forwarded->refuser)) {
+            node->contact = repl->config.seed_count + i;
+            node->contact_id = (struct base_uuid){0};
+            node->contact_generation = forwarded->tries = 0;
+            send_change(forwarded);
+            return;
+        }
+    }
+    finish_change(forwarded);
+}
+
 /* Handles the contact's response to META_PROPOSE. If the contact certainly proposed nothing, the
  * change is sent again (invariant 4). After OK or STALE, the change completes once this node has
  * reached the resulting epoch, so that the client's next statement sees the new schema. */
@@ -744,13 +770,23 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
     if (reply && rc != BASE_OK)
         rc = repli_failure_get(reply, &detail, &text);
 
-    bool nothing_done =
-        rc == BASE_E_CLOSED || (!reply && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED));
+    const bool nothing_done = rc == BASE_E_CLOSED || rc == BASE_E_UNAVAILABLE ||
+                              rc == BASE_E_OVERLOADED || rc == BASE_E_STOPPED;
+    if (nothing_done && reply && rc != BASE_E_CLOSED && model_uuid_is_zero(forwarded->refuser)) {
+        forwarded->refuser = reply->sender;
+        set_outcome(forwarded->change, rc, text);
+    }
+
+    /* A contact rejects a request that names another generation than its own, and is retried. */
+    const bool has_other_generation =
+        rc == BASE_E_CLOSED && reply && reply->generation != forwarded->generation;
+    if (nothing_done && !has_other_generation && !model_uuid_is_zero(forwarded->refuser)) {
+        fail_over(forwarded);
+        return;
+    }
     if (nothing_done && forwarded->tries < 2 * contact_count(repl) &&
         repli_now(repl) < forwarded->deadline_ns) {
-        /* The contact has a generation other than the one in the request, and rejected it
-         * for that reason. Retry the same contact. */
-        if (reply && reply->generation != repl->coordinator_only->contact_generation)
+        if (has_other_generation)
             repl->coordinator_only->contact_generation = reply->generation;
         else
             next_contact(repl);
@@ -787,10 +823,11 @@ static void send_change(struct forwarded_change *forwarded)
     struct base_buf body;
 
     forwarded->tries++;
+    forwarded->generation = repl->coordinator_only->contact_generation;
     forwarded->call.done = on_propose_response;
 
     base_buf_init(&body, REPLI_PROPOSAL_SIZE_MAX + 64);
-    int rc = base_buf_put_varint(&body, repl->coordinator_only->contact_generation);
+    int rc = base_buf_put_varint(&body, forwarded->generation);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&body, base_buf_view(&forwarded->entry));
     if (rc == BASE_OK) {
@@ -834,6 +871,8 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
     forwarded->deadline_ns =
         repli_now(repl) +
         (change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns);
+    /* A later attempt might time out, which would turn a refusal into an unknown outcome. */
+    forwarded->failover_end_ns = repli_now(repl) + (forwarded->deadline_ns - repli_now(repl)) / 4;
     LIST_INSERT_HEAD(&node->changes, forwarded, link);
     change->state = forwarded;
     change->epoch = 0;

@@ -249,6 +249,14 @@ static void on_voter_response(struct repl *repl, struct repli_call *call, int rc
     count_votes(repl);
 }
 
+/* Returns true if the round is in the first phase of a client's change. That phase waits for the
+ * local promise, which tests the disk. A node that could not apply the change thus refuses it while
+ * the client can still turn to another. */
+static bool tests_disk(const struct repli_proposer *p)
+{
+    return p->round == REPLI_ROUND_PREPARE && p->first->change->agreed && !p->first->accept_sent;
+}
+
 /* Handles the response of the local acceptor. */
 static void on_local_response(struct repl *repl, struct repli_acceptor_request *request,
                               const struct repli_acceptor_response *response)
@@ -263,6 +271,13 @@ static void on_local_response(struct repl *repl, struct repli_acceptor_request *
         if (repli_is_self(repl, p->voters[i].host_id))
             voter = &p->voters[i];
     BASE_ASSERT(voter && voter->state == REPLI_VOTER_PENDING);
+
+    if (response->rc == BASE_E_STOPPED && tests_disk(p)) {
+        repli_metadata_fail_proposals(repl, BASE_E_UNAVAILABLE,
+                                      "this node cannot write its metadata, because its disk is "
+                                      "full or failing; use another node, or free some space");
+        return;
+    }
 
     if (response->rc != BASE_OK) {
         if (response->rc == BASE_E_BUSY && response->promised.round > p->greatest_round)
@@ -402,6 +417,10 @@ static void count_votes(struct repl *repl)
     struct repli_proposer *p = proposer_of(repl);
     BASE_ASSERT(p->first && (p->round == REPLI_ROUND_PREPARE || p->round == REPLI_ROUND_ACCEPT));
     size_t majority = quorum_size(p), yes = count_voters(p, REPLI_VOTER_YES);
+    for (size_t i = 0; yes >= majority && tests_disk(p) && i < p->voter_count; i++)
+        if (repli_is_self(repl, p->voters[i].host_id) && p->voters[i].state == REPLI_VOTER_PENDING)
+            return;
+
     if (yes >= majority)
         advance_phase(repl);
     else if (yes + count_voters(p, REPLI_VOTER_PENDING) < majority)
