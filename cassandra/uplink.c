@@ -3,6 +3,9 @@
 
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
+#include "cql/modify/rows.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/os/host.h"
 
@@ -76,9 +79,9 @@ static int open_connection(struct cass_uplink *u, struct base_err *err)
 
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < location->endpoint_count && !cassi_is_final_connect_result(rc); i++) {
-        u->host = (u->host + (i > 0)) % location->endpoint_count;
-        config.host = location->endpoints[u->host].host;
-        config.port = location->endpoints[u->host].port;
+        u->host += i > 0;
+        config.host = location->endpoints[u->host % location->endpoint_count].host;
+        config.port = location->endpoints[u->host % location->endpoint_count].port;
         base_err_clear(err);
         rc = cassi_connect(&u->connection, location, password, config, err);
     }
@@ -94,21 +97,42 @@ static int open_connection(struct cass_uplink *u, struct base_err *err)
     return BASE_OK;
 }
 
-/* Returns the outcome of a request for which the driver has returned `rc`. After a timeout or an
- * unavailable coordinator, the next connection goes to the next host. */
+bool cass_uplink_fail_over(struct cass_uplink *u, int rc, size_t first_host)
+{
+    if (rc == BASE_OK || rc == BASE_E_INTERRUPTED || u->location->endpoint_count == 1)
+        return false;
+
+    /* Even these errors can be the node's own, because its schema may be behind. Once all hosts
+     * have agreed, a table that stays paused must not cost new connections in every pass. */
+    const bool blames_request =
+        cass_uplink_is_open(u) &&
+        (rc == BASE_E_INVALID || rc == BASE_E_NOTFOUND || rc == BASE_E_UNAUTHORIZED);
+    if (blames_request && base_uuid_equal(u->refused_version, u->schema_version))
+        return false;
+
+    cass_uplink_close(u);
+    const bool has_next = ++u->host - first_host < u->location->endpoint_count;
+    if (blames_request && !has_next)
+        u->refused_version = u->schema_version;
+    return has_next;
+}
+
+/* Returns the outcome of a request for which the driver has returned `rc`. A failure of the server
+ * or of a replica's disk is UNAVAILABLE, so that no caller blames the request for it. */
 static int end_request(struct cass_uplink *u, int rc, const struct cass_reply *reply,
                        struct base_err *err)
 {
-    const bool is_broken = rc != BASE_OK;
-    if (!is_broken && reply->is_error)
-        rc = cass_translate_error(&reply->error, err);
-
-    const bool moves_on =
-        u->location->endpoint_count > 1 && (rc == BASE_E_TIMEOUT || rc == BASE_E_UNAVAILABLE);
-    u->host += moves_on;
-    if (is_broken || moves_on)
+    if (rc != BASE_OK)
         cass_uplink_close(u);
-    return rc;
+    if (rc != BASE_OK || !reply->is_error)
+        return rc;
+
+    struct base_err cause = {0};
+    rc = cass_translate_error(&reply->error, &cause);
+    if (reply->error.code == CQL_ERROR_SERVER ||
+        cass_classify_error(cause.text, NULL) == CASS_ERROR_DISK_USAGE)
+        rc = BASE_E_UNAVAILABLE;
+    return base_err_set(err, rc, "%s", cause.text);
 }
 
 int cass_uplink_query(struct cass_uplink *u, struct base_arena *arena,
@@ -149,6 +173,7 @@ int cass_uplink_sync(struct cass_uplink *u, struct base_err *err)
     struct base_arena arena;
     base_arena_init(&arena);
     int rc = cass_uplink_is_open(u) ? read_state(u, &arena, err) : BASE_E_CLOSED;
+    u->host += rc == BASE_E_TIMEOUT && !cass_uplink_is_open(u);
 
     /* A router may have dropped the connection while it was idle. */
     if (!cass_uplink_is_open(u) && rc != BASE_E_INTERRUPTED &&
@@ -164,7 +189,14 @@ struct write_request {
     struct cass_uplink *uplink;
     int consistency;
     bool is_refused;
-    struct base_arena arena; /* is reset for each window */
+    struct base_buf *faults; /* may be NULL */
+    const uint8_t *end;      /* of the mutations */
+
+    /* The window. Its arrays are parallel. */
+    struct base_arena arena;
+    const struct cassi_statement *statements;
+    struct cql_batch_statement *bound;
+    bool *is_done; /* the statement has been written, or its row is listed as a fault */
 };
 
 /* Sets *out to the prepared form of `s`, and prepares that if it is not in the cache. */
@@ -197,63 +229,106 @@ static int bind_statement(struct write_request *w, const struct cassi_statement 
     return BASE_OK;
 }
 
+/* Lists the row of the mutation from which `s` was made. */
+static int list_fault(struct write_request *w, const struct cassi_statement *s,
+                      struct base_slice reason)
+{
+    struct base_reader in = base_reader(base_slice(w->end - s->group, s->group));
+    struct model_mutation m;
+    struct base_slice ckey = {0}, row;
+    if (!model_mutation_decode(&in, &m) ||
+        (m.row_count && !model_mutation_next_row(&m.rows, &ckey, &row)))
+        return BASE_E_CORRUPT;
+
+    struct base_buf pk;
+    base_buf_init_in_arena(&pk, &w->arena, MODEL_PKEY_LEN_MAX);
+    BASE_TRY(model_pkey_decode(m.pkey, &pk, NULL));
+    reason.len = reason.len < BASE_ERR_TEXT_SIZE ? reason.len : BASE_ERR_TEXT_SIZE;
+    return cql_rows_put_fault(w->faults, base_buf_view(&pk), ckey, reason);
+}
+
+/* Marks the statements of a batch as done, unless it was refused and has several rows. */
+static int end_batch(struct write_request *w, const struct cql_batch_request *batch,
+                     const struct cass_reply *reply, struct base_err *err)
+{
+    if (reply->is_error && reply->error.code == CQL_ERROR_UNPREPARED) {
+        forget_prepared(w->uplink);
+        return base_err_set(err, BASE_E_STALE, "the server has discarded a prepared statement");
+    }
+
+    const int rc = end_request(w->uplink, BASE_OK, reply, err);
+    const bool is_refused = rc == BASE_E_INVALID && reply->error.code == CQL_ERROR_INVALID;
+    if (rc != BASE_OK && !(is_refused && w->faults)) {
+        w->is_refused = is_refused;
+        return rc;
+    }
+
+    const ptrdiff_t first = batch->statements - w->bound;
+    const struct cassi_statement *s = &w->statements[first];
+    if (is_refused && s->group != s[batch->statement_count - 1].group)
+        return BASE_OK;
+    if (is_refused)
+        BASE_TRY(base_err_explain(err, list_fault(w, s, reply->error.message), "write"));
+    memset(w->is_done + first, true, batch->statement_count);
+    return BASE_OK;
+}
+
 static int send_batches(struct write_request *w, const struct cql_batch_request *batches,
                         size_t count, size_t size, struct base_err *err)
 {
     struct cass_uplink *u = w->uplink;
-    struct cass_reply reply;
-    u->connection.config.request_timeout_ms = get_timeout_ms(u, size);
-    const int rc = cass_batches(&u->connection, &w->arena, batches, count, &reply, err);
+    struct cass_reply *replies = base_arena_alloc(&w->arena, (count + 1) * sizeof *replies);
+    if (!replies)
+        return base_err_no_memory(err, "write");
 
-    if (rc == BASE_OK && reply.is_error && reply.error.code == CQL_ERROR_UNPREPARED) {
-        forget_prepared(u);
-        return base_err_set(err, BASE_E_STALE, "the server has discarded a prepared statement");
-    }
-    w->is_refused = rc == BASE_OK && reply.is_error && reply.error.code == CQL_ERROR_INVALID;
-    return end_request(u, rc, &reply, err);
+    u->connection.config.request_timeout_ms = get_timeout_ms(u, size);
+    const int rc = cass_batches(&u->connection, &w->arena, batches, count, replies, err);
+    if (rc != BASE_OK)
+        return end_request(u, rc, NULL, err);
+
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(end_batch(w, &batches[i], &replies[i], err));
+    return BASE_OK;
 }
 
-static int compare_tokens(const void *a, const void *b)
+/* Orders statements by partition, and keeps those of one mutation together. */
+static int compare_statements(const void *a, const void *b)
 {
     const struct cassi_statement *x = a, *y = b;
+    if (x->token == y->token)
+        return (x->group < y->group) - (x->group > y->group);
     return (x->token > y->token) - (x->token < y->token);
 }
 
-/* Sends the statements as unlogged batches of one partition each. Their timestamps make their order
- * irrelevant. */
-static int send_window(void *ctx, struct cassi_statement *statements, size_t count,
-                       struct base_err *err)
+/* Sends the statements that are not done, as unlogged batches of one partition each. A batch takes
+ * a further mutation only within `batch_bytes`. Their timestamps make their order irrelevant. */
+static int send_statements(struct write_request *w, size_t count, size_t batch_bytes,
+                           struct base_err *err)
 {
-    struct write_request *w = ctx;
     struct cql_batch_request batches[BATCHES_IN_FLIGHT_MAX];
-    base_arena_reset(&w->arena);
-    struct cql_batch_statement *bound = base_arena_alloc(&w->arena, count * sizeof *bound);
-    if (!bound)
-        return base_err_no_memory(err, "write");
-    if (w->uplink->prepared_arena.size_bytes > PREPARED_BYTES_MAX)
-        forget_prepared(w->uplink);
-    qsort(statements, count, sizeof *statements, compare_tokens);
-
     size_t batch_count = 0, batch_size = 0, total_size = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct cassi_statement *s = &statements[i];
+        const struct cassi_statement *s = &w->statements[i];
         const size_t size = STATEMENT_OVERHEAD + s->bytes.len + 4 * s->count;
+        if (w->is_done[i])
+            continue;
         if ((w->is_refused = size > CASS_UPLINK_REQUEST_BYTES_MAX))
             return base_err_set(err, BASE_E_LIMIT, CASS_UPLINK_SIZE_MESSAGE);
 
-        if (i == 0 || s->token != s[-1].token || batch_size + size > BATCH_BYTES) {
+        if (i == 0 || w->is_done[i - 1] || s->token != s[-1].token ||
+            batch_size + size > (s->group == s[-1].group ? BATCH_BYTES : batch_bytes)) {
             if (batch_count == BATCHES_IN_FLIGHT_MAX) {
                 BASE_TRY(send_batches(w, batches, batch_count, total_size, err));
                 batch_count = total_size = 0;
             }
             batches[batch_count++] =
                 (struct cql_batch_request){.kind = CQL_BATCH_UNLOGGED,
-                                           .statements = &bound[i],
+                                           .statements = &w->bound[i],
                                            .options = {.consistency = (uint16_t)w->consistency,
                                                        .serial_consistency = CQL_SERIAL_DEFAULT}};
             batch_size = 0;
         }
-        BASE_TRY(bind_statement(w, s, &bound[i], err));
+        BASE_TRY(bind_statement(w, s, &w->bound[i], err));
         batches[batch_count - 1].statement_count++;
         batch_size += size;
         total_size += size;
@@ -261,11 +336,30 @@ static int send_window(void *ctx, struct cassi_statement *statements, size_t cou
     return send_batches(w, batches, batch_count, total_size, err);
 }
 
+static int send_window(void *ctx, struct cassi_statement *statements, size_t count,
+                       struct base_err *err)
+{
+    struct write_request *w = ctx;
+    base_arena_reset(&w->arena);
+    w->statements = statements;
+    w->bound = base_arena_alloc(&w->arena, count * sizeof *w->bound);
+    w->is_done = base_arena_zalloc(&w->arena, count * sizeof *w->is_done);
+    if (!w->bound || !w->is_done)
+        return base_err_no_memory(err, "write");
+    if (w->uplink->prepared_arena.size_bytes > PREPARED_BYTES_MAX)
+        forget_prepared(w->uplink);
+    qsort(statements, count, sizeof *statements, compare_statements);
+
+    /* An error does not name its row, so each row of a refused batch gets a batch of its own. */
+    BASE_TRY(send_statements(w, count, BATCH_BYTES, err));
+    return send_statements(w, count, 0, err);
+}
+
 int cass_uplink_write(struct cass_uplink *u, struct model_schema *schema,
                       struct base_slice mutations, int consistency, bool *is_refused,
-                      struct base_err *err)
+                      struct base_buf *faults, struct base_err *err)
 {
-    struct write_request w = {.uplink = u, .consistency = consistency};
+    struct write_request w = {u, consistency, .faults = faults, .end = base_reader(mutations).end};
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
     BASE_ASSERT(cass_uplink_is_open(u));

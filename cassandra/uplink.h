@@ -29,11 +29,12 @@ struct cass_uplink {
 
     struct base_uuid schema_version; /* as of the latest cass_uplink_sync() */
     uint64_t connection_count;       /* the number of connections that have been opened */
+    size_t host; /* modulo their number, the endpoint that is tried first; it only grows */
 
     /* The remaining members are private. */
     struct cass_connection connection;
-    pid_t pid;   /* of the process that has opened `connection`; 0 if it is closed */
-    size_t host; /* the endpoint that is tried first */
+    pid_t pid; /* of the process that has opened `connection`; 0 if it is closed */
+    struct base_uuid refused_version; /* the schema under which all hosts have refused a request */
     int64_t clock_offset_us;
     struct base_arena prepared_arena;
     struct cassi_uplink_statement *prepared;
@@ -46,6 +47,10 @@ bool cass_uplink_is_open(const struct cass_uplink *uplink);
  * that has broken, it first connects to the first host that responds. Returns UNAVAILABLE,
  * UNAUTHORIZED, CONFIG, INTERRUPTED, or the errors of cass_uplink_query(). */
 BASE_MUST int cass_uplink_sync(struct cass_uplink *uplink, struct base_err *err);
+/* Decides whether to repeat an idempotent operation that has ended with `rc`, and whose first
+ * attempt began while uplink->host was `first_host`. If so, it closes the connection, so that
+ * cass_uplink_sync() connects to the next host, and returns true. Each host gets one attempt. */
+bool cass_uplink_fail_over(struct cass_uplink *uplink, int rc, size_t first_host);
 /* Returns the server's present time in microseconds since 1970, extrapolated from the latest
  * cass_uplink_sync(). It is behind by at most that round trip and a millisecond. */
 int64_t cass_uplink_get_time_us(const struct cass_uplink *uplink);
@@ -61,10 +66,13 @@ BASE_MUST int cass_uplink_query(struct cass_uplink *uplink, struct base_arena *a
  *
  * Sets *is_refused if the server has answered a write with the error code INVALID, or if a
  * statement exceeds the protocol's default limit. Returns STALE if the server has discarded a
- * prepared statement, as it does after a schema change. The call may then be repeated. */
+ * prepared statement, as it does after a schema change. The call may then be repeated.
+ *
+ * If `faults` is not NULL, each mutation must have one row. A row that the server refuses is then
+ * no error, but is appended to that list (cql_rows_put_fault()), and the others are written. */
 BASE_MUST int cass_uplink_write(struct cass_uplink *uplink, struct model_schema *schema,
                                 struct base_slice mutations, int consistency, bool *is_refused,
-                                struct base_err *err);
+                                struct base_buf *faults, struct base_err *err);
 
 /* Replaces the reference at *schema with a snapshot that also has the object which the first
  * statement of `text` creates. A table gets the ID `id`. Returns the errors of parsing and

@@ -775,8 +775,10 @@ int cassi_translate_mutations(struct model_schema *schema, struct base_reader *i
     const uint8_t *start = in->next;
     int rc = BASE_OK;
     base_arena_init(&w.arena);
-    while (rc == BASE_OK && base_reader_left(in) && (size_t)(in->next - start) < size_bytes)
+    while (rc == BASE_OK && base_reader_left(in) && (size_t)(in->next - start) < size_bytes) {
+        w.group = base_reader_left(in);
         rc = model_mutation_decode(in, &m) ? translate_mutation(&w, &m) : corrupt_mutation(&w);
+    }
 
     if (rc != BASE_OK)
         base_err_copy(err, &local_err);

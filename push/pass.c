@@ -7,6 +7,7 @@
 #include "push/push.h"
 
 #include "base/checksum.h"
+#include "model/type/key.h"
 #include "node/core/parts.h"
 #include "node/session/outbox.h"
 #include "node/session/sync.h"
@@ -134,6 +135,7 @@ struct merger {
     struct pass *pass;
     const struct pushi_change *change;
     struct base_buf versions; /* an array of slices */
+    struct base_buf faults;   /* of the latest push_target_send() */
     struct base_arena arena;
 };
 
@@ -185,77 +187,109 @@ static int add_merged(struct merger *m, const struct pushi_change *changes, size
     return BASE_OK;
 }
 
-/* Gives the batch one mutation for each row, which includes what is set aside of that row. */
-static int merge_batch(struct pass *p)
+/* Sets *out to a copy of the batch's changes in m->arena. */
+static int copy_changes(struct merger *m, struct pushi_change **out)
 {
-    struct merger m = {.pass = p};
-    struct base_buf old = p->batch;
-    base_buf_init(&p->batch, SIZE_MAX / 2);
-    base_buf_init(&m.versions, SIZE_MAX / 2);
-    base_arena_init(&m.arena);
+    struct base_slice copy;
+    BASE_TRY(base_arena_copy(&m->arena, base_buf_view(&m->pass->batch), &copy));
+    if (!(*out = base_arena_alloc(&m->arena, m->pass->batch_count * sizeof **out)))
+        return BASE_E_NOMEM;
 
-    struct pushi_change *changes = base_arena_alloc(&m.arena, p->batch_count * sizeof *changes);
-    struct base_reader in = base_reader(base_buf_view(&old));
-    size_t count = 0;
-    while (changes && count < p->batch_count && pushi_get_change(&in, &changes[count]))
-        count++;
+    struct base_reader in = base_reader(copy);
+    for (size_t i = 0; i < m->pass->batch_count; i++)
+        if (!pushi_get_change(&in, &(*out)[i]))
+            return BASE_E_CORRUPT;
+    return BASE_OK;
+}
 
-    int rc = !changes ? BASE_E_NOMEM : count < p->batch_count ? BASE_E_CORRUPT : BASE_OK;
-    p->batch_count = 0;
-    if (rc == BASE_OK) {
-        qsort(changes, count, sizeof *changes, compare_changes);
-        rc = add_merged(&m, changes, count);
-    }
+/* Gives the batch one mutation for each row, which includes what is set aside of that row, and sets
+ * *changes to these in ascending order. */
+static int merge_batch(struct merger *m, struct pushi_change **changes)
+{
+    const size_t count = m->pass->batch_count;
+    BASE_TRY(copy_changes(m, changes));
+    qsort(*changes, count, sizeof **changes, compare_changes);
 
-    base_arena_fini(&m.arena);
-    base_buf_fini(&m.versions);
-    base_buf_fini(&old);
-    return rc == BASE_OK ? rc : base_err_wrap(p->err, rc, "merge the changes of a row");
+    m->pass->batch_count = 0;
+    base_buf_reset(&m->pass->batch);
+    BASE_TRY(add_merged(m, *changes, count));
+    return copy_changes(m, changes);
 }
 
 /* Sending a batch. */
 
-/* Keeps a mutation that the target has refused, with the reason in p->err. */
-static int set_aside(struct pass *p, struct base_slice mutation)
+/* Keeps a row that the target has refused, and empties change->row. */
+static int set_aside(struct pass *p, struct pushi_change *change, struct base_slice reason)
 {
-    struct base_reader in = base_reader(mutation);
-    struct pushi_change change;
-    if (!pushi_get_change(&in, &change))
-        return BASE_E_CORRUPT;
-
     base_buf_reset(&p->row);
-    base_buf_add_bytes(&p->row, base_slice_str(base_err_text(p->err)));
-    base_buf_add_slice(&p->row, mutation);
-    BASE_TRY(base_err_explain(p->err, base_buf_end(&p->row), "set a row aside"));
+    base_buf_add_bytes(&p->row, reason);
+    BASE_TRY(base_buf_end(&p->row));
+    BASE_TRY(
+        node_put_row_change(&p->row, p->device.table->id, change->pkey, change->ckey, change->row));
 
-    pushi_add_row(&p->device, NODE_OUTBOX_REJECTS, pushi_hash_keys(change.pkey, change.ckey),
+    pushi_add_row(&p->device, NODE_OUTBOX_REJECTS, pushi_hash_keys(change->pkey, change->ckey),
                   base_buf_view(&p->row));
     p->next.rejected_bytes += (int64_t)p->row.len;
     p->next.rejected_rows++;
     p->rejected_rows++;
-    base_err_clear(p->err);
+    change->row.len = 0;
     return BASE_OK;
 }
 
-/* Sends `count` mutations of a merged batch, and finds those that are at fault by halving. */
-static int deliver(struct pass *p, struct base_slice mutations, size_t count)
+/* Sets the rows aside that the target's list names, and removes them from the sorted `changes`. */
+static int set_listed_aside(struct pass *p, struct base_slice faults, struct pushi_change *changes,
+                            size_t *count)
 {
-    bool is_row_fault = false;
-    const int rc = push_target_send(p->target, mutations, &is_row_fault, p->err);
-    if (rc == BASE_OK || !is_row_fault)
-        return rc;
+    for (struct base_reader in = base_reader(faults); base_reader_left(&in);) {
+        struct base_slice pk, ckey, reason;
+        if (!base_get_bytes(&in, &pk) || !base_get_bytes(&in, &ckey) ||
+            !base_get_bytes(&in, &reason))
+            return BASE_E_CORRUPT;
+
+        base_buf_reset(&p->row);
+        BASE_TRY(model_pkey_put(pk, &p->row));
+        const struct pushi_change key = {.pkey = base_buf_view(&p->row), .ckey = ckey};
+        struct pushi_change *found = bsearch(&key, changes, *count, sizeof key, compare_changes);
+        if (!found)
+            return BASE_E_CORRUPT;
+        if (found->row.len)
+            BASE_TRY(set_aside(p, found, reason));
+    }
+
+    size_t kept = 0;
+    for (size_t i = 0; i < *count; i++)
+        if (changes[i].row.len)
+            changes[kept++] = changes[i];
+    *count = kept;
+    return BASE_OK;
+}
+
+/* Sends merged changes, and repeats that without the rows that the target has listed as faulty. */
+static int deliver(struct merger *m, struct pushi_change *changes, size_t count)
+{
+    struct pass *p = m->pass;
+    do {
+        base_err_clear(p->err);
+        base_buf_reset(&p->batch);
+        for (const struct pushi_change *c = changes; c < changes + count; c++)
+            BASE_TRY(node_put_row_change(&p->batch, p->device.table->id, c->pkey, c->ckey, c->row));
+
+        bool is_row_fault;
+        const int rc = push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault,
+                                        &m->faults, p->err);
+        if (!is_row_fault)
+            return rc;
+
+        BASE_TRY(set_listed_aside(p, base_buf_view(&m->faults), changes, &count));
+        if (rc == BASE_OK || !count)
+            return BASE_OK;
+    } while (m->faults.len);
+
+    /* There is no list if the request was too large, or if the node runs release 0.5.0. */
     if (count == 1)
-        return set_aside(p, mutations);
-
-    struct base_reader in = base_reader(mutations);
-    struct model_mutation m;
-    for (size_t i = 0; i < count / 2 && model_mutation_decode(&in, &m);)
-        i++;
-
-    const size_t rest_len = base_reader_left(&in);
-    base_err_clear(p->err);
-    BASE_TRY(deliver(p, base_slice(mutations.data, mutations.len - rest_len), count / 2));
-    return deliver(p, base_slice(in.next, rest_len), count - count / 2);
+        return set_aside(p, changes, base_slice_str(base_err_text(p->err)));
+    BASE_TRY(deliver(m, changes, count / 2));
+    return deliver(m, changes + count / 2, count - count / 2);
 }
 
 /* Merging is necessary only where a row is at fault. */
@@ -263,14 +297,31 @@ static int send_batch(struct pass *p)
 {
     if (!p->device.state.rejected_rows) {
         bool is_row_fault = false;
-        const int rc = push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault, p->err);
+        const int rc =
+            push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault, NULL, p->err);
         if (rc == BASE_OK || !is_row_fault)
             return rc;
         base_err_clear(p->err);
     }
 
-    BASE_TRY(merge_batch(p));
-    return deliver(p, base_buf_view(&p->batch), p->batch_count);
+    struct merger m = {.pass = p};
+    base_buf_init(&m.versions, SIZE_MAX / 2);
+    base_buf_init(&m.faults, SIZE_MAX / 2);
+    base_arena_init(&m.arena);
+
+    struct pushi_change *changes;
+    int rc = merge_batch(&m, &changes);
+    if (rc == BASE_OK)
+        rc = deliver(&m, changes, p->batch_count);
+    if (rc == BASE_OK)
+        base_err_clear(p->err);
+    else if (rc != base_err_code(p->err))
+        base_err_explain(p->err, rc, "set rows aside");
+
+    base_arena_fini(&m.arena);
+    base_buf_fini(&m.versions);
+    base_buf_fini(&m.faults);
+    return rc;
 }
 
 static int report_progress(struct pass *p)
@@ -319,9 +370,10 @@ static int end_step(struct pass *p)
     const int64_t start_us = read_monotonic_us(p);
     if (p->batch_count)
         BASE_TRY(send_batch(p));
-    if (p->rejected_rows)
-        p->step_bytes = STEP_BYTES_MIN;
-    else if (read_monotonic_us(p) - start_us < QUICK_STEP_US && p->step_bytes < STEP_BYTES_MAX)
+
+    /* A step that sets rows aside takes up to three requests. */
+    const int64_t quick_us = p->rejected_rows ? 3 * QUICK_STEP_US : QUICK_STEP_US;
+    if (read_monotonic_us(p) - start_us < quick_us && p->step_bytes < STEP_BYTES_MAX)
         p->step_bytes *= STEP_GROWTH;
 
     const uint64_t unsent_rows = p->rejected_rows + p->expired_rows;

@@ -194,6 +194,10 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     struct base_reader rows = base_reader(reply.result.rows);
     if (reply.result.column_count != 1 || !cql_next_row(&rows, &value, 1))
         return base_err_set(err, BASE_E_CORRUPT, "the server's response to a batch is malformed");
+
+    struct cql_value list;
+    if (value.bytes.len && t->faults && cql_next_row(&rows, &list, 1))
+        BASE_TRY(base_err_explain(err, base_buf_put_slice(t->faults, list.bytes), "push"));
     *is_row_fault = value.bytes.len > 0;
     return *is_row_fault ? base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(value.bytes))
                          : BASE_OK;
@@ -232,7 +236,11 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     base_arena_reset(&t->arena);
     t->from = table;
     snprintf(t->name, sizeof t->name, "%.*s", BASE_SLICE_ARG(name));
-    const int rc = prepare_target(t, may_create, err);
+
+    const size_t first_host = t->uplink.host;
+    int rc = prepare_target(t, may_create, err);
+    while (cass_uplink_fail_over(&t->uplink, rc, first_host))
+        rc = prepare_target(t, may_create, err);
     if (rc != BASE_OK) {
         t->to = NULL;
         return rc;
@@ -262,18 +270,21 @@ static int send_once(struct push_target *t, struct base_slice mutations, bool *i
     size_t count = 0;
     base_buf_init(&mapped, BUFFER_LEN_MAX);
     *is_refused = false;
+    if (t->faults)
+        base_buf_reset(t->faults);
 
     int rc = base_err_explain(err, map_mutations(t, mutations, &mapped, &count), "translate rows");
     if (rc == BASE_OK)
         rc = t->takes_batches ? send_batch(t, base_buf_view(&mapped), count, is_refused, err)
                               : cass_uplink_write(&t->uplink, t->schema, base_buf_view(&mapped),
-                                                  t->consistency, is_refused, err);
+                                                  t->consistency, is_refused, t->faults, err);
     base_buf_fini(&mapped);
     return rc;
 }
 
-int push_target_send(struct push_target *t, struct base_slice mutations, bool *is_row_fault,
-                     struct base_err *err)
+/* Implements push_target_send() for one host. */
+static int send_to_host(struct push_target *t, struct base_slice mutations, bool *is_row_fault,
+                        struct base_err *err)
 {
     *is_row_fault = false;
     base_arena_reset(&t->arena);
@@ -285,6 +296,7 @@ int push_target_send(struct push_target *t, struct base_slice mutations, bool *i
         bool is_refused;
         const struct base_uuid version = t->schema_version;
         const int rc = send_once(t, mutations, &is_refused, &cause);
+        is_refused |= rc == BASE_OK && t->faults && t->faults->len;
 
         /* In CQL, the error code of a faulty row also covers changed schemas and causes that all
          * rows have in common. */
@@ -299,4 +311,16 @@ int push_target_send(struct push_target *t, struct base_slice mutations, bool *i
             base_err_copy(err, &cause);
         return rc;
     }
+}
+
+int push_target_send(struct push_target *t, struct base_slice mutations, bool *is_row_fault,
+                     struct base_buf *faults, struct base_err *err)
+{
+    const size_t first_host = t->uplink.host;
+    t->faults = faults;
+    int rc = send_to_host(t, mutations, is_row_fault, err);
+    while (!*is_row_fault && cass_uplink_fail_over(&t->uplink, rc, first_host))
+        rc = send_to_host(t, mutations, is_row_fault, err);
+    t->faults = NULL;
+    return rc;
 }

@@ -1,7 +1,7 @@
 /* The cluster to which a device pushes: the CQL port of Ringlet or of Apache Cassandra.
  *
  * A target connects when it is first used, stays connected between passes, and connects again after
- * a failure. It uses only the hosts of its URL. One thread may use it at a time. Its functions
+ * a failure. It uses only the hosts of its URL, and a call fails only after it has tried each. One thread may use it at a time. Its functions
  * block for at most the timeout of each request (cassandra/uplink.h). */
 #ifndef PUSH_TARGET_H
 #define PUSH_TARGET_H
@@ -71,8 +71,12 @@ BASE_MUST int push_target_begin(struct push_target *target, const struct model_t
  * them may have been applied. *is_row_fault is set if the cause is in the rows: a constraint, a
  * guardrail, a limit on their size, or a partition that the role may not write. A part of the
  * mutations may then succeed. It is not set for errors of login, permission, schema, availability
- * or the clock, which all rows would meet. */
+ * or the clock, which all rows would meet.
+ *
+ * If `faults` is not NULL, each mutation must have one row, and no row may be repeated. After OK or
+ * a row fault, the buffer then lists rows that the target has refused (cql_rows_put_fault()). OK
+ * means that all the others were acknowledged. After a row fault, the list may be incomplete. */
 BASE_MUST int push_target_send(struct push_target *target, struct base_slice mutations,
-                               bool *is_row_fault, struct base_err *err);
+                               bool *is_row_fault, struct base_buf *faults, struct base_err *err);
 
 #endif

@@ -35,6 +35,7 @@ struct push_target {
     size_t column_capacity;
     struct model_cell *cells; /* scratch space for one row */
     size_t cell_capacity;
+    struct base_buf *faults; /* that of push_target_send() during the call, and otherwise NULL */
 };
 
 /* Reads the cluster's clock, connecting if necessary, and sets `to` and `column_ids` according to

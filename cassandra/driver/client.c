@@ -400,7 +400,7 @@ int cass_batch(struct cass_connection *c, struct base_arena *arena,
 }
 
 int cass_batches(struct cass_connection *c, struct base_arena *arena,
-                 const struct cql_batch_request *batches, size_t count, struct cass_reply *reply,
+                 const struct cql_batch_request *batches, size_t count, struct cass_reply *replies,
                  struct base_err *err)
 {
     const int64_t until_ms = now_ms() + c->config.request_timeout_ms;
@@ -417,12 +417,15 @@ int cass_batches(struct cass_connection *c, struct base_arena *arena,
     }
     BASE_TRY(send_all(c, until_ms, err));
 
-    memset(reply, 0, sizeof *reply);
+    /* A batch counts as failed if the server answers another one twice in its place. */
+    for (size_t i = 0; i < count; i++)
+        replies[i] = (struct cass_reply){.is_error = true};
     for (size_t i = 0; i < count; i++) {
         struct cql_message message;
         BASE_TRY(receive(c, first_stream, until_ms, &message, err));
-        if (!reply->is_error)
-            BASE_TRY(cass_decode_reply(c, arena, &message, reply, err));
+        struct cass_reply *reply = &replies[message.stream - first_stream];
+        *reply = (struct cass_reply){0};
+        BASE_TRY(cass_decode_reply(c, arena, &message, reply, err));
     }
     return BASE_OK;
 }

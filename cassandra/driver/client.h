@@ -88,11 +88,11 @@ BASE_MUST int cass_prepare(struct cass_connection *c, struct base_arena *arena,
 BASE_MUST int cass_batch(struct cass_connection *c, struct base_arena *arena,
                          const struct cql_batch_request *batch, struct cass_reply *reply,
                          struct base_err *err);
-/* Sends up to 8,000 batches at once, and waits for all responses within one request timeout. *reply
- * is the first error among them, if there is one. Any failure leaves the connection unusable. */
+/* Sends up to 8,000 batches at once, and waits for all responses within one request timeout.
+ * replies[i] is set to the response to batches[i]. Any failure leaves the connection unusable. */
 BASE_MUST int cass_batches(struct cass_connection *c, struct base_arena *arena,
                            const struct cql_batch_request *batches, size_t count,
-                           struct cass_reply *reply, struct base_err *err);
+                           struct cass_reply *replies, struct base_err *err);
 /* Execute a prepared statement in two steps: the first sends the request and the second waits for
  * the response. Only one may be outstanding per connection. */
 BASE_MUST int cass_execute_begin(struct cass_connection *c, const struct cql_execute *execute,

@@ -90,6 +90,7 @@ static const struct {
     {"Guardrail in_select_cartesian_product violated", CASS_ERROR_IN_VALUES},
     {"Guardrail page_size violated", CASS_ERROR_PAGE_SIZE},
     {"Guardrail partition_keys_in_select violated", CASS_ERROR_IN_VALUES},
+    {"Guardrail replica_disk_usage violated", CASS_ERROR_DISK_USAGE},
     {"Top-K queries can only be run with consistency level", CASS_ERROR_SEARCH_LEVEL},
 };
 

@@ -25,6 +25,7 @@ enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, un
 enum cass_server_error {
     CASS_ERROR_OTHER,
     CASS_ERROR_BATCH_SIZE,    /* a batch exceeds batch_size_fail_threshold */
+    CASS_ERROR_DISK_USAGE,    /* a replica's disk is too full for the write */
     CASS_ERROR_ELEMENT_TIMES, /* the server has no WRITETIME or TTL of a collection */
     CASS_ERROR_FILTERING,     /* a guardrail forbids ALLOW FILTERING */
     CASS_ERROR_IN_VALUES,     /* a guardrail limits the number of values of IN */

@@ -9,8 +9,10 @@
  *     EXPIRED_MARKER_AGE_S for a row marker. */
 #include "cql/modify/rows.h"
 
+#include "base/json.h"
 #include "cql/auth/requirements.h"
 #include "cql/core/guard.h"
+#include "cql/exec.h"
 #include "cql/expr/tree.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
@@ -43,6 +45,7 @@ struct validator {
     struct column_cells *columns; /* has room for all columns */
     struct base_buf decoded, encoded, row;
     int64_t ts_min, ts_max;
+    struct base_err first_fault;
 };
 
 static int refuse(struct validator *v, const char *text)
@@ -70,6 +73,7 @@ static int set_partition_key(struct validator *v, struct base_slice pk)
 {
     const struct model_table *table = v->modify.table;
     struct base_buf pkey;
+    v->pk.len = 0; /* After a failure, no partition is current. */
     if (!pk.len)
         return refuse(v, "Key may not be empty");
     BASE_TRY(model_key_check_length(pk.len, v->err));
@@ -308,6 +312,14 @@ static int collect_row(struct validator *v, struct base_slice ckey, struct base_
 static int add_row(struct validator *v, const struct cql_row *in, const struct model_row *given,
                    const struct model_row_stats *stats)
 {
+    const struct cql_limits *limits = v->update->run->exec->ports->limits;
+    const int64_t now_us = v->update->eval.now_us;
+    if (limits) {
+        BASE_TRY(cql_timestamp_check(limits, v->modify.table, stats->ts_min, now_us, v->err));
+        BASE_TRY(cql_timestamp_check(limits, v->modify.table, stats->ts_max, now_us, v->err));
+        base_err_clear(v->err); /* read_rows() warns once for all rows. */
+    }
+
     struct base_slice ckey, row;
     if (!v->pk.len || !base_slice_equal(v->pk, in->pk))
         BASE_TRY(set_partition_key(v, in->pk));
@@ -334,6 +346,33 @@ static int blame_rows(struct validator *v, int rc)
     return rc == BASE_E_UNAUTHORIZED ? rc : refuse(v, base_err_text(v->err));
 }
 
+int cql_rows_put_fault(struct base_buf *faults, struct base_slice pk, struct base_slice ckey,
+                       struct base_slice reason)
+{
+    while (!base_utf8_valid(reason)) /* A long message may end inside a character. */
+        reason.len--;
+
+    base_buf_add_bytes(faults, pk);
+    base_buf_add_bytes(faults, ckey);
+    base_buf_add_bytes(faults, reason);
+    return base_buf_end(faults);
+}
+
+/* Lists the row if `rc` is its fault. Returns OK if the following rows are to be checked. */
+static int list_fault(struct validator *v, const struct cql_row *in, int rc)
+{
+    struct base_buf *faults = &v->modify.rows->faults;
+    rc = blame_rows(v, rc);
+    if (rc != BASE_E_INVALID && rc != BASE_E_UNAUTHORIZED)
+        return rc;
+
+    if (!faults->len)
+        base_err_copy(&v->first_fault, v->err);
+    BASE_TRY(cql_rows_put_fault(faults, in->pk, in->ckey, base_slice_str(base_err_text(v->err))));
+    base_err_clear(v->err);
+    return faults->len < CQL_ROWS_FAULT_BYTES_MAX ? BASE_OK : rc;
+}
+
 static int visit_row(void *ctx, const struct cql_row *in)
 {
     struct validator *v = ctx;
@@ -342,7 +381,7 @@ static int visit_row(void *ctx, const struct cql_row *in)
     if (!(in->ckey.len ? model_row_check(in->row) : model_row_check_static(in->row)) ||
         !model_row_decode(in->row, &row) || row.flags & MODEL_ROW_LATER ||
         !model_row_stats(in->row, &stats))
-        return blame_rows(v, refuse(v, "the row is malformed"));
+        return list_fault(v, in, refuse(v, "the row is malformed"));
 
     if (stats.ts_max > v->update->eval.now_us + CQL_ROWS_AHEAD_MAX_S * INT64_C(1000000))
         return base_err_set(v->err, BASE_E_INVALID,
@@ -352,7 +391,7 @@ static int visit_row(void *ctx, const struct cql_row *in)
                             (long long)v->update->eval.now_us);
     v->ts_min = stats.ts_min < v->ts_min ? stats.ts_min : v->ts_min;
     v->ts_max = stats.ts_max > v->ts_max ? stats.ts_max : v->ts_max;
-    return blame_rows(v, add_row(v, in, &row, &stats));
+    return list_fault(v, in, add_row(v, in, &row, &stats));
 }
 
 static int read_rows(struct validator *v)
@@ -360,9 +399,13 @@ static int read_rows(struct validator *v)
     struct cql_exec *exec = v->update->run->exec;
     if (cqli_has_guardrails(exec))
         BASE_TRY(cqli_guard_consistency(exec, MODEL_GUARD_WRITE_CONSISTENCY, false));
-    BASE_TRY(v->modify.rows->read(v->modify.rows, v->modify.table, visit_row, v, v->err));
-    if (!v->partition)
-        return BASE_OK;
+
+    base_buf_init_in_arena(&v->modify.rows->faults, exec->arena, CQLI_WRITE_LEN_MAX);
+    const int rc = v->modify.rows->read(v->modify.rows, v->modify.table, visit_row, v, v->err);
+    if (v->first_fault.code)
+        return base_err_set(v->err, v->first_fault.code, "%s", v->first_fault.text);
+    if (rc != BASE_OK || !v->partition)
+        return rc;
 
     v->update->ts = v->ts_min;
     BASE_TRY(blame_rows(v, cqli_update_check_timestamp(v->update)));

@@ -10,6 +10,7 @@ struct model_column;
 
 /* How far a row's timestamps may be ahead of the node's clock. */
 #define CQL_ROWS_AHEAD_MAX_S 10
+#define CQL_ROWS_FAULT_BYTES_MAX (1 << 20)
 
 /* One untrusted row. */
 struct cql_row {
@@ -32,7 +33,15 @@ struct cql_rows {
     /* The execution has failed because of the rows themselves, so that others might succeed. Either
      * the execution or `read` sets it. */
     bool is_row_fault;
+    /* The execution lists the rows that are at fault here, in its arena, and reports the error of
+     * the first. It stops looking for more at CQL_ROWS_FAULT_BYTES_MAX. */
+    struct base_buf faults;
 };
+
+/* Appends an entry to a list of faults: three `bytes` (docs/formats/push_batch.md). `pk` and `ckey`
+ * are as in struct cql_row. Returns NOMEM or LIMIT on failure. */
+BASE_MUST int cql_rows_put_fault(struct base_buf *faults, struct base_slice pk,
+                                 struct base_slice ckey, struct base_slice reason);
 
 /* Prepares a write of `rows` to `table`, which belongs to `schema`. The table must be one that
  * INSERT can write with a timestamp of the client's. *out is allocated in `arena`, has no bind

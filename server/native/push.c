@@ -77,10 +77,16 @@ void serveri_push_respond(struct serveri_native_request *r)
         while (!base_utf8_valid(fault.bytes)) /* a long message may end inside a character */
             fault.bytes.len--;
 
-        exec->rc = base_err_explain(&exec->err, cqli_put_value(&exec->result.rows, &fault), "push");
+        const struct cql_value list = {CQL_VALUE_SET, base_buf_view(&r->push->rows.faults)};
+        int rc = cqli_put_value(&exec->result.rows, &fault);
+        if (rc == BASE_OK && list.bytes.len)
+            rc = cqli_put_value(&exec->result.rows, &list);
+
+        exec->rc = base_err_explain(&exec->err, rc, "push");
         exec->result.kind = CQL_RESULT_ROWS;
         exec->result.columns = &column;
-        exec->result.column_count = exec->result.row_count = 1;
+        exec->result.column_count = 1;
+        exec->result.row_count = list.bytes.len ? 2 : 1;
     }
     serveri_request_respond(r);
 }
