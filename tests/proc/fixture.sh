@@ -19,6 +19,7 @@ cache=${XDG_CACHE_HOME:-$HOME/.cache}/ringlet-tests
 seed=${RINGLET_TEST_SEED:-1}
 tmp=$(mktemp -d) || exit 1
 export XDG_STATE_HOME=$tmp/state
+export RINGLET_TEST_LEASE_SCALE=${RINGLET_TEST_LEASE_SCALE:-3} RINGLET_TEST_PAUSE=$tmp/pause- # see docs/testing.md
 failures=0 checks=0
 exec </dev/null
 
@@ -147,7 +148,22 @@ has_no_moving_ranges() {
     for number; do output_matches "$number" '"ranges_moving": *\(0\|false\)' --json netstats || return; done
 }
 
+# kill_at POINT COMMAND…: runs the command until it reaches a pause point, and kills it there.
+kill_at() {
+    local point=$RINGLET_TEST_PAUSE$1
+    touch "$point"
+    "${@:2}" >"$tmp/out" 2>"$tmp/err" &
+    wait_until test -e "$point.reached"
+    { kill -KILL $! && wait $!; } 2>/dev/null
+    rm "$point.reached"
+}
+
 # Packages from registries, which are cached between runs
+
+# ./runtests first runs a script with $RINGLET_TEST_PREPARE set. The script then exits at end_preparation, which it calls
+# once it has installed and compiled all that it needs.
+is_preparing() { [ -n "${RINGLET_TEST_PREPARE:-}" ]; }
+end_preparation() { ! is_preparing || exit 0; }
 
 # install_once NAME COMMAND…: runs the command in the new directory $cache/NAME, unless it has succeeded before.
 # Returns 77 if it fails. Tests that need the same directory wait for each other.

@@ -25,3 +25,4 @@ tests_sql_differential_SOURCES = \
 	tests/sql/differential_values.c
 sql_programs = $(filter tests/sql/%,$(c_tests))
 $(sql_programs): | ringlet.so
+CLEANFILES += tests/sql/go-host tests/sql/jdbc-host/*.class

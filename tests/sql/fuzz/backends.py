@@ -1,14 +1,13 @@
 """The places where Ringlet's tables can live. A backend lasts for a whole run and serves many histories."""
 import os
 import re
-import socket
 import subprocess
 import sys
-import time
 
 from script import DEFAULT_KEYSPACE, KEYSPACE, NODE
 
-STARTUP_TIMEOUT_S = 60
+sys.path.append(os.path.dirname(os.path.abspath(__file__)) + "/../../proc")
+from fixture import CQL_PORT, LONG_TIMEOUTS, PORT, Cluster
 
 
 class Standalone:
@@ -19,6 +18,8 @@ class Standalone:
     is_remote = is_foreign = False  # The tables are in a cluster; it is reached over cassandra://.
     is_main_database = False  # The keyspace replaces the database file.
     reads_batches = True  # Scans read columnar blocks directly.
+    replication_factor = 1
+    hosts = ()  # The hosts or URLs of the nodes.
 
     def __init__(self, options, scratch):
         self.build = options.build
@@ -101,38 +102,42 @@ class SecondProcess(Shared):
 
 
 class Http(Shared):
-    """A node of our own. The fuzzer's process is a coordinator-only member of its cluster."""
+    """Three nodes of our own, each a replica of every row. The fuzzer's process is a coordinator-only member."""
 
     is_remote = True
+    replication_factor = 3
 
     def __init__(self, options, scratch):
         super().__init__(options, scratch)
-        with socket.create_server((options.host, 0)) as first, socket.create_server((options.host, 0)) as second:
-            http, native = first.getsockname(), second.getsockname()
-        self.http_address, self.native_address = "%s:%d" % http, "%s:%d" % native
-        self.node = f"http://{self.http_address}"
-        with open(os.path.join(scratch, "node.log"), "w+") as log:
-            self.process = subprocess.Popen(
-                [f"{self.build}/ringlet", "node", "--data", os.path.join(scratch, "node"), "--listen",
-                 self.http_address, "--cql", self.native_address], stdout=log, stderr=log)
-            deadline = time.monotonic() + STARTUP_TIMEOUT_S
-            while not self.is_listening(native):
-                if self.process.poll() is not None or time.monotonic() > deadline:
-                    self.close()
-                    log.seek(0)
-                    sys.exit(f"the node did not start:\n{log.read()}")
-                time.sleep(0.02)
+        self.cluster, self.nodetool_count = Cluster(), 0
+        nodes = [self.cluster.add(*LONG_TIMEOUTS) for _ in range(3)]
+        self.node, self.hosts = f"http://{nodes[0].host}:{PORT}", [node.host for node in nodes]
+        try:
+            for node in nodes:
+                node.program = f"{self.build}/ringlet"
+                node.spawn()
+            self.cluster.wait_up()
+        except BaseException:
+            self.close()
+            raise
 
-    @staticmethod
-    def is_listening(address):
-        with socket.socket() as probe:
-            return probe.connect_ex(address) == 0
+    def begin_history(self, database):
+        self.nodetool_count = 0
 
     def run_nodetool(self, connection, sql):
-        command = sql.split("'")[1]
-        host, port = self.http_address.split(":")
-        subprocess.run([f"{self.build}/ringlet", "--host", host, "--port", port, command, self.keyspace],
-                       stdout=subprocess.DEVNULL, check=True)
+        """Each command omits another node, so that the replicas store the same rows in different ways."""
+        self.nodetool_count += 1
+        for node in self.cluster.nodes:
+            if (node.number + self.nodetool_count) % 3:
+                node.tool(sql.split("'")[1], self.keyspace)
+
+    def close(self):
+        """A quorum hides the crash of one node from the statements, so it is reported here."""
+        crashed = [node.name for node in self.cluster.running() if node.process.poll() is not None]
+        if crashed:
+            self.cluster.print_logs()
+        self.cluster.close()
+        assert not crashed, f"these nodes have exited: {crashed}"
 
 
 class Keyspace(Http):
@@ -142,6 +147,7 @@ class Keyspace(Http):
     stores_definitions = False  # The test of that would drop a table, and here DROP TABLE deletes it.
 
     def begin_history(self, database):
+        super().begin_history(database)
         self.keyspace, self.database = DEFAULT_KEYSPACE, database
 
     def prepare_connection(self, connection):
@@ -156,7 +162,7 @@ class Keyspace(Http):
 
 
 class Cassandra(Http):
-    """A node of our own, reached through Cassandra's native protocol."""
+    """The same nodes, reached through Cassandra's native protocol."""
 
     large_values = False  # They would exceed batch_size_fail_threshold.
     transactional_tables = False
@@ -164,7 +170,7 @@ class Cassandra(Http):
 
     def __init__(self, options, scratch):
         super().__init__(options, scratch)
-        self.node = f"cassandra://{self.native_address}"
+        self.node = f"cassandra://{self.hosts[0]}:{CQL_PORT}"
 
 
 class ExistingServer(Shared):
@@ -178,6 +184,7 @@ class ExistingServer(Shared):
     def __init__(self, options, scratch):
         super().__init__(options, scratch)
         self.is_foreign = options.connect.startswith("cassandra")
+        self.hosts = [options.connect]
         self.node, self.keyspace = options.connect, f"{KEYSPACE}_{os.getpid()}"
 
     def run_nodetool(self, connection, sql):

@@ -272,7 +272,8 @@ class Harness:
         if error and step.kind != CONTENTS and (REFUSAL.search(error) or MAY_REFUSE_K in step.ringlet and K_REFUSAL in error or
                                                 COLLATED_NUMBER.search(step.ringlet) and UNTYPED_REFUSAL in error or
                                                 self.backend.is_foreign and FOREIGN_REFUSAL.search(error)):
-            statistics["refused by a guard" if UNGUARDABLE in error else "refused"] += 1
+            statistics["refused"] += 1
+            statistics["refused by a guard"] += UNGUARDABLE in error
             if step.ringlet == "RELEASE outermost":  # SQLite stays in a transaction after it has failed.
                 self.ringlet.execute(index, "ROLLBACK", {})
             if step.ringlet in ("COMMIT", "RELEASE outermost"):

@@ -53,7 +53,7 @@ class Race:
             harness.driver.create_function(connection, "hit", lambda row, index=index: self.hit(index, KEYS[row]))
             connection.execute("SELECT ringlet_cql(?)", (
                 f"CREATE KEYSPACE IF NOT EXISTS {keyspace} WITH replication = "
-                "{'class': 'SimpleStrategy', 'replication_factor': 1}",)).fetchall()
+                f"{{'class': 'SimpleStrategy', 'replication_factor': {harness.backend.replication_factor}}}",)).fetchall()
             # SQLite would let only one connection write to a table of the database file.
             connection.execute(f"CREATE VIRTUAL TABLE temp.race USING ringlet(keyspace='{keyspace}',"
                                f" p INT, c INT, n INT, w INT, PRIMARY KEY (p, c) {conflict})")

@@ -209,7 +209,7 @@ class Schema:
                 self.values[type_] = (rng.choice(groups) + self.values[type_])[:6]
         self.index_rate = rng.choice([0.25, 0.7])  # The proportion of columns that have an index.
         self.tables = []
-        replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
+        replication = f"{{'class': 'SimpleStrategy', 'replication_factor': {features.replication_factor}}}"
         self.steps = [Step(DEFINE, ringlet_only(cql(text))) for text in (
             f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication}",
             f"CREATE TYPE {KEYSPACE}.place (room text, floor int)")]
