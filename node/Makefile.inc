@@ -108,6 +108,8 @@ libnode_la_SOURCES = \
 	node/os/real_clock.c \
 	node/os/real_random.c \
 	node/os/supervisor.c \
+	node/os/testing.c \
+	node/os/testing.h \
 	node/os/thread.c \
 	node/query/administer.c \
 	node/query/administer.h \

@@ -306,6 +306,7 @@ void repl_config_init(struct repl_config *config)
 {
     *config = (struct repl_config){
         .versions = BASE_VERSIONS,
+        .lease_scale = 1,
         .num_tokens = RING_TOKENS_DEFAULT,
         .read_timeout_ns = MS_TO_NS(5000),
         .range_timeout_ns = MS_TO_NS(10000),

@@ -10,6 +10,7 @@
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/core/parts.h"
+#include "node/os/testing.h"
 #include "node/query/unique.h"
 #include "node/session/isolation.h"
 
@@ -59,6 +60,7 @@ static int write_mutations(void *ctx, struct base_slice mutations)
     if (w->copy->keeps_uniques)
         return node_uniques_refuse_load(w->copy->target, write->err);
     const int rc = node_write(w->to, w->copy->target, &spec, NULL, write->err);
+    node_pause_point("copy-written");
 
     /* The first part of a large row has made the condition false. */
     base_buf_reset(&w->condition);

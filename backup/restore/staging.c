@@ -14,6 +14,7 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "model/schema/schema.h"
+#include "node/os/testing.h"
 
 #define STAGING_NAME "restore-in-progress"
 enum { DIR_LEN_MAX = NODE_PATH_LEN_MAX - 512 };
@@ -214,7 +215,10 @@ static int set_up_restore(struct backup_restore *r, struct base_err *err)
         *is_selected = true;
     }
     BASE_TRY(r->input.work_dir ? claim_work_dir(r, err) : claim_target(r, err));
-    return create_node_directories(r, err);
+    BASE_TRY(create_node_directories(r, err));
+
+    node_pause_point("restore-staged");
+    return BASE_OK;
 }
 
 int backup_restore_open(const struct backup_restore_input *input, struct backup_restore **out,

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "model/schema/schema.h"
+#include "node/os/testing.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 #define RENEW_NS (60000 * MILLISECOND_NS)
@@ -262,6 +263,7 @@ int backup_source_save(struct backup_source *s, struct backup_objects *dest,
                 warn_of_member(s, &s->members[i]);
         if (s->session)
             backup_warn_of_uncommitted(s->dir, s->backup, s->warn, s->ctx);
+        node_pause_point("backup-checkpointed");
         s->begin_phase("copying", 0);
         rc = backup_write(dest, lock, s->backup, &s->copy, err);
     }

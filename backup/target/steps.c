@@ -9,6 +9,7 @@
 #include "model/row/merge.h"
 #include "model/row/write_fence.h"
 #include "node/core/parts.h"
+#include "node/os/testing.h"
 #include "node/query/edits.h"
 #include "node/query/unique.h"
 
@@ -121,6 +122,7 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
                         : load_with_claims(r, &load, source, err);
         source->ops->close(source);
         t->row_count = r->row_count;
+        node_pause_point("restore-loaded");
     }
 
     if (rc == BASE_OK && r->notes.has_lowered_timestamps)

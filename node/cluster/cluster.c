@@ -26,6 +26,7 @@
 #include "node/config/snitch.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
+#include "node/os/testing.h"
 #include "replication/replication.h"
 
 enum { STACK_SIZE = 1024 * 1024, CLOSE_POLL_NS = 2000000, BODY_SIZE_MAX = 40 << 20 };
@@ -675,16 +676,19 @@ static void fill_repl_config(const struct node_cluster *cluster, struct repl_con
     config->rack = base_slice_str(node_snitch_rack(s));
     config->forbidden_changes = nodei_settings_forbidden_changes(s);
     config->coordinator_only = node->coordinator_only;
-    config->schema_lease_ns = NODEI_SCHEMA_LEASE_NS;
     config->replace = base_slice_str(s->replace);
     config->num_tokens = (unsigned)s->num_tokens;
 
     config->read_timeout_ns = s->read_request_timeout_ns;
     config->range_timeout_ns = s->range_request_timeout_ns;
     config->write_timeout_ns = s->write_request_timeout_ns;
-    config->conditional_timeout_ns = s->cas_contention_timeout_ns;
     config->counter_timeout_ns = s->counter_write_request_timeout_ns;
     config->metadata_timeout_ns = s->metadata_timeout_ns;
+
+    /* A proposer's timeout must outlast the leases of its rivals, so it grows with them. */
+    config->lease_scale = node_get_lease_scale();
+    config->schema_lease_ns = config->lease_scale * NODEI_SCHEMA_LEASE_NS;
+    config->conditional_timeout_ns = config->lease_scale * s->cas_contention_timeout_ns;
 
     config->phi_convict_threshold = (double)s->phi_convict_threshold;
     config->hinted_handoff_enabled = s->hinted_handoff_enabled;
@@ -727,6 +731,7 @@ static struct repl_ports make_repl_ports(struct node_cluster *cluster)
         .report_degraded = report_degraded,
         .estimate_row_size = node->coordinator_only ? NULL : estimate_row_size,
         .is_congested = is_congested,
+        .pause_point = node_has_pause_points() ? node_pause_point : NULL,
         .ctx = cluster,
     };
 }

@@ -36,6 +36,8 @@ struct repli_timer {
 };
 /* Returns the monotonic time in nanoseconds at which the current event began. */
 uint64_t repli_now(const struct repl *repl);
+/* Returns repli_now() plus the time for which the thread has worked or stalled since then. */
+uint64_t repli_precise_now(const struct repl *repl);
 /* These return trusted time: the system clock while it agrees with the cluster time (the median of
  * the members' clocks), and the cluster time otherwise (base/timestamp/trusted_time.h). Only the
  * code that measures clock skew may read the wall clock of the port directly. */

@@ -349,6 +349,9 @@ struct repl_config {
     /* How long a liveness report lets a coordinator-only node rely on its schema, and thus how long
      * a schema change may be delayed (docs/decisions/0054). 0 disables leases. */
     uint64_t schema_lease_ns;
+    /* The factor for the leases and recovery delays of Paxos, which is 1 except in tests. It must
+     * be the same on all nodes, or a transaction that has committed may be reported as aborted. */
+    unsigned lease_scale;
     unsigned num_tokens;
     uint64_t read_timeout_ns, range_timeout_ns, write_timeout_ns, conditional_timeout_ns,
         counter_timeout_ns, metadata_timeout_ns;
@@ -403,7 +406,7 @@ struct repl_repair_report {
 };
 struct repl_ports {
     struct base_clock *clock;
-    /* Only for statistics, if `clock` advances in steps. It has the same origin. May be NULL. */
+    /* The exact time, if `clock` advances in steps. It has the same origin. May be NULL. */
     struct base_clock *precise_clock;
     struct base_random *random;
     struct base_log *log; /* may be NULL */
@@ -451,6 +454,8 @@ struct repl_ports {
     /* Returns true while so many responses wait for their clients or peers that no large one should
      * be added. May be NULL. */
     bool (*is_congested)(void *ctx);
+    /* Blocks for as long as a test holds the named pause point. NULL except in tests. */
+    void (*pause_point)(const char *name);
     void *ctx;
 };
 /* The durable state as of the last shutdown. repl_open() acquires its own references. */

@@ -43,8 +43,7 @@ static struct table_entry *find_or_add_entry(struct repl *repl, struct base_uuid
  * within which a request that needs no peer may begin and end. */
 static void record_latency(struct repl *repl, struct base_meter *meter, uint64_t started_ns)
 {
-    struct base_clock *clock = repl->ports.precise_clock;
-    const uint64_t now_ns = clock ? base_clock_mono(clock).ns : repli_now(repl);
+    const uint64_t now_ns = repli_precise_now(repl);
     base_meter_add(meter, now_ns, now_ns > started_ns ? now_ns - started_ns : 0, 1);
 }
 

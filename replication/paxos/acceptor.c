@@ -368,7 +368,8 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         BASE_ASSERT(request->ballot <= repl->paxos->reserved); /* invariant 2 */
         i->promised = request->ballot;
         i->lease_until_ns =
-            repli_now(repl) + (request->lease_ns ? request->lease_ns : REPLI_PAXOS_LEASE_NS);
+            repli_now(repl) +
+            repli_paxos_scale(repl, request->lease_ns ? request->lease_ns : REPLI_PAXOS_LEASE_NS);
         i->lease_rank = request->rank;
         repli_instance_arm_timer(repl, i);
         request->promise = (struct repli_promise){.agreed = true,
@@ -411,7 +412,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
         reject_ballot(repl, request, i->promised);
     } else if (i->promised < ballot) {
         i->abandoned_ballots[i->abandoned_count++ % BASE_COUNT(i->abandoned_ballots)] = ballot;
-        i->done_until_ns = repli_now(repl) + REPLI_PAXOS_RECOVER_NS;
+        i->done_until_ns = repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS);
     }
 }
 
@@ -980,8 +981,10 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         i->written = true;
         i->lease_until_ns = 0;
         /* DONE is expected soon, so postpone recovery. */
-        repli_instance_schedule_recovery(
-            repl, i, (repli_instance_is_part(i) ? 1 : 4) * REPLI_PAXOS_RECOVER_NS);
+        repli_instance_schedule_recovery(repl, i,
+                                         repli_instance_is_part(i)
+                                             ? repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS)
+                                             : 4 * REPLI_PAXOS_RECOVER_NS);
         i->recover_at_ns += i->allowance_ns;
 
         i->busy++;

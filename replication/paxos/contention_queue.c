@@ -40,7 +40,8 @@ bool repli_contention_queue_allow_delay(struct repl *repl, const struct repli_ro
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *r)
 {
     const struct repli_contention_queue *queue = find_queue(repl, r);
-    const uint64_t until_ns = queue->advanced_ns + STALL_NS, now_ns = repli_now(repl);
+    const uint64_t until_ns = queue->advanced_ns + repli_paxos_scale(repl, STALL_NS),
+                   now_ns = repli_now(repl);
     const bool is_behind = r->call && TAILQ_FIRST(&queue->rounds)->call != r->call;
     return is_behind && until_ns > now_ns ? until_ns - now_ns : 0;
 }

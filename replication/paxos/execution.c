@@ -213,7 +213,8 @@ static void renew_promises(struct repli_txn *t)
 static bool has_ageing_lease(const struct repli_txn *t)
 {
     for (size_t i = 0; i < t->part_count; i++)
-        if (repli_now(t->repl) - t->parts[i].agreed_ns > t->lease_ns / 2)
+        if (repli_now(t->repl) - t->parts[i].agreed_ns >
+            repli_paxos_scale(t->repl, t->lease_ns / 2))
             return true;
     return false;
 }
@@ -320,7 +321,8 @@ void repli_txn_on_promised(struct repli_txn *t)
     if (rc != BASE_OK) {
         repli_txn_fail(t, rc, base_err_message(&err, rc));
     } else if (spec->mutation_count) {
-        t->proposed_ns = repli_now(t->repl);
+        repli_txn_pause_point(t, "transaction-decided");
+        t->proposed_ns = repli_precise_now(t->repl);
         t->proposed_epoch = t->parts[0].round.epoch;
         repli_txn_enter(t, PHASE_ACCEPT);
     } else if (t->part_count > 1 && (!spec->pauses || repli_txn_is_transactional(t))) {
@@ -343,7 +345,7 @@ void repli_txn_finish_reading(struct repli_txn *t)
 
     t->phase = PHASE_PAUSED;
     spec->hold = t->hold = base_random_u64(t->repl->ports.random) | 1;
-    repli_timer_arm_after(t->repl, &t->deadline, t->lease_ns);
+    repli_timer_arm_after(t->repl, &t->deadline, repli_paxos_scale(t->repl, t->lease_ns));
     repli_txn_respond(t, BASE_OK);
 }
 

@@ -147,8 +147,8 @@ static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repl
 void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *i,
                                       uint64_t after_ns)
 {
-    i->recovery_delay_ns =
-        after_ns < REPLI_PAXOS_RECOVER_MAX_NS ? after_ns : REPLI_PAXOS_RECOVER_MAX_NS;
+    const uint64_t max_ns = repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_MAX_NS);
+    i->recovery_delay_ns = after_ns < max_ns ? after_ns : max_ns;
     i->recover_at_ns = repli_now(repl) + get_recovery_delay_ns(repl, i);
 }
 
@@ -179,9 +179,12 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     i->is_overdue = false;
 
     i->allowance_ns =
-        value->partition_count ? repli_paxos_get_allowance_ns(value->partition_count) : 0;
-    i->fresh_until_ns = repli_now(repl) + REPLI_PAXOS_RECOVER_NS + i->allowance_ns;
-    repli_instance_schedule_recovery(repl, i, REPLI_PAXOS_RECOVER_NS);
+        value->partition_count
+            ? repli_paxos_scale(repl, repli_paxos_get_allowance_ns(value->partition_count))
+            : 0;
+    i->fresh_until_ns =
+        repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS) + i->allowance_ns;
+    repli_instance_schedule_recovery(repl, i, repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
     i->recover_at_ns += i->allowance_ns;
 
     if (i->written) {

@@ -46,6 +46,12 @@ struct repli_vote;
 #define REPLI_PAXOS_RECOVER_MAX_NS (UINT64_C(10) * 1000000000u)
 #define REPLI_PAXOS_RECOVERIES_MAX 256u /* no recovery round starts beside this many proposals */
 
+/* Returns the actual length of a lease or a recovery delay whose nominal length is `ns`. */
+static inline uint64_t repli_paxos_scale(const struct repl *repl, uint64_t ns)
+{
+    return repl->config.lease_scale * ns;
+}
+
 /* Returns the time that is added to the leases, timeouts and recovery delays of a transaction with
  * `count` partitions. All nodes must agree on it (is_resolution_conclusive() in resolution.c). */
 static inline uint64_t repli_paxos_get_allowance_ns(size_t count)

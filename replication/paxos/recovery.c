@@ -271,7 +271,8 @@ void repli_paxos_on_fences(struct repl *repl)
     struct repli_paxos_recovery *r = subsystem->recovery;
     free_peers(repl, r);
     r->lost_accepted |= lost_accepted;
-    r->quiet_ns = repli_now(repl) + repl->config.conditional_timeout_ns + REPLI_PAXOS_RECOVER_NS;
+    r->quiet_ns = repli_now(repl) + repl->config.conditional_timeout_ns +
+                  repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS);
     repli_timer_arm(repl, &r->timer, r->quiet_ns);
 }
 

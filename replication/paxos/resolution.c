@@ -61,7 +61,8 @@ static int classify_promises(struct repli_txn *t, struct repli_part *part, bool 
 static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 {
     const uint64_t allowance_ns = t->is_extended ? repli_paxos_get_allowance_ns(t->total) : 0;
-    if (repli_now(repl) - t->proposed_ns < REPLI_PAXOS_RECOVER_NS + allowance_ns)
+    if (repli_precise_now(repl) - t->proposed_ns <
+        repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS + allowance_ns))
         return true;
 
     for (size_t i = 0; i < t->part_count && !repli_is_outdated(repl, t->proposed_epoch); i++) {

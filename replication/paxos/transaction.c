@@ -339,6 +339,7 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
 /* Commits after every part has been accepted: responds to the client and writes the mutations. */
 static void commit(struct repl *repl, struct repli_txn *t)
 {
+    repli_txn_pause_point(t, "transaction-accepted");
     stop_rounds(t);
     leave_queues(t);
     unlist_transaction(repl, t);
@@ -430,7 +431,7 @@ int repli_txn_describe(struct repli_txn *t, struct repli_part *part, bool is_abo
 /* Returns the time that the size of the transaction adds to its timeout. */
 static uint64_t get_extra_time_ns(const struct repli_txn *t)
 {
-    return 4 * repli_paxos_get_allowance_ns(t->total);
+    return repli_paxos_scale(t->repl, 4 * repli_paxos_get_allowance_ns(t->total));
 }
 
 static bool is_preparing(const struct repli_txn *t)
@@ -479,7 +480,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
 
     /* Only a request for a new promise may have to wait for rivals (invariant 7). */
     const bool waits = t->phase == PHASE_PREPARE && !part->is_held;
-    const uint64_t limit_ns = repli_now(repl) + t->timeout_ns;
+    const uint64_t limit_ns = repli_precise_now(repl) + t->timeout_ns;
     r->deadline_ns =
         (waits && t->is_extended) || t->deadline_ns < limit_ns ? t->deadline_ns : limit_ns;
     part->sent_ns = repli_now(repl);
@@ -637,7 +638,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
         return;
     if (is_open && (!is_preparing(t) || part->is_held)) {
         if (!repli_timer_is_armed(&t->split_timer))
-            repli_timer_arm_after(repl, &t->split_timer, t->lease_ns / 2);
+            repli_timer_arm_after(repl, &t->split_timer, repli_paxos_scale(repl, t->lease_ns / 2));
         return;
     }
 
@@ -673,8 +674,8 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
         part->repetitions = 0;
     }
 
-    /* Time that was spent waiting for rivals must not turn into an unknown outcome. */
-    const uint64_t end_ns = repli_now(repl) + t->timeout_ns + get_extra_time_ns(t);
+    /* Time that was spent stalled or waiting for rivals must not turn into an unknown outcome. */
+    const uint64_t end_ns = repli_precise_now(repl) + t->timeout_ns + get_extra_time_ns(t);
     if (proposes && repli_now(repl) <= t->patience_ns && t->deadline_ns < end_ns)
         t->deadline_ns = end_ns;
     t->may_be_accepted |= proposes;

@@ -72,7 +72,7 @@ struct repli_txn {
     /* The current phase. Requests are sent to the parts in order. */
     enum repli_txn_phase phase;
     uint64_t ballot;   /* of the first PREPARE in each partition */
-    uint64_t lease_ns; /* that its PREPAREs ask for */
+    uint64_t lease_ns; /* that its PREPAREs ask for, before repli_paxos_scale() */
     enum repli_rank rank;
     bool insists;                /* a rejected PREPARE is repeated in its partition alone */
     int64_t since_us;            /* for the summaries; it precedes the time of the commit */
@@ -147,5 +147,12 @@ void repli_txn_finish_reading(struct repli_txn *t);
 void repli_txn_begin_resolution(struct repli_txn *t);
 /* Continues after PHASE_RESOLVE, PHASE_ABORT_MISSING or PHASE_ABORT_REST has succeeded. */
 void repli_txn_continue_resolution(struct repli_txn *t);
+
+/* Lets a test stall the coordinator of a client's transaction (repl_ports.pause_point). */
+static inline void repli_txn_pause_point(const struct repli_txn *t, const char *name)
+{
+    if (t->repl->ports.pause_point && t->client)
+        t->repl->ports.pause_point(name);
+}
 
 #endif

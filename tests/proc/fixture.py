@@ -28,6 +28,7 @@ import sqlite3
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import traceback
 import unittest
@@ -46,6 +47,9 @@ LONG_TIMEOUTS = [f"--{name}_timeout=60s" for name in ("write_request", "read_req
 # Options of nodes with which a replica keeps missing the writes that it has missed. The first auto repair would start
 # at a random time.
 STAY_STALE = ["--hinted_handoff_enabled=false", "--repair_interval=0s"]
+# The processes of a test inherit these two variables, which docs/testing.md describes.
+LEASE_SCALE = int(os.environ.setdefault("RINGLET_TEST_LEASE_SCALE", "3"))
+PAUSE_PREFIX = os.environ.setdefault("RINGLET_TEST_PAUSE", f"{tempfile.gettempdir()}/ringlet-pause-{secrets.token_hex(8)}-")
 
 
 def make_random(*labels):
@@ -178,6 +182,22 @@ def rows(db, sql, *values):
     return db.execute(sql, values).fetchall()
 
 
+@contextlib.contextmanager
+def interrupting(db):
+    """Interrupts the connection repeatedly, because SQLite ignores an interrupt that precedes a statement."""
+    def interrupt():
+        while not done.wait(0.2):
+            db.interrupt()
+
+    done, thread = threading.Event(), threading.Thread(target=interrupt)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
 def cql(db, text):
     return rows(db, "SELECT ringlet_cql(?)", text)[0][0]
 
@@ -217,6 +237,25 @@ class RequestError(Exception):
     def __init__(self, status, text):
         super().__init__(text)
         self.status = status
+
+
+class PausePoint:
+    """In a `with` statement, stops the first thread that reaches the named point in any process of this test."""
+
+    def __init__(self, name):
+        self.name, self.armed, self.reached = name, PAUSE_PREFIX + name, f"{PAUSE_PREFIX}{name}.reached"
+
+    def __enter__(self):
+        open(self.armed, "x").close()
+        return self
+
+    def wait(self):
+        wait_until(f"the pause point {self.name}", lambda: os.path.exists(self.reached))
+
+    def __exit__(self, *exception):
+        for path in self.armed, self.reached:
+            with contextlib.suppress(FileNotFoundError):
+                os.remove(path)
 
 
 class Node:

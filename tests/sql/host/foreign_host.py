@@ -7,9 +7,12 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import threading
 import time
 import urllib.request
+
+sys.dont_write_bytecode = True
+sys.path.append(os.path.dirname(os.path.abspath(__file__)) + '/../../proc')
+from fixture import interrupting
 
 build, tmp, port = sys.argv[1:]
 PORT = int(port)  # the caller has reserved this port and the next
@@ -224,8 +227,8 @@ assert one(db, 'SELECT count(*) FROM t WHERE a >= 100 AND allow_filtering = 1') 
 # A statement can be interrupted while the server does not respond.
 os.kill(node.pid, signal.SIGSTOP)
 os.waitpid(node.pid, os.WUNTRACED)
-threading.Timer(0.3, db.interrupt).start()
-fails('interrupted', db, 'SELECT count(*) FROM t WHERE a = 1')
+with interrupting(db):
+    fails('interrupted', db, 'SELECT count(*) FROM t WHERE a = 1')
 os.kill(node.pid, signal.SIGCONT)
 assert one(db, 'SELECT count(*) FROM t WHERE a = 1') == 3
 
