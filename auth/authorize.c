@@ -270,6 +270,13 @@ static int authorize_write(const struct auth_principal *principal, const struct 
         const int rc = r->pkey.len ? cql_check_partition_owner(table, limit, r->pkey,
                                                                base_slice_str(principal->role))
                                    : BASE_OK;
+        if (rc == BASE_OK && r->is_ahead)
+            return base_err_set(
+                err, BASE_E_UNAUTHORIZED,
+                "User %s is limited to its own partitions, and may not date a write "
+                "more than %d seconds ahead of the node's clock; omit the "
+                "timestamp, or correct the client's clock",
+                principal->role, CQL_WRITE_AHEAD_MAX_S);
         if (rc != BASE_E_UNAUTHORIZED)
             return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
     }

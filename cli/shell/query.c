@@ -276,12 +276,14 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
     size_t rows = 0;
     putc('\n', shell->out);
 
-    for (bool first = true;; first = false) {
-        if (first || reply->result.row_count)
-            show_page(shell, arena, &reply->result, first || shell->tty, rows);
+    for (;;) {
+        /* A page can be empty although more follow. */
+        const bool has_rows = reply->result.row_count > 0;
+        if (has_rows || (!rows && !reply->result.has_more))
+            show_page(shell, arena, &reply->result, !rows || shell->tty, rows);
         rows += reply->result.row_count;
         fflush(shell->out);
-        if (!reply->result.has_more || cli_interrupted || !prompt_next_page(shell))
+        if (!reply->result.has_more || cli_interrupted || (has_rows && !prompt_next_page(shell)))
             break;
 
         char *state = malloc(reply->result.paging_state.len + 1); /* must survive the arena reset */

@@ -104,13 +104,15 @@ bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *sess
  * A table with views is read and its views are written. A limited permission needs no more, because
  * the key of a view includes the table's, and SELECT would reveal the partitions of others. */
 static int check_write_requirements(const struct model_table *table, struct base_slice pkey,
-                                    cql_requirement_fn *check, void *ctx, struct base_err *err)
+                                    bool is_ahead, cql_requirement_fn *check, void *ctx,
+                                    struct base_err *err)
 {
     struct cql_requirement requirement = {.kind = CQL_REQUIRES_PERMISSION,
                                           .permission = CQL_PERMISSION_MODIFY,
                                           .resource = cql_resource_of_table(table),
                                           .written = table,
-                                          .pkey = pkey};
+                                          .pkey = pkey,
+                                          .is_ahead = is_ahead};
     BASE_TRY(check(ctx, &requirement, err));
     requirement.permission = CQL_PERMISSION_SELECT;
     if (table->view_count)
@@ -129,15 +131,16 @@ static int check_write_requirements(const struct model_table *table, struct base
 struct partition_request {
     struct cql_prepared prepared;
     struct base_slice pkey;
+    bool is_ahead;
 };
 static const struct cql_statement partition_write = {.kind = CQL_UPDATE};
 
 int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
-                             struct base_slice pkey)
+                             struct base_slice pkey, bool is_ahead)
 {
     struct cql_ports *ports = (exec->enclosing ? exec->enclosing : exec)->ports;
     const struct partition_request request = {
-        {.kind = CQL_UPDATE, .statement = &partition_write, .table = table}, pkey};
+        {.kind = CQL_UPDATE, .statement = &partition_write, .table = table}, pkey, is_ahead};
     BASE_ASSERT(pkey.len);
     return ports->ops->authorize
                ? ports->ops->authorize(ports, &request.prepared, exec->keyspace, &exec->err)
@@ -152,11 +155,14 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
     const struct cql_modify *m = &p->statement->modify;
     const struct model_table *table = p->table;
     (void)permission;
-    if (p->statement == &partition_write)
-        return check_write_requirements(table, ((const struct partition_request *)p)->pkey,
-                                        r->check, r->ctx, r->err);
+    if (p->statement == &partition_write) {
+        const struct partition_request *write = (const struct partition_request *)p;
+        return check_write_requirements(table, write->pkey, write->is_ahead, r->check, r->ctx,
+                                        r->err);
+    }
 
-    BASE_TRY(check_write_requirements(table, (struct base_slice){0}, r->check, r->ctx, r->err));
+    BASE_TRY(
+        check_write_requirements(table, (struct base_slice){0}, false, r->check, r->ctx, r->err));
     if (m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row)
         BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
     return table->has_masks ? require_for_masks(r, p, table) : BASE_OK;

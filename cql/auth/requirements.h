@@ -11,6 +11,8 @@ enum cql_requirement_kind {
     CQL_REQUIRES_SUPERUSER,
 };
 
+#define CQL_WRITE_AHEAD_MAX_S 10
+
 struct cql_requirement {
     enum cql_requirement_kind kind;
     enum cql_permission permission; /* for CQL_REQUIRES_PERMISSION */
@@ -22,9 +24,11 @@ struct cql_requirement {
     bool is_about_roles;
     const char *denial; /* the message of a denial, or NULL for the usual one */
     /* If not NULL, a limited permission (permission.h) on this table also meets the requirement. It
-     * must cover the encoded partition key `pkey`, unless that is empty. */
+     * must cover the encoded partition key `pkey`, unless that is empty, and the write must not be
+     * `is_ahead`: dated more than CQL_WRITE_AHEAD_MAX_S after the node's clock. */
     const struct model_table *written;
     struct base_slice pkey;
+    bool is_ahead;
 };
 
 /* Returns OK if the client meets `requirement`, and otherwise UNAUTHORIZED. */
@@ -41,9 +45,9 @@ BASE_MUST int cql_check_requirements(const struct cql_prepared *prepared,
 
 /* Returns UNAUTHORIZED, in exec->err, unless the client may write to the partition `pkey`. The keys
  * of a statement are unknown when its execution is authorized, so the executor must call this for
- * each of them, before it reads or writes the partition. */
+ * each of them, before it reads or writes the partition. `is_ahead` is as in cql_requirement. */
 BASE_MUST int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
-                                       struct base_slice pkey);
+                                       struct base_slice pkey, bool is_ahead);
 
 /* Returns true, and sets *session_id, if the execution is a SELECT of system_traces whose only
  * restriction is `session_id =` a literal or a bound value. Drivers read a trace in this way. */

@@ -320,6 +320,16 @@ static int eval_operands(struct cqli_update *u)
     return BASE_OK;
 }
 
+/* Returns true if the client has dated the write in the future, through its timestamp or the
+ * protocol's now_in_seconds. The node's own timestamps can be ahead after its clock was set back. */
+static bool is_dated_ahead(const struct cqli_update *u)
+{
+    const struct cqli_run *run = u->run;
+    const int64_t limit_us = run->now_us + CQL_WRITE_AHEAD_MAX_S * INT64_C(1000000);
+    const bool is_given = run->write.has_using_timestamp || run->exec->has_timestamp;
+    return (is_given && !run->conditional && u->ts > limit_us) || u->now_s > limit_us / 1000000;
+}
+
 /* Sets u->target. In a transaction, the first pass saves the keys and later passes reuse them.
  * INSERT JSON is always evaluated again, because its document also supplies the values. */
 static int eval_target(struct cqli_update *u)
@@ -332,7 +342,8 @@ static int eval_target(struct cqli_update *u)
     }
     BASE_TRY(u->modify->kind == CQL_INSERT ? eval_insert_target(u) : eval_where_target(u));
     for (size_t i = 0; i < u->target.pkey_count; i++)
-        BASE_TRY(cqli_authorize_partition(u->run->exec, u->modify->table, u->target.pkeys[i]));
+        BASE_TRY(cqli_authorize_partition(u->run->exec, u->modify->table, u->target.pkeys[i],
+                                          is_dated_ahead(u)));
     if (saved)
         *saved = (struct cqli_saved_keys){u->target, u->originals};
     return BASE_OK;

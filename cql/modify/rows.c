@@ -85,7 +85,7 @@ static int set_partition_key(struct validator *v, struct base_slice pk)
     BASE_TRY(cqli_check_alloc(v->err, model_pkey_put(pk, &pkey)));
     v->pkey = base_buf_view(&pkey);
     v->partition = NULL;
-    BASE_TRY(cqli_authorize_partition(v->update->run->exec, table, v->pkey));
+    BASE_TRY(cqli_authorize_partition(v->update->run->exec, table, v->pkey, false));
     return cqli_check_alloc(v->err, base_arena_copy(v->update->eval.arena, pk, &v->pk));
 }
 

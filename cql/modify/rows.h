@@ -4,12 +4,13 @@
 #ifndef CQL_MODIFY_ROWS_H
 #define CQL_MODIFY_ROWS_H
 
+#include "cql/auth/requirements.h"
 #include "cql/core/execution.h"
 
 struct model_column;
 
-/* How far a row's timestamps may be ahead of the node's clock. */
-#define CQL_ROWS_AHEAD_MAX_S 10
+/* How far a row's timestamps may be ahead of the node's clock, whatever the role. */
+#define CQL_ROWS_AHEAD_MAX_S CQL_WRITE_AHEAD_MAX_S
 #define CQL_ROWS_FAULT_BYTES_MAX (1 << 20)
 
 /* One untrusted row. */

@@ -1,7 +1,7 @@
 /* Paging state, which records where the next page begins. Any node can decode it, and every node
  * treats it as untrusted input. docs/formats/paging.md has the format.
  *
- * The position is the last row returned. The next page begins after it, regardless of rows written
+ * The position is the last row returned, or a dead row after it. The next page begins after it, regardless of rows written
  * or deleted in the meantime. A page never splits a group, so no aggregation state is needed. The
  * checksum detects only accidental corruption. To handle forged states, the decoder checks that the
  * keys are valid for the table, and the caller checks that they lie within the statement's

@@ -11,7 +11,8 @@
  * 1. drive() is not reentered. Ports never call `ready` from within a call, and only the current
  *    step's `ready` calls drive().
  * 2. As in Cassandra, a full page reports more pages unless it is known that none follow, and no
- *    extra row is read to find out. The next page may therefore be empty, and is then the last.
+ *    extra row is read to find out. The next page may therefore be empty. So may
+ *    one that ends among tombstones (tombstones.c).
  * 3. However the execution ends, every read is closed and the row arena is freed before the caller
  *    is notified.
  * 4. Only the current step's read may return a batch. It is consumed before the next call to a
@@ -347,7 +348,6 @@ static int put_paging_state(struct cqli_select_run *run)
     struct cql_ports *ports = run->exec->ports;
     if (!ports->ops->accepts_paging_stamps || ports->ops->accepts_paging_stamps(ports))
         paging.stamp = cqli_paging_compute_stamp(run->select->table);
-    BASE_ASSERT(result->row_count > 0);
     result->has_more = true;
     base_buf_reset(&result->paging_state);
     return cqli_paging_encode(&paging, &result->paging_state);
@@ -478,6 +478,12 @@ static int process_read_result(struct cqli_select_run *run, struct cqli_select_s
                                enum next_action *next_action)
 {
     struct cql_read *read = &slot->read;
+    if (read->rc != BASE_OK && slot->ends_page) {
+        *next_action = STOP_WITH_MORE;
+        run->last_returned.partition_rows_left = UINT64_MAX;
+        return cqli_select_position_set(&run->last_returned, base_buf_view(&run->last_read.pkey),
+                                        base_buf_view(&run->last_read.ckey));
+    }
     if (read->rc != BASE_OK) {
         cqli_tombstones_check_failure(slot);
         run->exec->err = read->err;

@@ -158,6 +158,7 @@ struct cqli_select_slot {
     /* The tombstones and the live rows of the read since its count last started (tombstones.c). */
     struct model_tombstone_counter tombstones;
     uint64_t live_rows;
+    bool ends_page; /* the read has stopped at a dead row, whose keys are in run->last_read */
 };
 
 /* The keys of a row, and the remainder of PER PARTITION LIMIT after it. */

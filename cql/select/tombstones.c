@@ -7,7 +7,10 @@
  *
  * As in Cassandra, a count covers one read, that is, one partition or one token range, within one
  * page. An aggregation or a ranking has no pages of its own, so its count restarts after each page
- * size of live rows. */
+ * size of live rows.
+ *
+ * Only a statement without a page size fails. Any other ends its page at the failure threshold if
+ * it can, and otherwise reads on (docs/decisions/0130). */
 #include <stdio.h>
 
 #include "cql/select/select_private.h"
@@ -35,11 +38,37 @@ static void report_to_node(struct cql_exec *exec, const char *text, struct cql_o
         exec->ports->ops->trace(exec->ports, "%s", text);
 }
 
+/* Returns true if a page may end at a dead row. The paging state cannot hold an open group or a
+ * static row that is still due, and must not reveal a masked key. A filter may use an index, which
+ * reads ahead. A client that sets a limit often looks only at the first page. */
+static bool can_end_at_dead_row(const struct cqli_select_run *run)
+{
+    const struct cqli_select *select = run->select;
+    return run->paged && !select->aggregated && !select->distinct && !run->ranking &&
+           !select->table->static_count && !run->output.masked_row && !run->target.filter_count &&
+           run->limit == UINT64_MAX && run->partition_limit == UINT64_MAX;
+}
+
+/* Implements model_tombstone_counter.stops_at. A read that runs ahead of its step cannot stop. */
+static bool stops_at(struct model_tombstone_counter *counter, struct base_slice pkey,
+                     struct base_slice ckey)
+{
+    struct cqli_select_slot *slot = BASE_CONTAINER(counter, struct cqli_select_slot, tombstones);
+    struct cqli_select_run *run = slot->run;
+    slot->ends_page = counter->count > cqli_get_limits(run->exec->ports)->tombstones_fail &&
+                      slot == &run->slots[run->step % run->slot_count] &&
+                      can_end_at_dead_row(run) &&
+                      cqli_select_position_set(&run->last_read, pkey, ckey) == BASE_OK;
+    return slot->ends_page;
+}
+
 void cqli_tombstones_begin(struct cqli_select_slot *slot)
 {
     const struct cql_exec *exec = slot->run->exec;
-    slot->tombstones =
-        (struct model_tombstone_counter){.max = cqli_get_limits(exec->ports)->tombstones_fail};
+    slot->tombstones = (struct model_tombstone_counter){
+        .max = exec->page_size > 0 ? UINT64_MAX : cqli_get_limits(exec->ports)->tombstones_fail,
+        .stops_at = stops_at};
+    slot->ends_page = false;
     slot->live_rows = 0;
     slot->read.tombstones = exec->ignores_tombstones ? NULL : &slot->tombstones;
 }
@@ -68,7 +97,7 @@ void cqli_tombstones_check_failure(struct cqli_select_slot *slot)
     base_err_set(&read->err, BASE_E_LIMIT,
                  "Scanned over %llu tombstones during query %s; query aborted "
                  "(READ_TOO_MANY_TOMBSTONES, see tombstone_failure_threshold): restrict the query "
-                 "to rows that have not been deleted, or compact the table",
+                 "to rows that have not been deleted, or use paging",
                  (unsigned long long)slot->tombstones.max, query);
 
     read->rc = BASE_E_LIMIT;

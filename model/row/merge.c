@@ -451,6 +451,19 @@ static int skip_dead_rows(struct merge *m, struct model_item *out, struct base_e
     }
 }
 
+/* Moves on from the dropped row `out`, which is the last of `dead_run` consecutive ones. */
+static inline int pass_dead_row(struct merge *m, size_t dead_run, struct model_item *out,
+                                struct base_err *err)
+{
+    struct model_tombstone_counter *counter = m->options.tombstones;
+    if (counter && !m->options.keep_tombstones && counter->stops_at &&
+        counter->stops_at(counter, m->pkey, out->ckey))
+        return merge_error(m, out, err, BASE_E_LIMIT, "too many tombstones");
+    if (dead_run % DEAD_RUN_INTERVAL == DEAD_RUN_MIN)
+        return skip_dead_rows(m, out, err);
+    return BASE_OK;
+}
+
 /* Returns the next item of a partition that only one input has. Rows are decoded only if needed. */
 static int next_single(struct merge *m, struct model_item *out, struct base_err *err)
 {
@@ -470,8 +483,7 @@ static int next_single(struct merge *m, struct model_item *out, struct base_err 
                 return merge_fail(m, report_row_error(m, rc, err), out);
             if (out->row.len || m->options.keep_empty)
                 return BASE_OK;
-            if (++dead_run % DEAD_RUN_INTERVAL == DEAD_RUN_MIN)
-                BASE_TRY(skip_dead_rows(m, out, err));
+            BASE_TRY(pass_dead_row(m, ++dead_run, out, err));
         } else if (out->kind == MODEL_ITEM_MARKER) {
             struct model_deletion previous_open = m->open;
             input->item = *out;
@@ -559,8 +571,7 @@ static int next_merged(struct merge *m, struct model_item *out, struct base_err 
             return merge_fail(m, report_row_error(m, rc, err), out);
         if (out->row.len || m->options.keep_empty)
             return BASE_OK;
-        if (++dead_run % DEAD_RUN_INTERVAL == DEAD_RUN_MIN)
-            BASE_TRY(skip_dead_rows(m, out, err));
+        BASE_TRY(pass_dead_row(m, ++dead_run, out, err));
     }
 }
 

@@ -464,11 +464,11 @@ const struct nodei_option nodei_options[] = {
                     "Guardrail on the number of tables and views outside the system keyspaces."),
     {"tombstone_failure_threshold", NULL, NODEI_KIND_NUMBER, FIELD(tombstone_failure_threshold), 0,
      INT32_MAX, "100000", NULL,
-     "A CQL query fails if one page of it passes more tombstones than this in a partition or a "
-     "token range."},
+     "A CQL query without a page size fails if it passes more tombstones than this in a partition "
+     "or a token range. One with a page size may end its page instead."},
     {"tombstone_warn_threshold", NULL, NODEI_KIND_NUMBER, FIELD(tombstone_warn_threshold), 0,
      INT32_MAX, "1000", NULL,
-     "Like `tombstone_failure_threshold`, but the client receives a warning."},
+     "The client is warned if a page of a CQL query passes more tombstones than this."},
     {"transaction_size_max", NULL, NODEI_KIND_SIZE, FIELD(transaction_size_max), 1 * KIB, 1 * GIB,
      "auto", auto_words,
      "Maximum size of the writes that one transaction keeps in memory. In a standalone store, a "
