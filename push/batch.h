@@ -11,6 +11,7 @@
 #define PUSH_BATCH_H
 
 #include "cql/modify/rows.h"
+#include "push/receipt.h"
 
 #define PUSH_BATCH_REQUEST "RINGLET PUSH"
 

@@ -7,8 +7,6 @@
 
 #include <stdlib.h>
 
-#define TOLERANCE_US (5 * PUSHI_SECOND_US) /* a clock that is wrong by less counts as right */
-
 static int64_t min_of(int64_t a, int64_t b)
 {
     return a < b ? a : b;
@@ -37,8 +35,8 @@ static void consider(struct interval *known, struct interval possible,
     const int64_t time_us =
         reading->cluster_us + (uses_uptime ? clocks.uptime_us - reading->clocks.uptime_us
                                            : clocks.wall_us - reading->clocks.wall_us);
-    if (time_us < possible.earliest_us - TOLERANCE_US ||
-        time_us > possible.latest_us + TOLERANCE_US)
+    if (time_us < possible.earliest_us - PUSHI_TOLERANCE_US ||
+        time_us > possible.latest_us + PUSHI_TOLERANCE_US)
         return;
 
     known->earliest_us = min_of(known->earliest_us, min_of(time_us, possible.latest_us));
@@ -73,6 +71,9 @@ struct rule {
     int64_t *replaced;
     size_t replaced_count, replaced_cap;
     int64_t first_us;
+    /* The timestamp that was dated last, and the result. Most rows have only one. */
+    int64_t ts_us;
+    struct pushi_date date;
 };
 
 static int compare_times(const void *a, const void *b)
@@ -116,11 +117,12 @@ static int choose_dates(struct rule *rule, const struct model_row *row,
                         struct model_row_stats stats)
 {
     struct pushi_calendar *calendar = rule->dating->calendar;
-    const bool is_slow = rule->dating->clocks.wall_us < rule->time.earliest_us - TOLERANCE_US;
+    const bool is_slow = rule->dating->clocks.wall_us < rule->time.earliest_us - PUSHI_TOLERANCE_US;
     const struct pushi_replaced *raised = &calendar->raised;
-    const bool replaces_all = is_slow || (raised->is_set && stats.ts_max >= raised->ts_min_us &&
-                                          stats.ts_min <= raised->date_max_us);
-    const int64_t from_us = replaces_all ? INT64_MIN : rule->time.latest_us + TOLERANCE_US;
+    const bool replaces_all = is_slow || rule->dating->origin == PUSHI_ARRIVAL ||
+                              (raised->is_set && stats.ts_max >= raised->ts_min_us &&
+                               stats.ts_min <= raised->date_max_us);
+    const int64_t from_us = replaces_all ? INT64_MIN : rule->time.latest_us + PUSHI_TOLERANCE_US;
     if (stats.ts_max < from_us)
         return sort_timestamp(rule, stats.ts_max, from_us);
 
@@ -149,30 +151,21 @@ static int choose_dates(struct rule *rule, const struct model_row *row,
 static int64_t date_existing(const struct rule *rule, int64_t ts_us)
 {
     const int64_t wall_us = rule->dating->clocks.wall_us, earliest_us = rule->time.earliest_us;
-    const bool is_by_clock = ts_us <= wall_us + TOLERANCE_US;
-    const bool is_slow = wall_us < earliest_us - TOLERANCE_US;
-    if (ts_us < rule->time.latest_us + TOLERANCE_US && !(is_by_clock && is_slow))
+    const bool is_by_clock = ts_us <= wall_us + PUSHI_TOLERANCE_US;
+    const bool is_slow = wall_us < earliest_us - PUSHI_TOLERANCE_US;
+    if (ts_us < rule->time.latest_us + PUSHI_TOLERANCE_US && !(is_by_clock && is_slow))
         return ts_us;
 
     return is_by_clock ? min_of(ts_us + (earliest_us - wall_us), earliest_us) : earliest_us;
 }
 
-/* Returns a date that is not later than the one that the timestamp had when it was first sent. */
-static int64_t date_resent(const struct pushi_calendar *calendar, int64_t ts_us)
-{
-    const struct pushi_replaced *lowered = &calendar->lowered;
-    const bool may_be_lowered = lowered->is_set && ts_us >= lowered->ts_min_us &&
-                                min_of(ts_us, NODE_OUTBOX_NUMBER_MAX) <= lowered->ts_max_us;
-    return min_of(ts_us, may_be_lowered ? lowered->date_min_us : calendar->floor_us);
-}
-
-static int64_t get_date(const struct rule *rule, int64_t ts_us)
+static int64_t choose_first_date(const struct rule *rule, int64_t ts_us)
 {
     struct pushi_calendar *calendar = rule->dating->calendar;
     if (rule->dating->origin == PUSHI_FIRST_COPY)
         return note_date(calendar, ts_us, date_existing(rule, ts_us));
-    if (rule->dating->origin == PUSHI_RESEND)
-        return date_resent(calendar, ts_us);
+    if (rule->dating->origin == PUSHI_BACKDATED_COPY)
+        return note_date(calendar, ts_us, min_of(ts_us, PUSHI_EARLIEST_US));
 
     const int64_t *found =
         rule->replaced_count
@@ -181,14 +174,41 @@ static int64_t get_date(const struct rule *rule, int64_t ts_us)
     return found ? rule->first_us + (found - rule->replaced) : ts_us;
 }
 
+/* Replaces the timestamp at *ts_us with its date, and sets rule->date. */
+static int apply_date(struct rule *rule, int64_t *ts_us)
+{
+    const struct pushi_dating *dating = rule->dating;
+    const bool was_sent = dating->origin == PUSHI_RESEND || dating->origin == PUSHI_BACKFILL;
+    if (*ts_us != rule->ts_us && was_sent) {
+        /* A timestamp above the floor belongs to an unsent entry, which must still win. */
+        rule->date = (struct pushi_date){min_of(*ts_us, dating->calendar->floor_us), 0};
+        BASE_TRY(dating->find(dating->ctx, *ts_us, &rule->date));
+    } else if (*ts_us != rule->ts_us) {
+        rule->date =
+            (struct pushi_date){choose_first_date(rule, *ts_us), rule->lag_us / PUSHI_SECOND_US};
+        if (rule->date.date_us != *ts_us)
+            dating->record(dating->ctx, *ts_us, rule->date);
+    }
+
+    rule->ts_us = *ts_us;
+    *ts_us = rule->date.date_us;
+    return BASE_OK;
+}
+
 /* Converts an expiry to the cluster's clock. A value that was written later than the clocks were
  * read belongs to another setting of the wall clock, and gets at most its whole TTL. */
 static int64_t get_expiry(const struct rule *rule, int32_t ttl, int64_t expires_s)
 {
+    const int64_t latest_s = rule->time.latest_us / PUSHI_SECOND_US + ttl;
+    if (rule->dating->origin == PUSHI_RESEND && expires_s == MODEL_EXPIRES_MAX)
+        return min_of(expires_s, latest_s);
+    if (rule->dating->origin == PUSHI_RESEND)
+        return max_of(1, min_of(expires_s + rule->date.lag_s, latest_s));
+
     const int64_t wall_us = rule->dating->clocks.wall_us;
-    const bool is_wrong = rule->lag_us > PUSHI_SECOND_US || rule->lag_us < -TOLERANCE_US;
-    if ((expires_s - ttl) * PUSHI_SECOND_US > wall_us + TOLERANCE_US)
-        return min_of(expires_s, rule->time.latest_us / PUSHI_SECOND_US + ttl);
+    const bool is_wrong = rule->lag_us > PUSHI_SECOND_US || rule->lag_us < -PUSHI_TOLERANCE_US;
+    if ((expires_s - ttl) * PUSHI_SECOND_US > wall_us + PUSHI_TOLERANCE_US)
+        return min_of(expires_s, latest_s);
     if (!is_wrong)
         return expires_s;
 
@@ -206,19 +226,22 @@ static bool is_dropped(const struct model_table *table, const struct model_cell 
 }
 
 /* Raises *expires_s to the expiry of each value. */
-static int put_dated_row(const struct rule *rule, const struct model_row *row, struct base_buf *out,
+static int put_dated_row(struct rule *rule, const struct model_row *row, struct base_buf *out,
                          int64_t *expires_s)
 {
     struct model_row_builder builder;
-    BASE_TRY(model_row_begin(&builder, out, get_date(rule, row->row_ts)));
+    int64_t row_ts = row->row_ts;
+    BASE_TRY(apply_date(rule, &row_ts));
+    BASE_TRY(model_row_begin(&builder, out, row_ts));
     if (row->flags & MODEL_ROW_LIVENESS) {
         *expires_s = row->ttl ? get_expiry(rule, row->ttl, row->expires_s) : INT64_MAX;
         BASE_TRY(model_row_put_liveness(&builder, row->ttl, *expires_s));
     }
-    if (row->flags & MODEL_ROW_DELETION)
-        BASE_TRY(model_row_put_deletion(
-            &builder,
-            (struct model_deletion){get_date(rule, row->deletion.ts), row->deletion.local_s}));
+    if (row->flags & MODEL_ROW_DELETION) {
+        struct model_deletion deletion = row->deletion;
+        BASE_TRY(apply_date(rule, &deletion.ts));
+        BASE_TRY(model_row_put_deletion(&builder, deletion));
+    }
     if (row->originals.len)
         BASE_TRY(model_row_put_originals(&builder, row->originals));
 
@@ -228,7 +251,7 @@ static int put_dated_row(const struct rule *rule, const struct model_row *row, s
             continue;
 
         const bool is_expiring = cell.flags & MODEL_CELL_EXPIRING;
-        cell.ts = get_date(rule, cell.ts);
+        BASE_TRY(apply_date(rule, &cell.ts));
         if (is_expiring)
             cell.local_s = get_expiry(rule, cell.ttl, cell.local_s);
         if (model_cell_is_live(&cell))
@@ -250,11 +273,15 @@ int pushi_date_row(const struct pushi_dating *dating, struct base_slice encoded,
         model_row_is_empty(&row))
         return BASE_E_CORRUPT;
 
-    struct rule rule = {.dating = dating, .time = estimate(dating->calendar, dating->clocks)};
+    struct rule rule = {.dating = dating,
+                        .time = estimate(dating->calendar, dating->clocks),
+                        .ts_us = MODEL_TS_NONE};
     rule.lag_us = rule.time.latest_us - dating->clocks.wall_us;
-    dating->calendar->was_slow |= rule.lag_us > TOLERANCE_US;
+    dating->calendar->was_slow |= rule.lag_us > PUSHI_TOLERANCE_US;
 
-    int rc = dating->origin == PUSHI_ENTRY ? choose_dates(&rule, &row, stats) : BASE_OK;
+    int rc = BASE_OK;
+    if (dating->origin == PUSHI_ENTRY || dating->origin == PUSHI_ARRIVAL)
+        rc = choose_dates(&rule, &row, stats);
     if (rc == BASE_OK)
         rc = put_dated_row(&rule, &row, out, expires_s);
     if (!*expires_s) /* the row has only tombstones */

@@ -10,20 +10,33 @@
 #include "node/core/parts.h"
 #include "node/query/owned_tables.h"
 #include "node/session/outbox.h"
-#include "push/push.h"
+#include "push/request.h"
 
 #define STATE_VERSION 1
+#define NAMES_TABLE MODEL_OUTBOX_PREFIX "names"
 #define LOCK_TIMEOUT_NS UINT64_C(10000000000)
 
 /* Reading. */
 
+/* Opens a read, and takes it from the device so that its visitor can read too. */
 static int open_read(struct pushi_device *d, const struct model_table *table,
-                     struct model_read *cmd, struct base_err *err)
+                     struct model_read *cmd, struct node_read **out, struct base_err *err)
 {
     cmd->table_id = table->id;
     cmd->epoch = d->schema->epoch;
     cmd->times = true;
-    return node_read_open(d->session, table, cmd, BASE_CL_ONE, &d->read, err);
+    BASE_TRY(node_read_open(d->session, table, cmd, BASE_CL_ONE, &d->read, err));
+
+    *out = d->read;
+    d->read = NULL;
+    return BASE_OK;
+}
+
+static void close_read(struct pushi_device *d, struct node_read *read)
+{
+    node_read_close(read);
+    node_read_free(d->read);
+    d->read = read;
 }
 
 int pushi_read_outbox(struct pushi_device *d, enum node_outbox_part part, int64_t from, int64_t to,
@@ -32,11 +45,12 @@ int pushi_read_outbox(struct pushi_device *d, enum node_outbox_part part, int64_
 {
     struct node_outbox_span span;
     node_outbox_span_init(&span, d->outbox, part, from, to);
-    BASE_TRY(open_read(d, d->outbox, &span.cmd, err));
+    struct node_read *read;
+    BASE_TRY(open_read(d, d->outbox, &span.cmd, &read, err));
 
     struct model_live_row row;
     int rc;
-    while ((rc = node_read_next(d->read, &row, err)) == BASE_OK && row.pkey.len) {
+    while ((rc = node_read_next(read, &row, err)) == BASE_OK && row.pkey.len) {
         struct base_slice data;
         int64_t position;
         rc = node_outbox_decode_row(d->outbox, row.ckey, row.row, &position, &data)
@@ -48,7 +62,7 @@ int pushi_read_outbox(struct pushi_device *d, enum node_outbox_part part, int64_
             break;
     }
 
-    node_read_close(d->read);
+    close_read(d, read);
     return rc == PUSHI_STOP ? BASE_OK : rc;
 }
 
@@ -85,9 +99,19 @@ static int decode_state(void *out, int64_t position, struct base_slice data)
     struct pushi_state *state = out;
     struct base_reader in = base_reader(data);
     (void)position;
-    return node_outbox_get_numbers(&in, state, sizeof *state) && state->version == STATE_VERSION
-               ? BASE_OK
-               : BASE_E_CORRUPT;
+    if (!node_outbox_get_numbers(&in, state, offsetof(struct pushi_state, receipt)) ||
+        state->version != STATE_VERSION)
+        return BASE_E_CORRUPT;
+
+    if (!base_reader_left(&in)) { /* Release 0.5.0 has saved it. */
+        const int64_t raised_us = state->calendar.raised.ts_max_us;
+        const int64_t lowered_us = state->calendar.lowered.ts_max_us;
+        state->unrecorded_upto_us = raised_us > lowered_us ? raised_us : lowered_us;
+        return BASE_OK;
+    }
+
+    in = base_reader(data);
+    return node_outbox_get_numbers(&in, state, sizeof *state) ? BASE_OK : BASE_E_CORRUPT;
 }
 
 static int read_state(struct pushi_device *d, struct pushi_state *out, struct base_err *err)
@@ -106,7 +130,10 @@ bool pushi_get_change(struct base_reader *in, struct pushi_change *out)
     if (!model_mutation_decode(in, &m) || !model_mutation_check(&m))
         return false;
 
-    *out = (struct pushi_change){.pkey = m.pkey, .row = m.static_row};
+    *out =
+        (struct pushi_change){.pkey = m.pkey,
+                              .row = m.static_row,
+                              .is_backfill = base_uuid_equal(m.table_id, (struct base_uuid){{0}})};
     return out->row.len || (m.row_count && model_mutation_next_row(&m.rows, &out->ckey, &out->row));
 }
 
@@ -135,11 +162,12 @@ static int visit_rows(struct pushi_device *d, struct model_read *cmd, const stru
                       struct base_err *err)
 {
     struct base_buf *position = scan->position;
-    BASE_TRY(open_read(d, d->table, cmd, err));
+    struct node_read *read;
+    BASE_TRY(open_read(d, d->table, cmd, &read, err));
 
     struct model_live_row row;
     int rc;
-    while ((rc = node_read_next(d->read, &row, err)) == BASE_OK && row.pkey.len) {
+    while ((rc = node_read_next(read, &row, err)) == BASE_OK && row.pkey.len) {
         if (base_slice_equal(row.pkey, base_buf_view(position)))
             row.static_row.len = 0;
         rc = scan->visit(scan->ctx, &row);
@@ -154,7 +182,7 @@ static int visit_rows(struct pushi_device *d, struct model_read *cmd, const stru
             break;
     }
 
-    node_read_close(d->read);
+    close_read(d, read);
     return rc;
 }
 
@@ -230,12 +258,13 @@ void pushi_add_deletion(struct pushi_device *d, enum node_outbox_part part, int6
     d->write_count++;
 }
 
-static void add_numbers(struct pushi_device *d, int64_t row, const void *numbers, size_t size)
+void pushi_add_numbers(struct pushi_device *d, enum node_outbox_part part, int64_t position,
+                       const void *numbers, size_t size)
 {
     uint8_t bytes[sizeof(struct pushi_state) / sizeof(int64_t) * BASE_VARINT_LEN_MAX];
     struct base_buf data = base_buf_fixed(bytes, sizeof bytes);
     node_outbox_put_numbers(&data, numbers, size);
-    pushi_add_row(d, NODE_OUTBOX_HEADER, row, base_buf_view(&data));
+    pushi_add_row(d, part, position, base_buf_view(&data));
 }
 
 static int report_rival(struct base_err *err)
@@ -262,8 +291,8 @@ static int commit_state(struct pushi_device *d, const struct pushi_state *next,
 
     const struct node_outbox_gate gate = {
         next->acked, next->acked + next->limit_bytes - next->rejected_bytes, get_settled_end(next)};
-    add_numbers(d, NODE_OUTBOX_GATE, &gate, sizeof gate);
-    add_numbers(d, PUSHI_ROW_STATE, next, sizeof *next);
+    pushi_add_numbers(d, NODE_OUTBOX_HEADER, NODE_OUTBOX_GATE, &gate, sizeof gate);
+    pushi_add_numbers(d, NODE_OUTBOX_HEADER, PUSHI_ROW_STATE, next, sizeof *next);
     BASE_TRY(base_err_explain(err, base_buf_end(&d->writes), "save the progress"));
 
     const struct model_write spec = {.mutations = base_buf_view(&d->writes),
@@ -432,6 +461,75 @@ int pushi_device_end_copy(struct pushi_device *d, struct base_err *err)
                                              : BASE_OK;
 }
 
+/* The names are the extensions of an empty table, which has the shape of an outbox so that copies
+ * omit it. Each maps to the ID of its table. */
+struct name_record {
+    const struct model_table *table;
+    struct node_cql_name name;
+    char id[37];
+};
+
+/* Returns the ID that is recorded for the name of `table` as text, or an empty slice. */
+static struct base_slice get_recorded_id(const struct model_schema *schema,
+                                         const struct model_table *table)
+{
+    const struct model_table *names =
+        model_schema_table(schema, table->keyspace, BASE_SLICE_LIT(NAMES_TABLE));
+    const struct node_cql_name name = push_get_target_name(table);
+    return names ? model_options_get(&names->options.extensions, name.text)
+                 : (struct base_slice){0};
+}
+
+bool pushi_is_replacement(const struct pushi_device *d)
+{
+    const struct base_slice text = get_recorded_id(d->schema, d->table);
+    struct base_uuid id;
+    return text.len && !(base_uuid_parse(text, &id) && base_uuid_equal(id, d->table->id));
+}
+
+/* Implements node_ddl_fn. */
+static int build_name(struct node_session *session, struct base_arena *arena,
+                      const struct model_schema *schema, void *ctx, struct model_change *change,
+                      bool *nothing, struct base_err *err)
+{
+    const struct name_record *record = ctx;
+    const struct model_table *names =
+        model_schema_table(schema, record->table->keyspace, BASE_SLICE_LIT(NAMES_TABLE));
+    (void)session;
+    if ((*nothing = !names))
+        return BASE_OK;
+
+    struct model_table *copy = node_begin_alter(arena, schema, names, change);
+    if (!copy ||
+        model_options_set(arena, &copy->options.extensions, base_slice_str(record->name.text),
+                          base_slice_str(record->id)) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
+}
+
+int pushi_record_name(struct pushi_device *d, struct base_uuid id, struct base_err *err)
+{
+    struct name_record record = {d->table, push_get_target_name(d->table), ""};
+    base_uuid_print(id, record.id);
+    if (base_slice_equal(get_recorded_id(d->schema, d->table), base_slice_str(record.id)))
+        return BASE_OK;
+
+    BASE_TRY(run_ddl(d, "CREATE TABLE IF NOT EXISTS", BASE_SLICE_LIT(NAMES_TABLE),
+                     MODEL_OUTBOX_COLUMNS, err));
+    return node_run_ddl(d->session, build_name, &record, err);
+}
+
+/* Records the name of a table whose outbox is about to be removed. Without the outbox's dates, its
+ * rows would be sent with new ones, like those of a replacement. */
+static int record_forgotten_name(struct pushi_device *d, struct base_err *err)
+{
+    if (d->state.date_count || d->state.unrecorded_upto_us)
+        return pushi_record_name(d, (struct base_uuid){{0}}, err);
+    if (!d->state.needs_copy)
+        return pushi_record_name(d, d->table->id, err);
+    return BASE_OK;
+}
+
 int push_forget(struct node_session *session, const struct model_table *table, struct base_err *err)
 {
     struct pushi_device d;
@@ -440,7 +538,9 @@ int push_forget(struct node_session *session, const struct model_table *table, s
 
     if (d.outbox) { /* even if it is corrupt */
         base_err_clear(err);
-        rc = node_run_ddl(d.session, build_link, &(struct link){.table_id = table->id}, err);
+        rc = record_forgotten_name(&d, err);
+        if (rc == BASE_OK)
+            rc = node_run_ddl(d.session, build_link, &(struct link){.table_id = table->id}, err);
         if (rc == BASE_OK)
             rc = run_ddl(&d, "DROP TABLE IF EXISTS", d.outbox->name, "", err);
     } else if (rc == BASE_OK) {

@@ -7,6 +7,7 @@
 #include "model/row/mutation.h"
 #include "node/client.h"
 #include "push/dating.h"
+#include "push/receipt.h"
 
 /* The rows of the outbox's header that follow those of node/session/outbox.h. */
 enum pushi_header_row {
@@ -42,6 +43,19 @@ struct pushi_state {
     int64_t freed_upto_us;    /* by the cluster's clock, the cutoff of the last complete scan */
     int64_t uncompacted_rows; /* freed since the table was last compacted */
     int64_t compacted_at;     /* the value of `acked` when the outbox was last compacted */
+
+    /* Release 0.5.0 neither reads nor writes the remaining members. */
+    struct push_receipt receipt;
+    int64_t arrival_end;       /* the entries before this position are dated as PUSHI_ARRIVAL */
+    int64_t is_copy_backdated; /* 1 if the first copy is dated as PUSHI_BACKDATED_COPY */
+    int64_t cluster_steps_s;   /* the sum of the corrections of the cluster's clock */
+    /* For sent.c. `dates_part` is 0 or 1. `date_count` bounds the number of records, of which the
+     * last collection has kept `kept_date_count`. */
+    int64_t dates_part, date_count, kept_date_count;
+    int64_t unrecorded_upto_us; /* release 0.5.0 has replaced no later timestamp */
+    int64_t inexact_count;      /* of the timestamps whose dates the current resend did not know */
+    /* The positions of the retained deletions, and of the first that the resend has not sent. */
+    int64_t deletions_start, deletions_end, deletions_resent;
 };
 
 /* A table that is being pushed, with a session of its own. */
@@ -52,8 +66,8 @@ struct pushi_device {
     const struct model_table *table, *outbox; /* `outbox` is NULL if the table has none */
     struct pushi_state state;
     enum node_isolation isolation; /* of the next read */
-    struct node_read *read;
-    struct base_buf writes; /* mutations of the outbox that go with the next save */
+    struct node_read *read;        /* is reused; NULL while a visitor runs */
+    struct base_buf writes;        /* mutations of the outbox that go with the next save */
     size_t write_count;
 };
 /* Opens the table `id` in the current schema, and loads its state if it has an outbox. `caller`
@@ -67,7 +81,14 @@ BASE_MUST int pushi_device_add_outbox(struct pushi_device *device, struct base_e
 /* Lets the store remove the table's expired rows again, once the existing rows have been sent. */
 BASE_MUST int pushi_device_end_copy(struct pushi_device *device, struct base_err *err);
 
-/* Reading. A visitor's arguments are valid during the call. It must not read the device itself, and
+/* A store remembers which table it has pushed under each name, also after that has been forgotten
+ * or dropped. The first function returns true if that was not device->table when the device was
+ * opened. The second durably records `id` for the name of device->table. */
+bool pushi_is_replacement(const struct pushi_device *device);
+BASE_MUST int pushi_record_name(struct pushi_device *device, struct base_uuid id,
+                                struct base_err *err);
+
+/* Reading. A visitor's arguments are valid during the call. It
  * returns PUSHI_STOP to end the reading after its row, which is then no error. */
 #define PUSHI_STOP (-1)
 
@@ -85,6 +106,7 @@ BASE_MUST int pushi_read_tail(struct pushi_device *device, struct node_outbox_ta
 /* One change in an entry or among the rejects. `ckey` is empty for the static row. */
 struct pushi_change {
     struct base_slice pkey, ckey, row;
+    bool is_backfill; /* see node/session/row_effect.h */
 };
 /* Consumes and validates an encoded mutation of one row. Returns false if it is malformed. */
 BASE_MUST bool pushi_get_change(struct base_reader *in, struct pushi_change *out);
@@ -102,10 +124,13 @@ BASE_MUST int pushi_scan_table(struct pushi_device *device, struct base_buf *pos
                                int (*visit)(void *ctx, const struct model_live_row *row), void *ctx,
                                struct base_err *err);
 
-/* Writing. The next two functions add to device->writes, which records a failure. */
+/* Writing. The next three functions add to device->writes, which records a failure. */
 
 void pushi_add_row(struct pushi_device *device, enum node_outbox_part part, int64_t position,
                    struct base_slice data);
+/* Works like pushi_add_row() for a struct of numbers, which is no larger than the state. */
+void pushi_add_numbers(struct pushi_device *device, enum node_outbox_part part, int64_t position,
+                       const void *numbers, size_t size);
 /* Removes the rows of a partition at the positions [from, to). */
 void pushi_add_deletion(struct pushi_device *device, enum node_outbox_part part, int64_t from,
                         int64_t to);
@@ -120,6 +145,26 @@ void pushi_abandon(struct pushi_device *device);
 /* Returns the space of deleted rows to the file system, which a size-tiered compaction might not
  * do for a long time. Returns false if that has failed. */
 bool pushi_compact(struct pushi_device *device, const struct model_table *table);
+
+/* What a resend needs besides the table's rows (sent.c). The functions add to device->writes and
+ * update *next, which the caller saves together. */
+
+/* The context of the next two functions, which implement those of struct pushi_dating. */
+struct pushi_dates {
+    struct pushi_device *device;
+    struct pushi_state *next;
+    struct base_err *err;
+    int64_t key_hash; /* of the row that is being dated */
+};
+void pushi_record_date(void *dates, int64_t ts_us, struct pushi_date date);
+BASE_MUST int pushi_find_date(void *dates, int64_t ts_us, struct pushi_date *date);
+/* Retains the tombstones of a dated batch, and discards the oldest ones beyond a limit. Returns
+ * CORRUPT or NOMEM. */
+BASE_MUST int pushi_retain_deletions(struct pushi_device *device, struct pushi_state *next,
+                                     struct base_slice batch);
+/* Removes the records of the timestamps that the table no longer has, if they may be the majority.
+ * It saves the state itself. */
+BASE_MUST int pushi_collect_dates(struct pushi_device *device, struct base_err *err);
 
 /* Freeing old rows (keep.c). */
 

@@ -6,13 +6,12 @@
  * that state. A crash or an error therefore only repeats steps. */
 #include "push/push.h"
 
-#include "base/checksum.h"
 #include "model/type/key.h"
 #include "node/core/parts.h"
 #include "node/session/outbox.h"
 #include "node/session/sync.h"
 #include "push/batch.h"
-#include "push/device.h"
+#include "push/contact.h"
 
 /* Each pass starts with a small step, so that it advances over a link that keeps dropping. A step
  * grows after one that was quick. */
@@ -21,7 +20,7 @@
 #define STEP_GROWTH 4
 #define QUICK_STEP_US PUSHI_SECOND_US
 #define COMPACTION_BYTES (4 << 20) /* of removed entries, after which the outbox is compacted */
-#define AHEAD_MAX_US (10 * PUSHI_SECOND_US)
+#define DATE_BYTES 32              /* of a recorded date, approximately */
 
 struct pass {
     struct pushi_device device;
@@ -30,10 +29,12 @@ struct pass {
     struct push_report *report;
     struct base_err *err;
     struct pushi_reading reading; /* of this pass, which an unfinished round may precede */
+    bool is_replacement; /* the existing rows may be copies of rows that were pushed before */
     /* The step: */
     size_t step_bytes;
     struct pushi_state next;
     struct pushi_dating dating;
+    struct pushi_dates dates;
     struct base_buf batch, row, copy_position;
     size_t batch_count;
     int64_t retry_position; /* of the next row that is set aside and is to be sent again */
@@ -72,6 +73,7 @@ static int add_undated(struct pass *p, struct pushi_change change)
 {
     int64_t expires_s;
     base_buf_reset(&p->row);
+    p->dates.key_hash = pushi_hash_keys(change.pkey, change.ckey);
     BASE_TRY(base_err_explain(p->err, pushi_date_row(&p->dating, change.row, &p->row, &expires_s),
                               "date a row"));
 
@@ -86,15 +88,32 @@ static int add_unrecorded(struct pass *p, struct pushi_change change)
     struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     const bool is_recorded =
         !change.row.len || (model_row_stats(change.row, &stats) && stats.ts_min > p->copy_bound_us);
-    return is_recorded ? BASE_OK : add_undated(p, change);
+    if (is_recorded)
+        return BASE_OK;
+
+    if (p->is_replacement)
+        return base_err_set(
+            p->err, BASE_E_INVALID,
+            "this store has pushed another table under that name, and copies of its rows would "
+            "undo the cluster's changes; pass --resend if the rows are new; if they are copies, "
+            "repeat any update or deletion made between the copy and this error, and pass --adopt");
+    return add_undated(p, change);
 }
 
 static int add_existing(void *pass, const struct model_live_row *row)
 {
     struct pass *p = pass;
     BASE_TRY(add_unrecorded(p, (struct pushi_change){.pkey = row->pkey, .row = row->static_row}));
-    BASE_TRY(add_unrecorded(p, (struct pushi_change){row->pkey, row->ckey, row->row}));
+    BASE_TRY(add_unrecorded(p, (struct pushi_change){row->pkey, row->ckey, row->row, false}));
     return continue_step(p);
+}
+
+static bool has_backfill(struct base_reader in)
+{
+    for (struct pushi_change change; base_reader_left(&in) && pushi_get_change(&in, &change);)
+        if (change.is_backfill)
+            return true;
+    return false;
 }
 
 static int add_entry(void *pass, int64_t position, struct base_slice data)
@@ -105,13 +124,33 @@ static int add_entry(void *pass, int64_t position, struct base_slice data)
         !node_outbox_get_numbers(&in, &p->dating.clocks, sizeof p->dating.clocks))
         return BASE_E_CORRUPT;
 
+    /* A backfill can find only the dates that have been saved. */
+    if (p->next.date_count != p->device.state.date_count && has_backfill(in))
+        return PUSHI_STOP;
+
+    const enum pushi_origin origin = position < p->next.arrival_end ? PUSHI_ARRIVAL : PUSHI_ENTRY;
     for (struct pushi_change change; base_reader_left(&in); p->next.acked_rows++) {
         if (!pushi_get_change(&in, &change))
             return BASE_E_CORRUPT;
+        p->dating.origin = change.is_backfill ? PUSHI_BACKFILL : origin;
         BASE_TRY(add_undated(p, change));
     }
 
     p->next.acked += (int64_t)data.len;
+    return continue_step(p);
+}
+
+static int add_deletions(void *pass, int64_t position, struct base_slice data)
+{
+    struct pass *p = pass;
+    for (struct base_reader in = base_reader(data); base_reader_left(&in);) {
+        struct pushi_change change;
+        if (!pushi_get_change(&in, &change))
+            return BASE_E_CORRUPT;
+        BASE_TRY(add_dated(p, change));
+    }
+
+    p->next.deletions_resent = position + 1;
     return continue_step(p);
 }
 
@@ -181,8 +220,8 @@ static int add_merged(struct merger *m, const struct pushi_change *changes, size
         BASE_TRY(model_row_merge((void *)m->versions.data,
                                  m->versions.len / sizeof(struct base_slice), MODEL_DELETION_NONE,
                                  &p->row));
-        BASE_TRY(add_dated(
-            p, (struct pushi_change){m->change->pkey, m->change->ckey, base_buf_view(&p->row)}));
+        BASE_TRY(add_dated(p, (struct pushi_change){m->change->pkey, m->change->ckey,
+                                                    base_buf_view(&p->row), false}));
     }
     return BASE_OK;
 }
@@ -340,7 +379,11 @@ static void begin_step(struct pass *p, enum pushi_origin origin)
                                       .table = p->device.table,
                                       .clocks = origin == PUSHI_RESEND ? p->reading.clocks
                                                                        : p->next.copy_clocks,
-                                      .origin = origin};
+                                      .origin = origin,
+                                      .record = pushi_record_date,
+                                      .find = pushi_find_date,
+                                      .ctx = &p->dates};
+    p->dates = (struct pushi_dates){&p->device, &p->next, p->err, 0};
     base_buf_reset(&p->batch);
     p->batch_count = p->expired_rows = p->rejected_rows = 0;
 }
@@ -379,6 +422,7 @@ static int end_step(struct pass *p)
     const uint64_t unsent_rows = p->rejected_rows + p->expired_rows;
     const uint64_t sent_rows = p->batch_count > unsent_rows ? p->batch_count - unsent_rows : 0;
     p->next.sent_rows += (int64_t)sent_rows;
+    p->next.receipt = push_target_get_receipt(p->target);
     p->next.expired_rows += (int64_t)p->expired_rows;
     BASE_TRY(pushi_save(&p->device, &p->next, p->err));
 
@@ -388,7 +432,7 @@ static int end_step(struct pass *p)
     return report_progress(p);
 }
 
-/* The three kinds of steps. */
+/* The kinds of steps. */
 
 static int send_existing(struct pass *p, enum pushi_origin origin)
 {
@@ -411,7 +455,7 @@ static int send_existing(struct pass *p, enum pushi_origin origin)
         BASE_TRY(node_sync(d->session, p->err));
     }
 
-    if (origin == PUSHI_FIRST_COPY)
+    if (origin != PUSHI_RESEND)
         p->next.needs_copy = p->copy_position.len > 0;
     else
         p->next.needs_resend = p->copy_position.len > 0;
@@ -434,7 +478,36 @@ static int send_entries(struct pass *p)
     BASE_TRY(rc);
 
     pushi_add_deletion(d, NODE_OUTBOX_ENTRIES, 0, p->next.acked);
+    BASE_TRY(base_err_explain(p->err, pushi_retain_deletions(d, &p->next, base_buf_view(&p->batch)),
+                              "retain the deletions"));
     return end_step(p);
+}
+
+/* Sends the retained deletions again, and then the existing rows. */
+static int resend(struct pass *p)
+{
+    const struct pushi_state *state = &p->device.state;
+    for (;;) {
+        const int64_t from = state->deletions_resent > state->deletions_start
+                                 ? state->deletions_resent
+                                 : state->deletions_start;
+        begin_step(p, PUSHI_ENTRY);
+        BASE_TRY(pushi_read_outbox(&p->device, NODE_OUTBOX_DELETIONS, from, state->deletions_end,
+                                   add_deletions, p, p->err));
+        if (!p->batch_count)
+            break;
+        BASE_TRY(end_step(p));
+    }
+
+    while (state->needs_resend)
+        BASE_TRY(send_existing(p, PUSHI_RESEND));
+    if (!state->inexact_count)
+        return BASE_OK;
+    return base_err_set(
+        p->err, BASE_E_INVALID,
+        "all rows were resent, but the first write times of some are unknown, after "
+        "--adopt or a wrong clock under release 0.5.0; these have replaced no older "
+        "values, so write them again if the cluster has such values");
 }
 
 static int retry_rejects(struct pass *p)
@@ -458,15 +531,11 @@ static int finish_round(struct pass *p)
         (!state->needs_copy && state->acked >= state->round_end))
         return BASE_OK;
 
-    if (state->calendar.floor_us > p->reading.cluster_us + AHEAD_MAX_US)
-        return base_err_set(p->err, BASE_E_UNAVAILABLE,
-                            "the cluster's clock is behind the write times of earlier passes; "
-                            "correct it, or wait until it has caught up");
-
     if (state->needs_copy)
         BASE_TRY(node_sync(p->device.session, p->err));
     while (state->needs_copy)
-        BASE_TRY(send_existing(p, PUSHI_FIRST_COPY));
+        BASE_TRY(
+            send_existing(p, state->is_copy_backdated ? PUSHI_BACKDATED_COPY : PUSHI_FIRST_COPY));
 
     BASE_TRY(node_sync(p->device.session, p->err));
     while (state->acked < state->round_end)
@@ -488,28 +557,31 @@ static int begin_round(struct pass *p, int64_t end, int64_t ts_us)
     return pushi_save(&p->device, &next, p->err);
 }
 
-/* Contacts the target, and sets p->reading. */
-static int contact_target(struct pass *p, struct base_slice name)
+/* Contacts the target when the backlog ends at the position `end`, and sets p->reading. */
+static int contact_target(struct pass *p, struct base_slice name, int64_t end)
 {
-    struct pushi_state *state = &p->device.state;
+    struct pushi_device *d = &p->device;
+    const struct push_options *options = p->options;
+    struct pushi_state next = d->state;
+    if (options->resends) /* It does not matter what the cluster has kept. */
+        next.receipt.issuer = 0;
+
     struct push_contact contact;
     const int64_t start_us = read_monotonic_us(p);
-    const bool may_change = !state->target_hash || p->options->resends;
-    BASE_TRY(push_target_begin(p->target, p->device.table, name, may_change, &contact, p->err));
-
-    if (contact.now_us <= 0 || contact.now_us / PUSHI_SECOND_US > MODEL_EXPIRES_MAX)
-        return base_err_set(p->err, BASE_E_INVALID, "the cluster's clock is wrong; correct it");
-    p->reading = (struct pushi_reading){contact.now_us, node_read_clocks(p->device.node),
+    BASE_TRY(push_target_begin(p->target, d->table, name, !next.target_hash || options->resends,
+                               next.receipt, &contact, p->err));
+    p->reading = (struct pushi_reading){contact.now_us, node_read_clocks(d->node),
                                         contact.now_us - (read_monotonic_us(p) - start_us)};
 
-    /* Otherwise the two tables would each get a part of the changes. */
-    const int64_t hash = (int64_t)(base_checksum(&contact.table_id, sizeof contact.table_id) >> 5);
-    if (!may_change && hash != state->target_hash)
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "the target's table is not the one that earlier passes wrote, so it "
-                            "lacks their rows; check the URL, or send all rows with --resend");
-    state->target_hash = hash;
-    return BASE_OK;
+    BASE_TRY(pushi_accept_contact(&next, &contact, &p->reading, end, options, p->err));
+    if (memcmp(&next, &d->state, sizeof next) != 0)
+        BASE_TRY(pushi_save(d, &next, p->err));
+
+    p->is_replacement =
+        next.needs_copy && !next.is_copy_backdated && !options->resends && pushi_is_replacement(d);
+    if (p->is_replacement || (next.needs_copy && next.is_copy_backdated))
+        return BASE_OK;
+    return pushi_record_name(d, d->table->id, p->err);
 }
 
 /* The pass. */
@@ -532,6 +604,8 @@ static int apply_options(struct pass *p)
 
     /* An unfinished first copy continues, and leaves the position empty for the resend. */
     next.needs_resend |= options->resends && next.target_hash;
+    if (options->resends)
+        next.deletions_resent = next.inexact_count = 0;
     if (options->resends && !next.needs_copy)
         pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION, (struct base_slice){0});
     return !next.serial || d->write_count || memcmp(&next, &d->state, sizeof next)
@@ -554,17 +628,23 @@ static int send_everything(struct pass *p, struct base_slice target_name)
     BASE_TRY(pushi_read_tail(d, &tail, p->err));
     const int64_t ts_us = node_table_timestamp(d->node, d->table->id);
 
-    BASE_TRY(contact_target(p, target_name));
+    BASE_TRY(contact_target(p, target_name, tail.end));
     BASE_TRY(finish_round(p));
     BASE_TRY(begin_round(p, tail.end, ts_us));
     BASE_TRY(finish_round(p));
-    while (d->state.needs_resend)
-        BASE_TRY(send_existing(p, PUSHI_RESEND));
+    if (d->state.needs_resend)
+        BASE_TRY(resend(p));
     if (p->options->retries_rejected)
         BASE_TRY(retry_rejects(p));
 
     BASE_TRY(pushi_device_end_copy(d, p->err));
-    if (d->state.acked - d->state.compacted_at >= COMPACTION_BYTES && pushi_compact(d, d->outbox))
+    BASE_TRY(pushi_collect_dates(d, p->err));
+
+    /* A compaction of the outbox frees at least as much as it copies. */
+    const int64_t lasting_bytes = d->state.deletions_end - d->state.deletions_start;
+    const int64_t removed_bytes = d->state.acked - d->state.compacted_at;
+    if (removed_bytes >= COMPACTION_BYTES + lasting_bytes &&
+        removed_bytes / DATE_BYTES >= d->state.date_count && pushi_compact(d, d->outbox))
         d->state.compacted_at = d->state.acked;
 
     d->state.last_success_us = p->reading.cluster_us;

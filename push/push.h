@@ -20,6 +20,9 @@ struct push_options {
     bool retries_rejected;        /* sends the rows that were set aside again */
     bool discards_rejected;       /* deletes the copies of the rows that were set aside */
     bool resends;                 /* sends all existing rows again, as a first pass does */
+    /* Accepts that the table has been rebuilt on either side. The cluster's rows then prevail over
+     * those that the device merely holds, and the unsent changes over both. */
+    bool adopts;
     /* If not NULL, it is called on the caller's thread after each step of the pass. */
     void (*on_progress)(void *ctx, const struct push_report *report);
     void *ctx;

@@ -164,6 +164,22 @@ static int map_mutations(struct push_target *t, struct base_slice mutations, str
 
 /* Sending. */
 
+/* Decodes the next row into t->response. Returns false if it is malformed. */
+static bool read_response(struct push_target *t, struct base_reader *rows)
+{
+    struct cql_value value;
+    if (!cql_next_row(rows, &value, 1))
+        return false;
+
+    struct base_reader in = base_reader(value.bytes);
+    if (!node_outbox_get_numbers(&in, &t->response, sizeof t->response) ||
+        t->response.write_us / 1000000 > MODEL_EXPIRES_MAX)
+        return false;
+    if (!t->response.is_lost)
+        t->receipt = t->response.receipt;
+    return true;
+}
+
 /* Sends mutations of the target's table as one batch. Returns SYNTAX if the server takes only
  * CQL. */
 static int send_batch(struct push_target *t, struct base_slice mutations, size_t count,
@@ -177,11 +193,16 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     *is_row_fault = rc == BASE_E_LIMIT;
     BASE_TRY(rc);
 
-    struct cql_value value = {CQL_VALUE_SET, base_buf_view(&blob)};
-    const struct cql_query query = {.text = BASE_SLICE_LIT(PUSH_BATCH_REQUEST),
+    uint8_t bytes[2 * sizeof t->receipt];
+    struct base_buf receipt = base_buf_fixed(bytes, sizeof bytes);
+    node_outbox_put_numbers(&receipt, &t->receipt, sizeof t->receipt);
+    struct cql_value values[] = {{CQL_VALUE_SET, base_buf_view(&blob)},
+                                 {CQL_VALUE_SET, base_buf_view(&receipt)}};
+    const char *text = t->has_receipts ? PUSH_RECEIPT_REQUEST : PUSH_BATCH_REQUEST;
+    const struct cql_query query = {.text = base_slice_str(text),
                                     .options = {.consistency = (uint16_t)t->consistency,
-                                                .values = &value,
-                                                .value_count = 1,
+                                                .values = values,
+                                                .value_count = 1u + t->has_receipts,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct cass_reply reply;
     rc = cass_uplink_query(&t->uplink, &t->arena, &query, &reply, err);
@@ -192,7 +213,9 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     BASE_TRY(rc);
 
     struct base_reader rows = base_reader(reply.result.rows);
-    if (reply.result.column_count != 1 || !cql_next_row(&rows, &value, 1))
+    struct cql_value value;
+    if (reply.result.column_count != 1 || !cql_next_row(&rows, &value, 1) ||
+        (t->has_receipts && !value.bytes.len && !read_response(t, &rows)))
         return base_err_set(err, BASE_E_CORRUPT, "the server's response to a batch is malformed");
 
     struct cql_value list;
@@ -203,13 +226,19 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
                          : BASE_OK;
 }
 
-/* Finds the table, and finds out with an empty batch how a new connection can write to it. */
+/* Finds the table. An empty batch then shows how a new connection can write to it, and presents the
+ * receipt. */
 static int prepare_target(struct push_target *t, bool may_create, struct base_err *err)
 {
     BASE_TRY(pushi_target_find_table(t, may_create, err));
-    if (t->probed_connection != t->uplink.connection_count) {
+    t->has_receipts |= t->probed_connection != t->uplink.connection_count;
+    if (t->has_receipts) {
         bool is_row_fault;
-        const int rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
+        int rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
+        if (rc == BASE_E_SYNTAX) {
+            t->has_receipts = false;
+            rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
+        }
         if (rc != BASE_OK && rc != BASE_E_SYNTAX)
             return rc;
         t->takes_batches = rc == BASE_OK;
@@ -230,11 +259,14 @@ static int prepare_target(struct push_target *t, bool may_create, struct base_er
 }
 
 int push_target_begin(struct push_target *t, const struct model_table *table,
-                      struct base_slice name, bool may_create, struct push_contact *out,
-                      struct base_err *err)
+                      struct base_slice name, bool may_create, struct push_receipt receipt,
+                      struct push_contact *out, struct base_err *err)
 {
     base_arena_reset(&t->arena);
     t->from = table;
+    t->receipt = receipt;
+    t->response =
+        (struct push_response){.receipt = receipt.issuer ? receipt : (struct push_receipt){0}};
     snprintf(t->name, sizeof t->name, "%.*s", BASE_SLICE_ARG(name));
 
     const size_t first_host = t->uplink.host;
@@ -247,7 +279,14 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     }
 
     t->table_id = t->to->id;
-    *out = (struct push_contact){cass_uplink_get_time_us(&t->uplink), t->table_id};
+    *out = (struct push_contact){cass_uplink_get_time_us(&t->uplink), t->table_id, t->response,
+                                 t->has_receipts};
+    if (out->response.write_us < out->now_us)
+        out->response.write_us = out->now_us;
+
+    /* The caller continues only if it has accepted a loss. */
+    t->receipt = t->response.receipt;
+    t->response.is_lost = false;
     return BASE_OK;
 }
 
@@ -322,5 +361,13 @@ int push_target_send(struct push_target *t, struct base_slice mutations, bool *i
     while (!*is_row_fault && cass_uplink_fail_over(&t->uplink, rc, first_host))
         rc = send_to_host(t, mutations, is_row_fault, err);
     t->faults = NULL;
+
+    if (rc == BASE_OK && t->response.is_lost)
+        return base_err_set(err, BASE_E_INVALID, PUSH_OTHER_TABLE_MESSAGE);
     return rc;
+}
+
+struct push_receipt push_target_get_receipt(const struct push_target *t)
+{
+    return t->receipt;
 }

@@ -8,6 +8,12 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "push/receipt.h"
+
+#define PUSH_OTHER_TABLE_MESSAGE                                                                   \
+    "the cluster's table has been restored, truncated or replaced since the last pass, or the "    \
+    "URL "                                                                                         \
+    "is wrong; pass --resend if it lacks rows, or --adopt if it was rebuilt or emptied on purpose"
 
 struct model_table;
 struct node_session;
@@ -49,16 +55,21 @@ struct push_contact {
     /* The ID that the cluster has assigned to its table. It differs after DROP and CREATE, and in
      * another cluster. */
     struct base_uuid table_id;
+    /* Its `write_us` is at least `now_us`. A server without receipts never sets `is_lost`. */
+    struct push_response response;
+    bool has_receipts;
 };
 
 /* Prepares to send the rows of the device's `table` to the target's table `name`, which it creates
  * if that is missing and `may_create` is set. `table` must stay valid until the next call. With an
- * open connection and an unchanged schema, it transfers a few hundred bytes.
+ * open connection and an unchanged schema, it transfers a few hundred bytes. `receipt` is the
+ * latest one of earlier passes, or zero.
  *
  * Returns the errors of connecting and logging in, NOTFOUND, UNAUTHORIZED, and INVALID if the
  * tables do not match or the target's table cannot receive pushed rows. */
 BASE_MUST int push_target_begin(struct push_target *target, const struct model_table *table,
-                                struct base_slice name, bool may_create, struct push_contact *out,
+                                struct base_slice name, bool may_create,
+                                struct push_receipt receipt, struct push_contact *out,
                                 struct base_err *err);
 
 /* Writes encoded mutations of the table of push_target_begin(). They have the device's
@@ -78,5 +89,8 @@ BASE_MUST int push_target_begin(struct push_target *target, const struct model_t
  * means that all the others were acknowledged. After a row fault, the list may be incomplete. */
 BASE_MUST int push_target_send(struct push_target *target, struct base_slice mutations,
                                bool *is_row_fault, struct base_buf *faults, struct base_err *err);
+/* Returns the receipt for all that has been sent. Store it together with the progress. If the
+ * cluster stops honoring it during the pass, push_target_send() returns INVALID. */
+struct push_receipt push_target_get_receipt(const struct push_target *target);
 
 #endif

@@ -17,8 +17,8 @@ struct push_target {
     struct cass_uplink uplink;
     struct base_arena arena; /* is reset by each call */
 
-    /* Whether the server understands PUSH_BATCH_REQUEST, and the connection that has shown it. */
-    bool takes_batches;
+    /* Whether the server understands PUSH_BATCH_REQUEST and PUSH_RECEIPT_REQUEST, and the connection that has shown it. */
+    bool takes_batches, has_receipts;
     uint64_t probed_connection;
 
     /* The cluster's tables that have been used since its schema got `schema_version`. They have
@@ -31,6 +31,8 @@ struct push_target {
     const struct model_table *from, *to;
     char name[MODEL_NAME_LEN_MAX + 1]; /* of `to` */
     struct base_uuid table_id;         /* that push_target_begin() has reported */
+    struct push_receipt receipt;       /* the latest that the cluster has honored */
+    struct push_response response;     /* to the latest batch */
     uint32_t *column_ids;              /* in `to`, by index in `from`; 0 to omit the column */
     size_t column_capacity;
     struct model_cell *cells; /* scratch space for one row */

@@ -26,6 +26,7 @@ libserver_la_SOURCES = \
 	server/native/prepare.c \
 	server/native/prepared.c \
 	server/native/push.c \
+	server/native/receipts.c \
 	server/native/receive.c \
 	server/native/request.c \
 	server/native/response.c \

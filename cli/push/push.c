@@ -165,7 +165,7 @@ static bool push_table(struct job *job, struct table_job *table, bool *was_cut_s
 
     /* These options apply once. A pass that has got as far as sending rows has acted on them. */
     if (rc == BASE_OK || report.sent_rows)
-        table->options.resends = table->options.retries_rejected =
+        table->options.resends = table->options.adopts = table->options.retries_rejected =
             table->options.discards_rejected = false;
     *was_cut_short |= rc != BASE_OK && report.sent_rows;
 
@@ -269,6 +269,7 @@ static int parse_options(struct job *job, const struct cli_command *command, int
         {"retry-rejected", no_argument, NULL, 'o'},
         {"discard-rejected", no_argument, NULL, 'o'},
         {"resend", no_argument, NULL, 'o'},
+        {"adopt", no_argument, NULL, 'o'},
         {"password-file", required_argument, NULL, 'o'},
         {"every", required_argument, NULL, 'e'},
         {"forget", no_argument, NULL, 'f'},
@@ -277,7 +278,7 @@ static int parse_options(struct job *job, const struct cli_command *command, int
     };
     static const char *const sql_names[] = {"keep",           "consistency",      "backlog_limit",
                                             "retry_rejected", "discard_rejected", "resend",
-                                            "secret_file"};
+                                            "adopt",          "secret_file"};
 
     int option, index, option_count = 0;
     optind = 0;

@@ -390,6 +390,11 @@ static int create_table(struct cqli_analysis *a, const struct model_keyspace *ke
     BASE_TRY(cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
                                       &draft->table.id));
 
+    /* A table with a given ID must differ from the one that had it before, for devices that have
+     * pushed to that. It counts as truncated, at a time that precedes all writes. */
+    if (!base_uuid_equal(draft->table.id, a->context->new_id) && a->context->now_us > 0)
+        draft->table.truncated_us += a->context->now_us;
+
     cqli_set_table_change(a, MODEL_CHANGE_TABLE_CREATE, &draft->table);
     /* The comparison reports a misplaced counter. */
     return compared ? BASE_OK : check_counters(a, &draft->table);

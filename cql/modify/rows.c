@@ -383,7 +383,9 @@ static int visit_row(void *ctx, const struct cql_row *in)
         !model_row_stats(in->row, &stats))
         return list_fault(v, in, refuse(v, "the row is malformed"));
 
-    if (stats.ts_max > v->update->eval.now_us + CQL_ROWS_AHEAD_MAX_S * INT64_C(1000000))
+    const int64_t ahead_max_us = CQL_ROWS_AHEAD_MAX_S * INT64_C(1000000);
+    if (stats.ts_max > v->update->eval.now_us + ahead_max_us &&
+        stats.ts_max > v->modify.rows->write_us + ahead_max_us)
         return base_err_set(v->err, BASE_E_INVALID,
                             "the timestamp %lld is more than %d seconds ahead of this node's clock "
                             "(%lld); check the clocks of the cluster and of the client",
@@ -407,6 +409,8 @@ static int read_rows(struct validator *v)
     if (rc != BASE_OK || !v->partition)
         return rc;
 
+    v->modify.rows->has_rows = true;
+    v->modify.rows->ts_max_us = v->ts_max;
     v->update->ts = v->ts_min;
     BASE_TRY(blame_rows(v, cqli_update_check_timestamp(v->update)));
     v->update->ts = v->ts_max;

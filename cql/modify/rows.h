@@ -31,6 +31,12 @@ struct cql_rows {
     int (*read)(struct cql_rows *rows, const struct model_table *table,
                 int (*visit)(void *ctx, const struct cql_row *row), void *ctx,
                 struct base_err *err);
+    /* If the node dates its own writes to the table ahead of its clock, that time takes the clock's
+     * place in the limit on timestamps. */
+    int64_t write_us;
+    /* The execution sets these once it has accepted the rows. */
+    bool has_rows;
+    int64_t ts_max_us;
     /* The execution has failed because of the rows themselves, so that others might succeed. Either
      * the execution or `read` sets it. */
     bool is_row_fault;

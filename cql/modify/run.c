@@ -438,8 +438,11 @@ static int date_items(struct cqli_run *run)
         size_t first = 0;
         while (!base_uuid_equal(run->items[first].modify->table->id, *id))
             first++;
-        run->item_ts[i] =
-            first < i ? run->item_ts[first] : cql_date_write(run->exec->ports, id, run->ts);
+        if (first < i)
+            run->item_ts[i] = run->item_ts[first];
+        else /* Pushed rows have their own timestamps, and must not raise the table's floor. */
+            run->item_ts[i] =
+                cql_date_write(run->exec->ports, run->items[i].modify->rows ? NULL : id, run->ts);
     }
 
     /* An LWT has only one table. */

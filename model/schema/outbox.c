@@ -44,11 +44,12 @@ const struct model_table *model_table_get_outbox(const struct model_schema *sche
 
 int model_outbox_refuse_replacement(const struct model_table *table, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID,
-                        "%.*s.%.*s is being pushed, and its replacement would not be; push its "
-                        "changes and run `ringlet push --forget` first, after which the next push "
-                        "sends all rows as new ones",
-                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "%.*s.%.*s is being pushed, and its replacement would not be; change it with "
+        "ringlet_alter, or push its changes, run `ringlet push --forget`, replace "
+        "it, and push with --adopt",
+        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
 int model_outbox_refuse_change(const struct model_table *outbox, struct base_err *err)

@@ -83,6 +83,12 @@ int64_t node_table_timestamp(struct node *node, struct base_uuid table_id)
     return node_date_write(node, &table_id, node_timestamp(node));
 }
 
+int64_t node_raise_floor(struct node *node, struct base_uuid table_id, int64_t ts_us)
+{
+    raise_to(&node->shared_state->last_us, ts_us);
+    return raise_to(&find_floor(node, table_id)->us, ts_us);
+}
+
 /* Reports. */
 
 bool node_describe_floor(struct node *node, const struct model_table *table,

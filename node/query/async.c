@@ -161,6 +161,7 @@ static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *w
     w->client = client_of(ports);
     w->write = write;
     w->repl = (struct repl_write){.spec = write->spec, .done = write_done};
+    w->repl.spec.is_synced |= w->client->is_synced;
 
     /* The callback can run before the call returns. It then leaves freeing `w` to this function. */
     w->in_call = true;

@@ -90,6 +90,7 @@ enum cql_progress node_async_start(struct node_async *query, struct node *node, 
     query->client.ports.limits = &no_limits;
     query->client.internal = true;
     query->client.read_timeout_ns = query->read_timeout_ns;
+    query->client.is_synced = query->is_synced;
 
     base_arena_init(&query->arena);
     query->schema = node_schema(node);

@@ -23,6 +23,7 @@ struct node_client {
     /* For read admission (node/cluster/read_admission.h); NULL for the node's own reads. */
     struct node_reader *reader;
     uint64_t read_timeout_ns; /* for reads on the loop; 0 means read_request_timeout */
+    bool is_synced;           /* its writes on the loop have model_write.is_synced */
 };
 /* Initializes a client that uses the event loop's ports. Call it on the loop's thread. The node
  * must be a cluster member or a coordinator-only node. */
@@ -59,12 +60,17 @@ BASE_MUST int node_query_run_for(struct node_query *query, struct node_query_cli
 /* Internal CQL queries, which the node itself runs on the event loop. Roles and traces are stored
  * in ordinary tables and are read and written with CQL. */
 
+#define NODE_CREATE_SYSTEM_DISTRIBUTED                                                             \
+    "CREATE KEYSPACE IF NOT EXISTS system_distributed WITH replication = {'class': "               \
+    "'SimpleStrategy', 'replication_factor': '3'}"
+
 /* One internal query. The caller owns the storage and must call node_async_end() after every
  * started query has finished. */
 struct node_async {
     void (*done)(struct node_async *query); /* called once, only after CQL_PENDING */
     void *ctx;
     uint64_t read_timeout_ns; /* 0 means read_request_timeout */
+    bool is_synced;           /* as in struct model_write */
     /* The result, valid once the query has finished. */
     int rc; /* NOTFOUND if the table does not exist (yet) */
     struct base_err err;

@@ -81,8 +81,7 @@ static const char *const statements[] = {
     "source_port int, thread text, PRIMARY KEY (session_id, event_id)) WITH comment = 'tracing "
     "events'" TRACE_TABLE_OPTIONS,
     /* Operators commonly begin by setting the replication of this keyspace, so it has to exist. */
-    "CREATE KEYSPACE IF NOT EXISTS system_distributed WITH replication = {'class': "
-    "'SimpleStrategy', 'replication_factor': '3'}",
+    NODE_CREATE_SYSTEM_DISTRIBUTED,
     "CREATE TABLE IF NOT EXISTS system_distributed.repair_history (keyspace_name text, "
     "columnfamily_name text, id timeuuid, parent_id timeuuid, range_begin text, range_end text, "
     "coordinator inet, coordinator_port int, participants set<inet>, participants_v2 set<text>, "

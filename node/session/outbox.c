@@ -248,7 +248,8 @@ static int add_change(struct nodei_effects *effects, struct base_slice pkey, str
     if (!r->entry.len)
         node_outbox_put_numbers(&r->entry, &r->clocks, sizeof r->clocks);
 
-    base_buf_record(&r->entry, node_put_row_change(&r->entry, effects->table->id, pkey, ckey, row));
+    const struct base_uuid id = effects->is_backfill ? (struct base_uuid){{0}} : effects->table->id;
+    base_buf_record(&r->entry, node_put_row_change(&r->entry, id, pkey, ckey, row));
     r->tail.row_count++;
     return r->entry.len >= ENTRY_BYTES ? end_entry(r, err)
                                        : base_err_explain(err, base_buf_end(&r->entry), "write");

@@ -24,7 +24,13 @@ struct node_session;
 
 /* The partitions of an outbox, and the positions of the rows in the first. The position of an entry
  * is the total size of all earlier entries. */
-enum node_outbox_part { NODE_OUTBOX_HEADER, NODE_OUTBOX_ENTRIES, NODE_OUTBOX_REJECTS };
+enum node_outbox_part {
+    NODE_OUTBOX_HEADER,
+    NODE_OUTBOX_ENTRIES,
+    NODE_OUTBOX_REJECTS,
+    NODE_OUTBOX_DELETIONS,
+    NODE_OUTBOX_DATES, /* and the next one, which take turns */
+};
 enum node_outbox_header_row {
     NODE_OUTBOX_TAIL,
     NODE_OUTBOX_GATE,
@@ -48,7 +54,7 @@ struct node_outbox_gate {
     int64_t settled; /* nothing is unsent if `end` has this value */
 };
 /* The clocks of this machine. An entry begins with those of its commit, which are followed by
- * encoded mutations of one row or static row each. */
+ * encoded mutations of one row or static row each. A backfill (row_effect.h) has a table ID of zero. */
 struct node_clocks {
     int64_t wall_us;
     int64_t boot;      /* identifies this boot of the kernel, or is 0 if that is unknown */

@@ -171,7 +171,15 @@ static int emit_effect(struct nodei_effects *e, struct meeting m, struct base_er
 {
     struct base_slice effect;
     BASE_TRY(describe_failure(find_effect(e, m, &effect), err));
-    return effect.len ? e->emit(e, m.pkey, m.ckey, effect, err) : BASE_OK;
+    if (!effect.len)
+        return BASE_OK;
+
+    const struct model_row_stats stats = measure(effect);
+    e->is_backfill = !stats.tombstone_count && stats.ts_min == stats.ts_max &&
+                     stats.ts_max == measure(m.stored).ts_max;
+    const int rc = e->emit(e, m.pkey, m.ckey, effect, err);
+    e->is_backfill = false;
+    return rc;
 }
 
 /* Reading the stored rows. */

@@ -27,6 +27,9 @@ struct nodei_effects {
     const struct model_table *table;
     nodei_effect_fn *emit;
     int64_t bound_us; /* no stored data is newer */
+    /* During `emit`: the effect only adds values with the write time that their row already has, as
+     * the filling of a new column does. */
+    bool is_backfill;
     /* The rest is private. */
     struct base_arena arena; /* holds the versions of one row */
     struct base_buf start;   /* where the rest of the open range deletion begins */

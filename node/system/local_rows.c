@@ -104,7 +104,7 @@ static void put_truncations(struct nodei_fill *fill)
         const struct model_table *table = fill->schema->tables_by_id[i];
         /* A commit log position, which is not recorded and stays zero, then the time in ms. */
         uint8_t blob[20] = {0};
-        if (table->truncated_us == INT64_MIN)
+        if (table->truncated_us < 0)
             continue;
         base_put_be64(blob + 12, (uint64_t)(table->truncated_us / 1000));
         nodei_fill_add_element(fill, base_slice(table->id.bytes, sizeof table->id.bytes));

@@ -9,6 +9,7 @@
  *   prepare.c     PREPARE
  *   change_logs.c the requests of clients that read a change feed
  *   push.c        batches of rows from devices
+ *   receipts.c    their receipts
  *   response.c    encoding of results and errors
  *   audit.c       records for the audit log
  *   prepared.c    prepared statement cache
@@ -143,7 +144,7 @@ struct serveri_native_request {
     struct cql_query_options options;
     struct base_slice id, metadata_id; /* EXECUTE */
     struct cql_batch_request batch;
-    bool is_push;            /* a QUERY with the text PUSH_BATCH_REQUEST */
+    bool is_push;            /* a QUERY with the text PUSH_BATCH_REQUEST or PUSH_RECEIPT_REQUEST */
     struct push_batch *push; /* its batch, once it has been opened */
     /* The statements and the schema that the request is bound to. */
     struct model_schema *schema;             /* QUERY, BATCH */
@@ -396,8 +397,13 @@ BASE_MUST int serveri_push_admit(struct serveri_native_request *r, struct base_e
 /* Sets r->schema and r->prepared. Any thread may call this. Returns INVALID if the table does not
  * exist or cannot receive pushed rows, or NOMEM. */
 BASE_MUST int serveri_push_prepare(struct serveri_native_request *r, struct base_err *err);
-/* Works like serveri_request_respond(), but reports success or a row fault as a row. */
-void serveri_push_respond(struct serveri_native_request *r);
+/* Completes a request whose batch has been executed, and ends it, possibly later. */
+void serveri_push_finish(struct serveri_native_request *r);
+/* Sends the response, with an encoded struct push_response if that is not empty, and ends `r`. */
+void serveri_push_respond(struct serveri_native_request *r, struct base_slice response);
+/* Exchanges the receipt of a batch that has been written, and then calls serveri_push_respond(),
+ * possibly at once. Returns INVALID or NOMEM without doing so. (receipts.c) */
+BASE_MUST int serveri_receipt_exchange(struct serveri_native_request *r, struct base_err *err);
 /* audit.c */
 /* Records the outcome of a request, whose statements must still be bound. Only the first call for a
  * request has an effect. `err` may be NULL. */
@@ -471,6 +477,7 @@ struct serveri_native {
     struct serveri_prepared_cache prepared;
     struct serveri_native_events events;
     struct node_native_stats stats;
+    int64_t receipt_issuer, receipt_sequence; /* of the latest receipt (push/receipt.h), or 0 */
 };
 /* Frees the listener if it is closed and its last connection has been freed. */
 void serveri_native_free_if_done(struct serveri_native *native);

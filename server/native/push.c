@@ -15,12 +15,19 @@
 /* The memory that a batch needs for each byte of its size: the body, the rows and the mutations. */
 enum { MEMORY_FACTOR = 3 };
 
+static bool has_receipt(const struct serveri_native_request *r)
+{
+    return base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_RECEIPT_REQUEST));
+}
+
 /* Reads the header of the request's batch into r->push. */
 static int open_batch(struct serveri_native_request *r, struct base_err *err)
 {
     struct cql_query_options *options = &r->options;
-    if (options->value_count != 1 || options->values[0].state != CQL_VALUE_SET)
-        return base_err_set(err, BASE_E_INVALID, PUSH_BATCH_REQUEST " takes one value");
+    if (options->value_count != 1u + has_receipt(r) || options->values[0].state != CQL_VALUE_SET)
+        return base_err_set(err, BASE_E_INVALID,
+                            PUSH_BATCH_REQUEST " takes one value, and " PUSH_RECEIPT_REQUEST
+                                               " two");
     if (!(r->push = base_arena_alloc(&r->arena, sizeof *r->push)))
         return base_err_no_memory(err, NULL);
 
@@ -55,8 +62,10 @@ int serveri_push_prepare(struct serveri_native_request *r, struct base_err *err)
     r->schema = node_schema(r->conn->native->node);
     const struct model_table *table = model_schema_table(r->schema, batch->keyspace, batch->name);
     const char *refusal = table ? push_table_get_refusal(table) : "it does not exist";
-    if (table)
+    if (table) {
+        batch->rows.write_us = node_raise_floor(r->client->node, table->id, 0);
         BASE_TRY(cql_prepare_rows(&r->arena, r->schema, table, &batch->rows, &r->prepared, err));
+    }
 
     return refusal
                ? base_err_set(err, BASE_E_INVALID, "cannot push to table %.*s.%.*s: %s",
@@ -64,20 +73,43 @@ int serveri_push_prepare(struct serveri_native_request *r, struct base_err *err)
                : BASE_OK;
 }
 
-void serveri_push_respond(struct serveri_native_request *r)
+void serveri_push_finish(struct serveri_native_request *r)
+{
+    struct cql_exec *exec = &r->exec;
+    serveri_audit_request(r, exec->rc, &exec->err);
+
+    /* If this node's clock turns out to be fast, later writes must still follow the pushed ones. */
+    if (r->push->rows.has_rows) {
+        const struct model_table *table = r->prepared->table;
+        (void)node_table_timestamp(r->client->node, table->id);
+        if (node_describe_floor(r->client->node, table, NULL))
+            (void)node_raise_floor(r->client->node, table->id, r->push->rows.ts_max_us);
+    }
+
+    /* An exchange that has started responds itself, and may have ended the request already. */
+    if (exec->rc == BASE_OK && has_receipt(r)) {
+        const int rc = serveri_receipt_exchange(r, &exec->err);
+        if (rc == BASE_OK)
+            return;
+        exec->rc = rc;
+    }
+    serveri_push_respond(r, (struct base_slice){0});
+}
+
+void serveri_push_respond(struct serveri_native_request *r, struct base_slice response)
 {
     const struct cql_column_spec column = {BASE_SLICE_LIT("system"), BASE_SLICE_LIT("push"),
                                            BASE_SLICE_LIT("fault"),
                                            model_type_scalar(MODEL_TYPE_BLOB)};
     struct cql_exec *exec = &r->exec;
-    serveri_audit_request(r, exec->rc, &exec->err);
 
     if (exec->rc == BASE_OK || r->push->rows.is_row_fault) {
         struct cql_value fault = {CQL_VALUE_SET, base_slice_str(exec->rc ? exec->err.text : "")};
         while (!base_utf8_valid(fault.bytes)) /* a long message may end inside a character */
             fault.bytes.len--;
 
-        const struct cql_value list = {CQL_VALUE_SET, base_buf_view(&r->push->rows.faults)};
+        const struct cql_value list = {CQL_VALUE_SET,
+                                       exec->rc ? base_buf_view(&r->push->rows.faults) : response};
         int rc = cqli_put_value(&exec->result.rows, &fault);
         if (rc == BASE_OK && list.bytes.len)
             rc = cqli_put_value(&exec->result.rows, &list);
@@ -89,4 +121,5 @@ void serveri_push_respond(struct serveri_native_request *r)
         exec->result.row_count = list.bytes.len ? 2 : 1;
     }
     serveri_request_respond(r);
+    serveri_request_end(r);
 }

@@ -609,7 +609,11 @@ static void drive_request(struct serveri_native_request *r, bool ended)
 {
     while (ended || start_exec(r)) {
         if (r->exec.rc != BASE_E_STALE || r->tries++ >= TRIES_MAX || r->conn->is_closed) {
-            (r->is_push ? serveri_push_respond : serveri_request_respond)(r);
+            if (r->is_push) {
+                serveri_push_finish(r);
+                return;
+            }
+            serveri_request_respond(r);
             serveri_request_end(r);
             return;
         }
@@ -843,7 +847,8 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
         return;
 
     /* A traced request runs on the loop, which a batch of rows must not hold up. */
-    r->is_push = base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST));
+    r->is_push = base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST)) ||
+                 base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_RECEIPT_REQUEST));
     if (!r->is_push)
         trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
     drive_request(r, false);

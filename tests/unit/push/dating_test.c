@@ -14,6 +14,8 @@ struct device {
     int64_t true_us, error_us, boot, booted_us; /* the wall clock shows true_us + error_us */
     int64_t last_ts_us;
     struct pushi_calendar calendar;
+    int64_t recorded_ts_us; /* Only the latest record is kept. */
+    struct pushi_date recorded;
 };
 /* A write of one cell with a TTL. */
 struct change {
@@ -27,7 +29,7 @@ struct dates {
 static struct device make_device(int64_t error_us)
 {
     const int64_t now_us = PUSHI_EARLIEST_US + YEAR;
-    return (struct device){now_us, error_us, 1, now_us - DAY, 0, {.floor_us = 0}};
+    return (struct device){now_us, error_us, 1, now_us - DAY, 0, .calendar.floor_us = 0};
 }
 
 static struct node_clocks read_clocks(const struct device *d)
@@ -56,6 +58,21 @@ static void begin_round(struct device *d)
     d->calendar.current = (struct pushi_reading){d->true_us, read_clocks(d), d->true_us};
 }
 
+static void record_date(void *device, int64_t ts_us, struct pushi_date date)
+{
+    struct device *d = device;
+    d->recorded_ts_us = ts_us;
+    d->recorded = date;
+}
+
+static int find_date(void *device, int64_t ts_us, struct pushi_date *date)
+{
+    const struct device *d = device;
+    if (ts_us == d->recorded_ts_us)
+        *date = d->recorded;
+    return BASE_OK;
+}
+
 static struct dates date_as_of(struct device *d, struct change change, struct node_clocks clocks,
                                enum pushi_origin origin)
 {
@@ -72,7 +89,8 @@ static struct dates date_as_of(struct device *d, struct change change, struct no
     ck_assert_int_eq(model_row_put_cell(&builder, &cell), BASE_OK);
     model_row_end(&builder);
 
-    const struct pushi_dating dating = {&d->calendar, &table, clocks, origin};
+    const struct pushi_dating dating = {&d->calendar, &table,    clocks, origin,
+                                        record_date,  find_date, d};
     struct model_row header;
     int64_t expires_s;
     ck_assert_int_eq(pushi_date_row(&dating, base_buf_view(&row), &dated, &expires_s), BASE_OK);
@@ -243,7 +261,7 @@ TEST(dates_ascend_and_are_never_far_ahead)
                 ck_assert_msg(date_us > last_us && date_us <= d.true_us + 10 * SECOND,
                               "seed %d, round %d, change %zu", (int)seed, round, i);
                 last_us = date_us;
-                ck_assert_int_le(date(&d, changes[i], PUSHI_RESEND).ts_us, date_us);
+                ck_assert_int_eq(date(&d, changes[i], PUSHI_RESEND).ts_us, date_us);
             }
         }
     }
