@@ -112,7 +112,8 @@ struct nodei_timestamps {
     /* Held while the durable limit is renewed. Acquired after `mutex`. */
     pthread_mutex_t durable_mutex;
     _Atomic int64_t short_us, durable_us; /* persisted limits (base/timestamp/timestamp.h) */
-    uint64_t boot;                        /* a hash of the kernel's boot id; 0: unknown */
+    int64_t offset_us; /* the saved clock offset (timestamp.c), or 0; guarded by `mutex` */
+    uint64_t boot;     /* a hash of the kernel's boot id; 0: unknown */
     /* In an attached process: the monotonic time until which it may issue timestamps without
      * checking that the owner is still the same. */
     _Atomic uint64_t lease_end_ns;

@@ -5,6 +5,10 @@
  * crash of the process has less time to wait. It is in an unsynced file of its own, and is valid
  * only until the machine reboots.
  *
+ * The file may be stale, for example after its disk was unplugged. That matters only if the clock
+ * has also stepped back, so the catalog records the clock offset: how far the timestamps are ahead
+ * of the monotonic clock. The offset changes only at a reboot or a step (docs/decisions/0127).
+ *
  * Several processes may use one data directory. Its owner holds the lock and persists the limits.
  * The others take timestamps from a counter in memory that they share with the owner.
  *
@@ -12,7 +16,8 @@
  *  1. A timestamp is returned only when both limits are greater. If a limit cannot be written, the
  *     failure is logged and the timestamp is returned anyway; the store will reject writes for the
  *     same reason.
- *  2. The short limit is written before the durable limit that is derived from it.
+ *  2. The short limit is written after the clock offset that covers it, and before the durable
+ *     limit that is derived from it.
  *  3. last_us only grows while it is in use. timestamp_floors.c keeps it out of the tables if it is
  *     far ahead of the clock.
  *  4. Two counters are never in use at once. If the owner dies and its successor starts a new
@@ -35,6 +40,8 @@
 #include <time.h>
 
 #define LEASE_US INT64_C(10000)
+#define OFFSET_KEY "timestamp_offset_us"
+#define OFFSET_MARGIN_US INT64_C(10000) /* keeps jitter from causing a sync */
 #define SHORT_LIMIT_LEN 16 /* le64 limit, le64 checksum (docs/formats/data_directory.md) */
 
 static void make_short_limit_path(const struct node *node, char out[NODE_PATH_LEN_MAX])
@@ -87,6 +94,39 @@ static bool read_short_limit(struct node *node, int64_t *limit_us)
            memcmp(bytes, expected, sizeof bytes) == 0 && *limit_us < INT64_MAX / 2;
 }
 
+/* Saves the clock offset if it has changed, and then waits for a sync. */
+static void save_clock_offset(struct node *node, int64_t last_us)
+{
+    struct nodei_timestamps *t = &node->timestamps;
+    const int64_t mono_us = (int64_t)(base_clock_mono(node->clock).ns / 1000);
+    const int64_t wall_us = base_clock_wall(node->clock).us;
+    const int64_t offset_us = (last_us > wall_us ? last_us : wall_us) - mono_us;
+    if (offset_us <= t->offset_us && offset_us + BASE_TIMESTAMP_SHORT_US > t->offset_us)
+        return;
+
+    /* After a failure, the next start finds the short limit too high and uses the durable one. */
+    t->offset_us = offset_us + OFFSET_MARGIN_US;
+    (void)!cat_local_put_i64(node->catalog, OFFSET_KEY, t->offset_us, NULL);
+}
+
+/* Raises a stale short limit to the time that the previous run's clock would show now. Discards a
+ * limit that this clock cannot have produced. */
+static void correct_short_limit(struct node *node, struct base_timestamp_limits *limits)
+{
+    int64_t *offset_us = &node->timestamps.offset_us;
+    int64_t now_us = base_clock_wall(node->clock).us;
+
+    /* Release 0.5.0 has saved no offset. */
+    if (cat_local_get_i64(node->catalog, OFFSET_KEY, offset_us, NULL) == BASE_OK &&
+        *offset_us < INT64_MAX / 2)
+        now_us = (int64_t)(base_clock_mono(node->clock).ns / 1000) + *offset_us;
+
+    if (limits->short_us > base_timestamp_reserve_short(now_us))
+        limits->has_short = false;
+    else if (limits->short_us < now_us && limits->short_us < limits->durable_us)
+        limits->short_us = now_us < limits->durable_us ? now_us : limits->durable_us;
+}
+
 /* Raises the durable limit in the catalog if the short limit has come close to it. Waits for a
  * sync. */
 static void renew_durable_limit(struct node *node)
@@ -133,6 +173,7 @@ void nodei_timestamps_renew(struct node *node)
         const int64_t limit = base_timestamp_reserve_short(last);
         const int64_t durable = atomic_load(&t->durable_us);
         (void)!nodei_begin_generation(node, NULL); /* a write tries again and reports a failure */
+        save_clock_offset(node, last);
         write_short_limit(node, limit);
         if (limit > durable)
             renew_durable_limit(node);
@@ -200,6 +241,7 @@ int nodei_timestamps_open(struct node *node, struct base_err *err)
             return base_err_wrap(err, rc, "timestamp floor");
         t->boot = node_read_boot_id(boot_id) ? base_checksum(boot_id, strlen(boot_id)) : 0;
         limits.has_short = read_short_limit(node, &limits.short_us);
+        correct_short_limit(node, &limits);
     }
 
     pthread_mutex_init(&t->mutex, NULL);
