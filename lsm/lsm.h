@@ -58,6 +58,8 @@ struct lsm_options {
     enum lsm_sync sync;
     uint64_t sync_period_ns;         /* for LSM_SYNC_PERIODIC; default 10 ms */
     uint64_t commitlog_segment_size; /* default 32 MiB; a larger group gets a larger segment */
+    /* Makes the first write preallocate 16 KiB instead of 5 MiB, which suits short runs. */
+    bool commitlog_starts_small;
     /* Log size above which the oldest memtables are flushed. Default 256 MiB. */
     uint64_t commitlog_total_size;
     /* Limit for all memtables together, including those being flushed. Default 64 MiB. At about

@@ -382,6 +382,7 @@ static int open_files(struct lsm_store *store, struct base_err *err)
                                      .random = options->random,
                                      .dir = dir,
                                      .segment_size = options->commitlog_segment_size,
+                                     .starts_small = options->commitlog_starts_small,
                                      .low = store->manifest.log_low,
                                      .read_only = options->read_only};
     BASE_TRY(lsmi_log_open(&config, &store->log, err));
@@ -685,6 +686,10 @@ int lsm_log_copy_replay(const struct lsm_log_copy *copy, struct lsm_store *store
 
 /* Closing. */
 
+/* Opening a segment counts as much as replaying this many bytes. Each run that writes leaves a
+ * segment, so this also limits their number. */
+#define SEGMENT_REPLAY_COST (UINT64_C(128) << 10)
+
 /* Estimates how many bytes of the commit log a restart would replay. */
 static uint64_t estimate_replay_size(struct lsm_store *store)
 {
@@ -692,9 +697,9 @@ static uint64_t estimate_replay_size(struct lsm_store *store)
     uint64_t position = lsmi_store_position(store),
              low = lsmi_find_oldest_needed_position(store, NULL, NULL);
     lsmi_unlock_exclusive(store);
-    uint64_t segments = (position >> 32) - (low >> 32);
-    return segments * store->options.commitlog_segment_size + (uint32_t)position -
-           (uint64_t)(uint32_t)low;
+
+    const uint64_t segments = (position >> 32) - (low >> 32);
+    return segments ? lsmi_log_size(store->log) + segments * SEGMENT_REPLAY_COST : position - low;
 }
 
 /* Returns whether the table's memtables contain unlogged writes. */

@@ -131,6 +131,7 @@ static int open_store(struct node *node, struct base_err *err)
     options.commitlog_segment_size = s->commitlog_segment_size;
     if (node->temporary) /* no commit log is written, so avoid allocating a full segment */
         options.commitlog_segment_size = 1u << 20;
+    options.commitlog_starts_small = !s->is_cluster_member;
     options.commitlog_total_size = s->commitlog_total_space;
     options.memtable_size_max = s->memtable_space;
     options.compactions_max = nodei_settings_get_pool_sizes(s, node_count_cpus()).compactions;

@@ -29,7 +29,10 @@
 
 enum { FREE_SEGMENTS_MAX = 2 };
 #define BUF_KEEP_MAX ((size_t)1 << 20)
-#define FIRST_SEGMENT_SIZE (UINT64_C(1) << 20)
+#define SMALL_SEGMENT_SIZE (UINT64_C(16) << 10)
+/* A process that has reached a segment of this size is busy, and prepares the next one early.
+ * Until then, a writer creates each segment when it needs it. */
+#define BUSY_SEGMENT_SIZE (UINT64_C(1) << 20)
 
 void lsmi_segment_path(const struct lsmi_log *log, uint64_t id, char path[LSMI_LOG_PATH_MAX])
 {
@@ -278,12 +281,14 @@ static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kin
 }
 
 /* Returns the size of the next segment. The first segment after startup is small because a writer
- * waits for it. Sizes then grow gradually, so that each segment is ready before the previous one is
- * full. */
+ * waits for it, and because its zeros wear flash memory even if the process writes only one row.
+ * Sizes then grow gradually, so that each segment is ready before the previous one is full. */
 static uint64_t choose_segment_size(const struct lsmi_log *log)
 {
     bool open = log->newest && log->newest->file;
-    uint64_t size = open ? 4 * log->newest->size : FIRST_SEGMENT_SIZE;
+    uint64_t size = log->starts_small ? SMALL_SEGMENT_SIZE : BUSY_SEGMENT_SIZE;
+    if (open)
+        size = log->newest->size * (log->newest->size < BUSY_SEGMENT_SIZE ? 8 : 4);
     return size < log->segment_size ? size : log->segment_size;
 }
 
@@ -381,7 +386,10 @@ static int append_record(struct lsmi_log *log, struct base_slice payload, uint32
     if (rc == BASE_OK) {
         log->dirty = lsmi_position(log->newest->id, log->offset);
         log->records++;
-        bool wanted = log->offset > log->newest->size / 2 || log->newest->size < log->segment_size;
+
+        const uint64_t size = log->newest->size;
+        const bool wanted =
+            size >= log->segment_size ? log->offset > size / 2 : size >= BUSY_SEGMENT_SIZE;
         if (wanted && !log->spare && !log->preparing)
             atomic_store_explicit(&log->want_spare, true, memory_order_relaxed);
     }

@@ -20,7 +20,8 @@ struct lsmi_log_config {
     struct base_random *random;
     const char *dir; /* segment directory, created if missing; the string is copied */
     uint64_t segment_size;
-    uint64_t low; /* first position that is still needed; 0 for a new store */
+    bool starts_small; /* as lsm_options.commitlog_starts_small */
+    uint64_t low;      /* first position that is still needed; 0 for a new store */
     /* No file is changed and nothing can be appended. Another process may be writing the log. */
     bool read_only;
 };

@@ -35,6 +35,7 @@ struct lsmi_log {
     /* The size of a normal segment, and the first position that replay needs. */
     uint64_t segment_size, low;
     uint64_t known_end; /* earlier processes wrote durable records up to this position */
+    bool starts_small;  /* from the configuration */
     bool read_only;     /* `low` is then advanced to the first record that was not read yet */
 
     pthread_mutex_t lock;
@@ -59,7 +60,7 @@ struct lsmi_log {
     atomic_bool stopped;       /* true once `cause` is set */
     _Atomic uint64_t position; /* position of the next record */
     _Atomic uint64_t size_bytes;
-    /* set when the newest segment is half full or smaller than `segment_size` */
+    /* set when the newest segment is half full or while the segments of a busy process grow */
     atomic_bool want_spare;
 };
 

@@ -498,6 +498,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     log->fs = config->fs;
     log->random = config->random;
     log->read_only = config->read_only;
+    log->starts_small = config->starts_small;
     log->segment_size = config->segment_size;
     /* Round down to the record alignment, because release 0.2.0 could store a position inside the
      * last obsolete record. */

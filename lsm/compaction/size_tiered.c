@@ -4,15 +4,22 @@
  *
  * Cassandra ranks tiers by reads per key and breaks ties by the smallest mean size. Ringlet keeps
  * no read rates per SSTable, so it always picks the smallest mean size, which is the cheapest to
- * compact. */
+ * compact.
+ *
+ * Cassandra puts all SSTables below min_sstable_size in one tier. Ringlet excludes those that are
+ * SMALL_RATIO_MAX times the tier's mean, or a few flushes of single rows would rewrite them all. */
 #include "lsm/compaction/planner.h"
+
+#define SMALL_RATIO_MAX 64
+#define CHEAP_SIZE (128 << 10) /* the ratio does not apply to a smaller file */
 
 static bool fits_tier(const struct lsm_sstable_info *info, double mean,
                       const struct model_compaction *options)
 {
     double s = (double)info->file_size, min = (double)options->min_sstable_size;
     return (s > mean * options->bucket_low && s < mean * options->bucket_high) ||
-           ((double)lsmi_get_rewrite_size(info) < min && mean < min);
+           ((double)lsmi_get_rewrite_size(info) < min && mean < min &&
+            (s < mean * SMALL_RATIO_MAX || s < CHEAP_SIZE));
 }
 
 bool lsmi_plan_size_tiers(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t count)

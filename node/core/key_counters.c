@@ -166,6 +166,10 @@ void nodei_key_counters_open(struct node *node)
         if ((uint64_t)slot->last > NODEI_KEY_MAX) /* the file is corrupt */
             slot->end = slot->last = 0;
 
+        /* Stamping a counter that was never completed would only dirty its page. */
+        if (!slot->end)
+            continue;
+
         /* A member does not maintain the file. */
         if (node->settings.is_cluster_member || !slot->stamp ||
             (slot->stamp != boot && slot->stamp != node->identity.generation))

@@ -505,7 +505,7 @@ TEST(test_stopped_automatic_compaction_resumes_after_a_minute)
 {
     put_slow_data();
     for (uint64_t i = 0; i < 3; i++) {
-        put(i, 1, "x");
+        put(1000, 5000, "enough to share a tier with the slow data");
         flush();
     }
     const uint64_t merges = store_merges(&w);

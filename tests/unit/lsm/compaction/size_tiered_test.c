@@ -49,10 +49,18 @@ TEST(similar_sizes_make_a_bucket)
 
 TEST(small_tables_belong_together)
 {
-    uint64_t sum, sizes[] = {1, 4 * MiB, 49 * MiB, 10000, 2 * MiB, 400 * MiB};
+    uint64_t sum, sizes[] = {10000, 4 * MiB, 49 * MiB, 500000, 2 * MiB, 400 * MiB};
     ck_assert_uint_eq(pick(sizes, 6, options_of(4, 32, 50 * MiB), &sum), 5);
     /* Without min_sstable_size, they fall into separate buckets. */
     ck_assert_uint_eq(pick(sizes, 6, options_of(4, 32, 1), &sum), 0);
+}
+
+TEST(tiny_tables_do_not_rewrite_a_larger_one)
+{
+    uint64_t sum, sizes[] = {4 * MiB, 400, 500, 600, 9000};
+    ck_assert_uint_eq(pick(sizes, 4, options_of(4, 32, 8 * MiB), &sum), 0);
+    ck_assert_uint_eq(pick(sizes, 5, options_of(4, 32, 8 * MiB), &sum), 4);
+    ck_assert_uint_eq(sum, 10500);
 }
 
 TEST_LOOP(a_small_file_of_many_rows_is_not_rewritten_with_every_flush, 0, 2)
