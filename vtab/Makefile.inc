@@ -71,6 +71,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/commit_order.h \
 	vtab/sqlite/grouping.c \
 	vtab/sqlite/grouping.h \
+	vtab/sqlite/peek.c \
+	vtab/sqlite/peek.h \
 	vtab/sqlite/sandbox.c \
 	vtab/sqlite/sandbox.h \
 	vtab/sqlite/statement.c \

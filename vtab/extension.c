@@ -4,7 +4,9 @@
  * 2. Only one copy of SQLite per process can use the extension. A second API table is rejected,
  *    because there is a single global pointer to it.
  * 3. The library is never unloaded (SQLITE_OK_LOAD_PERMANENTLY), because the nodes' threads run its
- *    code. */
+ *    code.
+ * 4. Loading takes no lock on a database file. Python holds its interpreter lock meanwhile, so a
+ *    wait would also stop the thread that could release the file. */
 #include <sqlite3ext.h>
 #include <stdatomic.h>
 
@@ -14,13 +16,23 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/functions/functions.h"
 #include "vtab/module.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/time.h"
 #include "vtab/sqlite/vector.h"
 
-/* Tests whether the extension was loaded into this connection before. PRAGMA function_list would
- * also show that, but builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack it. */
+/* Tests whether the extension was loaded into this connection before. */
 static bool is_loaded(sqlite3 *db)
 {
+    if (vtabi_pragma_contains(db, "main", "function_list", 0, "ringlet_version"))
+        return true;
+
+    /* Builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack that pragma. A listed collation proves
+     * nothing, because the schema may merely name it. */
+    if (vtabi_pragma_contains(db, "main", "collation_list", 1, "BINARY") &&
+        !vtabi_pragma_contains(db, "main", "collation_list", 1, VTABI_DATETIME_COLLATION))
+        return false;
+
+    /* This is the last resort, because newer versions of SQLite load the schema for any SELECT. */
     sqlite3_stmt *statement = NULL;
     const int rc = sqlite3_prepare_v2(db, "SELECT ringlet_version()", -1, &statement, NULL);
     sqlite3_finalize(statement);

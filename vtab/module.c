@@ -23,6 +23,7 @@
 #include "vtab/definition/times.h"
 #include "vtab/owned/registry.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/expressions.h"
 #include "vtab/table/migration.h"
@@ -382,9 +383,13 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         definition.omits_keyspace && !definition.names_table && !definition.attach;
     table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
 
-    if (!create && table->is_anonymous && !table->is_mirrored)
-        BASE_TRY(vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
-                                     &table->id, err));
+    if (!create && table->is_anonymous && !table->is_mirrored) {
+        sqlite3 *reader = vtabi_peek_begin(table->host->db, table->schema);
+        const int rc = vtabi_registry_find(reader, table->schema, table->name, &table->is_owned,
+                                           &table->id, err);
+        vtabi_peek_end(table->host->db, reader);
+        BASE_TRY(rc);
+    }
 
     BASE_TRY(find_columns(table, &definition, create, err));
     BASE_TRY(vtabi_declare_table(table, err));

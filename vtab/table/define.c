@@ -9,6 +9,7 @@
 #include "node/query/create_table.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/peek.h"
 #include "vtab/table/table.h"
 #include "vtab/table/unique.h"
 
@@ -617,10 +618,9 @@ static bool needs_shadow_table(const struct vtabi_table *table)
 
 /* Determines what kind of object is named NAME_columns. Tables, views and indexes share one
  * case-insensitive namespace; triggers have their own. */
-static int find_occupant(const struct vtabi_table *table, const char *name, enum occupant *out,
-                         struct base_err *err)
+static int find_occupant(sqlite3 *db, const struct vtabi_table *table, const char *name,
+                         enum occupant *out, struct base_err *err)
 {
-    sqlite3 *db = table->host->db;
     sqlite3_stmt *statement;
     *out = OCCUPANT_NONE;
     BASE_TRY(vtabi_prepare(db, &statement, err,
@@ -665,7 +665,7 @@ int vtabi_shadow_create(const struct vtabi_table *table, struct base_err *err)
 
     if (!needs_shadow_table(table))
         return BASE_OK;
-    BASE_TRY(find_occupant(table, table->name, &occupant, err));
+    BASE_TRY(find_occupant(table->host->db, table, table->name, &occupant, err));
     if (occupant != OCCUPANT_NONE)
         return fail_collision("create", table, table->name, err);
 
@@ -723,10 +723,9 @@ static bool parse_type(struct base_arena *arena, const char *text,
 }
 
 /* Reads and validates the rows of the shadow table. */
-static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *out,
+static int read_shadow_columns(sqlite3 *db, struct vtabi_table *table, struct vtabi_shadow *out,
                                struct base_err *err)
 {
-    sqlite3 *db = table->host->db;
     sqlite3_stmt *statement;
     BASE_TRY(vtabi_prepare(db, &statement, err,
                            "SELECT name, type, (SELECT count(*) FROM \"%w\".\"%w_columns\") FROM "
@@ -764,9 +763,15 @@ int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out, struc
 {
     enum occupant occupant = OCCUPANT_NONE;
     *out = (struct vtabi_shadow){0};
-    if (needs_shadow_table(table))
-        BASE_TRY(find_occupant(table, table->name, &occupant, err));
-    return occupant == OCCUPANT_SHADOW ? read_shadow_columns(table, out, err) : BASE_OK;
+    if (!needs_shadow_table(table))
+        return BASE_OK;
+
+    sqlite3 *reader = vtabi_peek_begin(table->host->db, table->schema);
+    int rc = find_occupant(reader, table, table->name, &occupant, err);
+    if (rc == BASE_OK && occupant == OCCUPANT_SHADOW)
+        rc = read_shadow_columns(reader, table, out, err);
+    vtabi_peek_end(table->host->db, reader);
+    return rc;
 }
 
 int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struct base_err *err)
@@ -774,8 +779,8 @@ int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struc
     enum occupant before, after;
     if (!needs_shadow_table(table))
         return BASE_OK;
-    BASE_TRY(find_occupant(table, table->name, &before, err));
-    BASE_TRY(find_occupant(table, name, &after, err));
+    BASE_TRY(find_occupant(table->host->db, table, table->name, &before, err));
+    BASE_TRY(find_occupant(table->host->db, table, name, &after, err));
     if (before == OCCUPANT_USER || after != OCCUPANT_NONE)
         return fail_collision("rename", table, before == OCCUPANT_USER ? table->name : name, err);
     if (before == OCCUPANT_NONE)
@@ -789,7 +794,7 @@ int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
 {
     enum occupant occupant = OCCUPANT_NONE;
     if (needs_shadow_table(table))
-        BASE_TRY(find_occupant(table, table->name, &occupant, err));
+        BASE_TRY(find_occupant(table->host->db, table, table->name, &occupant, err));
     if (occupant == OCCUPANT_NONE)
         return BASE_OK;
     if (occupant == OCCUPANT_USER)

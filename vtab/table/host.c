@@ -13,6 +13,7 @@
 #include "backup/backup.h"
 #include "base/consistency.h"
 #include "server/server.h"
+#include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/table.h"
 
@@ -349,17 +350,6 @@ bool vtabi_host_is_interrupted(void *arg)
         rc = sqlite3_step(probe);
     sqlite3_finalize(probe);
     return rc == SQLITE_INTERRUPT;
-}
-
-int vtabi_get_busy_timeout_ms(sqlite3 *db)
-{
-    sqlite3_stmt *pragma = NULL;
-    const int ms = sqlite3_prepare_v2(db, "PRAGMA busy_timeout", -1, &pragma, NULL) == SQLITE_OK &&
-                           sqlite3_step(pragma) == SQLITE_ROW
-                       ? sqlite3_column_int(pragma, 0)
-                       : 0;
-    sqlite3_finalize(pragma);
-    return ms;
 }
 
 int vtabi_host_retry_while_busy(struct vtabi_host *host,

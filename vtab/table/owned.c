@@ -22,6 +22,7 @@
 #include "push/push.h"
 #include "vtab/owned/ownership.h"
 #include "vtab/owned/reconcile.h"
+#include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/migration.h"
 
@@ -150,7 +151,9 @@ static int read_records(const struct vtabi_link *link, const char *schema, const
                         struct base_arena *arena, struct vtabi_records *out, struct base_err *err)
 {
     struct model_schema *store = node_schema(link->node);
-    const int rc = vtabi_read_ownership(link->host->db, schema, store, owning_db, arena, out, err);
+    sqlite3 *reader = vtabi_peek_begin(link->host->db, schema);
+    const int rc = vtabi_read_ownership(reader, schema, store, owning_db, arena, out, err);
+    vtabi_peek_end(link->host->db, reader);
     model_schema_release(store);
     return rc;
 }

@@ -355,8 +355,6 @@ bool vtabi_host_reload_tables(struct vtabi_host *host);
 /* Does the same from xBegin or xFilter, for a statement that is about to fail. Returns false, and
  * does nothing, if another statement is running. */
 bool vtabi_host_reset_schema(struct vtabi_host *host);
-/* Returns the value of PRAGMA busy_timeout. */
-int vtabi_get_busy_timeout_ms(sqlite3 *db);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Returns true if the connection of `host`, a struct vtabi_host, was interrupted. */

@@ -29,6 +29,7 @@
 #include "node/session/fence.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
+#include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/edits.h"
 #include "vtab/table/migration.h"

@@ -1,0 +1,28 @@
+/* Reads of a database file that leave no lock behind (docs/decisions/0127).
+ *
+ * After BEGIN, a connection keeps every read lock until its transaction ends, and SQLite does not
+ * call the busy handler when a reader tries to write. If xConnect read the file through the
+ * application's connection, the first write would therefore fail instead of waiting. */
+#ifndef VTAB_SQLITE_PEEK_H
+#define VTAB_SQLITE_PEEK_H
+
+#include <sqlite3ext.h>
+#include <stdbool.h>
+
+/* Returns a connection through which to read the ordinary tables of the database `schema`, under
+ * that name. If a read through `db` would leave a new lock, this is a temporary connection to the
+ * same file. Otherwise, or if a second connection cannot read the file, it is `db`. The call may
+ * wait for the busy timeout of `db`. `schema` must stay valid until vtabi_peek_end(). */
+sqlite3 *vtabi_peek_begin(sqlite3 *db, const char *schema);
+/* Releases `reader`, which vtabi_peek_begin() has returned for `db`. The caller has finalized its
+ * statements. */
+void vtabi_peek_end(sqlite3 *db, sqlite3 *reader);
+
+/* Returns the connection's busy timeout in milliseconds, or 0 if it has none. */
+int vtabi_get_busy_timeout_ms(sqlite3 *db);
+/* Returns true if the given column, counted from 0, equals `text` in any row of PRAGMA
+ * `schema`.`name`. Returns false if the pragma fails. */
+bool vtabi_pragma_contains(sqlite3 *db, const char *schema, const char *name, int column,
+                           const char *text);
+
+#endif
