@@ -17,6 +17,8 @@ libnet_la_SOURCES = \
 	net/loop.c \
 	net/net.h \
 	net/net_private.h \
+	net/pending.c \
+	net/pending.h \
 	net/tls.c \
 	net/tls.h \
 	net/tls_client.c \

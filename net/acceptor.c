@@ -2,14 +2,18 @@
  *
  * When the process has run out of descriptors or memory, the listening socket stays readable. The
  * acceptor then stops watching it for ACCEPT_PAUSE_NS, so that the loop does not spin, and resumes
- * by a timer. Clients wait in the socket's backlog meanwhile. */
+ * by a timer. Clients wait in the socket's backlog meanwhile.
+ *
+ * No client gets one of the last descriptors, because storage and outgoing connections need them. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <sys/resource.h>
 
 #include "net/fork.h"
 #include "net/net_private.h"
 
-enum { ACCEPTS_PER_ITERATION = 64 };
+/* An evicted connection may keep its descriptor until the next iteration, so this is small. */
+enum { ACCEPTS_PER_ITERATION = 16 };
 #define ACCEPT_PAUSE_NS UINT64_C(100000000)
 
 uint16_t neti_address_print(const struct sockaddr *address, char host[64])
@@ -56,6 +60,13 @@ int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_
     return BASE_OK;
 }
 
+uint64_t neti_get_descriptor_limit(void)
+{
+    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
+    (void)getrlimit(RLIMIT_NOFILE, &limit);
+    return limit.rlim_cur;
+}
+
 static void pause_accepting(struct neti_acceptor *acceptor)
 {
     net_loop_unwatch(acceptor->loop, &acceptor->watch);
@@ -81,7 +92,13 @@ bool neti_acceptor_accept(struct neti_acceptor *acceptor)
 
     int fd = net_accept(acceptor->watch.fd, &from.any, &len, SOCK_NONBLOCK);
     if (fd >= 0) {
-        acceptor->accepted(acceptor, fd, &from, len);
+        /* The kernel assigns the lowest free number, so all lower ones are in use. */
+        if ((uint64_t)fd < neti_get_descriptor_limit() / 8 * acceptor->descriptor_eighths) {
+            acceptor->accepted(acceptor, fd, &from, len);
+        } else {
+            close(fd);
+            neti_loop_record_accept_error(acceptor->loop, EMFILE);
+        }
         return true;
     }
 

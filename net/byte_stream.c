@@ -91,6 +91,7 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
     server->loop = loop;
     server->config = *config;
     server->acceptor.accepted = on_accepted;
+    server->acceptor.descriptor_eighths = 6; /* less than the HTTP server, which peers need */
     server->port = config->port;
 
     int rc = config->tls.certificate ? open_tls(server, err) : BASE_OK;

@@ -8,7 +8,9 @@
  *     is then over quota, the first connection of that class, never of another, is evicted once it
  *     has been idle for GRACE_NS.
  *  3. A connection is evicted by shutting down its socket, which libmicrohttpd then detects and
- *     closes. From then on it is in no list. */
+ *     closes. From then on it is in no list.
+ *  4. When descriptors or slots are scarce, an unauthenticated connection is evicted without a
+ *     grace period, even if it is busy (net/pending.h). */
 #include "net/net_private.h"
 
 #include <sys/socket.h>
@@ -18,6 +20,8 @@
  * evicted until it has been idle for this long. */
 #define GRACE_NS UINT64_C(1000000000)
 #define DRAIN_GRACE_NS UINT64_C(20000000) /* the same grace period while the server drains */
+
+enum { STAGE_CONNECTED, STAGE_BUSY, STAGE_ANSWERED }; /* of an unauthenticated connection */
 
 static void on_idle_timer(struct net_timer *timer);
 
@@ -54,7 +58,8 @@ static void remove_from_lru(struct neti_connections *tracker, struct neti_connec
 /* Evicts a connection by shutting down its socket (invariant 3). */
 static void evict_connection(struct neti_connections *tracker, struct neti_connection *c)
 {
-    BASE_ASSERT(c->is_in_lru && !c->is_evicted);
+    BASE_ASSERT(!c->is_evicted);
+    net_pending_remove(&tracker->pending, &c->pending);
     remove_from_lru(tracker, c);
     c->is_evicted = true;
     tracker->counts[c->kind]--;
@@ -129,8 +134,18 @@ bool neti_connections_drain(struct neti_connections *tracker)
 
 /* Connection events. */
 
-void neti_connection_begin(struct neti_connections *tracker, struct neti_connection *c, int fd)
+void neti_connection_begin(struct neti_connections *tracker, struct neti_connection *c, int fd,
+                           bool needs_slot)
 {
+    struct net_pending *victim = net_pending_choose_victim(&tracker->pending, needs_slot);
+    if (victim)
+        evict_connection(tracker, BASE_CONTAINER(victim, struct neti_connection, pending));
+
+    union neti_address from;
+    if (getpeername(fd, &from.any, &(socklen_t){sizeof from}) == 0)
+        neti_address_print(&from.any, c->address);
+    net_pending_put(&tracker->pending, &c->pending, c->address, STAGE_CONNECTED);
+
     c->fd = fd;
     c->kind = NET_HTTP_UNAUTHENTICATED;
     tracker->counts[c->kind]++;
@@ -140,6 +155,7 @@ void neti_connection_begin(struct neti_connections *tracker, struct neti_connect
 void neti_connection_end(struct neti_connections *tracker, struct neti_connection *c)
 {
     remove_from_lru(tracker, c);
+    net_pending_remove(&tracker->pending, &c->pending);
     tracker->counts[c->kind] -= !c->is_evicted;
 }
 
@@ -157,6 +173,10 @@ void neti_connection_record_bytes(struct neti_connections *tracker, struct neti_
 void neti_connection_set_busy(struct neti_connections *tracker, struct neti_connection *c,
                               bool busy)
 {
+    if (c->pending.group)
+        net_pending_put(&tracker->pending, &c->pending, c->address,
+                        busy ? STAGE_BUSY : STAGE_ANSWERED);
+
     c->received_bytes = 0;
     remove_from_lru(tracker, c);
     if (!busy)
@@ -169,6 +189,8 @@ void neti_connection_set_kind(struct neti_connections *tracker, struct neti_conn
     BASE_ASSERT(!c->is_in_lru); /* its request is being handled */
     if (c->is_evicted)
         return;
+
+    net_pending_remove(&tracker->pending, &c->pending);
     tracker->counts[c->kind]--;
     c->kind = (int)kind;
     tracker->counts[c->kind]++;

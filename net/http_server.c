@@ -27,7 +27,7 @@
 #include "net/duplex.h"
 
 enum {
-    BACKLOG = 128,
+    BACKLOG = 1024,
     STREAM_BLOCK_SIZE = 16384,
     HURRIED_BYTES_PER_MS = 128, /* the slowest rate of a hurried body */
     CLOSING_MAX = 256 /* extra slots for connections that are shut down but not yet closed */
@@ -145,7 +145,13 @@ static void on_connection(void *ctx, struct MHD_Connection *connection, void **s
         tracked = *socket_context = info ? calloc(1, sizeof *tracked) : NULL;
         if (!tracked)
             return;
-        neti_connection_begin(&server->connections, tracked, info->connect_fd);
+
+        /* Unauthenticated clients must not fill the server, which would then stop accepting. */
+        const unsigned *counts = server->connections.counts;
+        const unsigned total = counts[NET_HTTP_UNAUTHENTICATED] + counts[NET_HTTP_AUTHENTICATED] +
+                               counts[NET_HTTP_PEER];
+        neti_connection_begin(&server->connections, tracked, info->connect_fd,
+                              total >= server->config.connections_max + CLOSING_MAX / 2);
         if (tls_session(connection))
             tracked->link = neti_tls_accept(server->tls, tls_session(connection));
     } else if (tracked) {
@@ -637,7 +643,8 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
     server->watch.ready = on_ready;
     server->timer.fired = on_timer;
     server->hook.run = on_hook;
-    server->acceptor = (struct neti_acceptor){.accepted = add_connection, .is_full = is_full};
+    server->acceptor = (struct neti_acceptor){
+        .accepted = add_connection, .is_full = is_full, .descriptor_eighths = 7};
     server->port = config->port;
 
     int rc = start_server(server, err);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "net/net.h"
+#include "net/pending.h"
 #include "net/tls.h"
 
 struct net_loop;
@@ -28,14 +29,18 @@ uint16_t neti_address_print(const struct sockaddr *address, char host[64]);
  * *out and its port in *port. `port_hint`, which may be NULL, is added to the message of BUSY. */
 BASE_MUST int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_hint,
                           int *out, struct base_err *err);
-/* Accepts connections from a listening socket. The caller zeroes it and sets the callbacks before
- * neti_acceptor_start(). It is used on the loop's thread. */
+/* Returns the current soft RLIMIT_NOFILE of the process. */
+uint64_t neti_get_descriptor_limit(void);
+/* Accepts connections from a listening socket. The caller zeroes it and sets the callbacks and the
+ * share before neti_acceptor_start(). It is used on the loop's thread. */
 struct neti_acceptor {
     /* Takes over `fd`, a non-blocking socket. May call neti_acceptor_stop. */
     void (*accepted)(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
                      socklen_t len);
     /* Returns true while new connections should wait in the backlog. May be NULL. */
     bool (*is_full)(struct neti_acceptor *acceptor);
+    /* A new connection is closed if the process uses this many eighths of its descriptors. */
+    unsigned descriptor_eighths;
     struct net_loop *loop; /* NULL unless it is listening */
     struct net_watch watch;
     struct net_timer resume; /* ends a pause in accepting */
@@ -56,7 +61,9 @@ void neti_loop_record_accept_error(struct net_loop *loop, int errnum);
 struct neti_connection {
     struct neti_tls_connection *link; /* NULL for a plain connection */
     TAILQ_ENTRY(neti_connection) lru_link;
-    int fd, kind; /* `kind` is an enum net_http_kind */
+    struct net_pending pending;
+    char address[64]; /* of the client, numeric */
+    int fd, kind;     /* `kind` is an enum net_http_kind */
     /* `is_in_lru`: it is in its class's LRU list, so no request is being handled. `is_evicted`: its
      * socket has been shut down and it no longer counts against the quota. */
     bool is_in_lru, is_evicted;
@@ -71,6 +78,7 @@ struct neti_connections {
     TAILQ_HEAD(, neti_connection) lists[NET_HTTP_KINDS];
     /* open connections and quota of each class */
     unsigned counts[NET_HTTP_KINDS], slots[NET_HTTP_KINDS];
+    struct net_pending_set pending;      /* the unauthenticated connections, idle or busy */
     uint64_t unauthenticated_timeout_ns; /* idle timeout of unauthenticated connections; 0: none */
     struct net_timer timer;              /* fires at the next eviction */
 };
@@ -81,15 +89,17 @@ void neti_connections_init(struct neti_connections *tracker, struct net_loop *lo
 void neti_connections_fini(struct neti_connections *tracker);
 /* Shuts down all idle connections. Returns true if any connections remain. */
 bool neti_connections_drain(struct neti_connections *tracker);
-/* Starts tracking a new connection as unauthenticated. */
-void neti_connection_begin(struct neti_connections *tracker, struct neti_connection *c, int fd);
+/* Starts tracking a new connection as unauthenticated. Evicts another such connection if they have
+ * used up their share of the descriptors, or if `needs_slot` is set. */
+void neti_connection_begin(struct neti_connections *tracker, struct neti_connection *c, int fd,
+                           bool needs_slot);
 /* Stops tracking a connection that has been closed. */
 void neti_connection_end(struct neti_connections *tracker, struct neti_connection *c);
 /* Records that `bytes` bytes of a request body have arrived. */
 void neti_connection_record_bytes(struct neti_connections *tracker, struct neti_connection *c,
                                   size_t bytes);
 /* Marks the connection as busy when a complete request is dispatched, and as idle again after the
- * response. A busy connection is never evicted. */
+ * response. A busy connection is never evicted once it has authenticated. */
 void neti_connection_set_busy(struct neti_connections *tracker, struct neti_connection *c,
                               bool busy);
 /* Moves the connection to class `kind`. It must be busy. */

@@ -55,6 +55,14 @@ static struct serveri_native_conn *new_conn(struct serveri_native *native,
 struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *peer)
 {
     struct serveri_native *native = ctx;
+    const uint64_t count_max = native->node->settings.native_connections_max;
+    struct net_pending *victim =
+        net_pending_choose_victim(&native->pending, count_max && native->conn_count >= count_max);
+    if (victim) {
+        native->stats.connections_refused++;
+        serveri_conn_close(BASE_CONTAINER(victim, struct serveri_native_conn, pending));
+    }
+
     struct serveri_native_conn *conn = new_conn(native, peer);
     if (!conn) {
         native->stats.connections_refused++;
@@ -80,6 +88,7 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     cql_wire_out_init(&conn->out, false, OUT_LEN_MAX);
     base_buf_init(&conn->unread, frame_max + SERVERI_UNREAD_SLACK);
     LIST_INSERT_HEAD(&native->conns, conn, link);
+    net_pending_put(&native->pending, &conn->pending, peer->address, conn->stage);
     native->conn_count++;
     conn->address->connections++;
     native->stats.connections_total++;
@@ -139,6 +148,7 @@ void serveri_conn_close(struct serveri_native_conn *conn)
     conn->is_dirty = false;
 
     LIST_REMOVE(conn, link);
+    net_pending_remove(&native->pending, &conn->pending);
     native->conn_count--;
     conn->address->connections--;
     native->closed_conn_count++;

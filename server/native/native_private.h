@@ -25,6 +25,7 @@
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "net/byte_stream.h"
+#include "net/pending.h"
 #include "node/query/statements.h"
 
 struct net_loop;
@@ -257,6 +258,7 @@ struct serveri_native_conn {
     struct net_stream stream;
     struct serveri_native *native;
     LIST_ENTRY(serveri_native_conn) link;
+    struct net_pending pending;
     TAILQ_ENTRY(serveri_native_conn) dirty_link;
     /* One reference is held while the socket is open, one per request, one for a login or a wait
      * for the role, and one while an I/O event is handled. */
@@ -457,6 +459,7 @@ struct serveri_native {
     struct net_stream_server *server;
     struct auth_audit *audit;
     LIST_HEAD(, serveri_native_conn) conns;
+    struct net_pending_set pending; /* the connections that are not ready yet */
     size_t conn_count;
     size_t closed_conn_count; /* closed connections that are still referenced */
     bool closed;

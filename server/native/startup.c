@@ -83,10 +83,12 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
 
     if (!needs_auth) {
         conn->stage = SERVERI_NATIVE_READY;
+        net_pending_remove(&conn->native->pending, &conn->pending);
         serveri_conn_update_message_limit(conn);
         serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
     } else if (base_buf_end(&body) == BASE_OK) {
         conn->stage = SERVERI_NATIVE_AUTHENTICATING;
+        net_pending_put(&conn->native->pending, &conn->pending, conn->client.address, conn->stage);
         serveri_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, m->stream, base_buf_view(&body));
     } else {
         serveri_conn_close_after_flush(conn);
@@ -165,6 +167,7 @@ static void login_done(struct auth_login *ended)
         ended->principal->ended = end_connection;
         ended->principal->ctx = conn;
         conn->stage = SERVERI_NATIVE_READY;
+        net_pending_remove(&conn->native->pending, &conn->pending);
         serveri_conn_update_message_limit(conn);
         serveri_conn_respond(conn, CQL_OPCODE_AUTH_SUCCESS, pending->stream,
                              base_slice(no_token, sizeof no_token));
@@ -257,6 +260,8 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     conn->login = &pending->attempt;
     conn->refs++;
 
+    /* Checking a password takes long, so it counts as a further stage. */
+    net_pending_put(&conn->native->pending, &conn->pending, conn->client.address, conn->stage + 1u);
     auth_login_start(conn->native->node, &pending->attempt);
 }
 

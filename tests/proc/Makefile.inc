@@ -56,6 +56,7 @@ script_tests += \
 	tests/proc/unique_test \
 	tests/proc/untrusted_directory_test \
 	tests/proc/untrusted_file_test \
+	tests/proc/wear_test \
 	tests/proc/whole_table_test
 slow_script_tests += \
 	tests/proc/alter_test \
@@ -100,6 +101,7 @@ slow_script_tests += \
 	tests/proc/spans_test \
 	tests/proc/sql_backup_test \
 	tests/proc/sql_client_test \
+	tests/proc/starvation_test \
 	tests/proc/strategies_test \
 	tests/proc/stress_cluster_test \
 	tests/proc/tasks_test \
