@@ -56,6 +56,20 @@ static bool set_api_once(const sqlite3_api_routines *api)
     return sqlite3_api == api;
 }
 
+/* SQLite 3.51 to 3.53.0 run EXISTS as a join, and then count each of its matches against OFFSET, so
+ * that pages repeat rows. Only the testing interface can turn that optimization off. Its numbers
+ * are valid for these versions alone. */
+static void disable_exists_to_join(sqlite3 *db)
+{
+    enum { TESTCTRL_GETOPT = 16, EXISTS_TO_JOIN = 0x40000000 };
+    unsigned disabled = 0;
+    if (sqlite3_libversion_number() < 3051000 || sqlite3_libversion_number() > 3053000)
+        return;
+
+    sqlite3_test_control(TESTCTRL_GETOPT, db, &disabled);
+    sqlite3_test_control(SQLITE_TESTCTRL_OPTIMIZATIONS, db, disabled | EXISTS_TO_JOIN);
+}
+
 /* Registers the modules, collations and functions. Returns a SQLite result code. */
 static int register_all(struct vtabi_host *host)
 {
@@ -85,6 +99,7 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
     if (is_loaded(db))
         return SQLITE_OK_LOAD_PERMANENTLY;
 
+    disable_exists_to_join(db);
     struct vtabi_host *host = vtabi_host_new(db);
     if (!host)
         return SQLITE_NOMEM;

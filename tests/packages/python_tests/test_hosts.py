@@ -73,6 +73,19 @@ def test_exported_names_match_the_connection(prelude, module):
     ).split() == [module, "True", "7", "True"]
 
 
+def test_pages_do_not_repeat_on_the_fallback_sqlite():
+    """SQLite 3.51 to 3.53.0 count each match of an EXISTS against OFFSET."""
+    assert in_own_process(
+        "import pysqlite3, ringlet\n"
+        "db = pysqlite3.connect(':memory:')\n"
+        "ringlet.load(db)\n"
+        "db.execute('CREATE VIRTUAL TABLE t USING ringlet(p INT, c INT, PRIMARY KEY (p, c))')\n"
+        "db.execute('INSERT INTO t VALUES (1, 1), (1, 2), (1, 3)')\n"
+        "print(*db.execute('SELECT c FROM t a WHERE p = 1 AND EXISTS (SELECT 1 FROM t b WHERE b.p = a.p) '\n"
+        "                  'ORDER BY c LIMIT 1 OFFSET 2').fetchone())"
+    ).split() == ["3"]
+
+
 def test_apsw():
     assert in_own_process(
         "import apsw, ringlet\n"
