@@ -137,7 +137,8 @@ struct ringlet_filter {
     /* "=", "!=", "<", "<=", ">", ">=", "IN", "NOT IN", "IS NULL" or "IS NOT NULL" */
     const char *op;
     /* JSON, as for CQL's fromJson(); an array of such values for IN and NOT IN. A null test ignores
-     * it. */
+     * it. A text column takes only strings. {"literal": "0x00"} is the string "0x00", except that
+     * a text column refuses it, so a binding can pass its blobs, decimals and times that way. */
     const char *value;
 };
 

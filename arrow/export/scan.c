@@ -42,10 +42,29 @@ struct scan {
 
 /* Options. */
 
+#define LITERAL_PREFIX "{\"literal\":"
+
 /* Converts a JSON value to text, from which the column's type takes it without rounding. */
-static int get_operand(struct base_arena *arena, const struct base_json_token *first,
-                       struct base_slice json, struct model_sql_value *out)
+static int get_operand(struct base_arena *arena, const struct model_type *type,
+                       const struct base_json_token *first, struct base_slice json,
+                       struct model_sql_value *out, struct base_err *err)
 {
+    if (model_type_is_textual(type) && first->kind != BASE_JSON_STRING &&
+        first->kind != BASE_JSON_NULL)
+        return base_err_set(err, BASE_E_INVALID,
+                            "text can only be compared with a string; convert the value, or use IN "
+                            "with a flat list of strings");
+
+    /* Unwrap {"literal": "…"}, which has passed that test. */
+    struct base_json_reader reader;
+    struct base_json_token inner;
+    if (!type->param_count && model_sql_has_prefix(json, LITERAL_PREFIX)) {
+        const size_t len = strlen(LITERAL_PREFIX);
+        base_json_begin(&reader, base_slice(json.data + len, json.len - len));
+        BASE_TRY(base_json_next(&reader, &inner, err));
+        first = &inner;
+    }
+
     struct base_buf text;
     *out = (struct model_sql_value){
         .kind = first->kind == BASE_JSON_NULL ? MODEL_SQL_NULL : MODEL_SQL_TEXT, .bytes = json};
@@ -57,8 +76,9 @@ static int get_operand(struct base_arena *arena, const struct base_json_token *f
     return BASE_OK;
 }
 
-static int parse_operands(struct base_arena *arena, const char *json, bool is_list,
-                          struct model_sql_value **operands, size_t *count, struct base_err *err)
+static int parse_operands(struct base_arena *arena, const struct model_type *type, const char *json,
+                          bool is_list, struct model_sql_value **operands, size_t *count,
+                          struct base_err *err)
 {
     struct base_json_reader reader;
     struct base_json_token token = {0};
@@ -79,7 +99,7 @@ static int parse_operands(struct base_arena *arena, const char *json, bool is_li
         BASE_TRY(base_json_value(&reader, &token, &value, err));
         BASE_TRY(base_arena_array_reserve(arena, (void **)operands, &cap, *count + 1,
                                           sizeof **operands));
-        BASE_TRY(get_operand(arena, &token, value, &(*operands)[(*count)++]));
+        BASE_TRY(get_operand(arena, type, &token, value, &(*operands)[(*count)++], err));
     }
 }
 
@@ -130,8 +150,10 @@ static int add_filter(struct scan *s, const struct ringlet_filter *filter, struc
                 "unknown operator %s; use =, !=, <, <=, >, >=, IN, NOT IN, IS NULL or IS NOT NULL",
                 filter->op);
 
-    const int rc =
-        parse_operands(&s->arena, filter->value, op >= MODEL_FILTER_IN, &operands, &count, err);
+    const struct model_column *column;
+    BASE_TRY(arrowi_plan_use_column(&s->plan, base_slice_str(filter->column), &column, err));
+    const int rc = parse_operands(&s->arena, column->type, filter->value, op >= MODEL_FILTER_IN,
+                                  &operands, &count, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "filter on column %s", filter->column);
     for (size_t i = 0; i < count; i++)

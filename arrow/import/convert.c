@@ -93,11 +93,29 @@ static double get_real(const struct conversion *c)
     return bits >> 15 ? -magnitude : magnitude;
 }
 
+/* Returns true if the float or double that is nearest to the number in `text` prints as that
+ * number. A CSV file has 123456790 for the float 123456792. */
+static bool is_shortest_form(const struct model_type *type, const struct model_sql_value *text)
+{
+    const struct model_type *decimal = model_type_scalar(MODEL_TYPE_DECIMAL);
+    uint8_t space[4][512];
+    struct base_buf nearest = base_buf_fixed(space[0], sizeof space[0]),
+                    printed = base_buf_fixed(space[1], sizeof space[1]),
+                    before = base_buf_fixed(space[2], sizeof space[2]),
+                    after = base_buf_fixed(space[3], sizeof space[3]);
+
+    return model_value_from_sql(type, text, &nearest, NULL) == BASE_OK &&
+           model_value_to_text(type, base_buf_view(&nearest), &printed, NULL) == BASE_OK &&
+           model_scalar_from_text(decimal, text->bytes, &before) == BASE_OK &&
+           model_scalar_from_text(decimal, base_buf_view(&printed), &after) == BASE_OK &&
+           model_value_compare(decimal, base_buf_view(&before), base_buf_view(&after)) == 0;
+}
+
 /* Converts a decimal or a uint64. A float takes a decimal if it prints as the same number. */
 static int convert_decimal(const struct conversion *c)
 {
     const struct model_type *decimal = model_type_scalar(MODEL_TYPE_DECIMAL);
-    uint8_t little[32] = {0}, bytes[4 + sizeof little], space[2][512];
+    uint8_t little[32] = {0}, bytes[4 + sizeof little], space[512];
     size_t len = (size_t)c->field->format.width;
 
     /* CQL stores the scale and then the shortest big-endian form of the unscaled value. */
@@ -115,23 +133,14 @@ static int convert_decimal(const struct conversion *c)
     if (!model_type_is_number(c->type))
         return refuse_type(c);
 
-    struct base_buf text = base_buf_fixed(space[0], sizeof space[0]),
-                    back = base_buf_fixed(space[1], sizeof space[1]);
+    struct base_buf text = base_buf_fixed(space, sizeof space);
     struct model_sql_value sql;
     BASE_TRY(model_value_to_sql(decimal, value, &sql, &text, c->err));
     if (!model_type_traits[c->type->kind]->floating)
         return put_exact(c, sql);
 
-    const size_t start = c->out->len;
     BASE_TRY(model_value_from_sql(c->type, &sql, c->out, c->err));
-    if (c->may_round)
-        return BASE_OK;
-
-    base_buf_reset(&text);
-    BASE_TRY(model_value_to_text(c->type, get_tail(c->out, start), &text, c->err));
-    const bool is_same = model_scalar_from_text(decimal, base_buf_view(&text), &back) == BASE_OK &&
-                         model_value_compare(decimal, value, base_buf_view(&back)) == 0;
-    return is_same ? BASE_OK : refuse_loss(c);
+    return c->may_round || is_shortest_form(c->type, &sql) ? BASE_OK : refuse_loss(c);
 }
 
 static int convert_integer(const struct conversion *c, int64_t value)
@@ -228,8 +237,12 @@ static int convert_string(const struct conversion *c)
         struct base_buf integer = base_buf_fixed(bytes, sizeof bytes);
         if (isnan(number))
             return convert_real(c, number);
-        if (number != 0 && model_scalar_from_text(model_type_scalar(MODEL_TYPE_BIGINT), sql.bytes,
-                                                  &integer) == BASE_OK)
+
+        /* Both types hold every smaller integer. */
+        if (fabs(number) > 0x1p24 &&
+            model_scalar_from_text(model_type_scalar(MODEL_TYPE_BIGINT), sql.bytes, &integer) ==
+                BASE_OK &&
+            !is_shortest_form(c->type, &sql))
             return convert_integer(c, (int64_t)base_get_be64(bytes));
     }
 

@@ -362,7 +362,11 @@ class Table:
             if not isinstance(column, str):
                 raise TypeError(f"column names must be strings: {column!r}")
             operand = _to_json(value)
-            if op.upper() in ("IN", "NOT IN") and not isinstance(operand, list):
+            if op.upper() not in ("IN", "NOT IN"):
+                operand = _mark_literal(operand)
+            elif isinstance(operand, list):
+                operand = list(map(_mark_literal, operand))
+            else:
                 raise TypeError(f'"{op}" takes a list of values for column {column}, not {type(value).__name__}')
             conditions += ((column, "=" if op == "==" else op.upper(), json.dumps(operand)),)
         return dataclasses.replace(self, conditions=conditions)
@@ -449,6 +453,15 @@ def _parse_number(text: str) -> Union[float, Decimal]:
     return number if Decimal(repr(number)) == exact else exact
 
 
+class _Literal(str):
+    """The text of a value that is not a string, such as a blob or a time."""
+
+
+def _mark_literal(operand: Any) -> Any:
+    """Return the operand in a form that a text column refuses unless it was a string (struct ringlet_filter)."""
+    return {"literal": operand} if isinstance(operand, _Literal) else operand
+
+
 def _to_json(value: Any) -> Any:
     """Convert the operand of a filter to a form that CQL's fromJson accepts."""
     if hasattr(value, "as_py"):  # a scalar of pyarrow
@@ -458,21 +471,21 @@ def _to_json(value: Any) -> Any:
     if type(value).__name__ in ("NAType", "NaTType"):  # the nulls of pandas
         return None
     if isinstance(value, datetime.timedelta):
-        return f"{value // datetime.timedelta(microseconds=1) * 1000 + getattr(value, 'nanoseconds', 0)}ns"
+        return _Literal(f"{value // datetime.timedelta(microseconds=1) * 1000 + getattr(value, 'nanoseconds', 0)}ns")
     if isinstance(value, float) and not math.isfinite(value):
-        return json.dumps(value)
+        return _Literal(json.dumps(value))
     if value is None or isinstance(value, (str, int, float)):
         return value
     if isinstance(value, (bytes, bytearray, memoryview)):
-        return "0x" + value.hex()
+        return _Literal("0x" + value.hex())
     if isinstance(value, datetime.datetime):
         has_odd_offset = (value.utcoffset() or datetime.timedelta()).seconds % 60  # as in local mean time
-        return (value.astimezone(datetime.timezone.utc) if has_odd_offset else value).isoformat()
+        return _Literal((value.astimezone(datetime.timezone.utc) if has_odd_offset else value).isoformat())
     if isinstance(value, Mapping):
         return {_to_json(key): _to_json(item) for key, item in value.items()}
     if isinstance(value, Iterable):
         return [_to_json(item) for item in value]
-    return _to_json(value.item()) if hasattr(value, "item") else str(value)  # NumPy's scalars have `item`
+    return _to_json(value.item()) if hasattr(value, "item") else _Literal(value)  # NumPy's scalars have `item`
 
 
 def _export_frame(frame: Any) -> object:
