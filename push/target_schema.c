@@ -11,6 +11,7 @@
 #include "cql/ddl/describe.h"
 #include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
+#include "model/sql/column.h"
 #include "node/query/keyspace.h"
 #include "push/batch.h"
 #include "push/target_private.h"
@@ -331,8 +332,9 @@ static int match_column(struct push_target *t, const struct model_column *column
     const struct base_buf actual = describe_column(t, found);
     return base_err_set(err, BASE_E_INVALID,
                         "its column `%.*s` differs from the device's `%.*s`; give both the same "
-                        "type, with the same fields in any user-defined type",
-                        BASE_SLICE_ARG(actual), BASE_SLICE_ARG(wanted));
+                        "type, with the same fields in any user-defined type%s",
+                        BASE_SLICE_ARG(actual), BASE_SLICE_ARG(wanted),
+                        model_sql_explain_floats(column->type, found->type));
 }
 
 static int match_table(struct push_target *t, const struct model_table *to, struct base_err *err)

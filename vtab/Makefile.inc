@@ -48,6 +48,7 @@ libvtab_la_SOURCES = \
 	vtab/read/claims.c \
 	vtab/read/claims.h \
 	vtab/read/column.c \
+	vtab/read/comparisons.c \
 	vtab/read/cursor.c \
 	vtab/read/cursor.h \
 	vtab/read/filter.c \

@@ -541,7 +541,7 @@ static void add_types_option(struct arrowi_load *load, const struct model_table 
     if (!table)
         base_buf_record(out, node_set_extension(&load->arena, &extensions,
                                                 BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
-                                                BASE_SLICE_LIT("1")));
+                                                BASE_SLICE_LIT(MODEL_SQL_STRICT)));
     base_buf_add_str(out, " WITH extensions = ");
     base_buf_record(out, cql_describe_map(&extensions, out));
 }

@@ -8,6 +8,7 @@
 #include "cql/ddl/describe.h"
 #include "model/schema/outbox.h"
 #include "model/schema/unique.h"
+#include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/query/create_table.h"
@@ -357,10 +358,12 @@ int backupi_copy_find_target_table(const struct model_schema *schema,
     const struct model_table *existing = model_schema_table(schema, table->keyspace, table->name);
     bool same = existing && existing->column_count == table->column_count;
     bool same_order = true;
+    const char *note = "";
     for (size_t i = 0; same && i < table->column_count; i++) {
         const struct model_column *a = &table->columns[i], *b = &existing->columns[i];
         same = a->kind == b->kind && base_slice_equal(a->name, b->name) &&
                model_type_equal(a->type, b->type);
+        note = model_sql_explain_floats(a->type, b->type);
         same_order &= a->descending == b->descending;
     }
 
@@ -376,10 +379,10 @@ int backupi_copy_find_target_table(const struct model_schema *schema,
             "table %.*s.%.*s has another CLUSTERING ORDER in the target; drop it first",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     return same ? BASE_OK
-                : base_err_set(
-                      err, BASE_E_EXISTS,
-                      "table %.*s.%.*s has different columns in the target; drop or ALTER it first",
-                      BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+                : base_err_set(err, BASE_E_EXISTS,
+                               "table %.*s.%.*s has different columns in the target; drop or ALTER "
+                               "it first%s",
+                               BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), note);
 }
 
 /* Returns the name of the column at `position` in the order of declaration. */

@@ -19,6 +19,7 @@
 #include "model/row/merge.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
+#include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/parts.h"
@@ -69,9 +70,10 @@ static int check_type(const struct model_column *from, const struct model_column
     if (rc == BASE_OK) {
         const struct base_slice saved = {text.data, len}, live = {text.data + len, text.len - len};
         rc = base_err_set(err, BASE_E_INVALID,
-                          "column %.*s has type %.*s in the saved rows, but %.*s%s in the table",
+                          "column %.*s has type %.*s in the saved rows, but %.*s%s in the table%s",
                           BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(saved), BASE_SLICE_ARG(live),
-                          base_slice_equal(saved, live) ? " with other fields" : "");
+                          base_slice_equal(saved, live) ? " with other fields" : "",
+                          model_sql_explain_floats(from->type, to->type));
     } else {
         rc = base_err_no_memory(err, NULL);
     }

@@ -73,6 +73,28 @@ int model_sql_check_value(const struct model_type *type, const struct model_sql_
                : BASE_OK;
 }
 
+int model_sql_check_strictly(const struct model_type *type, const struct model_sql_value *in,
+                             struct base_err *err)
+{
+    const char *function = type->kind == MODEL_TYPE_TIMESTAMP ? "datetime"
+                           : type->kind == MODEL_TYPE_DATE    ? "date"
+                           : type->kind == MODEL_TYPE_TIME    ? "time"
+                                                              : NULL;
+    if (function && model_sql_get_number(in, &(double){0}))
+        return base_err_set(err, BASE_E_INVALID,
+                            "a number is not a time, because SQLite would sort it before every "
+                            "time: bind ISO 8601 text, write %s(n, 'unixepoch') for seconds, or "
+                            "keep numbers in an INTEGER column",
+                            function);
+
+    if ((type->kind == MODEL_TYPE_DECIMAL || type->kind == MODEL_TYPE_VARINT) &&
+        in->kind == MODEL_SQL_REAL && fabs(in->real) >= 1e15)
+        return base_err_set(err, BASE_E_INVALID,
+                            "a REAL has only 15 digits, so this number may have been rounded: give "
+                            "it as text, and compute it in the application");
+    return model_sql_check_value(type, in, err);
+}
+
 /* Returns INVALID if the stored float does not keep the meaning of the number `in`. A fraction is
  * expected to lose digits. */
 static int check_float(const struct model_type *type, const struct model_sql_value *in,
@@ -87,11 +109,10 @@ static int check_float(const struct model_type *type, const struct model_sql_val
                         "REAL");
 }
 
-static int convert_json(const struct model_type *type, struct base_slice text, struct base_buf *out,
-                        struct base_err *err)
+static int convert_json(const struct model_type *type, struct base_slice text,
+                        model_sql_check *check, struct base_buf *out, struct base_err *err)
 {
-    const int rc =
-        modeli_value_from_json(type, text, MODEL_JSON_OF_SQL, model_sql_check_value, out, err);
+    const int rc = modeli_value_from_json(type, text, MODEL_JSON_OF_SQL, check, out, err);
     if (rc != BASE_E_SYNTAX)
         return rc;
     return base_err_set(err, BASE_E_INVALID,
@@ -102,10 +123,16 @@ static int convert_json(const struct model_type *type, struct base_slice text, s
 int model_sql_to_column(const struct model_type *type, const struct model_sql_value *in,
                         struct base_buf *out, struct base_err *err)
 {
+    return model_sql_convert(type, in, model_sql_check_value, out, err);
+}
+
+int model_sql_convert(const struct model_type *type, const struct model_sql_value *in,
+                      model_sql_check *check, struct base_buf *out, struct base_err *err)
+{
     const size_t start = out->len;
     if (!modeli_is_scalar(type) && (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON))
-        return convert_json(type, in->bytes, out, err);
-    BASE_TRY(model_sql_check_value(type, in, err));
+        return convert_json(type, in->bytes, check, out, err);
+    BASE_TRY(check(type, in, err));
     int rc = model_value_from_sql(type, in, out, err);
     if (rc == BASE_OK && type->kind == MODEL_TYPE_FLOAT && out->len > start)
         rc = check_float(type, in, base_slice(out->data + start, out->len - start), err);
@@ -121,4 +148,22 @@ int model_sql_put_result_json(const struct model_type *type, struct base_slice v
                               struct base_buf *out, struct base_err *err)
 {
     return modeli_value_print(type, value, MODELI_JSON_RESULT, out, err);
+}
+
+bool model_sql_type_has(const struct model_type *type, enum model_type_kind kind)
+{
+    for (uint32_t i = 0; type->kind != MODEL_TYPE_UDT && i < type->param_count; i++)
+        if (model_sql_type_has(type->params[i], kind))
+            return type->kind != MODEL_TYPE_VECTOR || type->params[i]->kind != kind;
+    return type->kind == kind;
+}
+
+const char *model_sql_explain_floats(const struct model_type *a, const struct model_type *b)
+{
+    return (model_sql_type_has(a, MODEL_TYPE_FLOAT) && model_sql_type_has(b, MODEL_TYPE_DOUBLE)) ||
+                   (model_sql_type_has(b, MODEL_TYPE_FLOAT) &&
+                    model_sql_type_has(a, MODEL_TYPE_DOUBLE))
+               ? "; SQL's FLOAT was a float up to release 0.5.0 and is now a double, so declare "
+                 "FLOAT4 in the newer table, or rebuild the older one"
+               : "";
 }

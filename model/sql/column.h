@@ -15,6 +15,8 @@
 /* A number of smaller magnitude may be seconds or a Julian day as well as milliseconds. As
  * milliseconds it lies in March 1973, and as seconds in the year 5138. */
 #define MODEL_AMBIGUOUS_TIME_END 1e11
+/* The value of the entry sqlite_times in a strict table (docs/decisions/0126). */
+#define MODEL_SQL_STRICT "2"
 
 /* Returns true and sets *number if the value is an INTEGER, a REAL or the text of a number, which
  * includes 'Infinity' and 'NaN'. */
@@ -24,13 +26,31 @@ bool model_sql_get_number(const struct model_sql_value *in, double *number);
  * doubt. */
 BASE_MUST int model_sql_check_value(const struct model_type *type, const struct model_sql_value *in,
                                     struct base_err *err);
+/* Does the same for a strict table. It also refuses every number, or its text, as a time, and as a
+ * decimal or varint a REAL that is so great that SQLite may have rounded its whole part. */
+BASE_MUST int model_sql_check_strictly(const struct model_type *type,
+                                       const struct model_sql_value *in, struct base_err *err);
+/* Either of these two functions. */
+typedef int model_sql_check(const struct model_type *type, const struct model_sql_value *in,
+                            struct base_err *err);
+
 /* Works like model_value_from_sql(), but applies model_sql_check_value() to the value or to each of
  * its elements. It also refuses a number that a float would turn into zero, and an INTEGER that a
  * float would round. `type` may be an SQL type (time.h). */
 BASE_MUST int model_sql_to_column(const struct model_type *type, const struct model_sql_value *in,
                                   struct base_buf *out, struct base_err *err);
+/* Works like model_sql_to_column(), but applies `check`. */
+BASE_MUST int model_sql_convert(const struct model_type *type, const struct model_sql_value *in,
+                                model_sql_check *check, struct base_buf *out, struct base_err *err);
 /* Works like model_value_to_json(), but writes an infinity as 9e999 or -9e999 instead of null. */
 BASE_MUST int model_sql_put_result_json(const struct model_type *type, struct base_slice value,
                                         struct base_buf *out, struct base_err *err);
+
+/* Returns true if `type` is or contains the scalar `kind`. The elements of a vector of scalars and
+ * the fields of a user-defined type do not count. */
+bool model_sql_type_has(const struct model_type *type, enum model_type_kind kind);
+/* Returns static text to append to an error about two types that should be equal. It is empty
+ * unless they may both have been declared as FLOAT, by different releases. */
+const char *model_sql_explain_floats(const struct model_type *a, const struct model_type *b);
 
 #endif

@@ -14,6 +14,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
 #include "model/schema/unique.h"
+#include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -266,8 +267,8 @@ static int add_sql_extensions(struct base_arena *arena, struct model_table *tabl
                               const struct node_definition *d)
 {
     struct model_options *all = &table->options.extensions;
-    BASE_TRY(
-        node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY), BASE_SLICE_LIT("1")));
+    BASE_TRY(node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
+                                BASE_SLICE_LIT(MODEL_SQL_STRICT)));
     BASE_TRY(node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY), d->uniques));
     if (!d->sql_name)
         return BASE_OK;

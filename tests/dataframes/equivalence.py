@@ -237,7 +237,7 @@ class Equivalence:
                                   self.sql(f"SELECT p, c FROM {name} WHERE {' AND '.join(terms)}", *values), (terms, values))
 
     def test_columns_of_nulls(self):
-        values = {"INT": 1, "TEXT": "a", "UUID": "0" * 32, "TIMESTAMP": 0, "FLOAT[1]": "[1]", "MAP<INT, INT>": '{"1": 1}'}
+        values = {"INT": 1, "TEXT": "a", "UUID": "0" * 32, "TIMESTAMP": "2026-01-01", "FLOAT[1]": "[1]", "MAP<INT, INT>": '{"1": 1}'}
         name = self.create("k INT PRIMARY KEY, " + ", ".join(f"v{i} {type}" for i, type in enumerate(values)))
         nulls, nans = ({"k": [1, 2], **{f"v{i}": [value] * 2 for i in range(len(values))}} for value in (None, math.nan))
         frame = pa.table(nulls)
@@ -480,6 +480,29 @@ class Embedded(Equivalence, unittest.TestCase):
         local.assign(at=local["at"].dt.tz_localize("Europe/Zurich")).to_csv("zoned.csv", index=False)
 
         self.assertRaisesRegex(SystemExit, "has a time zone", transfer.run, "import", ["app.db", "t", "zoned.csv"])
+
+    def test_where_does_not_make_text_of_other_values(self):
+        self.store.write("t", pa.table({"k": [1], "city": ["Oslo"]}), partition_key="k")
+        for value in (["Oslo"], ("Oslo",), {"Oslo"}, {"a": 1}, pa.array(["Oslo"]), b"Oslo", True, 1.5, math.nan, object(),
+                      decimal.Decimal(1), datetime.datetime(2026, 1, 1), datetime.timedelta(1)):
+            for comparison in ("=", value), ("!=", value), ("not in", ["Rome", value]):
+                self.assertRaisesRegex(ringlet.StoreError, "with a string", pa.table, self.store.table("t").where("city", *comparison))
+
+    def test_csv_export_of_every_type_is_imported(self):
+        reals = [self.rng.uniform(-1, 1) * 10.0**(i % 24) for i in range(480)] + [123456789.5, -0.0, 1e-44, 3.4028235e38, math.inf]
+        times = ["0000-01-01", "1969-12-31 23:59:59.999999", "9999-12-31 23:59:59"]
+        samples = {"FLOAT4": reals, "FLOAT": reals + [5e-324, 1.7e308], "DATETIME": times, "DATETIME(6)": times,
+                   "DATE": ["0000-01-01", "9999-12-31"], "TIME": ["00:00:00", "23:59:59.999999999"], "TIME(6)": ["10:00:00.000001"],
+                   "BIGINT": [-2**63], "VARINT": ["9" * 50], "DECIMAL": ["1.50", "1E+40"], "DECIMAL(30,9)": ["0.000000001"],
+                   "DECIMAL(9,2)": [1.5], "NUMERIC": [2**53, 0.1], "BOOLEAN": [0, 1], "BLOB": [b"", b"'"], "INET": ["::1"],
+                   "TEXT": ["", "NA", "007", ' "\r\n'], "UUID": ["0" * 32]}
+        for type, values in samples.items():
+            with self.subTest(type):
+                source, copy = (self.create(f"k INT PRIMARY KEY, v {type}") for _ in range(2))
+                self.db.executemany(f"INSERT INTO {source} VALUES (?, ?)", enumerate(values + [None]))
+                transfer.run("export", ["app.db", source, "t.csv"])
+                transfer.run("import", ["app.db", copy, "t.csv"])
+                self.assertEqual(*(repr(self.sql(f"SELECT * FROM {name}")) for name in (source, copy)))
 
     def test_csv_files_of_pandas_and_ringlet(self):
         definition = ("k INT PRIMARY KEY, n INT, x REAL, t TEXT, b BLOB, at DATETIME, d DURATION, l LIST<TEXT>, m MAP<INT, INT>, "

@@ -29,9 +29,9 @@
 #include <unistd.h>
 
 static const char *const kind_names[K_COUNT] = {
-    "ascii", "text",   "tinyint",  "smallint", "int",      "bigint",    "varint",
-    "float", "double", "decimal",  "boolean",  "blob",     "timestamp", "date",
-    "time",  "uuid",   "timeuuid", "inet",     "duration",
+    "ascii",  "text",  "tinyint",  "smallint", "int",      "bigint",    "varint",
+    "float4", "float", "decimal",  "boolean",  "blob",     "timestamp", "date",
+    "time",   "uuid",  "timeuuid", "inet",     "duration",
 };
 static const char *const mirror_types[K_COUNT] = {
     "TEXT",    "TEXT", "INTEGER", "INTEGER", "INTEGER", "INTEGER", "TEXT", "REAL", "REAL", "TEXT",

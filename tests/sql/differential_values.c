@@ -111,7 +111,7 @@ static void spelled(struct test *t, enum kind kind, int i, char out[80])
         return;
     case K_TIMESTAMP:
         if (rng_chance(&t->rng, 50))
-            snprintf(out, 80, "%lld", 1767225600000LL + (i % 9) * 86400000LL);
+            snprintf(out, 80, "'2026-01-0%dT01:00+01:00'", i % 9 + 1);
         else
             snprintf(out, 80, "'2026-01-0%d'", i % 9 + 1);
         return;

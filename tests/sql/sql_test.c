@@ -11,6 +11,7 @@
  *   .like            hide the next statement's error text, which is SQLite's and may change
  *   .changes         show changes() after the next statement
  *   .compact         flush and compact all tables, unless they are in a cluster
+ *   .lenient TABLE   make a CQL table one of release 0.5.0, which is not strict
  *   .rows N          retry the next statement for up to 10 s until it returns N rows (views lag)
  *
  * If RINGLET_CONNECT=URL is set, the tables are stored in that cluster, and its keyspace `lab` is
@@ -243,6 +244,12 @@ static void run_command(struct session *s, const char *line)
         const char *sql = "SELECT ringlet_nodetool('flush'); SELECT ringlet_nodetool('compact')";
         must(getenv("RINGLET_CONNECT") || sqlite3_exec(s->db, sql, NULL, NULL, NULL) == SQLITE_OK,
              ".compact: %s", sqlite3_errmsg(s->db));
+    } else if (strncmp(line, ".lenient ", 9) == 0) {
+        char *sql = sqlite3_mprintf("SELECT ringlet_cql('ALTER TABLE %q WITH extensions = %q')",
+                                    line + 9, "{'sqlite_times': '1'}");
+        must(sqlite3_exec(s->db, sql, NULL, NULL, NULL) == SQLITE_OK, ".lenient: %s",
+             sqlite3_errmsg(s->db));
+        sqlite3_free(sql);
     } else if (strncmp(line, ".rows ", 6) == 0) {
         s->rows = atoi(line + 6);
     } else {

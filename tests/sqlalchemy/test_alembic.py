@@ -187,7 +187,7 @@ def test_table_of_cql_keeps_its_types(engine):
     with migrate(engine) as op:
         op.alter_column("t", "f", nullable=False)
     assert [sql for sql, in run(engine, "SELECT sql FROM ringlet_columns('t')")] == [
-        "k UUID NOT NULL", "c int NOT NULL", "s text STATIC", "f float NOT NULL", "l list<int>"]
+        "k UUID NOT NULL", "c int NOT NULL", "s text STATIC", "f float4 NOT NULL", "l list<int>"]
     assert [index["name"] for index in sa.inspect(engine).get_indexes("t")] == ["by_f"]
 
 

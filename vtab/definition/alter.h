@@ -77,6 +77,12 @@ void vtabi_index_put_renamed(const struct vtabi_index *index, struct base_slice 
 BASE_MUST int vtabi_definition_complete(struct base_arena *arena, const struct model_schema *schema,
                                         const struct model_table *table,
                                         struct vtabi_definition *definition, struct base_err *err);
+/* Replaces FLOAT by FLOAT4 where the column of `table` has 32 bits, as it does if CQL, a frame or
+ * a release up to 0.5.0 has created it. The definition then yields the table's CQL types. */
+BASE_MUST int vtabi_definition_spell_floats(struct base_arena *arena,
+                                            const struct model_table *table,
+                                            struct vtabi_definition *definition,
+                                            struct base_err *err);
 /* Makes a complete definition state the clustering order and the options that `table` has now, and
  * its own flags, in a normal form. It omits defaults, and the options that locate the table. */
 BASE_MUST int vtabi_definition_update_options(struct base_arena *arena,

@@ -133,17 +133,20 @@ static void add_term(struct translator *t, enum model_check_subject subject, enu
     t->term_count++;
 }
 
-/* Returns true if `bytes`, a serialized value of `type`, is a rounded form of the constant. */
-static bool is_rounded(const struct model_type *type, struct base_slice bytes,
-                       const struct model_sql_value *constant, struct base_buf *scratch)
+/* Sets `bytes` to the constant as a value of `type`. Returns false if it is none, or is rounded. */
+static bool convert_exactly(const struct model_type *type, const struct model_sql_value *constant,
+                            struct base_buf *bytes, struct base_buf *scratch)
 {
     struct model_sql_value stored;
     double number;
-    if (strcmp(vtabi_sql_type(type), "REAL") != 0)
+    base_buf_reset(bytes);
+    if (model_sql_to_column(type, constant, bytes, NULL) != BASE_OK)
         return false;
-    return model_value_to_sql(type, bytes, &stored, scratch, NULL) != BASE_OK ||
-           !model_sql_get_number(constant, &number) || stored.real != number ||
-           (constant->kind == MODEL_SQL_INTEGER && (__int128)number != constant->integer);
+
+    return strcmp(vtabi_sql_type(type), "REAL") != 0 ||
+           (model_value_to_sql(type, base_buf_view(bytes), &stored, scratch, NULL) == BASE_OK &&
+            model_sql_get_number(constant, &number) && stored.real == number &&
+            (constant->kind != MODEL_SQL_INTEGER || (__int128)number == constant->integer));
 }
 
 static const struct model_type *get_subject_type(const struct translator *t)
@@ -187,10 +190,15 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     /* The result of a function has no affinity, so SQLite would not convert text to a number. */
     const bool is_length = t->subject != MODEL_CHECK_VALUE;
     const struct model_type *type = get_subject_type(t);
-    const bool is_exact = !(is_length && constant.kind == MODEL_SQL_TEXT) &&
-                          model_sql_to_column(type, &constant, &bytes, NULL) == BASE_OK &&
-                          !is_rounded(type, base_buf_view(&bytes), &constant, &text);
-    if (require(t, is_exact))
+    require(t, !(is_length && constant.kind == MODEL_SQL_TEXT));
+
+    /* FLOAT may stand for an existing column of 32 bits. Whether CQL or SQLite enforces a CHECK must
+     * follow from the text alone, so the constant has to fit both widths. */
+    struct base_slice type_name = t->column->source_type;
+    if (vtabi_token_is(vtabi_next_token(&type_name), "float"))
+        require(t, convert_exactly(model_type_scalar(MODEL_TYPE_FLOAT), &constant, &bytes, &text));
+
+    if (require(t, convert_exactly(type, &constant, &bytes, &text)))
         vtabi_parser_check(t->parser, model_value_to_text(model_sql_get_cql_type(type),
                                                           base_buf_view(&bytes), &text, NULL));
     add_term(t, t->subject, op, base_buf_view(&text));

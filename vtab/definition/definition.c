@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
+#include "model/sql/column.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/value.h"
@@ -215,6 +216,11 @@ int vtabi_definition_resolve_types(struct base_arena *arena,
                               "which has microseconds, or store nanoseconds in an INTEGER",
                               BASE_SLICE_ARG(column->written_name),
                               BASE_SLICE_ARG(column->source_type));
+
+        /* Every INSERT that omits the column would fail. */
+        if (p.rc == BASE_OK && column->type && (!existing || vtabi_is_strict(schema, existing)) &&
+            model_sql_check_strictly(column->type, &column->default_value.constant, err) != BASE_OK)
+            return base_err_wrap(err, BASE_E_INVALID, "invalid DEFAULT");
     }
     return p.rc;
 }
@@ -223,7 +229,7 @@ int vtabi_definition_fit_times(struct base_arena *arena, struct vtabi_definition
                                const struct model_schema *schema, const struct model_table *table,
                                struct base_err *err)
 {
-    bool differs = false;
+    bool differs = schema != NULL;
     for (int i = 0; i < definition->column_count; i++)
         differs |= vtabi_has_only_milliseconds(table, &definition->declared[i]);
     if (!differs)

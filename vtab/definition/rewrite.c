@@ -3,6 +3,7 @@
 #include "base/checksum.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
+#include "model/sql/column.h"
 #include "vtab/definition/alter.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
@@ -31,12 +32,17 @@ static bool is_token_for(struct base_slice token, struct base_slice name)
     return len == name.len;
 }
 
-static bool is_one_of(struct base_slice token, const char *words)
+static bool has_token(struct base_slice text, struct base_slice token)
 {
-    for (struct base_slice list = base_slice_str(words); list.len;)
-        if (base_slice_equal_nocase(token, vtabi_next_token(&list)))
+    while (text.len)
+        if (base_slice_equal_nocase(token, vtabi_next_token(&text)))
             return true;
     return false;
+}
+
+static bool is_one_of(struct base_slice token, const char *words)
+{
+    return has_token(base_slice_str(words), token);
 }
 
 /* Returns true if `token`, which is between `previous` and `rest`, can only be a column. */
@@ -302,6 +308,41 @@ int vtabi_definition_complete(struct base_arena *arena, const struct model_schem
     BASE_TRY(base_err_explain(err, base_buf_end(&added), "rewrite the definition"));
     return added.len ? vtabi_definition_add(arena, definition, base_buf_view(&added), err)
                      : BASE_OK;
+}
+
+int vtabi_definition_spell_floats(struct base_arena *arena, const struct model_table *table,
+                                  struct vtabi_definition *definition, struct base_err *err)
+{
+    const struct vtabi_declared_column *listed = definition->declared;
+    struct base_buf out;
+    base_buf_init_in_arena(&out, arena, VTABI_BUF_MAX);
+
+    for (const struct vtabi_element *e = definition->elements; e; e = e->next) {
+        struct base_slice rest, type = {0};
+        put_element(split_element(e, &rest), &out);
+
+        if (e->kind == VTABI_ELEMENT_COLUMN) {
+            /* In a type that also has a FLOAT4, such as a map, FLOAT can only mean 64 bits. */
+            const struct model_column *column = vtabi_find_listed_column(table, listed);
+            if (column && model_sql_type_has(column->type, MODEL_TYPE_FLOAT) &&
+                !has_token(listed->source_type, BASE_SLICE_LIT("float4")))
+                type = listed->source_type;
+            listed++;
+        }
+
+        /* The tokens of the type follow the column's name. */
+        for (struct base_slice last = {0}, outer = {0}; vtabi_next_token(&type).len;) {
+            const uint8_t *from = rest.data;
+            const struct base_slice token = vtabi_next_token(&rest);
+            base_buf_add(&out, from, (size_t)(rest.data - from));
+            if (vtabi_token_is(token, "float") && !vtabi_token_is(outer, "vector"))
+                base_buf_add_u8(&out, '4');
+            outer = last;
+            last = token;
+        }
+        base_buf_add_slice(&out, rest);
+    }
+    return parse_again(arena, &out, definition, err);
 }
 
 /* Adds an option to `out`, or in CQL syntax to `maps` if it is a map. */

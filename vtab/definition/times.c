@@ -6,6 +6,7 @@
 
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
+#include "model/sql/column.h"
 
 #include <stdio.h>
 
@@ -16,6 +17,13 @@ static const struct model_table *get_base_table(const struct model_schema *schem
     const struct model_table *base =
         table->view ? model_schema_table_by_id(schema, table->view->table_id) : NULL;
     return base ? base : table;
+}
+
+bool vtabi_is_strict(const struct model_schema *schema, const struct model_table *table)
+{
+    const struct model_options *entries = &get_base_table(schema, table)->options.extensions;
+    return base_slice_equal(model_options_get(entries, MODEL_SQL_TIMES_KEY),
+                            BASE_SLICE_LIT(MODEL_SQL_STRICT));
 }
 
 /* Returns true if `key`, in the stored Arrow types (docs/formats/catalog.md), names the column. */

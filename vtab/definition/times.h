@@ -6,6 +6,10 @@
 #include "model/sql/time.h"
 #include "vtab/definition/definition.h"
 
+/* Returns true if the table, or the base table of a view, is *strict*: SQL refuses the values that
+ * SQLite could compare wrongly (docs/decisions/0126). */
+bool vtabi_is_strict(const struct model_schema *schema, const struct model_table *table);
+
 /* Returns the SQL type of a column of `table`, which belongs to `schema`. `declared` is the column
  * in a definition, or NULL if there is none that lists it. */
 const struct model_type *vtabi_choose_sql_type(const struct model_schema *schema,
@@ -24,8 +28,8 @@ BASE_MUST int vtabi_list_sql_types(struct base_arena *arena, const struct model_
 bool vtabi_has_only_milliseconds(const struct model_table *table,
                                  const struct vtabi_declared_column *declared);
 /* Parses a definition again if that is true of any of its columns, so that they have the type and
- * the CQL text of a plain DATETIME or TIMESTAMP. `schema` supplies user-defined types, and may be
- * NULL. The function only allocates from `arena`, and leaves the old columns unchanged. */
+ * the CQL text of a plain DATETIME or TIMESTAMP. If `schema` is not NULL, the text is always parsed
+ * again, with its user-defined types. The function only allocates from `arena`, and leaves the old columns unchanged. */
 BASE_MUST int vtabi_definition_fit_times(struct base_arena *arena,
                                          struct vtabi_definition *definition,
                                          const struct model_schema *schema,

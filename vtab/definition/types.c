@@ -17,8 +17,8 @@
 #include <ctype.h>
 #include <float.h>
 
-/* The type names of SQLite and its tools that CQL lacks. A name precedes those that are a prefix of
- * it. */
+/* The type names of SQLite and its tools that CQL lacks, and FLOAT, which has only 32 bits there. A
+ * name precedes those that are a prefix of it. */
 static const struct alias {
     const char *phrase, *cql_name;
 } aliases[] = {
@@ -33,6 +33,9 @@ static const struct alias {
     {"int8", "bigint"},
     {"double precision", "double"},
     {"real", "double"},
+    {"float", "double"},
+    {"float8", "double"},
+    {"float4", "float"},
     {"numeric", "double"},
     {"character varying", "text"},
     {"varying character", "text"},
@@ -130,8 +133,14 @@ static void copy_token(struct vtabi_parser *p, struct base_buf *out)
 /* Translates the name of a type, without parameters. Appends it as written to `written`. */
 static void parse_type_name(struct vtabi_parser *p, struct base_buf *written)
 {
+    /* The FLOAT of a vector has 32 bits, as it does in every vector database. */
+    const size_t len = strlen("vector<");
+    const bool is_in_vector =
+        written->len >= len &&
+        vtabi_token_is(base_slice(written->data + written->len - len, len), "vector<");
+
     const struct alias *alias = find_alias(p);
-    if (alias) {
+    if (alias && !(is_in_vector && vtabi_parser_is_at(p, "float"))) {
         VTABI_PARSER_PRINT(p, &p->columns, "%s", alias->cql_name);
         struct base_slice words = base_slice_str(alias->phrase);
         while (vtabi_next_token(&words).len) {

@@ -355,6 +355,7 @@ int vtabi_alter_create_column(struct vtabi_alter *a, struct vtabi_definition add
     struct base_slice cql;
     BASE_TRY(vtabi_definition_rename(&a->arena, &added, name, pending, a->err));
     added.keyspace = a->found->keyspace;
+    added.table = a->found->name;
     BASE_TRY(vtabi_definition_resolve_types(&a->arena, &added, a->schema, &cql, a->err));
 
     BASE_TRY(vtabi_alter_run_cql(a, "ALTER TABLE \"%.*w\".\"%.*w\" ADD %.*s",

@@ -25,6 +25,7 @@ static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct ba
         BASE_TRY(vtabi_definition_parse_columns(&a->arena, a->table->definition_declared,
                                                 &c->definition, err));
     BASE_TRY(vtabi_definition_complete(&a->arena, a->schema, a->found, &c->definition, err));
+    BASE_TRY(vtabi_definition_spell_floats(&a->arena, a->found, &c->definition, err));
 
     c->definition.allows_filtering = a->table->allows_filtering;
     c->definition.long_names_only = a->table->long_names_only;

@@ -867,6 +867,8 @@ static int start_scan(struct cursor *c, const char *idx_str, int argc, sqlite3_v
     vtabi_plan_load(idx_str, &c->plan);
     BASE_TRY(bind_for_read(c, err));
     BASE_TRY(validate_plan(c, err));
+    if (c->filter_calls == 1)
+        BASE_TRY(vtabi_check_comparisons(get_table(c), &c->plan, err));
     if (c->plan.retested_count)
         BASE_TRY(vtabi_check_retested_terms(get_table(c), c->binding, idx_str,
                                             c->plan.retested_count, argv, err));

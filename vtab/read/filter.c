@@ -141,8 +141,9 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct model_co
         vtabi_value_get_numeric(in, &sql);
     else
         apply_affinity(type, in, &sql);
-    const int rc = vtabi_locate_operand(type, format == VTABI_FORMAT_DATETIME, &sql, comparison,
-                                        operand, out, err);
+    const int rc = vtabi_locate_operand(type, format == VTABI_FORMAT_DATETIME,
+                                        vtabi_get_value_check(table->binding, format), &sql,
+                                        comparison, operand, out, err);
     return rc == BASE_OK
                ? rc
                : base_err_wrap(err, rc, "%s.%.*s", table->name, BASE_SLICE_ARG(column->name));

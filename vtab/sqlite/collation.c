@@ -256,7 +256,7 @@ static int locate(const struct model_type *type, const struct model_sql_value *i
     return BASE_OK;
 }
 
-int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
+int vtabi_locate_operand(const struct model_type *type, bool is_datetime, model_sql_check *check,
                          const struct model_sql_value *in, enum vtabi_comparison comparison,
                          enum model_operand *operand, struct base_buf *out, struct base_err *err)
 {
@@ -271,8 +271,8 @@ int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
                                   *operand != MODEL_OPERAND_EXACT && *operand != MODEL_OPERAND_NONE;
     /* A year alone is a prefix, except for a DATETIME, whose affinity makes it a number. */
     if (is_datetime || !is_time_prefix(type, &sql))
-        BASE_TRY(model_sql_check_value(
-            is_time_for_uuid ? model_type_scalar(MODEL_TYPE_TIMESTAMP) : type, &sql, err));
+        BASE_TRY(
+            check(is_time_for_uuid ? model_type_scalar(MODEL_TYPE_TIMESTAMP) : type, &sql, err));
     if (comparison == VTABI_EQUALITY && is_time_for_uuid)
         return base_err_set(err, BASE_E_INVALID,
                             "many time UUIDs have the same time: use a range, or compare "

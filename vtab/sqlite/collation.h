@@ -6,7 +6,7 @@
 #include <sqlite3ext.h>
 #include <stdbool.h>
 
-#include "model/type/type.h"
+#include "model/sql/column.h"
 
 /* The collation of DATETIME columns. It orders like that of timestamps. */
 #define VTABI_DATETIME_COLLATION "ringlet_datetime"
@@ -20,11 +20,11 @@ enum vtabi_comparison {
 /* Locates the operand of a comparison among the values of a column's type, as
  * model_operand_from_sql() does, and appends the serialized value, if there is one, to `out`.
  * Times, dates and time UUIDs compare with each other by the millisecond, and a prefix such as
- * '2026-02' sorts before the values that begin with it. Returns INVALID if model_sql_check_value()
+ * '2026-02' sorts before the values that begin with it. Returns INVALID if `check`
  * refuses the operand, if a range has an operand of another type, or if an equality compares a time
  * UUID with a time, which many keys may equal. */
 BASE_MUST int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
-                                   const struct model_sql_value *in,
+                                   model_sql_check *check, const struct model_sql_value *in,
                                    enum vtabi_comparison comparison, enum model_operand *operand,
                                    struct base_buf *out, struct base_err *err);
 

@@ -119,6 +119,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
                             table->name, BASE_SLICE_ARG(table->keyspace),
                             BASE_SLICE_ARG(table->cql_name));
 
+    b->is_strict = vtabi_is_strict(b->schema, b->table);
     for (int i = 0; i < table->column_count; i++) {
         const struct model_column *c = model_table_column(b->table, table->declared[i].name);
         int column = i + table->first_user_column;

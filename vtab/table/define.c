@@ -7,6 +7,7 @@
 #include "model/schema/index_options.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
+#include "vtab/definition/alter.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
@@ -102,6 +103,8 @@ int vtabi_check_definition(const struct vtabi_table *table,
                           "table %.*s.%.*s exists without " MODEL_SQL_COMPUTED_FEATURES
                           "; attach it, and add them with ringlet_alter or a rebuild",
                           BASE_SLICE_ARG(found->keyspace), BASE_SLICE_ARG(found->name));
+    if (rc == BASE_OK)
+        rc = vtabi_definition_spell_floats(&arena, found, &wanted, err);
     if (rc == BASE_OK)
         rc = vtabi_definition_fit_times(&arena, &wanted, schema, found, err);
 

@@ -23,6 +23,7 @@
 
 #include "base/arena.h"
 #include "model/row/claims.h"
+#include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/session/isolation.h"
@@ -124,6 +125,8 @@ struct vtabi_plan_history {
     enum node_isolation write_isolation; /* what vtabi_txn_choose_locks() has found, or NONE */
     bool has_builtin_aggregate;          /* the plan's min() or max() is known to be SQLite's own */
     bool is_k_as_written, has_no_stored_sql; /* results of vtab/read/search_text.c */
+    /* What vtabi_check_comparisons() has found in the statement's text. */
+    enum { VTABI_TEXT_UNCHECKED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
 };
 
 struct vtabi_host {
@@ -175,6 +178,7 @@ struct vtabi_binding {
     uint32_t id_count;                   /* length of `declared_by_id` */
     int *cells; /* declared indices of static and regular columns, ascending by column id */
     int cell_count;
+    bool is_strict;                /* see vtabi_is_strict() */
     bool has_static;               /* one of the declared columns is static */
     bool has_unusable_constraints; /* vtabi_load_constraints() fails, and so do writes */
     bool has_undeclared;           /* the CQL table has a regular column that is not declared */
@@ -188,6 +192,15 @@ struct vtabi_binding {
         *replicas;           /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
     bool replicas_requested; /* fetching `replicas` has been tried */
 };
+
+/* Returns the check for the new values and the operands of a column that has this format. SQLite
+ * compares a column of numbers correctly, so that needs no strict one. */
+static inline model_sql_check *vtabi_get_value_check(const struct vtabi_binding *binding,
+                                                     enum vtabi_format format)
+{
+    return binding->is_strict && format != VTABI_FORMAT_NUMBER ? model_sql_check_strictly
+                                                               : model_sql_check_value;
+}
 
 /* Scratch buffers for building a write. They are reused to avoid allocation. `pk` is the serialized
  * partition key, `pkey` the token and that key in comparable form, and `ckey` the clustering key.

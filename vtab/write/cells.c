@@ -344,7 +344,8 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
 
     struct base_buf *out = &w->writer->value;
     const size_t start = out->len;
-    BASE_TRY(model_sql_to_column(type, value, out, w->err));
+    BASE_TRY(
+        model_sql_convert(type, value, vtabi_get_value_check(w->binding, format), out, w->err));
 
     if (format != VTABI_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
         return BASE_OK;

@@ -1,6 +1,7 @@
 -- DATETIME: a timestamp in SQLite's format, which compares alike as a key, as a filter and in SQLite.
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
 CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p INT, ts DATETIME, v DATETIME, PRIMARY KEY (p, ts DESC));
+.lenient lab.t
 CREATE TABLE forms(x);
 INSERT INTO forms VALUES ('2026-12-01'), ('2026-12-01 10:00:00.123456'), ('2026-12-01T11:30+01:00'),
   ('1969-12-31 23:59:59.9999'), (1796169600000);

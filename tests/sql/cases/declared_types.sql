@@ -53,6 +53,7 @@ SELECT * FROM scales;
 SELECT v FROM scales WHERE k IN (SELECT '1.5' WHERE 'a' COLLATE NOCASE = 'A');
 SELECT v FROM scales WHERE k IN (SELECT '1.5' WHERE 1 UNION SELECT '2' COLLATE NOCASE);
 -- An expression compares by type only if it names the collation.
+.lenient lab.scales
 SELECT max(k) = '1.500', max(k) COLLATE ringlet_decimal = '1.500' FROM scales;
 -- A composite key is declared as hidden text, which finds its row only in the exact spelling.
 SELECT name, type FROM pragma_table_xinfo('t') WHERE pk;

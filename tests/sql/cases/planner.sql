@@ -1,6 +1,7 @@
 -- what is pushed down
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
 CREATE VIRTUAL TABLE r USING ringlet(keyspace='lab', a TEXT, b INT, c INT, d TIMESTAMP, v INT, w TEXT, PRIMARY KEY ((a, b), c, d), with='CLUSTERING ORDER BY (c ASC, d DESC)');
+.lenient lab.r
 INSERT INTO r VALUES ('x', 1, 1, '2026-01-01', 10, 'one'), ('x', 1, 1, '2026-01-02', 20, 'two'), ('x', 1, 2, '2026-01-01', 30, 'three'), ('x', 1, 3, '2026-01-01', 40, NULL), ('x', 2, 1, '2026-01-01', 50, 'five'), ('y', 1, 1, '2026-01-01', 60, 'six');
 .plan
 SELECT * FROM r WHERE a = 'x' AND b = 1;
@@ -84,6 +85,7 @@ SELECT v FROM r WHERE v >= -16 AND v >= -15 AND v >= -14 AND v >= -13 AND v >= -
 SELECT v FROM r WHERE v >= -16 AND v >= -15 AND v >= -14 AND v >= -13 AND v >= -12 AND v >= -11 AND v >= -10 AND v >= -9 AND v >= -8 AND v >= -7 AND v >= -6 AND v >= -5 AND v >= -4 AND v >= -3 AND v >= -2 AND v >= -1 AND v >= 0 AND a = 'x' AND b = 1 AND c = 1 AND d < '2026-01-02';
 -- an operand that SQLite would misread in such a term is refused
 CREATE VIRTUAL TABLE forms USING ringlet(keyspace='lab', u UUID, c INT, b BOOLEAN, l BLOB, d DATETIME, PRIMARY KEY (u, c), allow_filtering=1);
+.lenient lab.forms
 INSERT INTO forms(u, c, b, l, d) VALUES (x'abcdef01000040008000000000000000', 1, 1, x'01', '2020-01-01');
 CREATE TEMP VIEW padded AS SELECT * FROM forms WHERE c < 10 AND c < 11 AND c < 12 AND c < 13 AND c < 14 AND c < 15 AND c < 16 AND c < 17 AND c < 18 AND c < 19 AND c < 20 AND c < 21 AND c < 22 AND c < 23 AND c < 24 AND c < 25;
 SELECT c FROM forms WHERE u = x'abcdef01000040008000000000000000' AND b IN ('true', 'false');
@@ -102,6 +104,7 @@ SELECT c FROM forms WHERE b IS (SELECT 'true');
 SELECT c FROM forms WHERE b IS NOT 'true';
 -- a number from another table never reaches the collation of a time
 CREATE VIRTUAL TABLE moments USING ringlet(keyspace='lab', k INT PRIMARY KEY, ts TIMESTAMP, day DATE, allow_filtering=1);
+.lenient lab.moments
 INSERT INTO moments(k, ts, day) VALUES (1, '2020-01-01', '2020-01-01');
 CREATE TEMP TABLE millis(n INTEGER);
 INSERT INTO millis VALUES (1577836800000);

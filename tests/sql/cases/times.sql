@@ -1,6 +1,7 @@
 -- The spelling and precision of times, in new tables and in those of CQL and of release 0.4.0.
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
 CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p INT, n INT, d DATETIME, s TIMESTAMP, d6 DATETIME(6), s6 TIMESTAMP(6), t TIME, t6 TIME(6), PRIMARY KEY (p, n));
+.lenient lab.t
 CREATE TABLE forms(n, x, y);
 INSERT INTO forms VALUES (1, '2026-12-01T11:00+01:00', '10:00'), (2, '2026-12-01 10:00:00.5', '10:00:00.5'),
   (3, '2026-12-01 10:00:00.000001', '10:00:00.000001'), (4, '1969-12-31 23:59:59.999999999', '23:59:59.999999999'), (5, 1796169600001, NULL);
@@ -22,6 +23,7 @@ INSERT INTO t(p, n, d6) VALUES (2, 1, 1796119200000001);
 INSERT INTO t(p, n, d6) VALUES (2, 1, '+300000-01-01');
 -- Each operand selects the same rows as a key, through an index, as a filter and in SQLite.
 CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', p DATETIME(6), at DATETIME(6), i DATETIME(6), v TIMESTAMP(6), PRIMARY KEY (p, at DESC));
+.lenient lab.k
 SELECT ringlet_cql('CREATE INDEX ON lab.k (i) USING ''sai''');
 INSERT INTO k SELECT '2026-01-01 00:00:00.000001', x, x, x FROM forms;
 INSERT INTO k(p, at) VALUES ('2026-01-01 00:00:00.000002', 0);

@@ -1,6 +1,7 @@
 -- every scalar type in its SQL form, and the other forms that are taken
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
-CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', id INT PRIMARY KEY, a ASCII, b TEXT, c TINYINT, d SMALLINT, e INT, f BIGINT, g VARINT, h FLOAT, i DOUBLE, j DECIMAL, l BOOLEAN, m BLOB, n TIMESTAMP, o DATE, p TIME, q UUID, r TIMEUUID, s INET, u DURATION);
+CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', id INT PRIMARY KEY, a ASCII, b TEXT, c TINYINT, d SMALLINT, e INT, f BIGINT, g VARINT, h FLOAT4, i DOUBLE, j DECIMAL, l BOOLEAN, m BLOB, n TIMESTAMP, o DATE, p TIME, q UUID, r TIMEUUID, s INET, u DURATION);
+.lenient lab.t
 INSERT INTO t VALUES (1, 'ascii', 'tëxt', -128, -32768, -2147483648, -9223372036854775808, '-170141183460469231731687303715884105728', 1.5, 2.25, '123456789012345678901234567890.1234567890', 1, x'00ff', '2026-11-23T10:00:00', '2026-11-23', '10:00:00.5', 'C5B19D14-8A0B-4BB5-A8C1-54ED1F37A7BB', '0f5bb6e0-1e3b-11ee-be56-0242ac120002', '10.0.0.1', '1y2mo3d4h5m6s');
 SELECT * FROM t WHERE id = 1;
 SELECT typeof(a), typeof(c), typeof(f), typeof(g), typeof(h), typeof(i), typeof(j), typeof(l), typeof(m), typeof(n), typeof(q), typeof(s), typeof(u) FROM t WHERE id = 1;
@@ -51,7 +52,7 @@ SELECT n, count(*) FROM o WHERE a = 1 GROUP BY n;
 SELECT min(n), max(n), max(ip) FROM o WHERE a = 1;
 SELECT id FROM o WHERE a = 1 AND ts = '2026-01-02' AND ts > '2026-01-01T23:00:00';
 -- SQL has one zero, doubles have two: each is found by the other, in keys and out of them
-CREATE VIRTUAL TABLE zeros USING ringlet(keyspace='lab', p DOUBLE, c FLOAT, v DOUBLE, PRIMARY KEY (p, c));
+CREATE VIRTUAL TABLE zeros USING ringlet(keyspace='lab', p DOUBLE, c FLOAT4, v DOUBLE, PRIMARY KEY (p, c));
 SELECT ringlet_cql('INSERT INTO lab.zeros (p, c, v) VALUES (-0.0, -0.0, -0.0)');
 SELECT ringlet_cql('INSERT INTO lab.zeros (p, c, v) VALUES (0.0, 0.0, 0.0)');
 SELECT ringlet_cql('INSERT INTO lab.zeros (p, c, v) VALUES (0.0, 1, 1)');

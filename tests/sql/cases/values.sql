@@ -1,8 +1,8 @@
 -- Values keep their meaning on every backend. Where a query prints several digits, they come from a clustering column,
 -- a filter and SQLite's own comparison, and must agree.
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
--- Infinities are REALs, NaN is NULL, and a FLOAT is its shortest decimal form.
-CREATE VIRTUAL TABLE r USING ringlet(keyspace='lab', p INT, k FLOAT, f FLOAT, d REAL, l LIST<DOUBLE>, PRIMARY KEY (p, k DESC));
+-- Infinities are REALs, NaN is NULL, and a FLOAT4 is its shortest decimal form.
+CREATE VIRTUAL TABLE r USING ringlet(keyspace='lab', p INT, k FLOAT4, f FLOAT4, d REAL, l LIST<DOUBLE>, PRIMARY KEY (p, k DESC));
 SELECT ringlet_cql('CREATE INDEX ON lab.r (d) USING ''sai''');
 INSERT INTO r SELECT 1, value, value, value, NULL FROM json_each('[0.1, 0.3, 1e-30, 3e38, 9e999, -9e999]');
 SELECT ringlet_cql('INSERT INTO lab.r (p, k, f, d, l) VALUES (1, 7, NaN, NaN, [NaN, -Infinity, 1])');
@@ -37,6 +37,7 @@ INSERT INTO r(p, k) VALUES (1, 1e-50);
 INSERT INTO r(p, k) VALUES (1, '1e39');
 -- A time UUID compares with a time by its millisecond.
 CREATE VIRTUAL TABLE m USING ringlet(keyspace='lab', p INT, id TIMEUUID, v TIMEUUID, at DATETIME, PRIMARY KEY (p, id DESC));
+.lenient lab.m
 DELETE FROM operands;
 INSERT INTO operands VALUES ('1969-07-20 20:17'), ('2026-01-31 23:59:59.999'), ('2026-02-01'), ('2026-02-01 10:30');
 INSERT INTO m SELECT 1, ringlet_timeuuid(x), ringlet_timeuuid(x), x FROM operands;
@@ -60,6 +61,7 @@ SELECT ringlet_min_timeuuid('20260201103000');
 SELECT ringlet_min_timeuuid(202602011030);
 CREATE VIRTUAL TABLE w USING ringlet(keyspace='lab', p INT, at DATETIME, ts TIMESTAMP, day DATE, t TIME, l LIST<TIMESTAMP>,
   u UUID, b BLOB, n NUMERIC, PRIMARY KEY (p, at));
+.lenient lab.w
 INSERT INTO w(p, at) VALUES (1, unixepoch('2026-02-01'));
 INSERT INTO w(p, at) VALUES (1, 1769904000000000);
 INSERT INTO w(p, at, ts) VALUES (1, 0, julianday('2026-02-01 12:00'));

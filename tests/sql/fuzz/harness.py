@@ -11,6 +11,7 @@ import zlib
 
 from script import CONTENTS, DEFINE, DISCONNECT, EXPIRE, FEED, INDEX, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN
 from script import SESSION, SUBSET, WRITE
+from strict import MAY_REFUSE_FORM
 from values import COUNTER, TYPES, empty_as_null
 from vectors import K_REFUSAL, MAY_REFUSE_K, measure
 
@@ -24,6 +25,9 @@ REFUSAL = re.compile("|".join([
     "SQLite does not report to a virtual table",  # It hides the collation of some comparisons.
     "the bound of a range must be",  # The operand is not of the column's type.
     "many time UUIDs have the same time",  # An equality compares a time UUID with a time.
+    "a number is not a time",  # This and the next two are the rules of strict tables.
+    "this number may have been rounded",
+    "SQLite may compare without the column's type",
     "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
     "do not read it before",  # A cluster cannot repeat the reads of a transactional table that is then replaced.
@@ -269,6 +273,9 @@ class Harness:
         statistics["checks" if step.kind == CONTENTS else "statements"] += 1
         actual, error = self.run_on_ringlet(step)
         self.last_step_failed = error is not None
+        if error and MAY_REFUSE_FORM in step.ringlet and (REFUSAL.search(error) or UNTYPED_REFUSAL in error):
+            statistics["refused for its operand's form"] += 1
+            return
         if error and step.kind != CONTENTS and (REFUSAL.search(error) or MAY_REFUSE_K in step.ringlet and K_REFUSAL in error or
                                                 COLLATED_NUMBER.search(step.ringlet) and UNTYPED_REFUSAL in error or
                                                 self.backend.is_foreign and FOREIGN_REFUSAL.search(error)):

@@ -370,6 +370,7 @@ class Schema:
             checks = [Step(CONTENTS, either(f"SELECT group_concat(name) FROM pragma_table_info('{table.name}')",
                                             f"SELECT '{','.join(sql_names)}'"))]
         elif self.rng.random() < 0.25 and not self.disconnects and not has_old_times(table):
+            columns = columns.replace(" float", " float4")
             with_options = f", with={literal(options)}" if options else ""
             statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}', {columns}"
                           f"{with_options})"]

@@ -325,8 +325,7 @@ TYPES = [
          aliases=[1767225600000, 1767225600001, 0], outliers=["2025-06-01", "abc", b"1"], order=parse_timestamp,
          stored_as="timestamp"),
     Type("date", "TEXT", ["2026-01-01", "2026-01-02", "1970-01-01", "1969-12-31", "2024-02-29", "2026-10-01"],
-         parse_date, show_date, spellings=[DAY_OF_EPOCH, DAY_OF_EPOCH - 1, DAY_OF_EPOCH + 20454],
-         outliers=["2025-06-01", "abc", b"1"], order=parse_date),
+         parse_date, show_date, outliers=["2025-06-01", "abc", b"1", DAY_OF_EPOCH + 20454], order=parse_date),
     Type("time", "TEXT", ["00:00:00.000000000", "01:02:03.000000000", "01:02:03.500000000", "10:00:00.000000000",
                           "23:59:59.999999999", "00:00:00.000000009"],
          parse_time, show_time, spellings=["00:00:00", "01:02:03", "01:02:03.5", "10:00:00", 0],
@@ -356,13 +355,18 @@ OLD_TIMES = [type_ for type_ in TYPES if type_.name in ("timestamp", "datetime",
 
 
 def respell(old, name, show, parse=None, extra_values=()):
-    """Returns a type of time that accepts what the type `old` does, and spells its values with `show`."""
+    """Returns a type of time that accepts the texts that the type `old` does, and spells its values with `show`."""
     parse = parse or old.parse
     values = [show(parse(value)) for value in old.values]
     values[2:2] = extra_values
-    spellings = old.values + [form for forms in old.spellings.values() for form in forms]
-    return Type(name, old.affinity, values, parse, show, spellings=spellings, outliers=old.outliers, order=parse,
-                aliases=[form for forms in old.aliases.values() for form in forms], stored_as=old.stored_as or old.name)
+    spellings = old.values + [form for forms in old.spellings.values() for form in forms if isinstance(form, str)]
+
+    def parse_strictly(value):
+        require(not NUMBER.match(str(value)))
+        return parse(value)
+
+    return Type(name, old.affinity, values, parse_strictly, show, spellings=spellings, outliers=old.outliers, order=parse,
+                stored_as=old.stored_as or old.name)
 
 
 MICROSECONDS = ["2026-01-01 00:00:00.000999", "2026-01-01 00:00:00.001500", "1969-12-31 23:59:59.999999"]
@@ -379,7 +383,8 @@ TYPES += NEW_TIMES
 # The names that CREATE VIRTUAL TABLE accepts for a CQL type besides its own.
 SQLITE_TYPE_NAMES = {
     "bigint": ["INTEGER", "INT8", "UNSIGNED BIG INT"],
-    "double": ["REAL", "DOUBLE PRECISION"],
+    "double": ["REAL", "DOUBLE PRECISION", "FLOAT"],
+    "float": ["FLOAT4"],
     "text": ["VARCHAR(1)", "CHARACTER(20)", "CLOB"],
     "boolean": ["BOOL"],
     "decimal": ["DECIMAL(30,2)"],

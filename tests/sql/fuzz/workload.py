@@ -10,6 +10,7 @@ from queries import Source
 from schema import COUNTERS, LOCAL, MATERIALIZED, PLAIN, STATIC, TRANSACTIONAL, VIEW, Schema, Table, cql, names
 from script import ACTION, CONTENTS, DEFAULT_KEYSPACE, DEFINE, FEED, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step
 from script import optional, ringlet_only
+from strict import generate_comparisons
 from unique import UniqueTable
 from values import literal
 from vectors import VectorTable
@@ -61,6 +62,7 @@ class Workload:
         self.keys = KeyTable(seed, harness) if not features.uses_cql and not self.schema.disconnects else None
         self.unique = UniqueTable(seed, harness, features) if self.keys else None
         self.computed = ComputedTable(seed, harness) if self.keys else None
+        self.comparisons = generate_comparisons(seed)
         has_alterations = not features.uses_cql and seed % 2 == 1 and not self.schema.disconnects
         self.alterations = Alterations(random.Random(f"alterations {seed}"), harness) if has_alterations else None
         self.remembered = []
@@ -127,6 +129,7 @@ class Workload:
             yield from self.keys.generate()
             yield from self.unique.generate()
             yield from self.computed.generate()
+            yield from self.comparisons
         if self.alterations:
             yield from self.alterations.run(ALTERATION_STEPS)
         if self.wide:

@@ -223,6 +223,8 @@ public class JdbcHost {
             create(c, "times", "id INTEGER, ts " + type + ", v " + type + ", PRIMARY KEY (id, ts)");
             if (type.equals("TIMESTAMP"))  // This gives it the spelling of CQL, which has a zone.
                 query(c, "SELECT ringlet_cql(?)", "ALTER TABLE times WITH extensions = {'sqlite_times': ''}");
+            if (options.isEmpty())  // The driver binds milliseconds, which a strict table refuses.
+                query(c, "SELECT ringlet_cql(?)", "ALTER TABLE times WITH extensions = {'sqlite_times': '1'}");
             for (String text : List.of("1959-12-31T23:59:59.999999999Z", "2026-12-01T23:30:00.123456789Z",
                     "2026-12-01T23:30:00.000Z")) {
                 Instant instant = Instant.parse(text);

@@ -10,6 +10,7 @@ from django.db.models import Index
 _FIELDS = {
     "double": "FloatField",
     "float": "FloatField",
+    "float4": "FloatField",
     "int2": "SmallIntegerField",
     "json": "JSONField",
     "numeric": "DecimalField",

@@ -40,7 +40,7 @@ COLSPECS = {**sqlite.colspecs, types.DateTime: DateTime, types.Time: Time, types
 
 
 class TypeCompiler(sqlite.SQLiteTypeCompiler):
-    """Avoids the names that mean less than in SQLite: FLOAT has 32 bits, DECIMAL is text, and DATETIME milliseconds."""
+    """Avoids the names that mean less than in SQLite: DECIMAL is text, DATETIME milliseconds, and FLOAT had 32 bits."""
 
     def visit_FLOAT(self, type_: Any, **kw: Any) -> str:
         return "REAL"
