@@ -9,6 +9,7 @@
  * that the application executes are trusted, and what they name is recorded on the link (see enum
  * vtabi_origin). Access only grows during the life of a connection, so callers may cache a positive
  * result. */
+#include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/table.h"
 
@@ -75,9 +76,12 @@ int vtabi_refuse_access(const struct vtabi_link *link, struct base_err *err)
 /* Tests whether the virtual table `name` is one of ours, connecting it if necessary. */
 static bool is_ringlet_table(struct vtabi_host *host, const char *schema, const char *name)
 {
-    return vtabi_table_find(host, schema, name) ||
-           (vtabi_exec(host->db, NULL, "PRAGMA \"%w\".table_info(%Q)", schema, name) == BASE_OK &&
-            vtabi_table_find(host, schema, name));
+    /* Preparing the pragma connects the table. Running it would lock the file. */
+    sqlite3_stmt *pragma = NULL;
+    if (!vtabi_table_find(host, schema, name))
+        (void)!vtabi_prepare(host->db, &pragma, NULL, "PRAGMA \"%w\".table_info(%Q)", schema, name);
+    sqlite3_finalize(pragma);
+    return vtabi_table_find(host, schema, name) != NULL;
 }
 
 /* Tests whether SQLITE_VTAB_DIRECTONLY is enough to keep all SQL that is stored in the database
@@ -97,8 +101,9 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
     /* The pragma below plans a query on each virtual table. That binds the table, which checks
      * access and would call this function again. */
     host->is_listing_tables = true;
+    sqlite3 *reader = vtabi_peek_begin(host->db, schema);
     bool enforced =
-        vtabi_prepare(host->db, &list, NULL, "PRAGMA \"%w\".table_list", schema) == BASE_OK;
+        vtabi_prepare(reader, &list, NULL, "PRAGMA \"%w\".table_list", schema) == BASE_OK;
 
     int rc = SQLITE_OK, count = 0;
     for (; enforced && (rc = sqlite3_step(list)) == SQLITE_ROW; count++) {
@@ -109,6 +114,7 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
     }
 
     sqlite3_finalize(list);
+    vtabi_peek_end(host->db, reader);
     host->is_listing_tables = false;
     /* The list is never really empty. If it seems so, an authorizer has suppressed the pragma. */
     return enforced && rc == SQLITE_DONE && count > 0;
