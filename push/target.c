@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
@@ -164,6 +165,20 @@ static int map_mutations(struct push_target *t, struct base_slice mutations, str
 
 /* Sending. */
 
+/* A cluster cannot go back in time without ending the connection or changing its schema version,
+ * so a receipt stays valid while this hash of all three does. */
+static uint64_t hash_receipt(const struct push_target *t)
+{
+    const uint64_t seed = base_checksum_seeded(&t->schema_version, sizeof t->schema_version,
+                                               t->uplink.connection_count);
+    return base_checksum_seeded(&t->receipt, sizeof t->receipt, seed);
+}
+
+static uint64_t *get_honored(struct push_target *t)
+{
+    return &t->honored[(uint64_t)t->receipt.generation % BASE_COUNT(t->honored)];
+}
+
 /* Decodes the next row into t->response. Returns false if it is malformed. */
 static bool read_response(struct push_target *t, struct base_reader *rows)
 {
@@ -175,8 +190,14 @@ static bool read_response(struct push_target *t, struct base_reader *rows)
     if (!node_outbox_get_numbers(&in, &t->response, sizeof t->response) ||
         t->response.write_us / 1000000 > MODEL_EXPIRES_MAX)
         return false;
-    if (!t->response.is_lost)
-        t->receipt = t->response.receipt;
+    if (t->response.is_lost)
+        return true;
+
+    /* Each pass must learn the time of a table that is dated ahead. */
+    t->receipt = t->response.receipt;
+    if (t->response.write_us / 1000000 <=
+        cass_uplink_get_time_us(&t->uplink) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
+        *get_honored(t) = hash_receipt(t);
     return true;
 }
 
@@ -232,7 +253,7 @@ static int prepare_target(struct push_target *t, bool may_create, struct base_er
 {
     BASE_TRY(pushi_target_find_table(t, may_create, err));
     t->has_receipts |= t->probed_connection != t->uplink.connection_count;
-    if (t->has_receipts) {
+    if (t->has_receipts && *get_honored(t) != hash_receipt(t)) {
         bool is_row_fault;
         int rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
         if (rc == BASE_E_SYNTAX) {

@@ -20,6 +20,8 @@ struct push_target {
     /* Whether the server understands PUSH_BATCH_REQUEST and PUSH_RECEIPT_REQUEST, and the connection that has shown it. */
     bool takes_batches, has_receipts;
     uint64_t probed_connection;
+    /* Hashes of receipts that need not be presented again, by their generations. */
+    uint64_t honored[64];
 
     /* The cluster's tables that have been used since its schema got `schema_version`. They have
      * the cluster's table IDs, but not its column IDs. May be NULL. */
