@@ -130,10 +130,12 @@ const struct admini_command admini_commands[] = {
     {{.name = "clientstats",
       .arguments = "[--all]",
       .group = NODE_GROUP_MONITORING,
-      .summary = "Show the connected CQL clients",
+      .summary = "Show the connected CQL and SQL clients",
       .description =
-          "Counts each role's connections to this node over the native protocol. Because it names "
-          "roles, the command needs the same credentials as one that changes the node.",
+          "Counts each role's connections to this node over the native protocol. The user (sql) "
+          "stands for the http:// clients that report to this node, and for the processes that "
+          "use its directory. Because it names roles, "
+          "the command needs the same credentials as one that changes the node.",
       .flags = NODE_COMMAND_FLAGS({"--all", "Also list each connection"}),
       .examples = "ringlet clientstats --all"},
      FOR_SUPERUSER | CHANGES_STATE | NEEDS_STORE | RUNS_READ_ONLY,

@@ -8,6 +8,7 @@
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
+#include "replication/replication.h"
 #include "ring/ring.h"
 
 /* The describering command. */
@@ -155,10 +156,11 @@ static void add_client(void *ctx, const struct node_native_client *client)
     if (!list->lists_all)
         return;
 
+    /* An SQL client has no port, and chooses its own name. */
     snprintf(address, sizeof address, strchr(client->address, ':') ? "[%s]:%u" : "%s:%u",
              client->address, client->port);
     base_json_open_object(&call->json, NULL);
-    admini_put_str(call, "address", address);
+    put_printable(call, "address", client->port ? address : client->address);
     admini_put_bool(call, "ssl", client->tls);
     base_json_i64(&call->json, "version", client->protocol_version);
     admini_put_str(call, "user", client->username);
@@ -169,13 +171,38 @@ static void add_client(void *ctx, const struct node_native_client *client)
     base_json_close_object(&call->json);
 }
 
+/* Clients that bypass the native protocol have no role. */
+static const char sql_user[] = "(sql)";
+
+static void add_attached_process(void *list, int pid, uint64_t requests)
+{
+    struct node_native_client client = {.username = sql_user,
+                                        .keyspace = "",
+                                        .driver_name = "ringlet-sql-directory",
+                                        .driver_version = "",
+                                        .request_count = requests};
+    node_name_process(pid, client.address);
+    add_client(list, &client);
+}
+
 static void list_clients(void *ctx, struct repl *repl)
 {
     struct client_list *list = ctx;
     struct node_cluster *cluster = list->call->node->cluster;
-    (void)repl;
     if (cluster->view)
         cluster->view->clients(cluster, add_client, list);
+
+    const struct repl_client *sql;
+    for (size_t position = 0; (sql = repl_next_client(repl, &position));) {
+        struct node_native_client client = {.username = sql_user,
+                                            .keyspace = "",
+                                            .driver_name = "ringlet-sql-http",
+                                            .driver_version = sql->release,
+                                            .request_count = sql->request_count,
+                                            .tls = list->call->node->settings.internode_encryption};
+        snprintf(client.address, sizeof client.address, "%s", sql->process);
+        add_client(list, &client);
+    }
 }
 
 int admini_clientstats(struct admini_call *call)
@@ -188,6 +215,7 @@ int admini_clientstats(struct admini_call *call)
         base_json_open_array(&call->json, "clients");
     if (node_is_clustered(call->node))
         BASE_TRY(node_run_on_loop(call->node, list_clients, &list, call->err));
+    node_list_attached(call->node, add_attached_process, &list);
     if (list.lists_all)
         base_json_close_array(&call->json);
 

@@ -146,7 +146,8 @@ static const struct help {
     {"repaired_timestamp_seconds", "time before which all tombstones have reached all replicas; "
                                    "these are purged after gc_grace_seconds"},
     {"request_failures_total", "by type: requests for which a replica returned an error"},
-    {"request_latency_seconds", "by type: latency histogram of requests coordinated by this node"},
+    {"request_latency_seconds",
+     "by type: latency histogram of requests coordinated by this node or its SQL clients"},
     {"request_timeouts_total", "by type: requests that timed out with too few responses"},
     {"request_unavailables_total",
      "by type: requests rejected because too few replicas were alive"},
@@ -155,7 +156,7 @@ static const struct help {
      "memory used by the requests that this node is currently coordinating"},
     {"requests_overloaded_total",
      "requests rejected because of `native_transport_max_request_data_in_flight`"},
-    {"requests_total", "by type: requests coordinated by this node"},
+    {"requests_total", "by type: requests coordinated by this node or its SQL clients"},
     {"schema_epoch", "the epoch of the schema in use"},
     {"scrubber_bytes_total", "bytes checked by the background scrubber"},
     {"scrubber_passes_total", "completed passes of the background scrubber"},

@@ -105,4 +105,5 @@ const struct node_backend cassi_backend = {
     .fetch_log_schema = cassi_fetch_log_schema,
     .query = cassi_query,
     .prepare = cassi_prepare,
+    .relay_statement = cassi_relay_statement,
 };

@@ -453,4 +453,9 @@ BASE_MUST int cassi_prepare(struct node_session *session, struct base_slice text
                             struct base_arena *arena, struct cql_prepared **out,
                             struct base_err *err);
 
+/* Returns true if the server is known to be a Ringlet node. It may ask. (write_checks.c) */
+bool cassi_is_ringlet(struct node_session *session);
+/* Implements node_backend.relay_statement. (change_logs.c) */
+bool cassi_relay_statement(struct node_session *session, struct base_slice line, bool may_wait);
+
 #endif

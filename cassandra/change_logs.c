@@ -152,3 +152,19 @@ int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch, struct 
     }
     return rc;
 }
+
+/* The slow-query log uses the same kind of request. */
+
+bool cassi_relay_statement(struct node_session *session, struct base_slice line, bool may_wait)
+{
+    const struct cql_value value = {CQL_VALUE_SET, line};
+    struct base_arena arena;
+    struct base_reader rows;
+    if (!may_wait || !cassi_is_ringlet(session))
+        return false;
+
+    base_arena_init(&arena);
+    const int rc = send_request(session, NODE_RELAY_STATEMENT, &value, 1, &arena, &rows, NULL);
+    base_arena_fini(&arena);
+    return rc == BASE_OK;
+}

@@ -477,3 +477,8 @@ int cassi_check_batch(struct node_session *session, struct node_write_totals *ta
     model_schema_release(schema);
     return rc;
 }
+
+bool cassi_is_ringlet(struct node_session *session)
+{
+    return get_limits(session).is_ringlet;
+}

@@ -237,6 +237,9 @@ uint64_t lsm_estimate_write_growth(struct lsm_store *store, struct base_slice gr
  * but keeps its memory, so that it can be passed as `reuse` to a later lsm_read. The source returns
  * no more data afterwards. close() frees it. */
 void lsm_read_release_pins(struct model_source *source);
+/* Returns the tombstones that a source from lsm_read() has passed (struct model_dead_counts), or 0
+ * for any other source. */
+uint64_t lsm_read_count_tombstones(struct model_source *source);
 
 /* Caches (lsm/cache/README.md). No cache changes the result of a read. A writable store saves the
  * keys of its caches when it is closed, and periodically while it is being read. After lsm_replay

@@ -72,8 +72,10 @@ libnode_la_SOURCES = \
 	node/core/progress.h \
 	node/core/registry.c \
 	node/core/schema.c \
+	node/core/slow_log.c \
 	node/core/stale_data.c \
 	node/core/store_guard.c \
+	node/core/slow_log.h \
 	node/core/structs.h \
 	node/core/timestamp.c \
 	node/core/timestamp_floors.c \

@@ -15,6 +15,7 @@
 
 #include <unistd.h>
 
+#include "node/core/slow_log.h"
 #include "node/core/types.h"
 
 struct model_filter;
@@ -233,6 +234,13 @@ size_t node_keys_per_read(const struct node_session *session, const struct model
                           size_t count);
 /* Releases the resources that the read pins, but keeps its memory for reuse. */
 void node_read_close(struct node_read *read);
+/* Adds the tombstones that an open read has passed to *count. Returns false if another process may
+ * have skipped more without counting them. */
+bool node_read_count_tombstones(const struct node_read *read, uint64_t *count);
+
+/* Sends a line of the slow-query log to the node that serves the session, or else writes it as
+ * node_write_slow_line() does. It waits for another process only if `may_wait` is set. */
+void node_log_statement(struct node_session *session, struct base_slice line, bool may_wait);
 void node_read_free(struct node_read *read);
 
 /* Writing. */
@@ -264,6 +272,8 @@ BASE_MUST int node_timestamp_check(struct node *node, const struct model_table *
 /* These two functions need no open node. They return the time in microseconds since 1970, and fill
  * `out` from the kernel's random number generator. */
 int64_t node_wall_us(void);
+/* Reads the monotonic clock. A coarse reading is cheaper, but up to 10 ms behind. */
+uint64_t node_get_monotonic_ns(bool is_coarse);
 void node_random(void *out, size_t len);
 /* Returns LIMIT with a message that names the cause and the remedy, after pthread_create() has
  * returned `errnum` for the thread `name`. */

@@ -56,6 +56,7 @@ libreplication_la_SOURCES = \
 	replication/lwt/single_replica.c \
 	replication/metadata/acceptor.c \
 	replication/metadata/apply.c \
+	replication/metadata/client_reports.c \
 	replication/metadata/fence_expiry.c \
 	replication/metadata/snapshot.c \
 	replication/metadata/coordinator_only.c \
@@ -64,6 +65,7 @@ libreplication_la_SOURCES = \
 	replication/metadata/entry.c \
 	replication/metadata/freshness.c \
 	replication/metadata/join.c \
+	replication/metadata/client_reports.h \
 	replication/metadata/join_private.h \
 	replication/metadata/learner.c \
 	replication/metadata/locate.c \

@@ -120,6 +120,7 @@ static const struct verb {
     [REPL_VERB_META_SEED] = {&repli_join_subsystem, false},
     [REPL_VERB_LOCATE] = {&repli_locator_subsystem, false},
     [REPL_VERB_CALL_BACK] = {&repli_reachability_subsystem, false},
+    [REPL_VERB_CLIENT_REPORT] = {&repli_client_reports_subsystem, false},
     [REPL_VERB_WRITE] = {&repli_writes_subsystem, true},
     [REPL_VERB_WRITE_BATCH] = {&repli_writes_subsystem, true},
     [REPL_VERB_REPAIR] = {&repli_writes_subsystem, true},
@@ -257,6 +258,7 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repli_event_begin(repl);
     repl->stats.messages_received++;
     in->next = NULL;
+    in->skipped_tombstones = 0;
 
     if (BASE_UNLIKELY(in->message.verb == REPL_VERB_PIECE) && !repl->closing &&
         !in->message.unknown && !repli_pieces_handle(repl, in)) {
@@ -359,6 +361,7 @@ static const struct repli_subsystem deferred_subsystem = {.on_epoch = process_de
  * change logs that wait for it, and closing the sync barriers completes those of all others. */
 static const struct repli_subsystem *const subsystems[] = {
     &repli_table_latencies_subsystem,
+    &repli_client_reports_subsystem,
     &repli_divergence_subsystem,
     &repli_snitch_subsystem,
     &repli_gossip_subsystem,

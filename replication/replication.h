@@ -22,6 +22,7 @@
 
 #include "base/container/meter.h"
 #include "replication/core/ports.h"
+#include "replication/metadata/client_reports.h"
 
 struct model_keyspace;
 struct model_schema;

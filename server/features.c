@@ -11,10 +11,13 @@
 
 /* Services are opened, and are offered HTTP requests, in this order. */
 static const struct node_service *const services[] = {
-    &auth_audit_service, &auth_slow_query_service,
-    &node_reads_service, &node_system_keyspaces_service,
-    &node_spans_service, &node_disk_usage_service,
-    &auth_service,       NULL,
+    &auth_audit_service,
+    &node_reads_service,
+    &node_system_keyspaces_service,
+    &node_spans_service,
+    &node_disk_usage_service,
+    &auth_service,
+    NULL,
 };
 static const struct node_service *const member_services[] = {
     &serveri_native_service,

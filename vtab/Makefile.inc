@@ -104,7 +104,9 @@ libvtab_la_SOURCES = \
 	vtab/table/mirror.h \
 	vtab/table/owned.c \
 	vtab/table/sequence.h \
+	vtab/table/slow_log.h \
 	vtab/table/table.h \
+	vtab/table/slow_log.c \
 	vtab/table/txn.c \
 	vtab/table/unique.c \
 	vtab/table/unique.h \

@@ -604,11 +604,41 @@ static int module_filter(sqlite3_vtab_cursor *cursor, int plan_number, const cha
                : recover_declaration((struct vtabi_table *)cursor->pVtab, rc, false);
 }
 
+/* The slow-query log times a write outside BEGIN from xBegin, and a COMMIT from xSync. */
 static int module_begin(sqlite3_vtab *vtab)
 {
-    const int rc = check_write((struct vtabi_table *)vtab);
-    return rc == SQLITE_OK ? vtabi_txn_begin(vtab)
-                           : recover_declaration((struct vtabi_table *)vtab, rc, true);
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    table->write_usage = (struct vtabi_usage){0};
+    if (sqlite3_get_autocommit(table->host->db))
+        vtabi_usage_begin(&table->write_usage, table->link);
+
+    const int rc = check_write(table);
+    return rc == SQLITE_OK ? vtabi_txn_begin(vtab) : recover_declaration(table, rc, true);
+}
+
+static int module_sync(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    if (!table->write_usage.began_ns && table->write_usage.rows)
+        vtabi_usage_begin(&table->write_usage, table->link);
+    return vtabi_txn_sync(vtab);
+}
+
+static int module_commit(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    const int rc = vtabi_txn_commit(vtab);
+    vtabi_usage_end(&table->write_usage, table, "write", NULL);
+    return rc;
+}
+
+static int module_rollback(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    const int rc = vtabi_txn_rollback(vtab);
+    table->write_usage.has_failed = true;
+    vtabi_usage_end(&table->write_usage, table, "write", NULL);
+    return rc;
 }
 
 /* Implements xUpdate. SQLite does not call xBegin for a table that was created in the current
@@ -621,6 +651,7 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
         rc = vtabi_txn_begin_created(vtab);
     if (rc == SQLITE_OK)
         rc = vtabi_update(vtab, argc, argv, rowid);
+    table->write_usage.rows += rc == SQLITE_OK;
     return BASE_LIKELY(rc == SQLITE_OK) ? rc : vtabi_txn_note_result(table, rc);
 }
 
@@ -671,9 +702,9 @@ static const struct {
             .xRowid = vtabi_cursor_rowid,
             .xUpdate = module_update,
             .xBegin = module_begin,
-            .xSync = vtabi_txn_sync,
-            .xCommit = vtabi_txn_commit,
-            .xRollback = vtabi_txn_rollback,
+            .xSync = module_sync,
+            .xCommit = module_commit,
+            .xRollback = module_rollback,
             .xRename = module_rename,
             .xSavepoint = vtabi_txn_savepoint,
             .xRelease = vtabi_txn_release,

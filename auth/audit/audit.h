@@ -103,7 +103,6 @@ void auth_audit_record_command_end(struct auth_audit *audit,
 
 /* The slow-query log (slow_queries.c). It does not depend on the audit log being enabled. */
 
-extern const struct node_service auth_slow_query_service;
 /* Returns the nanoseconds since the monotonic time `began_ns` if `tree`, which may be NULL, is a
  * SELECT that has exceeded slow_query_log_timeout. Returns 0 otherwise. */
 uint64_t auth_get_slow_query_time(const struct node *node, const struct cql_statement *tree,

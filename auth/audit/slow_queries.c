@@ -12,15 +12,7 @@
 #include "cql/core/ast.h"
 #include "node/cluster/service.h"
 
-enum { LINES_PER_PERIOD = 50, TEXT_MAX = 600 };
-#define PERIOD_NS UINT64_C(5000000000)
-
-struct slow_queries {
-    _Atomic uint64_t period, count; /* the current period's number, and its slow queries */
-    _Atomic uint64_t omitted;       /* slow queries since the last line */
-};
-
-const struct node_service auth_slow_query_service = {.state_size = sizeof(struct slow_queries)};
+enum { TEXT_MAX = 600 };
 
 uint64_t auth_get_slow_query_time(const struct node *node, const struct cql_statement *tree,
                                   uint64_t began_ns)
@@ -36,16 +28,10 @@ uint64_t auth_get_slow_query_time(const struct node *node, const struct cql_stat
 void auth_log_slow_query(struct node *node, const struct auth_audit_request *request,
                          uint64_t elapsed_ns, int rc)
 {
-    struct slow_queries *slow = node_service_get_state(node->cluster, &auth_slow_query_service);
-    const uint64_t period = base_clock_mono(node->clock).ns / PERIOD_NS;
-    if (atomic_exchange(&slow->period, period) != period)
-        slow->count = 0;
-    if (slow->count++ >= LINES_PER_PERIOD) {
-        slow->omitted++;
+    uint64_t omitted;
+    if (!node_admit_slow_line(node, NODE_SLOW_CQL, &omitted))
         return;
-    }
 
-    const uint64_t omitted = atomic_exchange(&slow->omitted, 0);
     if (omitted)
         base_log_of(BASE_LOG_OF_node, node->log, BASE_LOG_INFO,
                     "%" PRIu64 " slow queries were not logged", omitted);

@@ -208,6 +208,13 @@ static const struct model_source_ops read_ops = {.partition = read_next_partitio
                                                  .span = read_next_span,
                                                  .batch = read_next_batch};
 
+uint64_t lsm_read_count_tombstones(struct model_source *source)
+{
+    return source->ops == &read_ops
+               ? BASE_CONTAINER(source, struct lsmi_read, source)->dead.tombstones
+               : 0;
+}
+
 void lsm_read_release_pins(struct model_source *source)
 {
     BASE_ASSERT(source->ops == &read_ops);

@@ -775,7 +775,10 @@ static int merge_partition(struct model_source *src, struct model_partition *out
 /* Puts a lookahead in front of every input. */
 static int begin_spans(struct merge *m, struct base_err *err)
 {
-    if (!(m->spans = model_span_merger_new(m->input_count, &m->options.purge)))
+    struct model_purge purge = m->options.purge;
+    purge.tombstone_count = m->options.dead ? &m->options.dead->tombstones : NULL;
+
+    if (!(m->spans = model_span_merger_new(m->input_count, &purge)))
         return base_err_no_memory(err, "merge");
     for (size_t i = 0; i < m->input_count; i++) {
         struct model_lookahead *lookahead = model_span_merger_get_input(m->spans, i);

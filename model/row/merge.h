@@ -165,7 +165,7 @@ struct model_dropped {
 };
 
 /* The dead data that a merge has met, whether or not it keeps tombstones. The counts omit the dead
- * cells in batches and everything in spans, which the merge does not examine. */
+ * cells of live rows in batches and spans, which the merge does not examine. */
 struct model_dead_counts {
     uint64_t tombstones; /* as in struct model_tombstone_counter */
     uint64_t rows;       /* that were returned although they are not live */

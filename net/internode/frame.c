@@ -20,10 +20,11 @@
 enum {
     ITEM_TIMES = 1,      /* the message's `received_us` and `sent_us` */
     ITEM_ENTRY_HASH = 2, /* the message's `entry_hash`, a hash of a metadata log entry */
+    ITEM_TOMBSTONES = 3, /* the message's `skipped_tombstones` */
     /* a receiver must understand items with this number or a higher one */
     ITEM_REQUIRED_MIN = 0x80,
     TIMES_LEN = 16,
-    ENTRY_HASH_LEN = 4
+    WORD_LEN = 4 /* of the items that hold a u32 */
 };
 
 /* Returns the checksum of a frame whose items and body have `len` bytes in total. */
@@ -54,13 +55,22 @@ static bool get_items(struct base_slice items, struct base_message *out)
         if (number == ITEM_TIMES && len >= TIMES_LEN) {
             out->received_us = (int64_t)base_get_le64(bytes.data);
             out->sent_us = (int64_t)base_get_le64(bytes.data + 8);
-        } else if (number == ITEM_ENTRY_HASH && len >= ENTRY_HASH_LEN) {
+        } else if (number == ITEM_ENTRY_HASH && len >= WORD_LEN) {
             out->entry_hash = base_get_le32(bytes.data);
+        } else if (number == ITEM_TOMBSTONES && len >= WORD_LEN) {
+            out->skipped_tombstones = base_get_le32(bytes.data);
         } else if (number >= ITEM_REQUIRED_MIN) {
             out->unknown = number;
         }
     }
     return true;
+}
+
+static void put_word_item(uint8_t *item, uint8_t number, uint32_t value)
+{
+    item[0] = number;
+    item[1] = WORD_LEN;
+    base_put_le32(item + 2, value);
 }
 
 int net_frame_put(const struct base_message *message, struct base_buf *out)
@@ -69,7 +79,8 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
     BASE_ASSERT(message->body.len <= UINT32_MAX);
 
     size_t times = has_timestamps(message) ? 2 + TIMES_LEN : 0,
-           items = times + (message->entry_hash ? 2 + ENTRY_HASH_LEN : 0),
+           hash = message->entry_hash ? 2 + WORD_LEN : 0,
+           items = times + hash + (message->skipped_tombstones ? 2 + WORD_LEN : 0),
            len = items + message->body.len;
     BASE_TRY(base_buf_reserve(out, NETI_FRAME_HEADER + len));
 
@@ -94,12 +105,11 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
         base_put_le64(item + 10, (uint64_t)message->sent_us);
     }
 
-    if (message->entry_hash) {
-        uint8_t *item = p + NETI_FRAME_HEADER + times;
-        item[0] = ITEM_ENTRY_HASH;
-        item[1] = ENTRY_HASH_LEN;
-        base_put_le32(item + 2, message->entry_hash);
-    }
+    if (hash)
+        put_word_item(p + NETI_FRAME_HEADER + times, ITEM_ENTRY_HASH, message->entry_hash);
+    if (message->skipped_tombstones)
+        put_word_item(p + NETI_FRAME_HEADER + times + hash, ITEM_TOMBSTONES,
+                      message->skipped_tombstones);
 
     if (message->body.len)
         memcpy(p + NETI_FRAME_HEADER + items, message->body.data, message->body.len);

@@ -10,9 +10,11 @@
  *  3. Shutdown first refuses new peer requests, then waits until no port operation is pending, then
  *     calls repl_close, and then closes the rest. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/health/degraded.h"
 #include "base/log.h"
+#include "config.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
@@ -703,6 +705,20 @@ static void fill_repl_config(const struct node_cluster *cluster, struct repl_con
     config->requests_max_bytes = s->native_transport_max_request_data;
     config->read_bytes_max = s->native_read_data_max;
     config->batch_size_max = s->transaction_size_max;
+
+    node_name_process(getpid(), config->process);
+    config->release = PACKAGE_VERSION;
+    config->slow_timeout_ns = s->slow_query_log_timeout_ns;
+}
+
+static void log_statement(void *cluster, const char *client, struct base_slice line)
+{
+    node_write_slow_line(((struct node_cluster *)cluster)->node, client, line);
+}
+
+static void set_slow_timeout(void *cluster, uint64_t timeout_ns)
+{
+    nodei_set_slow_timeout(((struct node_cluster *)cluster)->node, timeout_ns);
 }
 
 /* Returns the interfaces through which the replication layer uses this node. */
@@ -732,6 +748,8 @@ static struct repl_ports make_repl_ports(struct node_cluster *cluster)
         .estimate_row_size = node->coordinator_only ? NULL : estimate_row_size,
         .is_congested = is_congested,
         .pause_point = node_has_pause_points() ? node_pause_point : NULL,
+        .log_statement = log_statement,
+        .set_slow_timeout = set_slow_timeout,
         .ctx = cluster,
     };
 }

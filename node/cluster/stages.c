@@ -294,6 +294,8 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
 
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);
+    if (op->rc == BASE_OK && op->cmd->live_only)
+        op->skipped_tombstones = lsm_read_count_tombstones(source);
 
     if (source && op->memory.held) {
         source->ops->close(source); /* its buffers may have grown to the size of a large row */

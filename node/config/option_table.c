@@ -451,7 +451,8 @@ const struct nodei_option nodei_options[] = {
      "`true` requires mutual TLS on the storage port."},
     {"slow_query_log_timeout", NULL, NODEI_KIND_DURATION, FIELD(slow_query_log_timeout_ns), 0,
      3600 * SECOND, "500ms", NULL,
-     "A CQL `SELECT` that takes longer is logged by its coordinator. `0` disables the log."},
+     "A CQL `SELECT` or an SQL statement that takes longer is logged. `0` disables the log, also "
+     "for scans."},
     {"start_native_transport", NULL, NODEI_KIND_WORD, FIELD(start_native_transport), 0, 1, "true",
      bool_words, "Whether `ringlet node` serves CQL clients."},
     {"storage_port", NULL, NODEI_KIND_NUMBER, FIELD(storage_port), 1, 65535, "7000", NULL,
@@ -524,6 +525,7 @@ const struct nodei_safe_option nodei_safe_options[] = {
     {"read_request_timeout", 60 * SECOND},
     {"row_cache_save_period", 0},
     {"row_cache_size", 1 * GIB},
+    {"slow_query_log_timeout", 0},
     {"tombstone_failure_threshold", 0},
     {"tombstone_warn_threshold", 0},
     {"transaction_size_max", 0},

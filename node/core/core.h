@@ -276,6 +276,9 @@ struct node_session {
     int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */
     void *check_write_ctx;
     bool is_external; /* created by a caller and holds a node reference; false if internal */
+    /* If the session serves another process: its ID, and the number of its requests for data. */
+    int client_pid;
+    _Atomic uint64_t client_requests;
     bool unlogged;    /* commits are unlogged batches (node_session_set_batch()) */
     bool needs_flush; /* a write since `txn` began may have bypassed the commit log */
     struct nodei_txn txn;
@@ -382,5 +385,8 @@ BASE_MUST int nodei_schema_apply_change(struct node *node, const struct model_ch
 
 /* Buffers larger than this are freed instead of being reused for the next request. */
 #define NODEI_KEEP_BYTES (1u << 20)
+
+/* Sets the result of node_get_slow_timeout() for all processes of the directory. (slow_log.c) */
+void nodei_set_slow_timeout(struct node *node, uint64_t timeout_ns);
 
 #endif

@@ -259,4 +259,9 @@ struct node_features {
     } * cassandra;
 };
 
+/* Calls `each` for every connection on which another process has accessed this node's data. The
+ * callback must not open or close a session. */
+void node_list_attached(struct node *node, void (*each)(void *ctx, int pid, uint64_t requests),
+                        void *ctx);
+
 #endif

@@ -20,6 +20,7 @@
 #include "model/row/transaction.h"
 #include "model/schema/table.h"
 #include "node/config/values.h"
+#include "node/core/slow_log.h"
 #include "node/core/types.h"
 #include "node/os/host.h"
 
@@ -78,6 +79,9 @@ struct nodei_shared_state {
     _Atomic int64_t given_max_us;
     struct nodei_floor floors[NODEI_FLOORS];      /* a hash table */
     _Atomic uint64_t ended_txns[NODEI_END_MARKS]; /* see nodei_find_end_mark() */
+    /* 1 + slow_query_log_timeout in nanoseconds, or 0 if it is unknown. It lies in the last page of
+     * the memory of release 0.5.0, where it reads as 0. */
+    _Atomic uint64_t slow_timeout;
 };
 
 /* Operations that are forwarded when another process owns the directory (node/ipc/client.c). The
@@ -136,6 +140,12 @@ enum nodei_state { NODEI_OPENING, NODEI_OPEN, NODEI_CLOSING };
 struct nodei_tombstone_reports {
     _Atomic uint64_t count;
     _Atomic uint64_t logged_second; /* 1 + the monotonic second of the last log message */
+};
+
+/* The rate limit for one kind of line in the slow-query log. */
+struct nodei_line_limit {
+    _Atomic uint64_t period, count; /* the current period's number, and its lines */
+    _Atomic uint64_t omitted;       /* lines that were refused since the last one was admitted */
 };
 
 /* Zeroes `member` and all later members of *object, which has the given type. */
@@ -248,6 +258,7 @@ struct node {
     _Atomic uint64_t view_builds;  /* counts the starts and the ends of such builds */
     _Atomic uint64_t transactions; /* number of non-empty transactions committed */
     struct nodei_tombstone_reports tombstone_warnings, tombstone_failures;
+    struct nodei_line_limit slow_limits[NODE_SLOW_KINDS];
     /* Sharing the directory between processes (node/ipc/): */
     struct nodei_ipc_server *sharing;    /* set in the owner */
     struct nodei_attachment *attachment; /* set in an attached process */

@@ -891,6 +891,21 @@ static int open_read(struct node_session *session, const struct model_table *tab
     return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }
 
+/* The owner of a standalone store has no log, so this process writes the file itself. */
+static bool relay_to_owner(struct node_session *session, struct base_slice line, bool may_wait)
+{
+    const struct base_slice parts[] = {{&(uint8_t){NODEI_REQUEST_SLOW_STATEMENT}, 1}, line};
+    struct base_buf response;
+    struct base_slice body;
+    if (!may_wait || node_is_standalone(session->node))
+        return false;
+
+    base_buf_init(&response, SIZE_MAX / 2);
+    const int rc = nodei_call_owner(session->node, NULL, parts, 2, true, &response, &body, NULL);
+    base_buf_fini(&response);
+    return rc == BASE_OK;
+}
+
 const struct node_backend nodei_backend_attached = {
     .reads_ahead = 4,
     .check_table = check_table,
@@ -905,4 +920,5 @@ const struct node_backend nodei_backend_attached = {
     .release_stream = node_pages_release_stream,
     .change = change_at_owner,
     .call_logs = call_logs_at_owner,
+    .relay_statement = relay_to_owner,
 };

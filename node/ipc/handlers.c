@@ -369,12 +369,23 @@ static int handle_admin(struct nodei_handler *handler, struct base_reader *in, s
 
 /* Dispatch. */
 
+static int handle_slow_statement(struct nodei_handler *handler, const struct base_reader *in)
+{
+    char client[NODE_PROCESS_NAME_SIZE];
+    node_name_process(handler->session->client_pid, client);
+    node_write_slow_line(handler->node, client, base_slice(in->next, base_reader_left(in)));
+    return BASE_OK;
+}
+
 int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in,
                            struct base_buf *out, struct base_err *err)
 {
     uint8_t spec = 0;
     if (!base_get_u8(in, &spec))
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
+
+    if (handler->socket >= 0 && spec != NODEI_REQUEST_SCHEMA && spec != NODEI_REQUEST_ADMIN)
+        handler->session->client_requests++;
 
     switch (spec) {
     case NODEI_REQUEST_SCHEMA:
@@ -405,6 +416,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
         return handle_log_calls(handler, in, out, err);
     case NODEI_REQUEST_SYNC:
         return handler->backend->sync(handler->session, base_reader_left(in) && *in->next, err);
+    case NODEI_REQUEST_SLOW_STATEMENT:
+        return handle_slow_statement(handler, in);
     case NODEI_REQUEST_TIMESTAMP:
         nodei_timestamps_renew(handler->node);
         return BASE_OK;

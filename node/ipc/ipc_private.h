@@ -52,7 +52,8 @@ enum nodei_ipc_request {
     NODEI_REQUEST_SYNC, /* flushes u8 -> empty (node_backend.sync) */
     /* nodei_order.given (varint length, bytes), and the body of a WRITE request -> as for WRITE */
     NODEI_REQUEST_WRITE_MIXED,
-    NODEI_REQUEST_IN_TXN, /* see in_txn.c */
+    NODEI_REQUEST_IN_TXN,         /* see in_txn.c */
+    NODEI_REQUEST_SLOW_STATEMENT, /* a line for the slow-query log -> empty */
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */

@@ -299,6 +299,8 @@ static void serve_requests(struct client_conn *conn)
     pthread_mutex_unlock(&conn->sharing->mutex);
     handler->socket = conn->channel.socket;
     handler->closing = &conn->sharing->closing;
+    if (rc == BASE_OK)
+        handler->session->client_pid = conn->pid;
 
     for (unsigned count = 1; rc == BASE_OK; count++) {
         if (count % REQUESTS_PER_RELEASE == 0 && handler->may_have_snapshots)
@@ -601,6 +603,7 @@ int nodei_ipc_open(struct node *node, struct base_err *err)
     }
     BASE_TRY(server_new(node, &sharing, err));
     sharing->previous = previous;
+    nodei_set_slow_timeout(node, node->settings.slow_query_log_timeout_ns);
     node->sharing = sharing;
     return BASE_OK;
 }

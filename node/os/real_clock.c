@@ -7,13 +7,18 @@
 #include "node/client.h"
 #include "node/os/os.h"
 
+uint64_t node_get_monotonic_ns(bool is_coarse)
+{
+    struct timespec ts;
+    int rc = clock_gettime(is_coarse ? CLOCK_MONOTONIC_COARSE : CLOCK_MONOTONIC, &ts);
+    BASE_ASSERT(rc == 0);
+    return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
+}
+
 static struct base_mono_ns real_mono(struct base_clock *clock)
 {
     (void)clock;
-    struct timespec ts;
-    int rc = clock_gettime(CLOCK_MONOTONIC, &ts);
-    BASE_ASSERT(rc == 0);
-    return (struct base_mono_ns){(uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec};
+    return (struct base_mono_ns){node_get_monotonic_ns(false)};
 }
 
 static struct base_wall_us real_wall(struct base_clock *clock)

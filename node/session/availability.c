@@ -51,6 +51,22 @@ bool nodei_refresh_liveness(struct node_session *session)
     return false;
 }
 
+static void count_failure_on_loop(void *rc, struct repl *repl)
+{
+    repl_adjust_write_failures(repl, *(int *)rc, 1);
+}
+
+static void retract_failure_on_loop(void *rc, struct repl *repl)
+{
+    repl_adjust_write_failures(repl, *(int *)rc, -1);
+}
+
+bool nodei_prepare_write_retry(struct node_session *session, int rc)
+{
+    return nodei_refresh_liveness(session) &&
+           node_run_on_loop(session->node, retract_failure_on_loop, &rc, NULL) == BASE_OK;
+}
+
 static void check_schema_on_loop(void *ctx, struct repl *repl)
 {
     repl_check_schema(repl, ctx);
@@ -118,6 +134,8 @@ int nodei_check_available_in_cluster(struct node_session *session, const struct 
         usleep(poll_us);
     }
 
+    if (check.outcome.rc == BASE_E_UNAVAILABLE)
+        BASE_TRY(node_run_on_loop(session->node, count_failure_on_loop, &check.outcome.rc, err));
     if (check.outcome.rc != BASE_OK)
         return base_err_set(err, BASE_E_UNAVAILABLE, "%s", check.outcome.err.text);
     out->all_partitions = check.all_ranges;

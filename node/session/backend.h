@@ -144,6 +144,9 @@ struct node_backend {
     /* Returns INVALID if `write` cannot express this conditional write. NULL if it always can. */
     int (*check_conditional)(struct node_session *session, const struct model_write *spec,
                              struct base_err *err);
+    /* Passes a line of the slow-query log to the node that serves this client. Returns false if it
+     * has not done so, as when it would have to wait and `may_wait` is false. NULL for a store. */
+    bool (*relay_statement)(struct node_session *session, struct base_slice line, bool may_wait);
 };
 
 /* Helpers for writes. */
@@ -194,6 +197,7 @@ struct node_pages {
     /* The next partition, already read from a page but not yet returned. */
     struct model_partition pending;
     bool has_pending;
+    struct model_dead_counts dead; /* of the read so far */
 };
 void node_pages_init(struct node_pages *pages, const struct node_pages_ops *ops);
 /* Resets the state for a new read whose first page has been requested. */
@@ -249,5 +253,7 @@ bool node_pool_put(struct node_pool *pool, struct node_pool_entry *connection);
  * epoch (le64), and the response or the error message. */
 #define NODE_RELAY_CALLS "RINGLET CHANGE LOGS"
 enum { NODE_RELAY_CALLS_MAX = 16 };
+/* The only bound value is a line for the node's slow-query log. The result has no rows. */
+#define NODE_RELAY_STATEMENT "RINGLET SLOW STATEMENT"
 
 #endif

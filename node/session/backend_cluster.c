@@ -328,13 +328,12 @@ static int repeat_write(struct node_session *session, const struct model_table *
 {
     struct base_clock *clock = session->node->clock;
     if (base_clock_mono(clock).ns + REPEAT_TIME_MIN_NS > deadline_ns ||
-        !nodei_refresh_liveness(session))
+        !nodei_prepare_write_retry(session, BASE_E_TIMEOUT))
         return BASE_E_TIMEOUT;
     const uint64_t now_ns = base_clock_mono(clock).ns;
-    return now_ns < deadline_ns &&
-                   write_once(session, table, spec, deadline_ns - now_ns, NULL, NULL) == BASE_OK
-               ? BASE_OK
-               : BASE_E_TIMEOUT;
+    const uint64_t left_ns = now_ns < deadline_ns ? deadline_ns - now_ns : 1;
+    return write_once(session, table, spec, left_ns, NULL, NULL) == BASE_OK ? BASE_OK
+                                                                            : BASE_E_TIMEOUT;
 }
 
 /* Implements node_backend.write. A coordinator-only node learns from its contact points which
@@ -351,7 +350,7 @@ static int write_with_retry(struct node_session *session, const struct model_tab
     BASE_TRY(nodei_cluster_wait(node, session, err));
     const uint64_t began_ns = node->coordinator_only ? base_clock_mono(node->clock).ns : 0;
     int rc = write_once(session, table, spec, 0, current, err);
-    if (rc == BASE_E_UNAVAILABLE && nodei_refresh_liveness(session))
+    if (rc == BASE_E_UNAVAILABLE && nodei_prepare_write_retry(session, rc))
         rc = write_once(session, table, spec, 0, current, err);
     if (rc == BASE_E_TIMEOUT && node->coordinator_only &&
         session->write_call->write.outcome.repeat_safe)
@@ -634,6 +633,9 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
             request_first_page(p);
     }
 
+    pages->dead.tombstones += p->read.skipped_tombstones;
+    p->read.skipped_tombstones = 0;
+
     *page = p->read.page;
     *more = p->read.more;
     const int rc = nodei_copy_error(&p->read.outcome, err);
@@ -709,6 +711,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
 
     bool filtered = cmd->filter_count > 0;
     p->read.table = table;
+    p->read.skipped_tombstones = 0;
     p->read.consistency = nodei_get_read_consistency(table, cmd, consistency);
     p->read.page_rows_max = !filtered && cmd->row_limit < PAGE_ROWS ? cmd->row_limit : PAGE_ROWS;
 
@@ -880,6 +883,18 @@ static int call_logs(struct node_session *session, struct node_log_call *calls, 
     return BASE_OK;
 }
 
+static void report_on_loop(void *line, struct repl *repl)
+{
+    repl_report_statement(repl, *(struct base_slice *)line);
+}
+
+static bool relay_statement(struct node_session *session, struct base_slice line, bool may_wait)
+{
+    (void)may_wait;
+    return session->node->coordinator_only &&
+           node_run_on_loop(session->node, report_on_loop, &line, NULL) == BASE_OK;
+}
+
 const struct node_backend nodei_backend_cluster = {
     .reads_ahead = READS_AHEAD,
     .evaluates_remotely = true,
@@ -895,4 +910,5 @@ const struct node_backend nodei_backend_cluster = {
     .change = change_schema,
     .sync = nodei_sync_store,
     .call_logs = call_logs,
+    .relay_statement = relay_statement,
 };

@@ -327,7 +327,7 @@ int nodei_transact_in_cluster(struct node_session *session, struct model_transac
         if (call.repl.outcome.rc == BASE_E_CLOSED && spec->mutation_count)
             return base_err_set(err, BASE_E_UNKNOWN, "%s", call.repl.outcome.err.text);
         if (is_retry || call.repl.outcome.rc != BASE_E_UNAVAILABLE ||
-            !nodei_refresh_liveness(session))
+            !nodei_prepare_write_retry(session, BASE_E_UNAVAILABLE))
             return nodei_copy_error(&call.repl.outcome, err);
     }
 }

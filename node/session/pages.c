@@ -197,6 +197,7 @@ static int open_merge(struct node_stream *stream, const struct model_read *cmd,
         .keep_tombstones = stream->raw,
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
         .tombstones = cmd->tombstones,
+        .dead = &stream->pages->dead,
     };
     size_t n = own ? 2 : 1;
     if (stream->recorder)
@@ -225,6 +226,7 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
         stream->pages->node = session->node;
         stream->pages->table = table;
         stream->pages->epoch = cmd->epoch;
+        stream->pages->dead = (struct model_dead_counts){0};
         stream->pages->recorder = stream->recorder;
         return open_merge(stream, cmd, own, err);
     }

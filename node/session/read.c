@@ -8,6 +8,7 @@
  * Interrupts are checked every ROWS_PER_POLL rows. Token range scans and filters can skip any
  * number of rows, so they read through a wrapper source that also checks every ITEMS_PER_POLL
  * items. A batch counts as ITEMS_PER_BATCH rows or items. */
+#include "lsm/lsm.h"
 #include "model/columnar/vectors.h"
 #include "model/page/command.h"
 #include "model/row/index_terms.h"
@@ -444,6 +445,23 @@ size_t node_keys_per_read(const struct node_session *session, const struct model
     /* Spread the keys over all concurrent reads, because their partitions may be wide. */
     const size_t share = (count + backend->reads_ahead - 1) / backend->reads_ahead;
     return share < backend->keys_ahead ? share : backend->keys_ahead;
+}
+
+bool node_read_count_tombstones(const struct node_read *read, uint64_t *count)
+{
+    const struct node *node = read->session->node;
+    if (is_inherited(read) || read->has_page || node->foreign)
+        return false;
+
+    if (!read->stream.pages) {
+        *count += lsm_read_count_tombstones(read->stream.source);
+        return true;
+    }
+
+    /* A replica tells how many it has left out of a partition, but a directory's owner does not. */
+    *count += read->stream.pages->dead.tombstones;
+    return !read->cmd.filter_count &&
+           (!read->cmd.live_only || read->backend == &nodei_backend_cluster);
 }
 
 void node_read_close(struct node_read *read)

@@ -158,3 +158,25 @@ int nodei_check_consistency(int consistency, bool is_write, struct base_err *err
 
     return base_err_set(err, BASE_E_INVALID, "unknown consistency level code %d", consistency);
 }
+
+void node_log_statement(struct node_session *session, struct base_slice line, bool may_wait)
+{
+    const struct node_backend *backend = session->node->backend;
+    bool (*interrupted)(void *) = session->interrupted;
+
+    /* The statement is ending, and a check for interrupts could run SQL. */
+    session->interrupted = NULL;
+    if (!backend->relay_statement || !backend->relay_statement(session, line, may_wait))
+        node_write_slow_line(session->node, NULL, line);
+    session->interrupted = interrupted;
+}
+
+void node_list_attached(struct node *node, void (*each)(void *ctx, int pid, uint64_t requests),
+                        void *ctx)
+{
+    pthread_mutex_lock(&node->sessions_mutex);
+    for (struct node_session *s = LIST_FIRST(&node->sessions); s; s = LIST_NEXT(s, in_node))
+        if (s->client_requests)
+            each(ctx, s->client_pid, s->client_requests);
+    pthread_mutex_unlock(&node->sessions_mutex);
+}

@@ -215,6 +215,9 @@ BASE_MUST int nodei_validate_and_write(struct node_session *session,
  * repeated. Returns false on a cluster member, after an interrupt, and if the fetch has not ended
  * in time. */
 bool nodei_refresh_liveness(struct node_session *session);
+/* Does the same after a write has failed with `rc`, which is UNAVAILABLE or TIMEOUT. If it returns
+ * true, the caller must repeat the write, because the failure has been removed from the metrics. */
+bool nodei_prepare_write_retry(struct node_session *session, int rc);
 
 /* Releases the session's reference to its reusable write request. `call` may be NULL. */
 void nodei_write_call_free(struct nodei_write_call *call);

@@ -417,6 +417,7 @@ struct repl {
     struct repli_syncs *syncs;
     struct repli_fence_expiry *fence_expiry;
     struct repli_coordinator_only *coordinator_only;
+    struct repli_client_reports *client_reports;
     /* The schema leases that this member has granted. A lease lets another node rely on the schema
      * of one epoch for a while without asking (replication/core/leases.c). */
     struct {

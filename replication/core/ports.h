@@ -43,8 +43,9 @@ enum repl_lane {                   /* connection types, which do not block each 
  * until it is released by exactly one call of `reply` or `drop`. */
 struct repl_inbound {
     struct base_message message;
-    uint64_t deadline_ns;      /* monotonic arrival time plus message.timeout_ms */
-    struct repl_inbound *next; /* queue link for the current holder in replication/ */
+    uint64_t deadline_ns;        /* monotonic arrival time plus message.timeout_ms */
+    struct repl_inbound *next;   /* queue link for the current holder in replication/ */
+    uint32_t skipped_tombstones; /* for the reply; see struct base_message */
 };
 struct repl_transport {
     const struct repl_transport_ops *ops;
@@ -227,6 +228,7 @@ struct repl_store_op {
     uint64_t epoch;                 /* epoch at submission */
     uint64_t observer;              /* trace observer id, or 0 */
     struct repl_reservation memory; /* READ: `held` is 0 unless the rows may be large */
+    uint64_t skipped_tombstones;    /* set by a `live_only` READ: those that its source left out */
 };
 /* Returns true and sets the operation's result if it is `unwanted` or its deadline has passed at
  * the monotonic time `now_ns`. The thread that executes the operation may call this. */
@@ -346,6 +348,11 @@ struct repl_config {
     struct base_slice replace;
     /* The node stores no data. `seeds` are its contacts, and `address` is empty. */
     bool coordinator_only;
+    /* How a coordinator-only node describes itself (struct repl_client). `release` is a static
+     * string. If it is NULL, the node sends no reports. */
+    char process[80];
+    const char *release;
+    uint64_t slow_timeout_ns; /* slow_query_log_timeout, which a member tells its clients */
     /* How long a liveness report lets a coordinator-only node rely on its schema, and thus how long
      * a schema change may be delayed (docs/decisions/0054). 0 disables leases. */
     uint64_t schema_lease_ns;
@@ -456,6 +463,10 @@ struct repl_ports {
     bool (*is_congested)(void *ctx);
     /* Blocks for as long as a test holds the named pause point. NULL except in tests. */
     void (*pause_point)(const char *name);
+    /* Receives a line of a client's slow-query log. Both texts are untrusted. May be NULL. */
+    void (*log_statement)(void *ctx, const char *client, struct base_slice line);
+    /* Receives a member's `slow_timeout_ns`. It is required if the node sends reports. */
+    void (*set_slow_timeout)(void *ctx, uint64_t timeout_ns);
     void *ctx;
 };
 /* The durable state as of the last shutdown. repl_open() acquires its own references. */
@@ -621,6 +632,8 @@ struct repl_read {
      * everything after the previous page's end, up to and including its own end. */
     struct base_slice page;
     uint64_t block_rows; /* the rows of `page` that are in columnar blocks */
+    /* Grows by the tombstones that replicas leave out of `live_only` pages. The caller resets it. */
+    uint64_t skipped_tombstones;
     /* Set for streaming reads. A page may then consist of tombstones only, and replicas first wait
      * until they have applied the writes planned before the ownership change. If `source` is not
      * zero, only that replica is queried. */

@@ -342,6 +342,7 @@ void repli_reply_as(struct repl *repl, struct repl_inbound *in, enum repl_verb v
     struct base_message message = new_message(repl, verb, in->message.id, body);
     message.flags = (uint8_t)(BASE_MESSAGE_REPLY | flags);
     message.trace_id = in->message.trace_id;
+    message.skipped_tombstones = in->skipped_tombstones;
     add_clock_sample(repl, in, &message);
     struct base_buf request = repli_pieces_detach(repl, in);
     repl->ports.transport->ops->reply(repl->ports.transport, in, &message);

@@ -25,6 +25,8 @@ enum repl_verb {
     /* replication/metadata/locate.c, replication/metadata/reachability.c */
     REPL_VERB_LOCATE = 85,    /* the addresses that the sender knows → those of the receiver */
     REPL_VERB_CALL_BACK = 86, /* an address → empty, if the sender can be reached there */
+    /* replication/metadata/client_reports.c */
+    REPL_VERB_CLIENT_REPORT = 87, /* statistics and slow statements → slow_query_log_timeout */
     /* replication/write/coordinator.c */
     REPL_VERB_WRITE = 20, /* mutations as one group, without a consistency level → empty */
     /* 21 was WRITE_IF_ABSENT, used before general conditions existed. */

@@ -8,7 +8,7 @@
  *  1. The node is ready (stage MEMBER) once it has a cluster's snapshot and one liveness report,
  *     and knows the cluster's time, against which it checks its own clock (docs/decisions/0053). It
  *     then stays ready.
- *  2. An idle node sends nothing while all members are up. It requests liveness when a request
+ *  2. An idle node asks nothing while all members are up. It requests liveness when a request
  *     begins and the last report is older than LIVENESS_MAX_AGE_NS, and entries when a reply shows
  *     a higher epoch. It polls until it is ready, and while any member is reported down. Otherwise
  *     the first request after a long idle period could fail because of a member that has long been
@@ -260,6 +260,7 @@ static void update_readiness(struct repl *repl)
     }
 
     node->ready = true;
+    repli_client_reports_begin(repl, node->contact_id);
     set_status_text(repl, "ready");
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: coordinator-only node of \"%.*s\" %s",
               BASE_SLICE_ARG(repl->ring->cluster_name), node->text);

@@ -113,6 +113,10 @@ enum repl_stage repli_coordinator_only_stage(const struct repl *repl);
 const char *repli_coordinator_only_stage_text(const struct repl *repl);
 
 extern const struct repli_subsystem repli_coordinator_only_subsystem;
+extern const struct repli_subsystem repli_client_reports_subsystem;
+/* Starts the reports of a coordinator-only node that has become ready. They go to the member
+ * `contact_id` until that fails. */
+void repli_client_reports_begin(struct repl *repl, struct base_uuid contact_id);
 
 extern const struct repli_subsystem repli_metadata_subsystem;
 

@@ -472,6 +472,7 @@ static void on_partition_fetched(struct repli_fetch *f)
 
     s->has_merged = false;
     s->rows += f->end.rows;
+    read->skipped_tombstones += f->skipped_tombstones;
     s->rows_min = repli_grow_row_limit(f, s->rows_min);
     if (f->end.more)
         s->rows_before = f->end.partition_rows;

@@ -190,6 +190,7 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
     if (rc != BASE_E_UNAVAILABLE && rc != BASE_E_OVERLOADED && !call->unanswered)
         repli_snitch_observe(repl, c->peer.host_id, repli_now(repl) - c->sent_ns);
     if (rc == BASE_OK) {
+        f->skipped_tombstones = reply->skipped_tombstones;
         base_buf_reset(&c->page);
         if (!c->digest_requested && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
             mark_contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
@@ -217,6 +218,7 @@ static void take_local_result(struct repli_contact *c, struct repli_replica_read
         struct base_buf swap = c->page; /* swap to avoid a copy */
         c->page = r->page;
         r->page = swap;
+        f->skipped_tombstones = r->op.skipped_tombstones;
         on_contact_response(c, base_buf_view(&c->page));
     }
     repli_replica_read_release(f->repl, r);
@@ -913,7 +915,7 @@ void repli_fetch_start(struct repli_fetch *f)
 
     f->rc = BASE_OK;
     f->received = 0;
-    f->repaired = f->equal_bytes = 0;
+    f->repaired = f->equal_bytes = f->skipped_tombstones = 0;
     f->data_present = f->differed = f->by_row_keys = f->narrowed = f->lacks_memory = false;
     f->timer.fired = on_deadline;
     f->speculation.fired = on_speculation_timer;

@@ -227,6 +227,7 @@ struct repli_fetch {
      * `covers_by_dc` each data centre counts separately, or only this node's if `is_local`. */
     const struct ring_move *move;
     bool covers_by_dc, is_local;
+    uint64_t skipped_tombstones; /* that the replica left out of a `live_only` page */
 };
 /* Returns whether the result may have to be compared with, or merged from, several responses. */
 static inline bool repli_fetch_compares(const struct repli_fetch *fetch)

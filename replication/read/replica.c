@@ -354,6 +354,7 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
     } else {
         if (in->message.verb == REPL_VERB_COPY)
             repli_stream_throttle_charge(repl, r->page.len);
+        in->skipped_tombstones = (uint32_t)r->op.skipped_tombstones;
         repli_reply(repl, in,
                     r->request.digest ? base_slice(r->digest, sizeof r->digest)
                                       : base_buf_view(&r->page));

@@ -161,9 +161,11 @@ static void await_sync(struct repl *repl, const struct repli_write_op *op, struc
 static void count_completed_write(struct repl *repl, const struct repli_write_op *op,
                                   const struct repl_write *write)
 {
-    repl->stats.write_timeouts += write->outcome.rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += write->outcome.rc == BASE_E_UNKNOWN;
-    base_histogram_add(&repl->stats.write_latency, (repli_now(repl) - op->started_ns) / 1000);
+    if (!op->is_counter_leader) { /* the coordinator of a counter update counts it */
+        repl->stats.write_timeouts += write->outcome.rc == BASE_E_TIMEOUT;
+        repl->stats.write_failures += write->outcome.rc == BASE_E_UNKNOWN;
+        base_histogram_add(&repl->stats.write_latency, (repli_now(repl) - op->started_ns) / 1000);
+    }
     if (!op->is_committed)
         repli_record_write_latency(repl, &write->spec, op->started_ns);
 

@@ -190,8 +190,26 @@ static void relay_calls(struct serveri_native_request *r)
     count_finished_call(relay);
 }
 
+/* Writes a line of an SQL client to the slow-query log. */
+static void log_statement(struct serveri_native_request *r)
+{
+    struct base_err err = {0};
+    const int rc = auth_principal_check(r->client->principal, AUTH_RIGHTS_ORDINARY, &err);
+    if (rc == BASE_OK && r->options.value_count == 1 && r->options.values[0].state == CQL_VALUE_SET)
+        node_write_slow_line(r->client->node, r->conn->client.address, r->options.values[0].bytes);
+
+    r->schema = node_schema(r->client->node);
+    r->is_audited = true; /* the statement's own requests have been */
+    finish_request(r, 0, rc, &err);
+}
+
 bool serveri_change_logs_handle(struct serveri_native_request *r)
 {
+    if (base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_STATEMENT))) {
+        log_statement(r);
+        return true;
+    }
+
     const bool is_calls = base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_CALLS));
     if (!is_calls && !base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_SCHEMA)))
         return false;

@@ -70,10 +70,16 @@ static struct part_read *get_part(const struct cursor *c, unsigned offset)
     return &c->reads[(c->first_open + offset) & (c->read_capacity - 1)];
 }
 
+static void release_read(struct cursor *c, struct node_read *read)
+{
+    c->usage.has_uncounted_tombstones |= !node_read_count_tombstones(read, &c->usage.tombstones);
+    vtabi_link_release_read(c->link, read);
+}
+
 static void close_reads(struct cursor *c)
 {
     for (; c->open_count; c->open_count--)
-        vtabi_link_release_read(c->link, get_part(c, c->open_count - 1)->read);
+        release_read(c, get_part(c, c->open_count - 1)->read);
     c->first_open = 0;
     c->row.vectors.count = 0;
 }
@@ -191,6 +197,9 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
 
     if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
         vtabi_txn_end_statement(c->link);
+    if (c->filter_calls)
+        vtabi_usage_end(&c->usage, table, c->outline, &get_history(c)->quiet_until_ns);
+
     c->filter_calls = 0;
     c->has_hit = c->has_miss = c->is_miss_unconfirmed = false;
     cursor_detach(c);
@@ -654,12 +663,14 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
         if (BASE_UNLIKELY(c->notes_values) && rc == BASE_OK)
             rc = vtabi_cursor_note_absences(c, part, live, err);
 
+        if (rc == BASE_OK && live->pkey.len)
+            c->usage.rows += c->row.vectors.count ? c->row.vectors.count : 1;
         if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
             continue;
 
-        vtabi_link_release_read(c->link, part->read);
+        release_read(c, part->read);
         c->first_open++;
         c->open_count--;
         if (c->open_count)
@@ -785,8 +796,14 @@ static bool is_range_of_delete(const struct cursor *c)
 
 /* Reports the failure of a read. A timeout leaves nothing in doubt, except in unlogged mode, where
  * a read first sends the buffered writes. */
-static int report_read_error(struct vtabi_table *table, int rc, const struct base_err *err)
+static int report_read_error(const struct cursor *failed, int rc, const struct base_err *err)
 {
+    struct vtabi_table *table = get_table(failed);
+
+    /* No cursor of the statement may wait to log it, because the server may be hanging. */
+    for (struct cursor *c = table->host->cursors; c; c = c->next_open)
+        c->usage.has_failed |= c->plan.statement_number == failed->plan.statement_number;
+
     const bool is_unavailable = rc == BASE_E_TIMEOUT && !table->host->unlogged;
     return vtabi_report_status(&table->base, is_unavailable ? BASE_E_UNAVAILABLE : rc, err);
 }
@@ -860,11 +877,26 @@ static void reset_write_state(struct cursor *c)
                                get_history(c));
 }
 
+/* The description is copied, because vtabi_cursor_close() may pass it to another statement. */
+static void begin_usage(struct cursor *c, const char *idx_str)
+{
+    const size_t len =
+        c->plan.outline_len < sizeof c->outline ? c->plan.outline_len : sizeof c->outline - 1;
+    memcpy(c->outline, idx_str, len);
+    c->outline[len] = 0;
+
+    c->usage = (struct vtabi_usage){.is_full_scan = c->plan.is_full_scan};
+    vtabi_usage_begin(&c->usage, get_table(c)->link);
+}
+
 /* Runs the plan in `idx_str` on a cursor that has been reset, and moves to the first row. */
 static int start_scan(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
                       struct base_err *err)
 {
     vtabi_plan_load(idx_str, &c->plan);
+    if (c->filter_calls == 1)
+        begin_usage(c, idx_str);
+
     BASE_TRY(bind_for_read(c, err));
     BASE_TRY(validate_plan(c, err));
     if (c->filter_calls == 1)
@@ -899,7 +931,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc == BASE_OK)
         return SQLITE_OK;
     c->eof = true;
-    return report_read_error(get_table(c), rc, &err);
+    return report_read_error(c, rc, &err);
 }
 
 /* This is not inlined, so that a step within a batch needs no stack frame. */
@@ -911,7 +943,7 @@ __attribute__((noinline)) static int next_slow(struct cursor *c)
     if (BASE_LIKELY(rc == BASE_OK))
         return SQLITE_OK;
     c->eof = true;
-    return vtabi_txn_note_result(get_table(c), report_read_error(get_table(c), rc, &err));
+    return vtabi_txn_note_result(get_table(c), report_read_error(c, rc, &err));
 }
 
 int vtabi_cursor_next(sqlite3_vtab_cursor *cursor)

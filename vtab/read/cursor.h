@@ -58,6 +58,9 @@ struct cursor {
     struct node_trail *trail;    /* see node_read_open_with_trail(); may be NULL */
     struct vtabi_ranked *ranked; /* sorts the rows if the plan has orders, and is otherwise NULL */
     struct vtabi_search *search; /* yields the rows if the plan has a MATCH, or NULL */
+    /* For the slow-query log: the reads since the cursor was opened, and the first plan. */
+    struct vtabi_usage usage;
+    char outline[160];
 };
 
 static inline struct vtabi_table *get_table(const struct cursor *c)

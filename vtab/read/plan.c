@@ -1138,6 +1138,7 @@ static void choose_access_path(struct planner *p)
     p->plan.is_guarded =
         !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
     consume_index_order(p);
+    p->plan.is_full_scan = !p->by_index && !p->ordering_index;
     append_text(p, p->plan.is_guarded                 ? "guarded scan"
                    : p->by_index || p->ordering_index ? "index"
                                                       : "scan");
@@ -1264,6 +1265,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         }
         plan_query_options(&p);
         p.plan.omitted_count = count_omitted(info);
+        p.plan.outline_len = (unsigned)p.text.len;
         if (p.binding) {
             vtabi_plan_add_minimum(&p.plan, table, p.binding);
             append_replicas(&p);

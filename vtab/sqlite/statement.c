@@ -31,6 +31,25 @@ unsigned vtabi_running_statement_count(sqlite3 *db)
     return count;
 }
 
+/* A statement that has a current row is normally waiting for the application. */
+struct base_slice vtabi_find_caller(sqlite3 *db, const char *table)
+{
+    struct base_slice best = {0};
+    int best_score = -1;
+
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
+        int score = sqlite3_data_count(s) ? 0 : 2;
+        for (struct base_slice text = text_of(s); text.len;)
+            score |= vtabi_may_be_name(vtabi_next_token(&text), base_slice_str(table));
+
+        if (score > best_score) {
+            best = text_of(s);
+            best_score = score;
+        }
+    }
+    return best;
+}
+
 bool vtabi_is_select_without_table(sqlite3 *db)
 {
     sqlite3_stmt *first = next_running_statement(db, NULL);

@@ -15,6 +15,10 @@
 /* Returns the number of statements that have been stepped and not yet finished or reset. */
 unsigned vtabi_running_statement_count(sqlite3 *db);
 
+/* Returns the text of the running statement that is most likely to be using `table`, or an empty
+ * slice. The statement owns the text. This function runs no SQL. */
+struct base_slice vtabi_find_caller(sqlite3 *db, const char *table);
+
 /* Returns true if statements are running, and each is a SELECT that reads no table. */
 bool vtabi_is_select_without_table(sqlite3 *db);
 

@@ -34,6 +34,7 @@
 #include "vtab/sqlite/grouping.h"
 #include "vtab/sqlite/update_from.h"
 #include "vtab/sqlite/value.h"
+#include "vtab/table/slow_log.h"
 
 struct cursor;
 
@@ -127,6 +128,7 @@ struct vtabi_plan_history {
     bool is_k_as_written, has_no_stored_sql; /* results of vtab/read/search_text.c */
     /* What vtabi_check_comparisons() has found in the statement's text. */
     enum { VTABI_TEXT_UNCHECKED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
+    uint64_t quiet_until_ns; /* see vtabi_usage_end() */
 };
 
 struct vtabi_host {
@@ -272,10 +274,11 @@ struct vtabi_table {
     bool allows_filtering; /* allow_filtering=1 */
     /* last_write_wins=1 is in the arguments; or in them or the stored definition */
     bool declares_last_write_wins, last_write_wins;
-    bool rejects_duplicates;      /* the primary key has ON CONFLICT ABORT */
-    size_t declared_unique_count; /* the UNIQUE constraints in the arguments */
-    bool declares_computed;       /* the arguments have a generated column or a general CHECK */
-    bool has_not_null;            /* some column is NOT NULL */
+    bool rejects_duplicates;        /* the primary key has ON CONFLICT ABORT */
+    struct vtabi_usage write_usage; /* of the current transaction (vtab/module.c) */
+    size_t declared_unique_count;   /* the UNIQUE constraints in the arguments */
+    bool declares_computed;         /* the arguments have a generated column or a general CHECK */
+    bool has_not_null;              /* some column is NOT NULL */
     struct vtabi_declared_column *declared; /* the user columns with their types and collations */
     int column_count;                       /* number of user columns */
     int first_user_column;                  /* declared index of the first user column */
