@@ -36,6 +36,7 @@ REFUSAL = re.compile("|".join([
 COLLATED_NUMBER = re.compile(r"[ (]-?[\d.e]+ COLLATE")
 UNTYPED_REFUSAL = "could compare this value without the column's type"
 UNGUARDABLE = "ringlet_last_write_wins"  # The remedy for a transaction that CQL cannot guard.
+FAILED_COPY_REFUSAL = "a copy had failed"  # A transaction has dropped a table after a failed write (decision 115).
 # The further refusals over cassandra://. Any other backend fails the run with them.
 FOREIGN_REFUSAL = re.compile("|".join([
     "also SET ringlet_ttl",  # The expiry of a row without values is unknown.
@@ -151,6 +152,7 @@ class Harness:
         self.last_step_failed = self.is_disconnected = False
         # An INSERT into a local table sets last_insert_rowid() even if Ringlet then refuses a statement of its trigger.
         self.rowids_after_refusal = {}
+        self.has_failed_write = self.drops_after_failure = False  # In the open transaction.
         self.consumers = {}  # Of the change feeds, by table.
         backend.begin_history(path)
 
@@ -271,13 +273,18 @@ class Harness:
     def run_statement(self, step):
         index, statistics = step.connection, self.statistics
         statistics["checks" if step.kind == CONTENTS else "statements"] += 1
+        if not (self.in_transaction(0) or self.in_transaction(1)):
+            self.has_failed_write = self.drops_after_failure = False
         actual, error = self.run_on_ringlet(step)
+        self.drops_after_failure |= self.has_failed_write and "DROP TABLE" in step.ringlet
+        self.has_failed_write |= error is not None and step.kind not in QUERIES
         self.last_step_failed = error is not None
         if error and MAY_REFUSE_FORM in step.ringlet and (REFUSAL.search(error) or UNTYPED_REFUSAL in error):
             statistics["refused for its operand's form"] += 1
             return
         if error and step.kind != CONTENTS and (REFUSAL.search(error) or MAY_REFUSE_K in step.ringlet and K_REFUSAL in error or
                                                 COLLATED_NUMBER.search(step.ringlet) and UNTYPED_REFUSAL in error or
+                                                self.drops_after_failure and FAILED_COPY_REFUSAL in error or
                                                 self.backend.is_foreign and FOREIGN_REFUSAL.search(error)):
             statistics["refused"] += 1
             statistics["refused by a guard"] += UNGUARDABLE in error
