@@ -21,7 +21,7 @@ static void lower_floor(struct pushi_state *state, int64_t time_us)
 {
     if (state->calendar.floor_us <= time_us + AHEAD_MAX_US)
         return;
-    state->calendar.floor_us = state->calendar.raised.date_max_us = time_us;
+    state->calendar.floor_us = state->calendar.raised.date_max_us = time_us + 1;
     state->deletions_start = state->deletions_end;
 }
 
@@ -78,6 +78,8 @@ static int accept_clock(struct pushi_state *state, const struct push_contact *co
 
     shift_time(&last->cluster_us, step_us);
     shift_time(&last->since_us, step_us);
+    shift_time(&state->last_sent_us, step_us);
+    shift_time(&state->adopted_us, step_us);
     shift_time(&state->calendar.previous.cluster_us, step_us);
     shift_time(&state->calendar.previous.since_us, step_us);
     for (size_t i = 0; i < PUSHI_MARKS_MAX; i++)
@@ -94,11 +96,12 @@ static int accept_clock(struct pushi_state *state, const struct push_contact *co
 static int accept_other_table(struct pushi_state *state, const struct push_contact *contact,
                               int64_t end, const struct push_options *options, struct base_err *err)
 {
-    const struct pushi_calendar *calendar = &state->calendar;
+    const int64_t oldest_us = contact->response.oldest_us;
+    const bool is_all_newer =
+        oldest_us > state->last_sent_us && oldest_us > state->calendar.floor_us;
     if (!options->resends && !options->adopts)
         return base_err_set(err, BASE_E_INVALID, PUSH_OTHER_TABLE_MESSAGE);
-    if (!options->adopts && contact->response.oldest_us > calendar->current.cluster_us &&
-        contact->response.oldest_us > calendar->floor_us)
+    if (!options->adopts && is_all_newer)
         return base_err_set(
             err, BASE_E_INVALID,
             "the cluster's rows seem to be copies with new write times, which would "
@@ -111,9 +114,15 @@ static int accept_other_table(struct pushi_state *state, const struct push_conta
             "them again, and add --discard-rejected");
 
     lower_floor(state, contact->response.write_us);
-    if (options->adopts)
-        date_on_arrival(state, end, contact->response.write_us);
     state->needs_resend = options->resends;
+    if (!options->adopts)
+        return BASE_OK;
+
+    /* Only a copy that follows the last acknowledgment is sure to have all that was sent. */
+    state->is_in_doubt |=
+        contact->response.has_gone_back || (oldest_us && (!is_all_newer || options->resends));
+    state->adopted_us = contact->response.write_us;
+    date_on_arrival(state, end, contact->response.write_us);
     return BASE_OK;
 }
 
@@ -127,6 +136,8 @@ int pushi_accept_contact(struct pushi_state *state, const struct push_contact *c
         (int64_t)(base_checksum(&contact->table_id, sizeof contact->table_id) >> 5);
     if (state->target_hash && (hash != state->target_hash || contact->response.is_lost))
         BASE_TRY(accept_other_table(state, contact, end, options, err));
+    else if (options->adopts) /* A loss now concerns the table that this one has replaced. */
+        state->is_in_doubt = contact->response.is_lost;
     state->target_hash = hash;
     state->receipt = contact->response.receipt;
     state->is_copy_backdated |= options->adopts && state->needs_copy;

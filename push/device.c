@@ -2,6 +2,8 @@
  * target. */
 #include "push/device.h"
 
+#include <inttypes.h>
+
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/hex.h"
@@ -14,6 +16,7 @@
 
 #define STATE_VERSION 1
 #define NAMES_TABLE MODEL_OUTBOX_PREFIX "names"
+#define ID_LEN 36 /* of a UUID as text */
 #define LOCK_TIMEOUT_NS UINT64_C(10000000000)
 
 /* Reading. */
@@ -106,6 +109,8 @@ static int decode_state(void *out, int64_t position, struct base_slice data)
     if (!base_reader_left(&in)) { /* Release 0.5.0 has saved it. */
         const int64_t raised_us = state->calendar.raised.ts_max_us;
         const int64_t lowered_us = state->calendar.lowered.ts_max_us;
+        state->last_sent_us = state->last_success_us;
+        state->deletions_start = state->deletions_end = state->acked > 0; /* it has retained none */
         state->unrecorded_upto_us = raised_us > lowered_us ? raised_us : lowered_us;
         return BASE_OK;
     }
@@ -462,15 +467,15 @@ int pushi_device_end_copy(struct pushi_device *d, struct base_err *err)
 }
 
 /* The names are the extensions of an empty table, which has the shape of an outbox so that copies
- * omit it. Each maps to the ID of its table. */
+ * omit it. Each maps to the ID of its table, and to a receipt in hexadecimal. */
 struct name_record {
     const struct model_table *table;
     struct node_cql_name name;
-    char id[37];
+    char text[128];
 };
 
-/* Returns the ID that is recorded for the name of `table` as text, or an empty slice. */
-static struct base_slice get_recorded_id(const struct model_schema *schema,
+/* Returns the text that is recorded for the name of `table`, or an empty slice. */
+static struct base_slice get_name_record(const struct model_schema *schema,
                                          const struct model_table *table)
 {
     const struct model_table *names =
@@ -482,9 +487,23 @@ static struct base_slice get_recorded_id(const struct model_schema *schema,
 
 bool pushi_is_replacement(const struct pushi_device *d)
 {
-    const struct base_slice text = get_recorded_id(d->schema, d->table);
+    const struct base_slice text = get_name_record(d->schema, d->table);
     struct base_uuid id;
-    return text.len && !(base_uuid_parse(text, &id) && base_uuid_equal(id, d->table->id));
+    return text.len >= ID_LEN && base_uuid_parse(base_slice(text.data, ID_LEN), &id) &&
+           !base_uuid_equal(id, d->table->id);
+}
+
+struct push_receipt pushi_get_former_receipt(const struct pushi_device *d)
+{
+    const struct base_slice record = get_name_record(d->schema, d->table);
+    char text[128];
+    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(record));
+
+    /* Fifteen digits cannot exceed NODE_OUTBOX_NUMBER_MAX. */
+    uint64_t numbers[3] = {0};
+    (void)sscanf(text, "%*s %15" SCNx64 " %15" SCNx64 " %15" SCNx64, &numbers[0], &numbers[1],
+                 &numbers[2]);
+    return (struct push_receipt){(int64_t)numbers[0], (int64_t)numbers[1], (int64_t)numbers[2]};
 }
 
 /* Implements node_ddl_fn. */
@@ -502,16 +521,19 @@ static int build_name(struct node_session *session, struct base_arena *arena,
     struct model_table *copy = node_begin_alter(arena, schema, names, change);
     if (!copy ||
         model_options_set(arena, &copy->options.extensions, base_slice_str(record->name.text),
-                          base_slice_str(record->id)) != BASE_OK)
+                          base_slice_str(record->text)) != BASE_OK)
         return base_err_no_memory(err, NULL);
     return BASE_OK;
 }
 
-int pushi_record_name(struct pushi_device *d, struct base_uuid id, struct base_err *err)
+int pushi_record_name(struct pushi_device *d, struct base_uuid id, struct push_receipt receipt,
+                      struct base_err *err)
 {
     struct name_record record = {d->table, push_get_target_name(d->table), ""};
-    base_uuid_print(id, record.id);
-    if (base_slice_equal(get_recorded_id(d->schema, d->table), base_slice_str(record.id)))
+    base_uuid_print(id, record.text);
+    snprintf(record.text + ID_LEN, sizeof record.text - ID_LEN, " %" PRIx64 " %" PRIx64 " %" PRIx64,
+             (uint64_t)receipt.generation, (uint64_t)receipt.issuer, (uint64_t)receipt.sequence);
+    if (base_slice_equal(get_name_record(d->schema, d->table), base_slice_str(record.text)))
         return BASE_OK;
 
     BASE_TRY(run_ddl(d, "CREATE TABLE IF NOT EXISTS", BASE_SLICE_LIT(NAMES_TABLE),
@@ -524,9 +546,9 @@ int pushi_record_name(struct pushi_device *d, struct base_uuid id, struct base_e
 static int record_forgotten_name(struct pushi_device *d, struct base_err *err)
 {
     if (d->state.date_count || d->state.unrecorded_upto_us)
-        return pushi_record_name(d, (struct base_uuid){{0}}, err);
+        return pushi_record_name(d, (struct base_uuid){{0}}, d->state.receipt, err);
     if (!d->state.needs_copy)
-        return pushi_record_name(d, d->table->id, err);
+        return pushi_record_name(d, d->table->id, d->state.receipt, err);
     return BASE_OK;
 }
 

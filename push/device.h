@@ -49,11 +49,15 @@ struct pushi_state {
     int64_t arrival_end;       /* the entries before this position are dated as PUSHI_ARRIVAL */
     int64_t is_copy_backdated; /* 1 if the first copy is dated as PUSHI_BACKDATED_COPY */
     int64_t cluster_steps_s;   /* the sum of the corrections of the cluster's clock */
+    /* By the cluster's clock, the last acknowledgment, and the last adoption of its table. */
+    int64_t last_sent_us, adopted_us;
+    /* 1 if the cluster may have older values than the device, which a resend cannot replace. Nothing
+     * is freed until the operator has accepted that. */
+    int64_t is_in_doubt;
     /* For sent.c. `dates_part` is 0 or 1. `date_count` bounds the number of records, of which the
      * last collection has kept `kept_date_count`. */
     int64_t dates_part, date_count, kept_date_count;
     int64_t unrecorded_upto_us; /* release 0.5.0 has replaced no later timestamp */
-    int64_t inexact_count;      /* of the timestamps whose dates the current resend did not know */
     /* The positions of the retained deletions, and of the first that the resend has not sent. */
     int64_t deletions_start, deletions_end, deletions_resent;
 };
@@ -83,10 +87,12 @@ BASE_MUST int pushi_device_end_copy(struct pushi_device *device, struct base_err
 
 /* A store remembers which table it has pushed under each name, also after that has been forgotten
  * or dropped. The first function returns true if that was not device->table when the device was
- * opened. The second durably records `id` for the name of device->table. */
+ * opened. The second durably records `id` and `receipt` for the name of device->table. */
 bool pushi_is_replacement(const struct pushi_device *device);
 BASE_MUST int pushi_record_name(struct pushi_device *device, struct base_uuid id,
-                                struct base_err *err);
+                                struct push_receipt receipt, struct base_err *err);
+/* Returns the last receipt of the table that was forgotten under that name, or zero. */
+struct push_receipt pushi_get_former_receipt(const struct pushi_device *device);
 
 /* Reading. A visitor's arguments are valid during the call. It
  * returns PUSHI_STOP to end the reading after its row, which is then no error. */
@@ -155,6 +161,7 @@ struct pushi_dates {
     struct pushi_state *next;
     struct base_err *err;
     int64_t key_hash; /* of the row that is being dated */
+    bool is_inexact;  /* a date that was looked for is unknown, or was backdated */
 };
 void pushi_record_date(void *dates, int64_t ts_us, struct pushi_date date);
 BASE_MUST int pushi_find_date(void *dates, int64_t ts_us, struct pushi_date *date);

@@ -29,7 +29,8 @@ struct pass {
     struct push_report *report;
     struct base_err *err;
     struct pushi_reading reading; /* of this pass, which an unfinished round may precede */
-    bool is_replacement; /* the existing rows may be copies of rows that were pushed before */
+    struct push_contact contact;
+    bool was_in_doubt; /* before this pass */
     /* The step: */
     size_t step_bytes;
     struct pushi_state next;
@@ -37,8 +38,10 @@ struct pass {
     struct pushi_dates dates;
     struct base_buf batch, row, copy_position;
     size_t batch_count;
-    int64_t retry_position; /* of the next row that is set aside and is to be sent again */
-    int64_t copy_bound_us;  /* the entries have all data that is newer */
+    bool is_backfill;         /* all of the step's entries have backfills, and otherwise none has */
+    struct base_buf withheld; /* rows of the batch that are set aside unsent, as a list of faults */
+    int64_t retry_position;   /* of the next row that is set aside and is to be sent again */
+    int64_t copy_bound_us;    /* the entries have all data that is newer */
     uint64_t expired_rows, rejected_rows;
 };
 
@@ -88,16 +91,7 @@ static int add_unrecorded(struct pass *p, struct pushi_change change)
     struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     const bool is_recorded =
         !change.row.len || (model_row_stats(change.row, &stats) && stats.ts_min > p->copy_bound_us);
-    if (is_recorded)
-        return BASE_OK;
-
-    if (p->is_replacement)
-        return base_err_set(
-            p->err, BASE_E_INVALID,
-            "this store has pushed another table under that name, and copies of its rows would "
-            "undo the cluster's changes; pass --resend if the rows are new; if they are copies, "
-            "repeat any update or deletion made between the copy and this error, and pass --adopt");
-    return add_undated(p, change);
+    return is_recorded ? BASE_OK : add_undated(p, change);
 }
 
 static int add_existing(void *pass, const struct model_live_row *row)
@@ -116,6 +110,26 @@ static bool has_backfill(struct base_reader in)
     return false;
 }
 
+/* Sets the backfill in p->row aside if the cluster may have deleted its row and then lost the
+ * tombstone. A row that has changed since the previous round would be revived in any case. */
+static int withhold_if_old(struct pass *p, struct pushi_change change)
+{
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    if (!p->row.len || !model_row_stats(base_buf_view(&p->row), &stats))
+        return BASE_OK;
+    if (stats.ts_max > p->next.adopted_us &&
+        (stats.ts_max > p->reading.cluster_us - p->contact.gc_grace_s * PUSHI_SECOND_US ||
+         stats.ts_max > p->next.calendar.previous.since_us))
+        return BASE_OK;
+
+    base_buf_reset(&p->row);
+    BASE_TRY(model_pkey_decode(change.pkey, &p->row, p->err));
+    return cql_rows_put_fault(
+        &p->withheld, base_buf_view(&p->row), change.ckey,
+        BASE_SLICE_LIT("a filled column could revive this old row; fill it in "
+                       "the cluster and use --discard-rejected"));
+}
+
 static int add_entry(void *pass, int64_t position, struct base_slice data)
 {
     struct pass *p = pass;
@@ -124,9 +138,12 @@ static int add_entry(void *pass, int64_t position, struct base_slice data)
         !node_outbox_get_numbers(&in, &p->dating.clocks, sizeof p->dating.clocks))
         return BASE_E_CORRUPT;
 
-    /* A backfill can find only the dates that have been saved. */
-    if (p->next.date_count != p->device.state.date_count && has_backfill(in))
+    /* Backfills get steps of their own. They can find only the dates that have been saved, and must
+     * not take other changes along if they are set aside. */
+    const bool is_backfill = has_backfill(in);
+    if (position != p->device.state.acked && is_backfill != p->is_backfill)
         return PUSHI_STOP;
+    p->is_backfill = is_backfill;
 
     const enum pushi_origin origin = position < p->next.arrival_end ? PUSHI_ARRIVAL : PUSHI_ENTRY;
     for (struct pushi_change change; base_reader_left(&in); p->next.acked_rows++) {
@@ -134,6 +151,8 @@ static int add_entry(void *pass, int64_t position, struct base_slice data)
             return BASE_E_CORRUPT;
         p->dating.origin = change.is_backfill ? PUSHI_BACKFILL : origin;
         BASE_TRY(add_undated(p, change));
+        if (change.is_backfill)
+            BASE_TRY(withhold_if_old(p, change));
     }
 
     p->next.acked += (int64_t)data.len;
@@ -334,7 +353,7 @@ static int deliver(struct merger *m, struct pushi_change *changes, size_t count)
 /* Merging is necessary only where a row is at fault. */
 static int send_batch(struct pass *p)
 {
-    if (!p->device.state.rejected_rows) {
+    if (!p->device.state.rejected_rows && !p->withheld.len) {
         bool is_row_fault = false;
         const int rc =
             push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault, NULL, p->err);
@@ -350,8 +369,11 @@ static int send_batch(struct pass *p)
 
     struct pushi_change *changes;
     int rc = merge_batch(&m, &changes);
+    size_t count = p->batch_count;
     if (rc == BASE_OK)
-        rc = deliver(&m, changes, p->batch_count);
+        rc = set_listed_aside(p, base_buf_view(&p->withheld), changes, &count);
+    if (rc == BASE_OK && count)
+        rc = deliver(&m, changes, count);
     if (rc == BASE_OK)
         base_err_clear(p->err);
     else if (rc != base_err_code(p->err))
@@ -383,7 +405,8 @@ static void begin_step(struct pass *p, enum pushi_origin origin)
                                       .record = pushi_record_date,
                                       .find = pushi_find_date,
                                       .ctx = &p->dates};
-    p->dates = (struct pushi_dates){&p->device, &p->next, p->err, 0};
+    p->dates = (struct pushi_dates){&p->device, &p->next, .err = p->err};
+    base_buf_reset(&p->withheld);
     base_buf_reset(&p->batch);
     p->batch_count = p->expired_rows = p->rejected_rows = 0;
 }
@@ -411,8 +434,11 @@ static int end_step(struct pass *p)
     BASE_TRY(check_columns(p));
 
     const int64_t start_us = read_monotonic_us(p);
-    if (p->batch_count)
+    if (p->batch_count) {
         BASE_TRY(send_batch(p));
+        p->next.last_sent_us = p->reading.cluster_us + node_read_clocks(p->device.node).uptime_us -
+                               p->reading.clocks.uptime_us;
+    }
 
     /* A step that sets rows aside takes up to three requests. */
     const int64_t quick_us = p->rejected_rows ? 3 * QUICK_STEP_US : QUICK_STEP_US;
@@ -443,8 +469,10 @@ static int send_existing(struct pass *p, enum pushi_origin origin)
     BASE_TRY(pushi_read_tail(d, &tail, p->err));
     p->copy_bound_us = origin == PUSHI_RESEND ? INT64_MAX : tail.bound_us;
 
-    /* Rows that have expired since the copy was requested are read too, and counted. */
-    const int64_t requested_s = p->dating.clocks.wall_us / PUSHI_SECOND_US;
+    /* Rows that have expired since the copy was requested are read too, and counted. A resend
+     * reads all that the store still has, because they hide older values. */
+    const int64_t requested_s =
+        origin == PUSHI_RESEND ? 1 : p->dating.clocks.wall_us / PUSHI_SECOND_US;
     const int64_t now_s = requested_s < node_now_s(d->node) ? requested_s : 0;
     BASE_TRY(pushi_scan_table(d, &p->copy_position, now_s, add_existing, p, p->err));
 
@@ -455,6 +483,7 @@ static int send_existing(struct pass *p, enum pushi_origin origin)
         BASE_TRY(node_sync(d->session, p->err));
     }
 
+    p->next.is_in_doubt |= p->dates.is_inexact;
     if (origin != PUSHI_RESEND)
         p->next.needs_copy = p->copy_position.len > 0;
     else
@@ -501,13 +530,11 @@ static int resend(struct pass *p)
 
     while (state->needs_resend)
         BASE_TRY(send_existing(p, PUSHI_RESEND));
-    if (!state->inexact_count)
-        return BASE_OK;
-    return base_err_set(
-        p->err, BASE_E_INVALID,
-        "all rows were resent, but the first write times of some are unknown, after "
-        "--adopt or a wrong clock under release 0.5.0; these have replaced no older "
-        "values, so write them again if the cluster has such values");
+    if (state->deletions_start)
+        p->report->warning =
+            "the device has not retained all its past deletions; check the cluster "
+            "for rows that have returned, and delete them there";
+    return BASE_OK;
 }
 
 static int retry_rejects(struct pass *p)
@@ -563,25 +590,34 @@ static int contact_target(struct pass *p, struct base_slice name, int64_t end)
     struct pushi_device *d = &p->device;
     const struct push_options *options = p->options;
     struct pushi_state next = d->state;
+    if (next.needs_copy && !next.is_copy_backdated && !options->resends && !options->adopts &&
+        pushi_is_replacement(d))
+        return base_err_set(
+            p->err, BASE_E_INVALID,
+            "this store has pushed another table under that name, and copies of its rows would "
+            "undo the cluster's changes; pass --resend if the rows are new; if they are copies, "
+            "repeat any update or deletion made between the copy and this error, and pass --adopt");
+
+    if (options->adopts && !next.target_hash)
+        next.receipt = pushi_get_former_receipt(d);
     if (options->resends) /* It does not matter what the cluster has kept. */
         next.receipt.issuer = 0;
 
-    struct push_contact contact;
     const int64_t start_us = read_monotonic_us(p);
     BASE_TRY(push_target_begin(p->target, d->table, name, !next.target_hash || options->resends,
-                               next.receipt, &contact, p->err));
-    p->reading = (struct pushi_reading){contact.now_us, node_read_clocks(d->node),
-                                        contact.now_us - (read_monotonic_us(p) - start_us)};
+                               next.receipt, options->resends || options->adopts, &p->contact,
+                               p->err));
+    p->reading = (struct pushi_reading){p->contact.now_us, node_read_clocks(d->node),
+                                        p->contact.now_us - (read_monotonic_us(p) - start_us)};
 
-    BASE_TRY(pushi_accept_contact(&next, &contact, &p->reading, end, options, p->err));
+    BASE_TRY(pushi_accept_contact(&next, &p->contact, &p->reading, end, options, p->err));
     if (memcmp(&next, &d->state, sizeof next) != 0)
         BASE_TRY(pushi_save(d, &next, p->err));
 
-    p->is_replacement =
-        next.needs_copy && !next.is_copy_backdated && !options->resends && pushi_is_replacement(d);
-    if (p->is_replacement || (next.needs_copy && next.is_copy_backdated))
+    p->report->has_made_contact = true;
+    if (next.needs_copy && next.is_copy_backdated)
         return BASE_OK;
-    return pushi_record_name(d, d->table->id, p->err);
+    return pushi_record_name(d, d->table->id, (struct push_receipt){0}, p->err);
 }
 
 /* The pass. */
@@ -605,7 +641,7 @@ static int apply_options(struct pass *p)
     /* An unfinished first copy continues, and leaves the position empty for the resend. */
     next.needs_resend |= options->resends && next.target_hash;
     if (options->resends)
-        next.deletions_resent = next.inexact_count = 0;
+        next.deletions_resent = 0;
     if (options->resends && !next.needs_copy)
         pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_COPY_POSITION, (struct base_slice){0});
     return !next.serial || d->write_count || memcmp(&next, &d->state, sizeof next)
@@ -620,10 +656,34 @@ static int count_freed(void *pass, uint64_t rows)
     return report_progress(p);
 }
 
+/* Returns INVALID if the pass has found that the cluster may lack acknowledged changes, or if rows
+ * are to be freed although a loss could go unnoticed. */
+static int check_confidence(const struct pass *p)
+{
+    const struct pushi_state *state = &p->device.state;
+    const bool frees = p->options->keep_us != 0;
+    if (state->is_in_doubt && (frees || !p->was_in_doubt))
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "the changes were sent, but the cluster may lack earlier ones, whose "
+                            "write times a copy or a wrong clock has changed; compare both sides, "
+                            "repeat what is missing, and pass --adopt to let --keep continue");
+    if (frees && state->receipt.issuer && !p->contact.has_receipts)
+        return base_err_set(
+            p->err, BASE_E_INVALID,
+            "no rows were freed, because the node runs an older release than before; "
+            "upgrade it, or pass --resend if the cluster was rolled back");
+    if (frees && p->contact.response.is_unreplicated)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "no rows were freed, because a restore of one node would lose them "
+                            "unnoticed; raise the keyspace's replication factor above 1");
+    return BASE_OK;
+}
+
 static int send_everything(struct pass *p, struct base_slice target_name)
 {
     struct pushi_device *d = &p->device;
     struct node_outbox_tail tail;
+    p->was_in_doubt = d->state.is_in_doubt;
     BASE_TRY(apply_options(p));
     BASE_TRY(pushi_read_tail(d, &tail, p->err));
     const int64_t ts_us = node_table_timestamp(d->node, d->table->id);
@@ -647,6 +707,7 @@ static int send_everything(struct pass *p, struct base_slice target_name)
         removed_bytes / DATE_BYTES >= d->state.date_count && pushi_compact(d, d->outbox))
         d->state.compacted_at = d->state.acked;
 
+    BASE_TRY(check_confidence(p));
     d->state.last_success_us = p->reading.cluster_us;
     return p->options->keep_us ? pushi_free_old_rows(d, p->options->keep_us, count_freed, p, p->err)
                                : BASE_OK;
@@ -660,10 +721,11 @@ static int record_outcome(struct pass *p, int rc)
     if (rc == BASE_E_INTERRUPTED)
         return rc;
 
+    const char *warning = p->report->warning ? p->report->warning : "";
     pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_TARGET,
                   base_slice_str(push_target_describe(p->target)));
     pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_ERROR,
-                  base_slice_str(rc == BASE_OK ? "" : base_err_message(p->err, rc)));
+                  base_slice_str(rc == BASE_OK ? warning : base_err_message(p->err, rc)));
     const int saved = pushi_save(d, &d->state, rc == BASE_OK ? p->err : NULL);
     return rc == BASE_OK ? saved : rc;
 }
@@ -680,6 +742,16 @@ static int run_pass(struct pass *p, struct node_session *session, struct base_uu
                                     BASE_SLICE_ARG(d->table->keyspace),
                                     BASE_SLICE_ARG(d->table->name), refusal)
                      : BASE_OK;
+
+    /* The rows that are about to be copied into a replacement must not be recorded as changes. */
+    bool awaits_rows = false;
+    if (rc == BASE_OK && !d->outbox && !p->options->resends && pushi_is_replacement(d))
+        BASE_TRY(node_test_table_empty(d->node, d->table, &awaits_rows, p->err));
+    if (awaits_rows)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "this store has pushed another table under that name; copy its rows "
+                            "first and pass --adopt, or pass --resend if all rows will be new");
+
     if (rc == BASE_OK && !d->outbox)
         BASE_TRY(pushi_device_add_outbox(d, p->err));
 
@@ -704,12 +776,14 @@ int push_run(struct node_session *session, const struct model_table *table,
                          .err = err,
                          .step_bytes = STEP_BYTES_MIN};
         base_buf_init(&p.batch, SIZE_MAX / 2);
+        base_buf_init(&p.withheld, SIZE_MAX / 2);
         base_buf_init(&p.row, SIZE_MAX / 2);
         base_buf_init(&p.copy_position, SIZE_MAX / 2);
 
         const int rc = run_pass(&p, session, table->id, target_name);
         pushi_device_close(&p.device);
         base_buf_fini(&p.batch);
+        base_buf_fini(&p.withheld);
         base_buf_fini(&p.row);
         base_buf_fini(&p.copy_position);
 

@@ -10,6 +10,8 @@
 
 struct push_report {
     uint64_t sent_rows, rejected_rows, expired_rows, freed_rows;
+    bool has_made_contact; /* the options `resends` and `adopts` have taken effect */
+    const char *warning;   /* a static text, or NULL; it is also recorded as the last error */
 };
 
 struct push_options {
@@ -21,7 +23,8 @@ struct push_options {
     bool discards_rejected;       /* deletes the copies of the rows that were set aside */
     bool resends;                 /* sends all existing rows again, as a first pass does */
     /* Accepts that the table has been rebuilt on either side. The cluster's rows then prevail over
-     * those that the device merely holds, and the unsent changes over both. */
+     * those that the device merely holds, and the unsent changes over both. If nothing
+     * was rebuilt, it accepts the doubt that an earlier pass has reported, and lets rows be freed. */
     bool adopts;
     /* If not NULL, it is called on the caller's thread after each step of the pass. */
     void (*on_progress)(void *ctx, const struct push_report *report);

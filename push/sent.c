@@ -70,7 +70,7 @@ int pushi_find_date(void *ctx, int64_t ts_us, struct pushi_date *date)
 
     /* If the date is unknown, the earliest possible one at least overwrites nothing newer. */
     const bool is_unrecorded = !found.date_us && ts_us <= state->unrecorded_upto_us;
-    dates->next->inexact_count += is_unrecorded || found.date_us == PUSHI_EARLIEST_US;
+    dates->is_inexact |= is_unrecorded || found.date_us == PUSHI_EARLIEST_US;
     if (is_unrecorded && may_be_lowered && calendar->lowered.date_min_us < date->date_us)
         date->date_us = calendar->lowered.date_min_us;
     if (!found.date_us)
@@ -116,7 +116,7 @@ int pushi_collect_dates(struct pushi_device *d, struct base_err *err)
 
     struct pushi_state next = d->state;
     struct base_buf position = {.len_max = SIZE_MAX / 2};
-    struct collector c = {.dates = {d, &next, err, 0},
+    struct collector c = {.dates = {d, &next, .err = err},
                           .dating = {&next.calendar, d->table, next.calendar.current.clocks,
                                      PUSHI_RESEND, pushi_record_date, pushi_find_date, &c.dates},
                           .row = position};

@@ -193,10 +193,11 @@ static bool read_response(struct push_target *t, struct base_reader *rows)
     if (t->response.is_lost)
         return true;
 
-    /* Each pass must learn the time of a table that is dated ahead. */
+    /* Each pass must learn that a table is unreplicated, or is dated ahead. */
     t->receipt = t->response.receipt;
-    if (t->response.write_us / 1000000 <=
-        cass_uplink_get_time_us(&t->uplink) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
+    if (!t->response.is_unreplicated &&
+        t->response.write_us / 1000000 <=
+            cass_uplink_get_time_us(&t->uplink) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
         *get_honored(t) = hash_receipt(t);
     return true;
 }
@@ -217,6 +218,7 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     uint8_t bytes[2 * sizeof t->receipt];
     struct base_buf receipt = base_buf_fixed(bytes, sizeof bytes);
     node_outbox_put_numbers(&receipt, &t->receipt, sizeof t->receipt);
+    base_buf_add(&receipt, "", t->wants_sample);
     struct cql_value values[] = {{CQL_VALUE_SET, base_buf_view(&blob)},
                                  {CQL_VALUE_SET, base_buf_view(&receipt)}};
     const char *text = t->has_receipts ? PUSH_RECEIPT_REQUEST : PUSH_BATCH_REQUEST;
@@ -281,11 +283,12 @@ static int prepare_target(struct push_target *t, bool may_create, struct base_er
 
 int push_target_begin(struct push_target *t, const struct model_table *table,
                       struct base_slice name, bool may_create, struct push_receipt receipt,
-                      struct push_contact *out, struct base_err *err)
+                      bool wants_sample, struct push_contact *out, struct base_err *err)
 {
     base_arena_reset(&t->arena);
     t->from = table;
     t->receipt = receipt;
+    t->wants_sample = wants_sample;
     t->response =
         (struct push_response){.receipt = receipt.issuer ? receipt : (struct push_receipt){0}};
     snprintf(t->name, sizeof t->name, "%.*s", BASE_SLICE_ARG(name));
@@ -301,7 +304,7 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
 
     t->table_id = t->to->id;
     *out = (struct push_contact){cass_uplink_get_time_us(&t->uplink), t->table_id, t->response,
-                                 t->has_receipts};
+                                 t->has_receipts, t->to->options.gc_grace_s};
     if (out->response.write_us < out->now_us)
         out->response.write_us = out->now_us;
 

@@ -58,6 +58,7 @@ struct push_contact {
     /* Its `write_us` is at least `now_us`. A server without receipts never sets `is_lost`. */
     struct push_response response;
     bool has_receipts;
+    int64_t gc_grace_s; /* of the table */
 };
 
 /* Prepares to send the rows of the device's `table` to the target's table `name`, which it creates
@@ -69,8 +70,8 @@ struct push_contact {
  * tables do not match or the target's table cannot receive pushed rows. */
 BASE_MUST int push_target_begin(struct push_target *target, const struct model_table *table,
                                 struct base_slice name, bool may_create,
-                                struct push_receipt receipt, struct push_contact *out,
-                                struct base_err *err);
+                                struct push_receipt receipt, bool wants_sample,
+                                struct push_contact *out, struct base_err *err);
 
 /* Writes encoded mutations of the table of push_target_begin(). They have the device's
  * column IDs, rows and static rows, but no partition or range deletions. They are in any order, and

@@ -33,9 +33,10 @@ struct push_target {
     const struct model_table *from, *to;
     char name[MODEL_NAME_LEN_MAX + 1]; /* of `to` */
     struct base_uuid table_id;         /* that push_target_begin() has reported */
-    struct push_receipt receipt;       /* the latest that the cluster has honored */
-    struct push_response response;     /* to the latest batch */
-    uint32_t *column_ids;              /* in `to`, by index in `from`; 0 to omit the column */
+    bool wants_sample;
+    struct push_receipt receipt;   /* the latest that the cluster has honored */
+    struct push_response response; /* to the latest batch */
+    uint32_t *column_ids;          /* in `to`, by index in `from`; 0 to omit the column */
     size_t column_capacity;
     struct model_cell *cells; /* scratch space for one row */
     size_t cell_capacity;

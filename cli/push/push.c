@@ -165,8 +165,9 @@ static bool push_table(struct job *job, struct table_job *table, bool *was_cut_s
 
     /* These options apply once. A pass that has got as far as sending rows has acted on them. */
     if (rc == BASE_OK || report.sent_rows)
-        table->options.resends = table->options.adopts = table->options.retries_rejected =
-            table->options.discards_rejected = false;
+        table->options.retries_rejected = table->options.discards_rejected = false;
+    table->options.adopts &= !report.has_made_contact;
+    table->options.resends &= !report.has_made_contact;
     *was_cut_short |= rc != BASE_OK && report.sent_rows;
 
     const struct member members[] = {{"sent", report.sent_rows, {0}},
@@ -179,6 +180,8 @@ static bool push_table(struct job *job, struct table_job *table, bool *was_cut_s
     if (report.rejected_rows)
         fprintf(stderr, "ringlet: %s: rows were set aside; --status shows the reasons\n",
                 table->name);
+    if (report.warning)
+        fprintf(stderr, "ringlet: %s: warning: %s\n", table->name, report.warning);
 
     const char *message = base_err_message(&err, rc);
     const uint64_t hash = rc == BASE_OK ? 0 : base_checksum(message, strlen(message));

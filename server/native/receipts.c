@@ -41,6 +41,7 @@ struct exchange {
     struct push_receipt presented;
     struct push_response response;
     bool is_unverified; /* no replica has shown the presented number yet */
+    bool wants_sample;
     enum step step;
     struct node_async query;
 };
@@ -54,6 +55,13 @@ static unsigned count_members(const struct node *node)
     return count;
 }
 
+static bool is_unreplicated(const struct node *node, const struct model_table *table)
+{
+    const struct model_keyspace keyspace = {.name = table->keyspace};
+    const struct ring_placement *placement = repl_placement(node->cluster->repl, &keyspace);
+    return placement && placement->rf_total == 1 && count_members(node) > 1;
+}
+
 static bool is_step_needed(const struct exchange *x)
 {
     const struct serveri_native_request *r = x->request;
@@ -63,7 +71,7 @@ static bool is_step_needed(const struct exchange *x)
     if (x->step <= FIND_ALL)
         return x->is_unverified && count_members(r->client->node) > x->step - FIND_ONE;
     if (x->step == SAMPLE)
-        return !x->presented.issuer && x->presented.generation != x->response.receipt.generation &&
+        return x->wants_sample && x->presented.generation != x->response.receipt.generation &&
                !model_column_is_key(&x->table->columns[x->table->column_count - 1]);
     return !x->presented.issuer || x->is_unverified || r->push->rows.has_rows;
 }
@@ -152,6 +160,7 @@ static void continue_exchange(struct exchange *x, int rc)
 
     uint8_t bytes[2 * sizeof x->response];
     struct base_buf response = base_buf_fixed(bytes, sizeof bytes);
+    x->response.has_gone_back = x->is_unverified;
     x->response.is_lost |= x->is_unverified;
     node_outbox_put_numbers(&response, &x->response, sizeof x->response);
     r->exec.rc = rc;
@@ -175,6 +184,7 @@ int serveri_receipt_exchange(struct serveri_native_request *r, struct base_err *
     struct base_reader in = base_reader(r->options.values[1].bytes);
     if (!node_outbox_get_numbers(&in, &x->presented, sizeof x->presented))
         return base_err_set(err, BASE_E_INVALID, "the receipt is malformed");
+    x->wants_sample = base_reader_left(&in) > 0;
 
     while (!native->receipt_issuer) {
         node_random(&native->receipt_issuer, sizeof native->receipt_issuer);
@@ -187,6 +197,7 @@ int serveri_receipt_exchange(struct serveri_native_request *r, struct base_err *
     x->response = (struct push_response){
         .receipt = {generation, x->presented.issuer, x->presented.sequence},
         .is_lost = x->presented.generation && x->presented.generation != generation,
+        .is_unreplicated = is_unreplicated(r->client->node, x->table),
         .write_us = r->push->rows.write_us};
     x->is_unverified = x->presented.issuer && (x->presented.issuer != native->receipt_issuer ||
                                                x->presented.sequence > native->receipt_sequence);
