@@ -30,6 +30,7 @@ libreplication_la_SOURCES = \
 	replication/core/subsystem.h \
 	replication/core/sync.c \
 	replication/core/sync.h \
+	replication/core/request_counts.h \
 	replication/core/table_latencies.c \
 	replication/core/topology.c \
 	replication/core/trace.c \

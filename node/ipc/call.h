@@ -19,7 +19,9 @@ struct nodei_attachment {
     atomic_uint conn_count;                /* idle or in use */
     _Atomic uint64_t owner_generation;     /* incremented at each change of owner */
     _Atomic uint64_t old_owner_generation; /* 1 + that of the last owner without snapshots */
-    uint64_t client_id;                    /* identifies this process to the owner; not 0 */
+    /* The same for the last owner without NODEI_REQUEST_COUNTED_PAGE. */
+    _Atomic uint64_t uncounting_generation;
+    uint64_t client_id; /* identifies this process to the owner; not 0 */
     struct nodei_secondary *secondary;
 };
 

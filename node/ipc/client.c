@@ -632,6 +632,7 @@ struct owner_pages {
     uint8_t head[NODEI_TXN_HEAD_MAX];
     struct base_slice parts[2]; /* the head, if there is one, and `request` */
     bool uses_snapshot;         /* the read is part of the session's transaction */
+    bool is_counted;            /* `request` is a NODEI_REQUEST_COUNTED_PAGE */
     bool is_received;           /* the next page is `received`, in the other response */
     struct base_slice received;
     int consistency;
@@ -659,9 +660,14 @@ static bool is_extended(const struct model_command *command)
 
 static int encode_request(struct owner_pages *p, struct base_err *err)
 {
+    const struct nodei_attachment *a = p->session->node->attachment;
+    p->is_counted =
+        p->command.cmd.live_only && a && a->uncounting_generation != a->owner_generation + 1;
+
     base_buf_reset(&p->request);
-    base_buf_add_u8(&p->request, is_extended(&p->command) ? NODEI_REQUEST_EXTENDED_PAGE
-                                                          : NODEI_REQUEST_PROJECTED_PAGE);
+    base_buf_add_u8(&p->request, p->is_counted              ? NODEI_REQUEST_COUNTED_PAGE
+                                 : is_extended(&p->command) ? NODEI_REQUEST_EXTENDED_PAGE
+                                                            : NODEI_REQUEST_PROJECTED_PAGE);
     base_buf_add_u8(&p->request, (uint8_t)p->consistency);
     const int rc = model_command_encode(&p->command, &p->request);
 
@@ -681,7 +687,16 @@ static int fetch_page(struct owner_pages *p, struct base_buf *response, struct b
                                         .can_resend = true,
                                         .send = nodei_send_plainly,
                                         .response = response};
-    return nodei_call_in_txn(&call, page, err);
+    const int rc = nodei_call_in_txn(&call, page, err);
+    struct nodei_attachment *a = p->session->node->attachment;
+    if (rc != BASE_E_VERSION || !p->is_counted)
+        return rc;
+
+    /* The owner runs release 0.5.0 or an older one. */
+    a->uncounting_generation = a->owner_generation + 1;
+    base_err_clear(err);
+    BASE_TRY(encode_request(p, err));
+    return fetch_page(p, response, page, err);
 }
 
 /* Sends the request for the next page without waiting, unless it has been sent already. */
@@ -740,12 +755,17 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
         rc = nodei_parse_response(response, page, err);
     p->requested = p->is_received = false;
 
-    if (rc == BASE_E_CLOSED ||
+    if (rc == BASE_E_CLOSED || (rc == BASE_E_VERSION && p->is_counted) ||
         (p->parts[0].len && (rc == BASE_E_CONFLICT || rc == BASE_E_VERSION))) {
         base_err_clear(err);
         rc = fetch_page(p, response, page, err);
     }
     BASE_TRY(rc);
+
+    if (p->is_counted && page->len >= sizeof(uint64_t)) {
+        page->len -= sizeof(uint64_t);
+        pages->dead.tombstones += base_get_le64(page->data + page->len);
+    }
 
     rc = model_page_validate(*page, p->command.cmd.reversed,
                              p->command.blocks != MODEL_PAGE_BLOCKS_NONE, &end);

@@ -8,6 +8,7 @@
 #include "node/ipc/ipc_private.h"
 
 #include "base/consistency.h"
+#include "lsm/lsm.h"
 #include "model/page/command.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
@@ -48,6 +49,7 @@ struct page {
     struct model_command command;
     int consistency;
     struct model_page_writer writer;
+    uint64_t tombstones; /* that the reads have passed */
 };
 
 /* Adds the rows of `source` to the page. If the command has `by_index` set, only rows that match
@@ -93,6 +95,8 @@ static int add_read_to_page(struct nodei_handler *handler, struct page *p, struc
     BASE_TRY(handler->backend->read(handler->session, p->table, cmd, p->consistency,
                                     &handler->stream, err));
     rc = add_rows(p, cmd, handler->stream.source, stopped, err);
+    p->tombstones += handler->stream.pages ? handler->stream.pages->dead.tombstones
+                                           : lsm_read_count_tombstones(handler->stream.source);
     handler->backend->release_stream(&handler->stream);
     return rc;
 }
@@ -143,8 +147,8 @@ static int check_filters(struct page *p, struct base_err *err)
     return BASE_OK;
 }
 
-static int handle_page(struct nodei_handler *handler, struct base_reader *in, struct base_buf *out,
-                       struct base_err *err)
+static int handle_page(struct nodei_handler *handler, bool is_counted, struct base_reader *in,
+                       struct base_buf *out, struct base_err *err)
 {
     struct page p = {0};
     uint8_t consistency = 0;
@@ -165,6 +169,8 @@ static int handle_page(struct nodei_handler *handler, struct base_reader *in, st
         rc = check_filters(&p, err);
     if (rc == BASE_OK)
         rc = read_page(handler, &p, out, err);
+    if (rc == BASE_OK && is_counted)
+        rc = base_err_explain(err, base_buf_put_le64(out, p.tombstones), "read");
     model_schema_release(schema);
     return rc;
 }
@@ -394,7 +400,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
     case NODEI_REQUEST_LIVE_PAGE:
     case NODEI_REQUEST_PROJECTED_PAGE:
     case NODEI_REQUEST_EXTENDED_PAGE:
-        return handle_page(handler, in, out, err);
+    case NODEI_REQUEST_COUNTED_PAGE:
+        return handle_page(handler, spec == NODEI_REQUEST_COUNTED_PAGE, in, out, err);
     case NODEI_REQUEST_WRITE:
     case NODEI_REQUEST_WRITE_SHARDS:
         return handle_write(handler, spec == NODEI_REQUEST_WRITE_SHARDS, in, out, err);

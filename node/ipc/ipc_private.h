@@ -54,6 +54,9 @@ enum nodei_ipc_request {
     NODEI_REQUEST_WRITE_MIXED,
     NODEI_REQUEST_IN_TXN,         /* see in_txn.c */
     NODEI_REQUEST_SLOW_STATEMENT, /* a line for the slow-query log -> empty */
+    /* Like PAGE, for a command with `live_only`. The page is followed by the number of tombstones
+     * that it leaves out (le64). An owner of release 0.5.0 rejects this request. */
+    NODEI_REQUEST_COUNTED_PAGE,
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */

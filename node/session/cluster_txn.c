@@ -15,6 +15,7 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
+#include "replication/core/request_counts.h"
 #include "replication/replication.h"
 
 #include <semaphore.h>
@@ -327,7 +328,8 @@ int nodei_transact_in_cluster(struct node_session *session, struct model_transac
         if (call.repl.outcome.rc == BASE_E_CLOSED && spec->mutation_count)
             return base_err_set(err, BASE_E_UNKNOWN, "%s", call.repl.outcome.err.text);
         if (is_retry || call.repl.outcome.rc != BASE_E_UNAVAILABLE ||
-            !nodei_prepare_write_retry(session, BASE_E_UNAVAILABLE))
+            !(repl_is_optional_hold(spec) ? nodei_refresh_liveness(session)
+                                          : nodei_prepare_write_retry(session, BASE_E_UNAVAILABLE)))
             return nodei_copy_error(&call.repl.outcome, err);
     }
 }

@@ -458,10 +458,9 @@ bool node_read_count_tombstones(const struct node_read *read, uint64_t *count)
         return true;
     }
 
-    /* A replica tells how many it has left out of a partition, but a directory's owner does not. */
+    /* A replica or a directory's owner tells how many it has left out of a partition. */
     *count += read->stream.pages->dead.tombstones;
-    return !read->cmd.filter_count &&
-           (!read->cmd.live_only || read->backend == &nodei_backend_cluster);
+    return !read->cmd.filter_count;
 }
 
 void node_read_close(struct node_read *read)

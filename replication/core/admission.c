@@ -2,6 +2,7 @@
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "replication/core/core.h"
+#include "replication/core/request_counts.h"
 #include "replication/core/reservations.h"
 #include "replication/core/subsystem.h"
 #include "replication/replication.h"
@@ -42,13 +43,26 @@ void repli_release_admission(struct repl *repl, size_t bytes)
     repl->stats.requests_in_flight_bytes -= get_cost(bytes);
 }
 
+void repl_count_write(struct repl *repl, int rc, bool is_conditional, uint64_t elapsed_ns)
+{
+    struct repl_stats *stats = &repl->stats;
+    stats->write_timeouts += rc == BASE_E_TIMEOUT;
+    stats->write_failures += rc == BASE_E_UNKNOWN;
+    stats->write_unavailables += rc == BASE_E_UNAVAILABLE;
+
+    if (is_conditional && rc != BASE_E_UNAVAILABLE) {
+        stats->conditional_writes++;
+        base_histogram_add(&stats->conditional_latency, elapsed_ns / 1000);
+    } else {
+        stats->writes++;
+        base_histogram_add(&stats->write_latency, rc == BASE_E_UNAVAILABLE ? 0 : elapsed_ns / 1000);
+    }
+}
+
 void repli_count_write_result(struct repl *repl, int rc, struct base_histogram *latency,
                               uint64_t started_ns)
 {
-    repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += rc == BASE_E_UNKNOWN;
-    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
-    base_histogram_add(latency, (repl->now_ns - started_ns) / 1000);
+    repl_count_write(repl, rc, latency != &repl->stats.write_latency, repl->now_ns - started_ns);
     BASE_ASSERT(repl->client_requests > 0);
     repl->client_requests--;
 }

@@ -581,7 +581,6 @@ void repli_counter_start(struct repl *repl, struct repl_write *write)
 
     c->admitted = cost;
     repl->client_requests++;
-    repl->stats.writes++;
     repl->stats.counter_writes++;
     advance_request(repl, c);
 }

@@ -617,7 +617,6 @@ static void replan_client(struct repl *repl, struct repli_timer *timer)
     client->write = NULL;
     BASE_ASSERT(repl->client_requests > 0);
     repl->client_requests--;
-    repl->stats.conditional_writes--;
     client_free(repl, client);
     route_write(repl, write, deadline_ns, repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS));
 }
@@ -841,7 +840,6 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
     client->deadline_ns = deadline_ns;
     client->replica = repl->ring->members[replica].host_id;
     repl->client_requests++;
-    repl->stats.conditional_writes++;
 
     if (repli_is_self(repl, client->replica)) {
         start_local(repl, client, timeout_ns);

@@ -8,6 +8,7 @@
 #include "replication/metadata/client_reports.h"
 
 #include "base/clock.h"
+#include "replication/core/request_counts.h"
 #include "replication/metadata/metadata_private.h"
 
 #include <stdio.h>
@@ -76,6 +77,8 @@ static int put_report(struct repl *repl, struct base_buf *out)
         *now = *now > *old ? *now : *old;
         base_buf_add_varint(out, *now - *old);
     }
+    if (r->sent.write_latency.counts[0] < r->reported.write_latency.counts[0])
+        r->sent.write_latency.counts[0] = r->reported.write_latency.counts[0];
 
     for (size_t i = 0; i < BASE_COUNT(histograms); i++) {
         const struct base_histogram *old = get_stat(&r->reported, histograms[i]);
@@ -185,12 +188,19 @@ void repl_report_statement(struct repl *repl, struct base_slice line)
 
 void repl_adjust_write_failures(struct repl *repl, int rc, int change)
 {
-    uint64_t *count =
-        rc == BASE_E_TIMEOUT ? &repl->stats.write_timeouts : &repl->stats.write_unavailables;
+    struct repl_stats *stats = &repl->stats;
 
     repli_event_begin(repl);
-    if (change > 0 || *count > 0)
-        *count += (uint64_t)change;
+    if (change > 0) {
+        repl_count_write(repl, rc, false, 0);
+    } else if (rc == BASE_E_TIMEOUT) {
+        stats->write_timeouts -= stats->write_timeouts > 0;
+    } else if (stats->write_unavailables > 0) {
+        stats->write_unavailables--;
+        stats->writes--;
+        stats->write_latency.count--;
+        stats->write_latency.counts[0]--;
+    }
     note_news(repl);
     repli_event_end(repl);
 }

@@ -14,6 +14,7 @@
 #include "model/row/merge.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
+#include "replication/core/request_counts.h"
 #include "replication/core/write_fences.h"
 #include "replication/paxos/transaction_private.h"
 #include "replication/write/write.h"
@@ -522,12 +523,13 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
         repli_txn_end(t, BASE_OK);
         t = paused;
     } else if (paused) {
+        t->uncounted_ns = paused->uncounted_ns;
+        paused->uncounted_ns = 0;
         hand_over(paused, t);
     }
 
     t->client = client;
     repl->client_requests++;
-    repl->stats.conditional_writes += !paused;
     repli_txn_set_timeout(t, client->timeout_ns,
                           spec->wait_ns < WAIT_MAX_NS ? spec->wait_ns : WAIT_MAX_NS);
     for (size_t i = 0; i < t->part_count; i++)
@@ -558,6 +560,8 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
     } else {
         if (paused)
             hand_over(paused, NULL);
+        if (client->outcome.rc == BASE_E_UNAVAILABLE && !repl_is_optional_hold(spec))
+            repl_count_write(repl, BASE_E_UNAVAILABLE, true, 0);
         client->done(client);
     }
     repli_event_end(repl);

@@ -780,7 +780,6 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t 
     }
 
     repl->client_requests++;
-    repl->stats.conditional_writes++;
     p->round.deadline_ns = deadline_ns;
     repli_timer_arm(repl, &p->deadline, p->round.deadline_ns);
     begin_round(repl, p);

@@ -31,6 +31,7 @@
 #include "base/clock.h"
 #include "base/consistency.h"
 #include "model/row/mutation.h"
+#include "replication/core/request_counts.h"
 #include "replication/core/sync.h"
 #include "replication/paxos/transaction_private.h"
 #include "replication/write/write.h"
@@ -76,6 +77,9 @@ static void stop_rounds(struct repli_txn *t)
 
 static void transaction_free(struct repl *repl, struct repli_txn *t)
 {
+    if (t->uncounted_ns) /* no request has followed the pause */
+        repl_count_write(repl, BASE_OK, true, t->uncounted_ns);
+
     BASE_ASSERT(!t->client);
     unlist_transaction(repl, t);
     for (size_t i = 0; i < t->part_count; i++)
@@ -107,7 +111,13 @@ void repli_txn_respond(struct repli_txn *t, int rc)
     client->outcome.write_type = REPL_WRITE_CAS;
     if (t->parts[0].round.placement)
         client->outcome.consistency = t->parts[0].round.serial.consistency;
-    repli_count_write_result(t->repl, rc, &t->repl->stats.conditional_latency, t->started_ns);
+
+    const uint64_t elapsed_ns = t->uncounted_ns + repli_now(t->repl) - t->started_ns;
+    t->uncounted_ns = t->phase == PHASE_PAUSED ? elapsed_ns + 1 : 0;
+    if (!t->uncounted_ns && !(rc == BASE_E_UNAVAILABLE && repl_is_optional_hold(client->spec)))
+        repl_count_write(t->repl, rc, true, elapsed_ns);
+    t->repl->client_requests--;
+
     if (rc == BASE_OK) { /* this includes the plain writes of transactional tables */
         const struct model_write written = {.mutations = client->spec->mutations,
                                             .mutation_count = client->spec->mutation_count};

@@ -94,6 +94,9 @@ struct repli_txn {
     uint64_t timeout_ns; /* of a request that does not wait for rivals */
     /* A proposal that begins by `patience_ns` postpones the deadline, so that it can finish. */
     uint64_t started_ns, patience_ns, deadline_ns;
+    /* The duration of the client's requests that have paused, or 0 if there were none. They count
+     * as one request together with the one that follows them. */
+    uint64_t uncounted_ns;
     uint64_t proposed_ns, proposed_epoch; /* of the client's ACCEPT */
     struct repli_timer deadline, retry_timer, split_timer;
     size_t admitted;                /* bytes charged by repli_admit() */

@@ -21,6 +21,7 @@
  *     A replica that is only slow does hold its coordinators back. */
 #include "base/consistency.h"
 #include "base/log.h"
+#include "replication/core/request_counts.h"
 #include "replication/core/write_fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
@@ -161,11 +162,8 @@ static void await_sync(struct repl *repl, const struct repli_write_op *op, struc
 static void count_completed_write(struct repl *repl, const struct repli_write_op *op,
                                   const struct repl_write *write)
 {
-    if (!op->is_counter_leader) { /* the coordinator of a counter update counts it */
-        repl->stats.write_timeouts += write->outcome.rc == BASE_E_TIMEOUT;
-        repl->stats.write_failures += write->outcome.rc == BASE_E_UNKNOWN;
-        base_histogram_add(&repl->stats.write_latency, (repli_now(repl) - op->started_ns) / 1000);
-    }
+    if (!op->is_counter_leader) /* the coordinator of a counter update counts it */
+        repl_count_write(repl, write->outcome.rc, false, repli_now(repl) - op->started_ns);
     if (!op->is_committed)
         repli_record_write_latency(repl, &write->spec, op->started_ns);
 
@@ -621,7 +619,6 @@ static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch
                 &op->write->outcome.err, rc,
                 "batch: no node could store the batchlog entry (%s); nothing was written",
                 base_err_describe(rc));
-        repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
         complete_write(repl, op, rc, op->units);
     }
 
@@ -679,7 +676,8 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
     if (write->outcome.err.code == BASE_OK)
         (void)base_err_explain(&write->outcome.err, rc, "write");
     write->outcome.rc = rc;
-    repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
+    if (rc == BASE_E_UNAVAILABLE)
+        repl_count_write(repl, rc, false, 0);
     write->done(write);
 }
 
@@ -753,10 +751,8 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
                : write->spec.logged    ? REPL_WRITE_BATCH
                                        : REPL_WRITE_UNLOGGED_BATCH;
     repl->client_requests += origin != ORIGIN_INTERNAL;
-    if (origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED) {
-        repl->stats.writes++;
+    if (origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED)
         repl->stats.batches += op->log != REPLI_LOG_NONE;
-    }
 
     op->pending = 1;
     arm_give_up_timer(repl);
@@ -815,7 +811,6 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     op->dropped = true;
     repli_timer_disarm(repl, &op->timer);
     repl->client_requests -= origin != ORIGIN_INTERNAL;
-    repl->stats.writes -= origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED;
     if (op->pending == 0)
         op_free(repl, op);
     start_write(repl, write, origin, deadline_ns, deferred_us, sync);

@@ -16,4 +16,5 @@ EXTRA_DIST += \
 	tests/packages/python_tests/test_cluster.py \
 	tests/packages/python_tests/test_hosts.py \
 	tests/packages/readme \
+	tests/packages/request_alerts.yml \
 	tests/packages/requirements.txt

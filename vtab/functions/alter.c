@@ -611,6 +611,34 @@ static int check_index_name(struct vtabi_alter *a, const char *schema, bool *is_
                : BASE_OK;
 }
 
+/* Takes the write locks of the files that the statement may change, before it reads them. SQLite
+ * does not call the busy handler for a transaction that has read. The main database is always among
+ * them because of vtabi_txn_enlist(). Errors other than BUSY are left to the statement. */
+static int lock_files(struct vtabi_alter *a)
+{
+    sqlite3 *db = a->host->db;
+    const struct vtabi_statement *s = &a->statement;
+    const char *schema;
+
+    for (int i = 0; (schema = vtabi_get_schema_name(db, i)) != NULL; i++) {
+        const char *file = sqlite3_db_filename(db, schema);
+        if (!file || !file[0] || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)
+            continue;
+
+        const bool may_change =
+            i == 0 ||
+            (s->schema ? sqlite3_stricmp(schema, s->schema) == 0
+                       : !s->table || !sqlite3_table_column_metadata(db, schema, s->table, NULL,
+                                                                     NULL, NULL, NULL, NULL, NULL));
+
+        /* This pragma begins a write without changing rows or the schema. */
+        if (may_change &&
+            vtabi_exec(db, NULL, "PRAGMA \"%w\".incremental_vacuum(1)", schema) == BASE_E_BUSY)
+            return vtabi_convert_error(db, a->err);
+    }
+    return BASE_OK;
+}
+
 static int run_statement(struct vtabi_alter *a, const char *text)
 {
     const struct vtabi_statement *s = &a->statement;
@@ -618,6 +646,8 @@ static int run_statement(struct vtabi_alter *a, const char *text)
     struct vtabi_table_name *tables;
     bool is_done = false;
     BASE_TRY(vtabi_statement_parse(&a->arena, base_slice_str(text), &a->statement, a->err));
+    if (!sqlite3_get_autocommit(a->host->db))
+        BASE_TRY(lock_files(a));
 
     if (s->kind == VTABI_DROP_INDEX) {
         BASE_TRY(vtabi_alter_find_index(a, s->schema, &name));

@@ -2,6 +2,7 @@
  * table-valued function ringlet_query(cql, value…), which reads its result one page at a time. */
 #include "cql/exec.h"
 #include "vtab/functions/functions.h"
+#include "vtab/sqlite/peek.h"
 
 #define VALUES_MAX (VTABI_ARGUMENTS_MAX - 1)
 #define PAGE_ROWS 1000
@@ -86,12 +87,15 @@ static int refuse_truncate_in_transaction(const struct vtabi_link *link,
 static bool has_virtual_tables(sqlite3 *db)
 {
     sqlite3_stmt *statement;
-    if (vtabi_prepare(db, &statement, NULL,
+    sqlite3 *reader = vtabi_peek_begin(db, "main");
+    const bool found =
+        vtabi_prepare(reader, &statement, NULL,
                       "SELECT 1 FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0 AND "
-                      "instr(lower(sql), 'ringlet')") != BASE_OK)
-        return false;
-    const bool found = sqlite3_step(statement) == SQLITE_ROW;
+                      "instr(lower(sql), 'ringlet')") == BASE_OK &&
+        sqlite3_step(statement) == SQLITE_ROW;
+
     sqlite3_finalize(statement);
+    vtabi_peek_end(db, reader);
     return found;
 }
 
