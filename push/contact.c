@@ -101,12 +101,12 @@ static int accept_other_table(struct pushi_state *state, const struct push_conta
         oldest_us > state->last_sent_us && oldest_us > state->calendar.floor_us;
     if (!options->resends && !options->adopts)
         return base_err_set(err, BASE_E_INVALID, PUSH_OTHER_TABLE_MESSAGE);
-    if (!options->adopts && is_all_newer)
+    if (!options->adopts && !options->is_confirmed && is_all_newer)
         return base_err_set(
             err, BASE_E_INVALID,
-            "the cluster's rows seem to be copies with new write times, which would "
-            "defeat the unsent changes; pass --adopt, and also --resend only if "
-            "its table lacks rows of this device");
+            "the cluster's rows have new write times; if they were copied, as by INSERT … SELECT, "
+            "they would defeat the unsent changes, so pass --adopt instead; if the table was only "
+            "restored or emptied, add --yes");
     if (options->adopts && state->rejected_rows)
         return base_err_set(
             err, BASE_E_INVALID,

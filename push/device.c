@@ -542,10 +542,11 @@ int pushi_record_name(struct pushi_device *d, struct base_uuid id, struct push_r
 }
 
 /* Records the name of a table whose outbox is about to be removed. Without the outbox's dates, its
- * rows would be sent with new ones, like those of a replacement. */
+ * rows would be sent with new ones, like those of a replacement. After an adoption, they may be
+ * rows that the cluster has erased. */
 static int record_forgotten_name(struct pushi_device *d, struct base_err *err)
 {
-    if (d->state.date_count || d->state.unrecorded_upto_us)
+    if (d->state.date_count || d->state.unrecorded_upto_us || d->state.adopted_us)
         return pushi_record_name(d, (struct base_uuid){{0}}, d->state.receipt, err);
     if (!d->state.needs_copy)
         return pushi_record_name(d, d->table->id, d->state.receipt, err);

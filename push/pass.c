@@ -598,8 +598,12 @@ static int contact_target(struct pass *p, struct base_slice name, int64_t end)
             "undo the cluster's changes; pass --resend if the rows are new; if they are copies, "
             "repeat any update or deletion made between the copy and this error, and pass --adopt");
 
-    if (options->adopts && !next.target_hash)
-        next.receipt = pushi_get_former_receipt(d);
+    /* A table that was forgotten has taken its retained deletions along. */
+    const struct push_receipt former = pushi_get_former_receipt(d);
+    if (!next.target_hash && (former.generation || pushi_is_replacement(d)))
+        next.deletions_start = next.deletions_end = 1;
+    if (!next.target_hash && options->adopts)
+        next.receipt = former;
     if (options->resends) /* It does not matter what the cluster has kept. */
         next.receipt.issuer = 0;
 
@@ -662,7 +666,7 @@ static int check_confidence(const struct pass *p)
 {
     const struct pushi_state *state = &p->device.state;
     const bool frees = p->options->keep_us != 0;
-    if (state->is_in_doubt && (frees || !p->was_in_doubt))
+    if (state->is_in_doubt && (frees || p->options->resends || !p->was_in_doubt))
         return base_err_set(p->err, BASE_E_INVALID,
                             "the changes were sent, but the cluster may lack earlier ones, whose "
                             "write times a copy or a wrong clock has changed; compare both sides, "

@@ -26,6 +26,7 @@ struct push_options {
      * those that the device merely holds, and the unsent changes over both. If nothing
      * was rebuilt, it accepts the doubt that an earlier pass has reported, and lets rows be freed. */
     bool adopts;
+    bool is_confirmed; /* resends even if the cluster's rows look like copies */
     /* If not NULL, it is called on the caller's thread after each step of the pass. */
     void (*on_progress)(void *ctx, const struct push_report *report);
     void *ctx;

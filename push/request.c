@@ -39,6 +39,7 @@ int push_request_set_option(struct push_request *request, struct base_slice name
         {"discard_rejected", &options->discards_rejected, NULL},
         {"resend", &options->resends, NULL},
         {"adopt", &options->adopts, NULL},
+        {"yes", &options->is_confirmed, NULL},
         {"secret_file", NULL, &target->password_file},
         {"cacert", NULL, &target->ca},
         {"cert", NULL, &target->certificate},
@@ -75,7 +76,7 @@ int push_request_set_option(struct push_request *request, struct base_slice name
     }
     return expect(false,
                   "unknown option; expected keep=, consistency=, backlog_limit=, retry_rejected, "
-                  "discard_rejected, resend, adopt, secret_file=, cacert=, cert= or key=",
+                  "discard_rejected, resend, adopt, yes, secret_file=, cacert=, cert= or key=",
                   err);
 }
 

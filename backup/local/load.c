@@ -307,7 +307,7 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
     struct model_row row;
     struct model_cell cell;
     size_t count = 0;
-    bool is_changed = false;
+    bool is_changed = false, has_lowered_cell = false;
     if (!model_row_check(encoded) || !model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
 
@@ -328,12 +328,15 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
 
         if (base_array_reserve((void **)&l->cells, &l->cell_cap, count + 1, sizeof cell) != BASE_OK)
             return BASE_E_NOMEM;
-        is_changed |= lower_timestamp(l, &cell.ts, cell.flags & MODEL_CELL_COMPLEX_DELETION);
+        has_lowered_cell |= lower_timestamp(l, &cell.ts, cell.flags & MODEL_CELL_COMPLEX_DELETION);
         cell.column = map->to_id;
         l->cells[count++] = cell;
     }
 
-    if (l->load->latest_us)
+    /* A list that keeps its timestamps keeps its positions too, or a device that sends its elements
+     * again would duplicate them. */
+    is_changed |= has_lowered_cell;
+    if (has_lowered_cell)
         BASE_TRY(model_overwrite_renumber_lists(l->load->to, l->cells, count, l->ts_max, &l->arena,
                                                 &is_changed));
     if (is_changed)

@@ -273,15 +273,16 @@ static int parse_options(struct job *job, const struct cli_command *command, int
         {"discard-rejected", no_argument, NULL, 'o'},
         {"resend", no_argument, NULL, 'o'},
         {"adopt", no_argument, NULL, 'o'},
+        {"yes", no_argument, NULL, 'o'},
         {"password-file", required_argument, NULL, 'o'},
         {"every", required_argument, NULL, 'e'},
         {"forget", no_argument, NULL, 'f'},
         {"status", no_argument, NULL, 's'},
         {NULL, 0, NULL, 0},
     };
-    static const char *const sql_names[] = {"keep",           "consistency",      "backlog_limit",
-                                            "retry_rejected", "discard_rejected", "resend",
-                                            "adopt",          "secret_file"};
+    static const char *const sql_names[] = {
+        "keep",   "consistency", "backlog_limit", "retry_rejected", "discard_rejected",
+        "resend", "adopt",       "yes",           "secret_file"};
 
     int option, index, option_count = 0;
     optind = 0;

@@ -29,7 +29,8 @@ enum step {
     FIND_ONE,
     FIND_TWO,
     FIND_ALL,
-    SAMPLE,
+    SAMPLE_ROWS,
+    SAMPLE_PARTITIONS,
     ISSUE,
     STEP_COUNT
 };
@@ -62,6 +63,11 @@ static bool is_unreplicated(const struct node *node, const struct model_table *t
     return placement && placement->rf_total == 1 && count_members(node) > 1;
 }
 
+static bool is_sample(enum step step)
+{
+    return step == SAMPLE_ROWS || step == SAMPLE_PARTITIONS;
+}
+
 static bool is_step_needed(const struct exchange *x)
 {
     const struct serveri_native_request *r = x->request;
@@ -70,7 +76,7 @@ static bool is_step_needed(const struct exchange *x)
                                    BASE_SLICE_LIT("push_receipts"));
     if (x->step <= FIND_ALL)
         return x->is_unverified && count_members(r->client->node) > x->step - FIND_ONE;
-    if (x->step == SAMPLE)
+    if (is_sample(x->step))
         return x->wants_sample && x->presented.generation != x->response.receipt.generation &&
                !model_column_is_key(&x->table->columns[x->table->column_count - 1]);
     return !x->presented.issuer || x->is_unverified || r->push->rows.has_rows;
@@ -83,8 +89,8 @@ static void put_sample_query(const struct model_table *table, struct base_buf *t
         base_buf_add_str(text, i == first ? "SELECT maxwritetime(" : "), maxwritetime(");
         base_buf_record(text, cql_put_identifier(table->columns[i].name, text));
     }
-    base_buf_addf(text, ") FROM \"%.*s\".\"%.*s\" PER PARTITION LIMIT 1 LIMIT 1000",
-                  BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    base_buf_addf(text, ") FROM \"%.*s\".\"%.*s\"", BASE_SLICE_ARG(table->keyspace),
+                  BASE_SLICE_ARG(table->name));
 }
 
 /* Writes the statement of the current step to `text`, with a terminating NUL. */
@@ -100,8 +106,10 @@ static int put_statement(struct exchange *x, struct base_buf *text)
     } else if (x->step <= FIND_ALL) {
         base_buf_addf(text, "SELECT sequence FROM " RECEIPTS " WHERE issuer = %lld",
                       (long long)x->presented.issuer);
-    } else if (x->step == SAMPLE) {
+    } else if (is_sample(x->step)) {
         put_sample_query(x->table, text);
+        base_buf_addf(text, "%s LIMIT 1000",
+                      x->step == SAMPLE_ROWS ? "" : " PER PARTITION LIMIT 1");
     } else {
         /* The node's timestamps ascend with its sequence numbers, so the greatest one prevails. */
         x->response.receipt.issuer = native->receipt_issuer;
@@ -121,14 +129,14 @@ static int end_step(struct exchange *x)
     for (struct cql_value value; x->query.rc == BASE_OK && cql_next_row(&rows, &value, 1);) {
         const int64_t number = value.bytes.len == 8 ? (int64_t)base_get_be64(value.bytes.data) : 0;
         int64_t *oldest_us = &x->response.oldest_us;
-        if (x->step != SAMPLE)
+        if (!is_sample(x->step))
             x->is_unverified = number < x->presented.sequence;
         else if (number > 0 && number < (*oldest_us ? *oldest_us : NODE_OUTBOX_NUMBER_MAX))
             *oldest_us = number;
     }
 
     node_async_end(&x->query);
-    if (x->step++ == SAMPLE || x->query.rc == BASE_OK)
+    if (is_sample(x->step++) || x->query.rc == BASE_OK)
         return BASE_OK;
     return base_err_set(&x->request->exec.err, BASE_E_OVERLOADED,
                         "cannot use " RECEIPTS "; check its replicas, and try again: %s",
