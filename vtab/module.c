@@ -116,6 +116,9 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
     BASE_TRY(node_refresh_schema(table->link->session, false, err));
     struct model_schema *schema = node_schema(table->link->node);
     int rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
+
+    if (rc == BASE_OK && !model_schema_table(schema, definition->keyspace, definition->table))
+        rc = vtabi_check_expressions(table, definition, err); /* a new table is strict */
     model_schema_release(schema);
     return rc;
 }

@@ -6,6 +6,7 @@
 #include "base/container/arena_array.h"
 #include "model/row/index_terms.h"
 #include "model/row/rank.h"
+#include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
 #include "model/type/key.h"
 
@@ -84,8 +85,10 @@ static int convert_operand(const struct arrowi_plan *plan, const struct model_co
         plan->types ? plan->types[column - plan->table->columns].cql : column->type;
     struct base_buf out = make_buffer(plan);
     double number;
+    model_sql_check *check =
+        model_table_is_strict(plan->table) ? model_sql_check_strictly : model_sql_check_value;
     if (!type->param_count)
-        BASE_TRY(model_sql_check_value(type, in, err));
+        BASE_TRY(check(type, in, err));
     BASE_TRY(model_sql_locate(type, in, position, &out, err));
     *value = out.len ? base_buf_view(&out) : BASE_SLICE_LIT("");
     if (*position == MODEL_OPERAND_NONE)

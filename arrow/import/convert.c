@@ -16,6 +16,7 @@ struct conversion {
     struct base_buf *out;
     struct base_err *err;
     bool may_round; /* a number becomes the nearest float */
+    bool is_strict; /* the table is strict */
 };
 
 static int refuse(const struct conversion *c, const char *reason)
@@ -246,6 +247,8 @@ static int convert_string(const struct conversion *c)
             return convert_integer(c, (int64_t)base_get_be64(bytes));
     }
 
+    if (c->is_strict && !c->type->param_count)
+        BASE_TRY(model_sql_check_strictly(c->type, &sql, c->err));
     BASE_TRY(model_sql_to_column(c->type, &sql, c->out, c->err));
     if (kind != MODEL_TYPE_TIMESTAMP && kind != MODEL_TYPE_DATE)
         return BASE_OK;
@@ -266,9 +269,9 @@ static int put_element(const struct conversion *c, uint32_t position,
     bool is_null = true;
     base_buf_reset(scratch);
     if (field)
-        BASE_TRY(convert(
-            (struct conversion){field, index, type, is_bare ? c->out : scratch, c->err, is_bare},
-            &is_null));
+        BASE_TRY(convert((struct conversion){field, index, type, is_bare ? c->out : scratch, c->err,
+                                             is_bare, c->is_strict},
+                         &is_null));
     if (is_null && !model_type_has_fields(c->type))
         return refuse(c, "an element is null, which CQL does not allow");
     return is_bare ? BASE_OK
@@ -337,7 +340,7 @@ static int convert_duration_parts(const struct conversion *c, struct base_buf *s
         if (part && c->field->child_count == BASE_COUNT(names))
             BASE_TRY(arrowi_convert(part, c->slot,
                                     model_type_scalar(i < 2 ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT),
-                                    scratch, &is_null, c->err));
+                                    false, scratch, &is_null, c->err));
         if (is_null)
             return refuse(c, "it must consist of months, days and nanoseconds");
     }
@@ -446,7 +449,7 @@ static inline int convert(struct conversion c, bool *is_null)
 }
 
 int arrowi_convert(const struct arrowi_source *field, int64_t index, const struct model_type *type,
-                   struct base_buf *out, bool *is_null, struct base_err *err)
+                   bool is_strict, struct base_buf *out, bool *is_null, struct base_err *err)
 {
-    return convert((struct conversion){field, index, type, out, err, false}, is_null);
+    return convert((struct conversion){field, index, type, out, err, false, is_strict}, is_null);
 }

@@ -67,9 +67,9 @@ BASE_MUST int arrowi_locate(const struct arrowi_source **field, int64_t *at, str
 
 /* Appends the value at `index` as a valid and normalized value of `type`, or sets *is_null. Returns
  * INVALID if that would change the value, or NOMEM or LIMIT without a message. Only the elements of
- * a vector of floats are rounded. (convert.c) */
+ * a vector of floats are rounded. If `is_strict`, the text of a number is no time. (convert.c) */
 BASE_MUST int arrowi_convert(const struct arrowi_source *field, int64_t index,
-                             const struct model_type *type, struct base_buf *out, bool *is_null,
-                             struct base_err *err);
+                             const struct model_type *type, bool is_strict, struct base_buf *out,
+                             bool *is_null, struct base_err *err);
 
 #endif

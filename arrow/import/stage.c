@@ -8,6 +8,7 @@
 #include "model/row/nearest.h"
 #include "model/row/row.h"
 #include "model/schema/constraint.h"
+#include "model/schema/sql_definition.h"
 #include "model/type/arith.h"
 #include "model/type/key.h"
 
@@ -29,6 +30,7 @@ struct stager {
     bool has_row_value, has_static_value;
     uint64_t static_hash;
     int64_t ttl, ts;
+    bool is_strict; /* the table exists, and is strict */
 };
 
 static int fail(struct stager *s, struct base_slice column, const char *text)
@@ -87,7 +89,8 @@ static inline int put_value(struct stager *s, const struct arrowi_target *target
     const size_t start = out->len;
     const struct model_type *type =
         target->arrow_type ? target->arrow_type->cql : target->column.type;
-    int rc = arrowi_convert(target->field, s->index, type, out, is_null, s->load->err);
+    int rc =
+        arrowi_convert(target->field, s->index, type, s->is_strict, out, is_null, s->load->err);
     if (rc == BASE_OK && !*is_null &&
         (target->checked || target->is_finite || target->refuses_nan || target->arrow_type))
         rc = check_value(s->load, target, base_slice(out->data + start, out->len - start));
@@ -325,7 +328,8 @@ static int add_categories(struct stager *s, const struct arrowi_target *target)
     for (int64_t i = 0; target->arrow_type->dictionary && i < values->array->length; i++) {
         bool is_null;
         s->value.len = 0;
-        if (arrowi_convert(values, i, target->column.type, &s->value, &is_null, NULL) == BASE_OK &&
+        if (arrowi_convert(values, i, target->column.type, s->is_strict, &s->value, &is_null,
+                           NULL) == BASE_OK &&
             !is_null)
             BASE_TRY(arrowi_widen(target->arrow_type, &s->load->arena, base_buf_view(&s->value),
                                   &s->load->has_changed_types));
@@ -375,7 +379,9 @@ static int check_conflicts(struct arrowi_load *load)
 
 int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream)
 {
-    struct stager s = {.load = load, .column = BASE_SLICE_LIT("")};
+    struct stager s = {.load = load,
+                       .is_strict = load->table && model_table_is_strict(load->table),
+                       .column = BASE_SLICE_LIT("")};
     struct base_buf *const buffers[] = {&s.block, &s.value, &s.pk, &s.key, &s.originals};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init(buffers[i], ARROWI_ROW_SIZE_MAX);

@@ -16,6 +16,8 @@
 #define MODEL_SQL_RENAMED_KEY MODEL_SQL_KEY_PREFIX "renamed"
 #define MODEL_SQL_SEQUENCE_KEY MODEL_SQL_KEY_PREFIX "sequence"
 #define MODEL_SQL_TIMES_KEY MODEL_SQL_KEY_PREFIX "times"
+/* The value of the entry sqlite_times in a strict table (docs/decisions/0126). */
+#define MODEL_SQL_STRICT "2"
 
 /* Returns true if `key` names one of these entries. */
 static inline bool model_is_sql_extension(struct base_slice key)
@@ -57,6 +59,13 @@ static inline int64_t model_table_get_sequence_mark(const struct model_table *ta
 static inline bool model_table_has_sqlite_times(const struct model_table *table)
 {
     return model_options_get(&table->options.extensions, MODEL_SQL_TIMES_KEY).len > 0;
+}
+
+/* Returns true if the table is strict. A materialized view has no such entry of its own. */
+static inline bool model_table_is_strict(const struct model_table *table)
+{
+    return base_slice_equal(model_options_get(&table->options.extensions, MODEL_SQL_TIMES_KEY),
+                            BASE_SLICE_LIT(MODEL_SQL_STRICT));
 }
 
 /* Returns true if a definition or a frame has chosen the order of the table's columns. */

@@ -15,8 +15,6 @@
 /* A number of smaller magnitude may be seconds or a Julian day as well as milliseconds. As
  * milliseconds it lies in March 1973, and as seconds in the year 5138. */
 #define MODEL_AMBIGUOUS_TIME_END 1e11
-/* The value of the entry sqlite_times in a strict table (docs/decisions/0126). */
-#define MODEL_SQL_STRICT "2"
 
 /* Returns true and sets *number if the value is an INTEGER, a REAL or the text of a number, which
  * includes 'Infinity' and 'NaN'. */

@@ -14,7 +14,6 @@
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
 #include "model/schema/unique.h"
-#include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"

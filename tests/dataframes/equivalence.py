@@ -474,6 +474,11 @@ class Embedded(Equivalence, unittest.TestCase):
             if column != "day":
                 self.assertRaisesRegex(ringlet.StoreError, "time zone", pa.table, self.store.table("t").where(column, "in", [wrong]))
 
+    def test_number_is_not_a_time(self):
+        self.store.write("t", pa.table({"k": [1], "at": [datetime.datetime(2026, 1, 1)]}), partition_key="k")
+        self.assertRaisesRegex(ringlet.StoreError, "not a time", pa.table, self.store.table("t").where("at", ">", 1790000000000))
+        self.assertRaisesRegex(ringlet.StoreError, "not a time", self.store.write, "t", pa.table({"k": [1], "at": ["1790000000000"]}))
+
     def test_csv_with_offsets_does_not_shift_local_times(self):
         local = pandas.DataFrame({"k": [1], "at": [datetime.datetime(2026, 6, 1, 0, 30)]})
         self.store.write("t", local, partition_key="k")

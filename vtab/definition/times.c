@@ -21,9 +21,7 @@ static const struct model_table *get_base_table(const struct model_schema *schem
 
 bool vtabi_is_strict(const struct model_schema *schema, const struct model_table *table)
 {
-    const struct model_options *entries = &get_base_table(schema, table)->options.extensions;
-    return base_slice_equal(model_options_get(entries, MODEL_SQL_TIMES_KEY),
-                            BASE_SLICE_LIT(MODEL_SQL_STRICT));
+    return model_table_is_strict(get_base_table(schema, table));
 }
 
 /* Returns true if `key`, in the stored Arrow types (docs/formats/catalog.md), names the column. */

@@ -406,6 +406,8 @@ static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition
                             "rebuild the table");
     if (added.is_computed || added.has_static_or_counter)
         BASE_TRY(vtabi_try_expressions(a->table, definition, NULL, a->err));
+    if (added.is_computed && model_table_is_strict(a->found))
+        BASE_TRY(vtabi_check_expressions(a->table, definition, a->err));
 
     /* A row that another connection is about to insert would lack the value. */
     const bool needs_value = added.is_computed || added.declared->is_not_null ||

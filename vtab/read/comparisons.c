@@ -3,8 +3,9 @@
  * compares by storage class there, so that every number precedes every time. This file finds such
  * terms in the statement's text, with the values of its parameters.
  *
- * The reader knows only operands, comparison operators, parentheses and CASE. It ignores whatever
- * else it meets, because a wrong refusal would break a valid statement. */
+ * The reader knows only operands, comparison operators, parentheses, CASE and the sources of a
+ * query. It ignores whatever else it meets, because a wrong refusal would break a valid
+ * statement. */
 #include "model/sql/time.h"
 #include "vtab/read/read.h"
 #include "vtab/sqlite/collation.h"
@@ -14,38 +15,62 @@
 #include <ctype.h>
 #include <float.h>
 
-#define DEPTH_MAX 40 /* the reader stops at parentheses that are nested more deeply */
+#define DEPTH_MAX 40      /* the reader stops at parentheses that are nested more deeply */
+#define REREADS_MAX 10000 /* of the items of row values and of the results that names refer to */
 #define INTEGER_DIGITS_MAX 19
 #define ITEM_ENDS " , ) ; when else end from asc desc nulls limit "
+#define NUMERIC_FUNCTIONS                                                                          \
+    " abs avg ceil ceiling count exp floor instr julianday length ln log mod pow power random "    \
+    "round sign sqrt sum total trunc unixepoch "
+#define NO_NAME ((struct base_slice){0})
 
 struct reader {
     const struct vtabi_table *table;
+    const struct vtabi_definition *definition; /* is set if the text is one of its expressions */
+    struct vtabi_text_query texts;
     struct base_slice token, rest; /* the current token, and what follows it */
     bool has_read;                 /* some text has named the table */
     bool needs_values;             /* the result depends on a parameter */
-    int depth, rc;
+    int depth, reread_count, rc;
     struct base_err *err;
 };
 
 /* What the reader knows of its place in the statement. */
 struct scope {
-    struct base_slice query; /* the text after the innermost SELECT, UPDATE or DELETE */
-    bool is_hidden;          /* SQLite may not offer a comparison here to the planner */
+    struct base_slice query;   /* the text from the innermost SELECT, UPDATE or DELETE */
+    struct base_slice sources; /* the text after its FROM or UPDATE, or empty */
+    struct base_slice with;    /* the text after the innermost WITH */
+    const struct scope *outer; /* the place of that query */
+    bool is_hidden;            /* SQLite may not offer a comparison here to the planner */
     bool is_right_operand;
+    bool sees_aliases; /* a name may be that of one of the query's results */
 };
 
 /* An operand. It is all zeros if it is of no interest. */
 struct operand {
-    const struct model_column *column;
+    /* These are set if its value comes from a column that SQLite can compare wrongly. */
+    const struct vtabi_declared_column *column;
+    const struct model_type *type;
     bool is_untyped;     /* it is the column's value without its collation and its affinity */
     bool lacks_affinity; /* it still has the collation, as +column does */
-    bool is_outer;       /* its table is on the right of an outer join, and so gets no WHERE term */
-    bool is_parameter;
+    bool is_formatted;   /* it has passed through date(), time() or datetime() */
+    bool is_outer; /* its table gets no term, being in an outer query or right of an outer join */
+    bool is_indirect; /* whether its table gets the term depends on SQLite's plan */
+
+    bool is_parameter;               /* it depends on a parameter whose value is not yet known */
     bool is_rounded;                 /* it is a literal with more digits than SQLite keeps */
+    bool is_numeric;                 /* it has a numeric affinity */
     struct model_sql_value constant; /* every number is represented by the REAL 0 */
+    struct base_slice digits; /* a numeric literal, or the one that replaces a column's NULL */
+    struct base_slice row;    /* the text after the opening parenthesis of a row value */
 };
 
-/* Tokens and names. */
+static struct operand read_operand(struct reader *r, struct scope scope);
+static struct operand read_group(struct reader *r, struct scope scope, struct base_slice opener);
+static bool find_in_sources(struct reader *r, struct scope scope, struct base_slice qualifier,
+                            struct base_slice name, struct operand *out);
+
+/* Tokens. */
 
 /* Returns true if the token is in `words`, each of which is between two spaces. */
 static bool is_among(struct base_slice token, const char *words)
@@ -63,6 +88,16 @@ static struct base_slice take(struct reader *r)
     const struct base_slice token = r->token;
     r->token = vtabi_next_token(&r->rest);
     return token;
+}
+
+static struct base_slice peek(struct base_slice text)
+{
+    return vtabi_next_token(&text);
+}
+
+static struct base_slice get_unread(const struct reader *r)
+{
+    return base_slice(r->token.data, r->token.len + r->rest.len);
 }
 
 static bool accept_any(struct reader *r, const char *words)
@@ -83,54 +118,190 @@ static struct base_slice next_in_query(struct base_slice *text)
  * is in parentheses that are the left operand of an operator. */
 static bool hides_terms(const struct reader *r)
 {
-    struct base_slice token, text = base_slice(r->token.data, r->token.len + r->rest.len);
+    struct base_slice token, text = get_unread(r);
     while ((token = next_in_query(&text)).len && !is_among(token, " or on where group order "))
         ;
     return token.len ? vtabi_token_is(token, "or")
                      : is_among(vtabi_next_token(&text), " = < > ! is in not between + - * & | ");
 }
 
-/* Returns true if the query names the table. Unless `alias` is empty, the table must have that
- * name or alias. Sets *is_outer if an outer join precedes it. */
-static bool names_table(const struct vtabi_table *table, struct base_slice query,
-                        struct base_slice alias, bool *is_outer)
-{
-    for (struct base_slice token, last = {0}; (token = next_in_query(&query)).len; last = token) {
-        struct base_slice rest = query, next = vtabi_next_token(&rest);
-        *is_outer |= is_among(token, " left full ");
-        if (vtabi_token_is(next, ".") && vtabi_may_be_name(token, base_slice_str(table->schema))) {
-            token = vtabi_next_token(&rest);
-            next = vtabi_next_token(&rest);
-        }
-        if (vtabi_token_is(next, "as"))
-            next = vtabi_next_token(&rest);
+/* Names. */
 
-        if (vtabi_may_be_name(token, base_slice_str(table->name)) &&
-            (!last.len || is_among(last, " from join , replace ignore ")) &&
-            !vtabi_token_is(next, ".") &&
-            (!alias.len || vtabi_may_be_name(token, alias) || vtabi_may_be_name(next, alias)))
+/* Returns the table's or the definition's column at this position as an operand. */
+static struct operand get_column(const struct reader *r, int i)
+{
+    const struct vtabi_table *t = r->table;
+    struct operand out = {.column = &(r->definition ? r->definition->declared : t->declared)[i]};
+    if (r->definition)
+        out.type = out.column->type;
+    else if (t->binding->columns[t->first_user_column + i])
+        out.type = vtabi_get_sql_type(t->binding, t->binding->columns[t->first_user_column + i]);
+
+    /* A strict table spells its times as SQLite does, which a definition does not yet show. */
+    if (out.type == model_type_scalar(MODEL_TYPE_TIMESTAMP))
+        out.type = &model_sql_datetime;
+    if (out.type == model_type_scalar(MODEL_TYPE_TIME))
+        out.type = &model_sql_time;
+
+    if (out.type && out.column->format != VTABI_FORMAT_NUMBER &&
+        (vtabi_has_collation(out.type) || out.type->kind == MODEL_TYPE_BOOLEAN ||
+         out.type->kind == MODEL_TYPE_BLOB))
+        return out;
+    if (out.type && model_type_is_number(out.type))
+        return (struct operand){.is_numeric = true, .constant.kind = MODEL_SQL_REAL};
+    return (struct operand){0};
+}
+
+/* Each find function returns true and sets *out if it finds the name, which has no quotes. */
+static bool find_column(const struct reader *r, struct base_slice name, struct operand *out)
+{
+    const struct vtabi_definition *d = r->definition;
+    for (int i = 0; i < (d ? d->column_count : r->table->column_count); i++)
+        if (base_slice_equal_nocase(
+                name, vtabi_get_sql_name(&(d ? d->declared : r->table->declared)[i]))) {
+            *out = get_column(r, i);
+            return true;
+        }
+    return false;
+}
+
+/* Returns the scope of the SELECT, UPDATE or DELETE that begins the text. */
+static struct scope enter_query(const struct scope *outer, struct base_slice text)
+{
+    struct scope scope = {text, .with = outer->with, .outer = outer, .is_hidden = true};
+    struct base_slice token = vtabi_next_token(&text);
+    while (token.len && !is_among(token, " from update "))
+        token = next_in_query(&text);
+    scope.sources = token.len ? text : token;
+    return scope;
+}
+
+/* Finds the item of a SELECT or a row value that has this name, or this position counted from 1.
+ * The position is 0 if there is a name. */
+static bool find_item(struct reader *r, const struct scope *outer, struct base_slice list,
+                      struct base_slice name, int position, struct operand *out)
+{
+    const struct scope scope =
+        vtabi_token_is(peek(list), "select") ? enter_query(outer, list) : *outer;
+    const struct base_slice saved_token = r->token, saved_rest = r->rest;
+    bool is_found = false, has_more = ++r->depth < DEPTH_MAX && r->reread_count < REREADS_MAX;
+    r->reread_count += has_more;
+    while (is_among(peek(list), " select distinct all "))
+        vtabi_next_token(&list);
+
+    while (has_more && !is_found) {
+        struct base_slice item = list, token, last = {0};
+        while ((token = next_in_query(&list)).len && !is_among(token, " , from where union "))
+            last = token;
+        has_more = vtabi_token_is(token, ",");
+
+        if (vtabi_token_is(last, "*")) {
+            const struct base_slice qualifier = vtabi_is_name(peek(item)) ? peek(item) : NO_NAME;
+            is_found =
+                name.len && find_in_sources(r, scope, vtabi_strip_quotes(qualifier), name, out);
+            position = 0; /* the later positions are unknown */
+        } else if ((is_found = name.len ? vtabi_may_be_name(last, name) : --position == 0)) {
+            r->rest = item;
+            take(r);
+            *out = read_operand(r, scope);
+
+            /* Only an alias may follow the operand. */
+            accept_any(r, " as ");
+            if (r->token.data < last.data || is_among(r->token, " isnull notnull "))
+                *out = (struct operand){0};
+        }
+    }
+
+    r->depth--;
+    r->token = saved_token;
+    r->rest = saved_rest;
+    return is_found;
+}
+
+/* Finds a column of the table, view or common table expression that the token `source` names. */
+static bool find_in_named(struct reader *r, struct base_slice with, struct base_slice source,
+                          struct base_slice name, struct operand *out)
+{
+    struct base_slice text = with, token, last = {0};
+    while (
+        (token = next_in_query(&text)).len &&
+        !(vtabi_may_be_name(token, vtabi_strip_quotes(source)) && is_among(peek(text), " as ( ")))
+        ;
+    if (!token.len && vtabi_may_be_name(source, base_slice_str(r->table->name)))
+        return find_column(r, name, out);
+    if (!token.len)
+        text = vtabi_get_view_text(&r->texts, source);
+
+    /* Only the earlier common table expressions are followed, so that a recursive one ends. */
+    with.len = token.len ? (size_t)(token.data - with.data) : 0;
+    while (text.len && !vtabi_token_is(last, "(") && !is_among(peek(text), " select with "))
+        last = vtabi_next_token(&text);
+    return vtabi_token_is(peek(text), "select") &&
+           (out->is_indirect = find_item(r, &(struct scope){.with = with}, text, name, 0, out));
+}
+
+/* Finds a column of a query's sources. If one matches the qualifier, the column counts as found. */
+static bool find_in_sources(struct reader *r, struct scope scope, struct base_slice qualifier,
+                            struct base_slice name, struct operand *out)
+{
+    struct base_slice text = scope.sources, token, last = BASE_SLICE_LIT("from");
+    for (bool is_outer = false;
+         (token = next_in_query(&text)).len && !is_among(token, " where group order ");
+         last = token) {
+        is_outer |= is_among(token, " left full ");
+        if (!is_among(last, " from join , replace ignore abort fail rollback "))
+            continue;
+
+        bool is_other = false; /* the source is in another database */
+        struct base_slice with = scope.with;
+        if (vtabi_token_is(peek(text), ".") && vtabi_next_token(&text).len) {
+            is_other = !vtabi_may_be_name(token, base_slice_str(r->table->schema));
+            token = vtabi_next_token(&text);
+            with.len = 0;
+        }
+        struct base_slice inside = base_slice(token.data, (size_t)(text.data - token.data));
+        while (is_among(peek(text), " ( as "))
+            next_in_query(&text);
+        const bool has_alias =
+            vtabi_is_name(peek(text)) &&
+            !sqlite3_keyword_check((const char *)peek(text).data, (int)peek(text).len);
+        if (qualifier.len && !vtabi_may_be_name(peek(text), qualifier) &&
+            (has_alias || !vtabi_may_be_name(token, qualifier)))
+            continue;
+
+        bool is_found = !is_other && find_in_named(r, with, token, name, out);
+        if (vtabi_token_is(vtabi_next_token(&inside), "(") &&
+            vtabi_token_is(peek(inside), "select"))
+            out->is_indirect = is_found =
+                find_item(r, &(struct scope){.with = with}, inside, name, 0, out);
+        out->is_outer |= is_outer;
+        if (is_found || qualifier.len)
             return true;
     }
     return false;
 }
 
-/* Returns the column with this declared index if SQLite can compare it wrongly, or else NULL. */
-static const struct model_column *get_typed_column(const struct vtabi_table *table, int declared)
+/* Returns what a name in an expression stands for. */
+static struct operand resolve(struct reader *r, struct scope scope, struct base_slice qualifier,
+                              struct base_slice name)
 {
-    const int i = declared - table->first_user_column;
-    const struct model_column *column =
-        i >= 0 && i < table->column_count ? table->binding->columns[declared] : NULL;
-    if (!column || table->declared[i].format == VTABI_FORMAT_NUMBER)
-        return NULL;
-    return vtabi_has_collation(vtabi_get_sql_type(table->binding, column)) ||
-                   vtabi_alternative_storage_class(table, column)
-               ? column
-               : NULL;
+    struct operand out = {0};
+    if ((r->definition && find_column(r, name, &out)) || !scope.outer ||
+        find_in_sources(r, scope, qualifier, name, &out) ||
+        (scope.sees_aliases && !qualifier.len &&
+         find_item(r, scope.outer, scope.query, name, 0, &out)))
+        return out;
+
+    /* A name without a qualifier may belong to a source whose columns are unknown. */
+    if (qualifier.len || !scope.sources.len)
+        out = resolve(r, *scope.outer, qualifier, name);
+    out.is_outer = true;
+    return out;
 }
 
 /* Checks. */
 
-static void refuse(struct reader *r, const struct model_column *column, const char *remedy)
+static void refuse(struct reader *r, const struct vtabi_declared_column *column, const char *remedy)
 {
     r->rc = base_err_set(r->err, BASE_E_INVALID,
                          "%s.%.*s: SQLite may compare without the column's type here: %s",
@@ -141,7 +312,7 @@ static void refuse(struct reader *r, const struct model_column *column, const ch
 static void check_order(struct reader *r, struct operand a)
 {
     const enum model_type_kind kind =
-        a.column && a.is_untyped ? a.column->type->kind : MODEL_TYPE_TEXT;
+        a.column && a.is_untyped && !a.is_formatted ? a.type->kind : MODEL_TYPE_TEXT;
     if (kind == MODEL_TYPE_DECIMAL || kind == MODEL_TYPE_VARINT)
         refuse(r, a.column, "write CAST(… AS TEXT) COLLATE ringlet_decimal, or CAST(… AS REAL)");
     if (kind == MODEL_TYPE_TIMEUUID || kind == MODEL_TYPE_INET)
@@ -153,30 +324,40 @@ static void check_side(struct reader *r, struct operand a, struct operand b, boo
                        bool is_hidden)
 {
     const struct model_sql_value *given = &b.constant;
+    const struct model_type *type = a.type;
     is_hidden |= a.is_untyped || a.lacks_affinity || a.is_outer;
     a.is_untyped |= a.lacks_affinity && given->kind == MODEL_SQL_REAL;
-    r->needs_values |= a.column && b.is_parameter && is_hidden;
+    r->needs_values |=
+        a.column && (a.is_parameter || b.is_parameter) && (is_hidden || a.is_indirect);
+    if (!a.column || a.is_parameter || (a.is_formatted && given->kind != MODEL_SQL_REAL))
+        return;
+
+    /* A numeric affinity converts the text of a number, and coalesce(at, 0) = 0 tests for NULL. */
+    const bool is_null_test = a.digits.len && base_slice_equal(a.digits, b.digits) &&
+                              (!is_range || vtabi_token_is(a.digits, "0"));
+    if (model_type_is_number(type) ? b.is_numeric : is_null_test)
+        return;
 
     /* Even equal decimals can differ as text. */
-    is_range |= a.column && a.column->type->kind == MODEL_TYPE_DECIMAL;
+    is_range |= type->kind == MODEL_TYPE_DECIMAL;
     if ((is_range && (b.is_untyped || given->kind)) || given->kind == MODEL_SQL_REAL)
         check_order(r, a);
-    if (!a.column || !given->kind)
+    if (!given->kind ||
+        (given->kind == MODEL_SQL_TEXT && !given->bytes.len)) /* '' stands for NULL */
         return;
 
     /* Convert the constant as the cursor would, and then back to what the column would return. */
-    const struct model_type *type = vtabi_get_sql_type(r->table->binding, a.column);
-    const bool is_datetime =
-        !a.is_untyped && vtabi_alternative_storage_class(r->table, a.column) == SQLITE_INTEGER;
+    const bool is_datetime = !a.is_untyped && a.column->format == VTABI_FORMAT_DATETIME;
+    const bool is_time = type->kind == MODEL_TYPE_TIMESTAMP || type->kind == MODEL_TYPE_DATE ||
+                         type->kind == MODEL_TYPE_TIME || type->kind == MODEL_TYPE_TIMEUUID;
     uint8_t space[2][256];
     struct base_buf value = base_buf_fixed(space[0], sizeof space[0]),
                     scratch = base_buf_fixed(space[1], sizeof space[1]);
     struct model_sql_value shown;
     enum model_operand position;
-    const int rc = vtabi_locate_operand(
-        type, is_datetime, model_sql_check_strictly, given,
-        is_range && type->kind == MODEL_TYPE_TIMEUUID ? VTABI_CUT_BEFORE : VTABI_EQUALITY,
-        &position, &value, r->err);
+    const int rc = vtabi_locate_operand(type, is_datetime, model_sql_check_strictly, given,
+                                        is_range && is_time ? VTABI_CUT_BEFORE : VTABI_EQUALITY,
+                                        &position, &value, r->err);
     if (rc == BASE_E_INVALID)
         r->rc =
             base_err_wrap(r->err, rc, "%s.%.*s", r->table->name, BASE_SLICE_ARG(a.column->name));
@@ -197,16 +378,24 @@ static void check_side(struct reader *r, struct operand a, struct operand b, boo
         refuse(r, a.column, "give the value in the form that the column returns");
 }
 
-static void check(struct reader *r, struct operand a, struct operand b, bool is_range,
-                  bool is_hidden)
+/* Checks a comparison of two values or of two row values. */
+static void check(struct reader *r, struct scope scope, struct operand a, struct operand b,
+                  bool is_range)
 {
-    check_side(r, a, b, is_range, is_hidden);
-    check_side(r, b, a, is_range, is_hidden);
+    check_side(r, a, b, is_range, scope.is_hidden);
+    check_side(r, b, a, is_range, scope.is_hidden);
+
+    struct operand x, y;
+    scope.is_hidden |= is_range;
+    for (int i = 1; a.row.len && b.row.len && find_item(r, &scope, a.row, NO_NAME, i, &x) &&
+                    find_item(r, &scope, b.row, NO_NAME, i, &y);
+         i++) {
+        x.is_indirect = y.is_indirect = true;
+        check(r, scope, x, y, is_range);
+    }
 }
 
 /* Expressions. */
-
-static struct operand read_group(struct reader *r, struct scope scope, struct base_slice opener);
 
 /* Returns the number of significant digits in a numeric literal. */
 static size_t count_digits(struct base_slice number)
@@ -215,6 +404,15 @@ static size_t count_digits(struct base_slice number)
     for (size_t i = 0; i < number.len && !isalpha(number.data[i]); i++)
         count += number.data[i] > (count ? '.' : '0');
     return count;
+}
+
+/* Returns the value of an integer of up to four digits, and 0 for a name. */
+static int get_position(struct base_slice token)
+{
+    int n = 0;
+    for (size_t i = 0; i < token.len && i < 4 && isdigit(token.data[i]); i++)
+        n = n * 10 + token.data[i] - '0';
+    return n;
 }
 
 /* Reads a constant, a parameter, a column, a call, a CASE or parentheses, or else skips a token. */
@@ -231,39 +429,44 @@ static struct operand read_primary(struct reader *r, struct scope scope)
         out = read_group(r, scope, token);
     } else if (is_among(token, " ? : @ $ ")) {
         out.is_parameter = true;
-        if (r->token.len && r->token.data == token.data + 1 && vtabi_is_word_byte(r->token.data[0]))
+        if (r->token.len && r->token.data == token.data + 1 &&
+            vtabi_is_word_byte(r->token.data[0])) {
+            /* Only the expansion separates the keyword in ?OR or ?1OR. */
+            r->needs_values |= token.data[0] == '?' && !isdigit(r->token.data[r->token.len - 1]);
             take(r);
+        }
     } else if (isdigit(token.data[0])) {
         const bool has_fraction = accept_any(r, " . ") && r->token.len && isdigit(r->token.data[0]);
         if (has_fraction)
             token.len += 1 + take(r).len;
         out = number;
+        out.digits = token;
         out.is_rounded = count_digits(token) > (has_fraction ? DBL_DIG : INTEGER_DIGITS_MAX);
     } else if (token.data[0] == '\'') {
         out.constant =
             (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = vtabi_strip_quotes(token)};
     } else if (vtabi_token_is(token, "x") && r->token.len && r->token.data[0] == '\'') {
         /* Only the length of a blob matters, so a time UUID stands for every one of 16 bytes. */
-        if (vtabi_strip_quotes(take(r)).len == 32)
-            out.constant = (struct model_sql_value){.kind = MODEL_SQL_BLOB,
-                                                    .bytes = BASE_SLICE_LIT("......\x10.........")};
+        const struct base_slice hex = vtabi_strip_quotes(take(r));
+        out.constant.kind = MODEL_SQL_BLOB;
+        out.constant.bytes = hex.len == 32 ? BASE_SLICE_LIT("......\x10.........")
+                                           : base_slice(hex.data, hex.len / 2);
     } else if (vtabi_is_name(token) && accept_any(r, " ( ")) {
-        const bool is_number = is_among(token, " unixepoch julianday ") ||
+        const bool is_number = is_among(token, NUMERIC_FUNCTIONS) ||
                                (vtabi_token_is(token, "strftime") &&
                                 base_slice_equal(r->token, BASE_SLICE_LIT("'%s'")));
         out = read_group(r, scope, token);
         if (is_number)
             out = number;
+        while (accept_any(r, " filter over "))
+            (void)read_primary(r, scope);
     } else if (vtabi_is_name(token)) {
         for (; accept_any(r, " . "); token = take(r))
             alias = vtabi_strip_quotes(token);
         if (r->depth == 1 && !scope.is_right_operand && is_among(r->token, " , as from "))
             return out; /* it is only a result, and need not be looked up */
 
-        out.column =
-            get_typed_column(r->table, vtabi_find_column(r->table, vtabi_strip_quotes(token)));
-        if (out.column && !names_table(r->table, scope.query, alias, &out.is_outer))
-            out.column = NULL;
+        out = resolve(r, scope, alias, vtabi_strip_quotes(token));
     }
     return out;
 }
@@ -274,21 +477,24 @@ static struct operand read_operand(struct reader *r, struct scope scope)
     const bool has_minus = accept_any(r, " - "), has_plus = accept_any(r, " + ");
     struct operand out = read_primary(r, scope);
     out.lacks_affinity |= has_plus;
-    if (has_minus)
-        out.column = NULL;
+    if (has_minus && out.column)
+        out = (struct operand){.constant.kind = MODEL_SQL_REAL};
 
     /* Arithmetic yields a number, but || and -> do not. */
+    scope.is_hidden = true;
     while (accept_any(r, " + - * / % & | ")) {
         out = (struct operand){.constant.kind = MODEL_SQL_REAL};
         while (accept_any(r, " | > "))
             out.constant.kind = MODEL_SQL_NULL;
-        (void)read_primary(r, (struct scope){scope.query, .is_hidden = true});
+        accept_any(r, " - + ");
+        (void)read_primary(r, scope);
     }
 
     /* COLLATE decides how texts compare, but does not make text of a number. */
     if (accept_any(r, " collate ") && take(r).len) {
         out.lacks_affinity |= out.is_untyped;
         out.is_untyped = false;
+        out.is_indirect = true;
         if (out.constant.kind == MODEL_SQL_TEXT)
             out.constant.kind = MODEL_SQL_NULL;
     }
@@ -304,22 +510,23 @@ static void read_comparison(struct reader *r, struct scope scope, struct operand
     if (!accept_any(r, " < > = ! is between in "))
         return;
 
-    struct base_slice rest = r->rest;
-    const bool is_list = vtabi_token_is(op, "in") &&
-                         !is_among(vtabi_next_token(&rest), " select with ") &&
+    const bool is_list = vtabi_token_is(op, "in") && !is_among(peek(r->rest), " select with ") &&
                          accept_any(r, " ( ");
     const bool is_range = is_among(op, " < > between ") && !accept_any(r, " > ");
-    while (accept_any(r, " = not distinct from "))
+    while (accept_any(r, " = not distinct from values "))
         ;
 
     do
-        check(r, left, read_operand(r, scope), is_range, scope.is_hidden);
+        check(r, scope, left, read_operand(r, scope), is_range);
     while (is_list && accept_any(r, " , "));
 
     if (is_list)
         (void)read_group(r, scope, op);
     if (vtabi_token_is(op, "between") && accept_any(r, " and "))
-        check(r, left, read_operand(r, scope), true, scope.is_hidden);
+        check(r, scope, left, read_operand(r, scope), true);
+
+    /* In at > ? IS TRUE, the comparison turns out to be an operand. */
+    r->needs_values |= left.column && is_among(r->token, " = < > ! is in not ");
 }
 
 /* Returns true if the group that `opener` has begun may yield the operand that follows `last`. */
@@ -329,7 +536,39 @@ static bool is_result(struct base_slice opener, struct base_slice last)
         return true;
     if (is_among(opener, " ( case "))
         return is_among(last, " ( select then else ");
-    return vtabi_token_is(opener, "iif") && vtabi_token_is(last, ",");
+    if (vtabi_token_is(opener, "iif"))
+        return vtabi_token_is(last, ",");
+    return is_among(last, " likely unlikely likelihood date time datetime ");
+}
+
+/* Adds one of the values that a call, a CASE or a subquery may yield to *result. */
+static void add_result(struct base_slice opener, struct operand item, bool is_first,
+                       struct operand *result)
+{
+    const bool is_parameter = result->is_parameter || item.is_parameter;
+    if (is_first || item.column)
+        *result = item;
+    else if (result->column)
+        result->digits = item.digits;
+    else if (item.constant.kind != result->constant.kind && !is_among(opener, " coalesce ifnull "))
+        result->constant.kind = MODEL_SQL_NULL;
+
+    result->is_parameter = is_parameter;
+    result->is_untyped = result->column != NULL;
+    result->is_numeric &= vtabi_token_is(opener, "(");
+    result->is_formatted |= is_among(opener, " date time datetime ");
+    if (is_among(opener, " nullif date time datetime ") && !result->column)
+        *result = (struct operand){0};
+}
+
+/* Reads the type of a CAST, and returns its result. */
+static struct operand read_cast_type(struct reader *r)
+{
+    for (struct base_slice type; vtabi_is_name(r->token) && (type = take(r)).len;)
+        for (size_t i = 0; i + 4 <= type.len; i++)
+            if (is_among(base_slice(type.data + i, 4), " char clob text blob "))
+                return (struct operand){0};
+    return (struct operand){.is_numeric = true, .constant.kind = MODEL_SQL_REAL};
 }
 
 /* Reads to the end of the parentheses, the call or the CASE that `opener` has begun, and checks the
@@ -338,54 +577,121 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
 {
     const bool is_case = vtabi_token_is(opener, "case");
     struct base_slice clause = opener, last = opener; /* `last` is empty after an operand */
+    const struct base_slice text = get_unread(r);
+    struct scope outer = scope;
     struct operand result = {0}, previous = {0};
+    int result_count = 0;
+    bool is_row = false;
     if (++r->depth > DEPTH_MAX)
         r->token.len = r->rest.len = 0;
     scope.is_hidden =
         scope.is_hidden || !vtabi_token_is(opener, "(") || scope.is_right_operand || hides_terms(r);
+    scope.is_right_operand = false;
 
     while (r->rc == BASE_OK && r->token.len && !accept_any(r, is_case ? " end ) " : " ) ")) {
+        if (vtabi_token_is(r->token, "with"))
+            scope.with = outer.with = r->rest;
         if (is_among(r->token, " select update delete "))
-            scope.query = r->rest;
+            scope = enter_query(&outer, get_unread(r));
+        if (vtabi_token_is(opener, "cast") && accept_any(r, " as ")) {
+            result = read_cast_type(r);
+            continue;
+        }
         if (is_among(r->token, " select from set where on group having order limit ")) {
             clause = last = take(r);
             scope.is_hidden = !is_among(clause, " where on ") || hides_terms(r);
+            scope.sees_aliases = scope.outer == &outer && is_among(clause, " having order ");
             continue;
         }
         if (is_among(r->token, " , * and or not by distinct when then else ")) {
             last = take(r);
+            is_row |= vtabi_token_is(last, ",") && is_among(clause, " ( select ");
             continue;
         }
 
-        const struct scope inner = {scope.query,
-                                    .is_hidden = scope.is_hidden || vtabi_token_is(last, "not")};
+        const struct base_slice first = r->token, rest = r->rest;
+        struct scope inner = scope;
+        inner.is_hidden |= vtabi_token_is(last, "not");
         struct operand item = read_operand(r, inner);
         const bool is_whole = last.len && !is_among(last, " and or not ") &&
                               (!r->token.len || is_among(r->token, ITEM_ENDS));
+        if (vtabi_token_is(last, "when") && vtabi_token_is(r->token, "then"))
+            check(r, scope, previous, item, false);
+        if (is_whole && vtabi_token_is(last, "case"))
+            previous = item;
         if (!(vtabi_token_is(clause, "set") && is_among(last, " set , "))) /* an assignment */
             read_comparison(r, inner, item);
 
-        if (is_whole && vtabi_token_is(clause, "order"))
+        /* In ORDER BY, a single token is above all the name or the position of a result. */
+        if (scope.sees_aliases && vtabi_token_is(clause, "order") &&
+            peek(rest).data == r->token.data)
+            find_item(r, &outer, scope.query,
+                      vtabi_is_name(first) ? vtabi_strip_quotes(first) : NO_NAME,
+                      get_position(first), &item);
+        if (is_whole && is_among(clause, " order min max "))
             check_order(r, item);
         if (is_whole && is_among(opener, " min max nullif ")) { /* these compare their arguments */
             item.lacks_affinity = true;
-            check(r, previous, item, false, true);
+            check(r, scope, previous, item, false);
             previous = item;
         }
 
         /* Only plain parentheses keep a column's type. */
-        if (is_whole && is_result(opener, last) && (item.column || vtabi_token_is(last, "("))) {
+        if (is_whole && vtabi_token_is(last, "("))
             result = item;
-            result.is_untyped |= !vtabi_token_is(last, "(");
-        }
+        else if (last.len && is_result(opener, last) && !vtabi_token_is(first, "null"))
+            add_result(opener, is_whole ? item : (struct operand){0}, !result_count++, &result);
         last.len = 0;
     }
 
     r->depth--;
-    return result;
+    return is_row ? (struct operand){.row = text} : result;
 }
 
 /* Statements. */
+
+/* Returns the length of the value that sqlite3_expanded_sql() has printed at the start of `text`.
+ * A keyword may follow it without a space. */
+static size_t measure_value(struct base_slice text)
+{
+    const char *p = (const char *)text.data;
+    const size_t len = strspn(p, "-.0123456789");
+    if (*p == 'x' || *p == '\'')
+        return (*p == 'x') + peek(base_slice(p + (*p == 'x'), text.len - (*p == 'x'))).len;
+    if (*p == 'z') /* zeroblob(n) */
+        return strcspn(p, ")") + 1;
+    if (p[len] == 'e' && (p[len + 1] == '+' || p[len + 1] == '-'))
+        return len + 2 + strspn(p + len + 2, "0123456789");
+    return len && isdigit(text.data[len - 1]) ? len : len + strlen(*p == 'N' ? "NULL" : "Inf");
+}
+
+/* Returns the statement's text with each parameter replaced by its value, or NULL on failure. The
+ * caller frees it. SQLite's expansion is not valid SQL, because it turns n-? into n--1. It differs
+ * from the text only at parameters, so this function compares the two to delimit each value. */
+static char *expand(sqlite3_stmt *statement)
+{
+    char *expanded = sqlite3_expanded_sql(statement);
+    const char *p = sqlite3_sql(statement), *q = expanded ? expanded : "", *end = q + strlen(q);
+    sqlite3_str *out = sqlite3_str_new(NULL);
+    for (;;) {
+        const char *start = p;
+        for (; *p && *p == *q; p++)
+            q++;
+        sqlite3_str_append(out, start, (int)(p - start));
+        const size_t len = measure_value(base_slice(q, (size_t)(end - q)));
+        if (!*p || !strchr("?:@$", *p) || len > (size_t)(end - q))
+            break;
+
+        sqlite3_str_appendf(out, " %.*s ", (int)len, q[len - 1] == 'f' ? "9e9" : q); /* Inf */
+        q += len;
+        for (start = p++; *start == '?' ? isdigit((uint8_t)*p) : vtabi_is_word_byte((uint8_t)*p);)
+            p++;
+    }
+
+    sqlite3_str_appendall(out, p);
+    sqlite3_free(expanded);
+    return sqlite3_str_finish(out);
+}
 
 /* Reads a text, and again with the values of its parameters if they matter. */
 static void read_text(void *reader, struct base_slice text, sqlite3_stmt *statement)
@@ -393,11 +699,12 @@ static void read_text(void *reader, struct base_slice text, sqlite3_stmt *statem
     struct reader *r = reader;
     if (!r->needs_values || !statement) {
         r->rest = text;
+        r->reread_count = 0;
         take(r);
         (void)read_group(r, (struct scope){.is_hidden = true}, BASE_SLICE_LIT(""));
     }
 
-    char *expanded = r->needs_values && statement ? sqlite3_expanded_sql(statement) : NULL;
+    char *expanded = r->needs_values && statement ? expand(statement) : NULL;
     if (expanded)
         read_text(r, base_slice_str(expanded), NULL);
     sqlite3_free(expanded);
@@ -411,23 +718,34 @@ int vtabi_check_comparisons(const struct vtabi_table *table, const struct vtabi_
     if (known == VTABI_TEXT_SAFE || !table->binding->is_strict)
         return BASE_OK;
 
+    struct reader r = {
+        table, .needs_values = known == VTABI_TEXT_NEEDS_VALUES, .err = err,
+        .texts = {table->name, .includes_waiting = true, .visit = read_text, .ctx = &r}};
     bool is_affected = false;
-    for (int i = 0; !is_affected && i < table->first_user_column + table->column_count; i++)
-        is_affected = (plan->columns_used >> (i < 63 ? i : 63) & 1) && get_typed_column(table, i);
+    for (int i = 0, bit = table->first_user_column; !is_affected && i < table->column_count;
+         i++, bit++)
+        is_affected = (plan->columns_used >> (bit < 63 ? bit : 63) & 1) && get_column(&r, i).column;
 
     /* Listing the views and triggers costs a query, so they are read only if no statement names the
      * table itself. */
-    struct reader r = {table, .needs_values = known == VTABI_TEXT_NEEDS_VALUES, .err = err};
-    struct vtabi_text_query query = {table->name, .includes_waiting = true, .visit = read_text,
-                                     .ctx = &r};
     for (int pass = 0; is_affected && !r.has_read && pass < 2; pass++) {
-        query.skips_stored = pass == 0;
-        BASE_TRY(base_err_explain(err, vtabi_visit_texts(table->host->db, &query),
+        r.texts.skips_stored = pass == 0;
+        BASE_TRY(base_err_explain(err, vtabi_visit_texts(table->host->db, &r.texts),
                                   "read the statement"));
     }
 
     if (r.rc == BASE_OK)
         vtabi_plan_get_history(table->host, plan)->comparisons =
             r.needs_values ? VTABI_TEXT_NEEDS_VALUES : VTABI_TEXT_SAFE;
+    return r.rc;
+}
+
+int vtabi_check_expressions(const struct vtabi_table *table,
+                            const struct vtabi_definition *definition, struct base_err *err)
+{
+    struct reader r = {table, definition, .err = err};
+    read_text(&r, definition->checks, NULL);
+    for (int i = 0; i < definition->column_count; i++)
+        read_text(&r, definition->declared[i].generated, NULL);
     return r.rc;
 }

@@ -44,6 +44,11 @@ BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
  * from xFilter. It may also fail with NOMEM. */
 BASE_MUST int vtabi_check_comparisons(const struct vtabi_table *table,
                                       const struct vtabi_plan *plan, struct base_err *err);
+/* Returns INVALID if a general CHECK or a generated column of the definition has such a comparison.
+ * The table need not be bound. */
+BASE_MUST int vtabi_check_expressions(const struct vtabi_table *table,
+                                      const struct vtabi_definition *definition,
+                                      struct base_err *err);
 /* Returns the kind of comparison that a filter's operator makes. */
 enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);

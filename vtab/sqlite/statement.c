@@ -634,6 +634,7 @@ int vtabi_visit_texts(sqlite3 *db, struct vtabi_text_query *query)
             rc = list_stored_sql(db, schema, &search.stored);
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &foreign_keys);
     search.has_foreign_keys = foreign_keys;
+    query->stored = search.stored;
 
     /* A statement that has a current row is normally waiting for the application, and so is not
      * the caller. Newer versions of SQLite keep that row while they compute the next, so these
@@ -650,6 +651,15 @@ int vtabi_visit_texts(sqlite3 *db, struct vtabi_text_query *query)
         sqlite3_free(search.stored);
     }
     return rc;
+}
+
+struct base_slice vtabi_get_view_text(const struct vtabi_text_query *query, struct base_slice token)
+{
+    struct base_slice text = {0};
+    for (const struct stored_sql *s = query->stored; s; s = s->next)
+        if (!s->is_trigger && vtabi_may_be_name(token, s->name))
+            text = base_slice(s->sql.data, text.data ? 0 : s->sql.len);
+    return text;
 }
 
 static void add_constructs(void *found, struct base_slice text, sqlite3_stmt *statement)

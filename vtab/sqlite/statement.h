@@ -53,12 +53,17 @@ struct vtabi_text_query {
     /* Receives a text that is valid during the call. `statement` is NULL for a view or trigger. */
     void (*visit)(void *ctx, struct base_slice text, sqlite3_stmt *statement);
     void *ctx;
-    bool has_stored; /* is set if a view or trigger was visited */
+    bool has_stored;                 /* is set if a view or trigger was visited */
+    const struct stored_sql *stored; /* private */
 };
 /* Visits the text of the statement that is reading the table, and those of the views and triggers
  * that it uses. Unless these are skipped, it costs a query on each database in use. Returns NOMEM
  * on failure. */
 BASE_MUST int vtabi_visit_texts(sqlite3 *db, struct vtabi_text_query *query);
+/* Returns the CREATE VIEW of the view that the token names. Returns an empty slice unless exactly
+ * one is known. Only query->visit may call this function and use its result. */
+struct base_slice vtabi_get_view_text(const struct vtabi_text_query *query,
+                                      struct base_slice token);
 
 enum vtabi_match {
     VTABI_MATCH_NONE,

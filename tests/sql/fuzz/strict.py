@@ -25,10 +25,15 @@ FORMS = {
     "TIMEUUID": [(text, text.upper(), parse_uuid(text)) for text in UUIDS[:2]],
     "INET": [("9.0.0.1",), ("10.0.0.1",)],
 }
-SUBJECTS = ["{0}"] * 5 + ["typed.{0}", "({0})", "+{0}", "coalesce({0}, NULL)", "CASE WHEN k < 9 THEN {0} END", "iif(1, {0}, NULL)"]
+SUBJECTS = ["{0}"] * 5 + ["typed.{0}", "({0})", "+{0}", "coalesce({0}, NULL)", "CASE WHEN k < 9 THEN {0} END", "iif(1, {0}, NULL)",
+                         "likely({0})", "(SELECT {0})"]
+BOUNDS = ["{}"] * 6 + ["(SELECT {})", "coalesce(NULL, {})", "iif(1, {}, NULL)"]
+SOURCES = ["typed"] * 3 + ["(SELECT * FROM typed) AS typed"]
 TESTS = ["{0} = {1}", "{0} <> {1}", "{0} < {1}", "{1} <= {0}", "{0} IS NOT {1}", "{0} IN ({1}, {1})", "{0} NOT IN ({1}, {1})",
-         "{0} NOT BETWEEN {1} AND {1}"]
-CONTEXTS = ["{}", "NOT {}", "NOT (k < 9 AND {})", "({} OR k + 1 = 0)", "iif({}, 1, 0)", "CASE WHEN {} THEN 1 END", "({}) = 1"]
+         "{0} NOT BETWEEN {1} AND {1}", "(0, {0}) > (0, {1})", "(0, {0}) NOT IN (VALUES (0, {1}))",
+         "(0, {0}) BETWEEN (0, {1}) AND (0, {1})", "CASE {0} WHEN {1} THEN 1 ELSE 0 END"]
+CONTEXTS = ["{}", "NOT {}", "NOT (k < 9 AND {})", "({} OR k + 1 = 0)", "iif({}, 1, 0)", "CASE WHEN {} THEN 1 END", "({}) = 1",
+            "k-:minus AND NOT {}", "EXISTS (SELECT 1 WHERE {})"]
 
 
 def generate_comparisons(seed):
@@ -46,9 +51,9 @@ def generate_comparisons(seed):
         name, rank = rng.choice(list(columns)), rng.randrange(2)
         forms = FORMS[columns[name]][rank]
         value, subject = rng.choice(forms), rng.choice(SUBJECTS).format(name)
-        test = rng.choice(TESTS).format(subject, either(rng.choice([literal(value), ":v"]), rank))
-        query = f"SELECT k FROM typed WHERE {rng.choice(CONTEXTS).format(test)}"
+        test = rng.choice(TESTS).format(subject, rng.choice(BOUNDS).format(either(rng.choice([literal(value), ":v"]), rank)))
+        query = f"SELECT k FROM {rng.choice(SOURCES)} WHERE {rng.choice(CONTEXTS).format(test)}"
         if value is forms[0] and subject == name:  # This must not be refused.
-            yield Step(CONTENTS, query, {"v": value})
+            yield Step(CONTENTS, query, {"v": value, "minus": -1})
         else:
-            yield Step(ROWS, f"{query} {MAY_REFUSE_FORM}", {"v": value})
+            yield Step(ROWS, f"{query} {MAY_REFUSE_FORM}", {"v": value, "minus": -1})
