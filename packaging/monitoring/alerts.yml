@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: more than 1% of requests are failing"
       - alert: RingletSlow
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(ringlet_request_latency_seconds_bucket{type=~"read|write"}[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(ringlet_request_latency_seconds_bucket{type=~"read|write|conditional"}[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
