@@ -352,7 +352,7 @@ static const struct {
           {"--discard-rejected", "Give up sending the rows that were set aside"},
           {"--resend", "Send all existing rows again, as after a restore of the cluster"},
           {"--adopt", "Continue after the table has been rebuilt here or in the cluster"},
-          {"--yes", "Resend although the cluster's rows look like those of a rebuilt table"},
+          {"--yes", "Confirm a --resend or --keep that an earlier pass has refused"},
           {"--password-file FILE", "Read the password from FILE"},
           {"--status", "Show the backlogs and the rows that are set aside; takes only SOURCE"},
           {"--forget", "Stop recording each TABLE and discard its unsent changes; takes no URL"}),

@@ -86,6 +86,9 @@ static int accept_clock(struct pushi_state *state, const struct push_contact *co
         shift_time(&state->marks[i].cluster_us, step_us);
     state->freed_upto_us = 0;
     state->cluster_steps_s += step_us / PUSHI_SECOND_US;
+
+    /* The values that were sent to a slow cluster now expire early there. */
+    state->needs_resend |= step_us > 0 && state->sent_rows;
     return BASE_OK;
 }
 
@@ -118,9 +121,10 @@ static int accept_other_table(struct pushi_state *state, const struct push_conta
     if (!options->adopts)
         return BASE_OK;
 
-    /* Only a copy that follows the last acknowledgment is sure to have all that was sent. */
+    /* Only a copy that follows the last acknowledgment can have all that was sent. */
     state->is_in_doubt |=
         contact->response.has_gone_back || (oldest_us && (!is_all_newer || options->resends));
+    state->is_adopted = !options->is_confirmed;
     state->adopted_us = contact->response.write_us;
     date_on_arrival(state, end, contact->response.write_us);
     return BASE_OK;
@@ -131,15 +135,19 @@ int pushi_accept_contact(struct pushi_state *state, const struct push_contact *c
                          const struct push_options *options, struct base_err *err)
 {
     BASE_TRY(accept_clock(state, contact, reading, end, err));
+    if (options->is_confirmed)
+        state->is_adopted = state->is_in_doubt = false;
 
     const int64_t hash =
         (int64_t)(base_checksum(&contact->table_id, sizeof contact->table_id) >> 5);
     if (state->target_hash && (hash != state->target_hash || contact->response.is_lost))
         BASE_TRY(accept_other_table(state, contact, end, options, err));
-    else if (options->adopts) /* A loss now concerns the table that this one has replaced. */
-        state->is_in_doubt = contact->response.is_lost;
+    else /* A loss now concerns the table that this one has replaced. */
+        state->is_in_doubt |= contact->response.is_lost;
     state->target_hash = hash;
     state->receipt = contact->response.receipt;
+    if (!contact->has_receipts && (options->resends || options->adopts))
+        state->receipt = (struct push_receipt){0};
     state->is_copy_backdated |= options->adopts && state->needs_copy;
 
     /* A cluster whose clock was fast dates its own writes ahead, and true times would lose. */

@@ -51,9 +51,10 @@ struct pushi_state {
     int64_t cluster_steps_s;   /* the sum of the corrections of the cluster's clock */
     /* By the cluster's clock, the last acknowledgment, and the last adoption of its table. */
     int64_t last_sent_us, adopted_us;
-    /* 1 if the cluster may have older values than the device, which a resend cannot replace. Nothing
-     * is freed until the operator has accepted that. */
-    int64_t is_in_doubt;
+    /* Nothing is freed while either is 1, until the operator confirms it. An adopted table has not
+     * acknowledged the earlier rows itself. If it is in doubt, there is also a sign that it lacks
+     * some, or has older values that a resend cannot replace. */
+    int64_t is_adopted, is_in_doubt;
     /* For sent.c. `dates_part` is 0 or 1. `date_count` bounds the number of records, of which the
      * last collection has kept `kept_date_count`. */
     int64_t dates_part, date_count, kept_date_count;

@@ -604,7 +604,7 @@ static int contact_target(struct pass *p, struct base_slice name, int64_t end)
         next.deletions_start = next.deletions_end = 1;
     if (!next.target_hash && options->adopts)
         next.receipt = former;
-    if (options->resends) /* It does not matter what the cluster has kept. */
+    if (options->resends && options->is_confirmed) /* The replicas of receipts may be down. */
         next.receipt.issuer = 0;
 
     const int64_t start_us = read_monotonic_us(p);
@@ -666,11 +666,13 @@ static int check_confidence(const struct pass *p)
 {
     const struct pushi_state *state = &p->device.state;
     const bool frees = p->options->keep_us != 0;
-    if (state->is_in_doubt && (frees || p->options->resends || !p->was_in_doubt))
-        return base_err_set(p->err, BASE_E_INVALID,
-                            "the changes were sent, but the cluster may lack earlier ones, whose "
-                            "write times a copy or a wrong clock has changed; compare both sides, "
-                            "repeat what is missing, and pass --adopt to let --keep continue");
+    if ((frees && state->is_adopted) ||
+        (state->is_in_doubt && (frees || p->options->resends || !p->was_in_doubt)))
+        return base_err_set(
+            p->err, BASE_E_INVALID,
+            "the changes were sent, but after --adopt or a wrong clock the cluster "
+            "may lack earlier ones; compare both sides, --resend missing rows, write "
+            "outdated ones again, and pass --yes to let --keep continue");
     if (frees && state->receipt.issuer && !p->contact.has_receipts)
         return base_err_set(
             p->err, BASE_E_INVALID,

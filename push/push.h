@@ -10,7 +10,7 @@
 
 struct push_report {
     uint64_t sent_rows, rejected_rows, expired_rows, freed_rows;
-    bool has_made_contact; /* the options `resends` and `adopts` have taken effect */
+    bool has_made_contact; /* `resends`, `adopts` and `is_confirmed` have taken effect */
     const char *warning;   /* a static text, or NULL; it is also recorded as the last error */
 };
 
@@ -23,10 +23,11 @@ struct push_options {
     bool discards_rejected;       /* deletes the copies of the rows that were set aside */
     bool resends;                 /* sends all existing rows again, as a first pass does */
     /* Accepts that the table has been rebuilt on either side. The cluster's rows then prevail over
-     * those that the device merely holds, and the unsent changes over both. If nothing
-     * was rebuilt, it accepts the doubt that an earlier pass has reported, and lets rows be freed. */
+     * those that the device merely holds, and the unsent changes over both. */
     bool adopts;
-    bool is_confirmed; /* resends even if the cluster's rows look like copies */
+    /* The operator vouches for the cluster's table. Rows are resent even if it looks like a copy, and
+     * are freed although it was adopted, or an earlier pass has doubted it. */
+    bool is_confirmed;
     /* If not NULL, it is called on the caller's thread after each step of the pass. */
     void (*on_progress)(void *ctx, const struct push_report *report);
     void *ctx;

@@ -289,8 +289,7 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     t->from = table;
     t->receipt = receipt;
     t->wants_sample = wants_sample;
-    t->response =
-        (struct push_response){.receipt = receipt.issuer ? receipt : (struct push_receipt){0}};
+    t->response = (struct push_response){.receipt = receipt};
     snprintf(t->name, sizeof t->name, "%.*s", BASE_SLICE_ARG(name));
 
     const size_t first_host = t->uplink.host;

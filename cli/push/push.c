@@ -166,6 +166,7 @@ static bool push_table(struct job *job, struct table_job *table, bool *was_cut_s
     /* These options apply once. A pass that has got as far as sending rows has acted on them. */
     if (rc == BASE_OK || report.sent_rows)
         table->options.retries_rejected = table->options.discards_rejected = false;
+    table->options.is_confirmed &= !report.has_made_contact;
     table->options.adopts &= !report.has_made_contact;
     table->options.resends &= !report.has_made_contact;
     *was_cut_short |= rc != BASE_OK && report.sent_rows;

@@ -139,7 +139,8 @@ static int end_step(struct exchange *x)
     if (is_sample(x->step++) || x->query.rc == BASE_OK)
         return BASE_OK;
     return base_err_set(&x->request->exec.err, BASE_E_OVERLOADED,
-                        "cannot use " RECEIPTS "; check its replicas, and try again: %s",
+                        "cannot use " RECEIPTS
+                        "; start its replicas, or after a restore pass --resend --yes: %s",
                         x->query.err.text);
 }
 
