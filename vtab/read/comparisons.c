@@ -53,6 +53,7 @@ struct operand {
     const struct model_type *type;
     bool is_untyped;     /* it is the column's value without its collation and its affinity */
     bool lacks_affinity; /* it still has the collation, as +column does */
+    bool is_collated;    /* it has a COLLATE clause */
     bool is_formatted;   /* it has passed through date(), time() or datetime() */
     bool is_outer; /* its table gets no term, being in an outer query or right of an outer join */
     bool is_indirect; /* whether its table gets the term depends on SQLite's plan */
@@ -112,6 +113,27 @@ static struct base_slice next_in_query(struct base_slice *text)
     if (vtabi_token_is(token, "("))
         (void)vtabi_skip_parenthesized(text);
     return is_among(token, " ) ; select ") ? (struct base_slice){0} : token;
+}
+
+/* Consumes a query up to the first of `words` outside its parentheses. Returns false if it has none. */
+static bool skip_to(struct base_slice *text, const char *words)
+{
+    for (struct base_slice token; (token = next_in_query(text)).len;)
+        if (is_among(token, words))
+            return true;
+    return false;
+}
+
+/* Returns true if the rest of a window's definition has a RANGE with a numeric offset. */
+static bool has_range_offset(struct base_slice text)
+{
+    if (!skip_to(&text, " range "))
+        return false;
+
+    for (struct base_slice token, last = {0}; (token = next_in_query(&text)).len; last = token)
+        if (is_among(token, " preceding following ") && !vtabi_token_is(last, "unbounded"))
+            return true;
+    return false;
 }
 
 /* Returns true if the condition that begins at the current token has an OR outside parentheses, or
@@ -385,6 +407,10 @@ static void check(struct reader *r, struct scope scope, struct operand a, struct
     check_side(r, a, b, is_range, scope.is_hidden);
     check_side(r, b, a, is_range, scope.is_hidden);
 
+    /* A subquery gives an expression the collation BINARY, which prevails on the left. */
+    if (is_range && a.is_indirect && b.column && !b.is_collated)
+        check_order(r, a);
+
     struct operand x, y;
     scope.is_hidden |= is_range;
     for (int i = 1; a.row.len && b.row.len && find_item(r, &scope, a.row, NO_NAME, i, &x) &&
@@ -452,9 +478,11 @@ static struct operand read_primary(struct reader *r, struct scope scope)
         out.constant.bytes = hex.len == 32 ? BASE_SLICE_LIT("......\x10.........")
                                            : base_slice(hex.data, hex.len / 2);
     } else if (vtabi_is_name(token) && accept_any(r, " ( ")) {
+        token = vtabi_strip_quotes(token);
         const bool is_number = is_among(token, NUMERIC_FUNCTIONS) ||
                                (vtabi_token_is(token, "strftime") &&
-                                base_slice_equal(r->token, BASE_SLICE_LIT("'%s'")));
+                                (base_slice_equal(r->token, BASE_SLICE_LIT("'%s'")) ||
+                                 base_slice_equal(r->token, BASE_SLICE_LIT("'%J'"))));
         out = read_group(r, scope, token);
         if (is_number)
             out = number;
@@ -494,7 +522,7 @@ static struct operand read_operand(struct reader *r, struct scope scope)
     if (accept_any(r, " collate ") && take(r).len) {
         out.lacks_affinity |= out.is_untyped;
         out.is_untyped = false;
-        out.is_indirect = true;
+        out.is_indirect = out.is_collated = true;
         if (out.constant.kind == MODEL_SQL_TEXT)
             out.constant.kind = MODEL_SQL_NULL;
     }
@@ -538,7 +566,8 @@ static bool is_result(struct base_slice opener, struct base_slice last)
         return is_among(last, " ( select then else ");
     if (vtabi_token_is(opener, "iif"))
         return vtabi_token_is(last, ",");
-    return is_among(last, " likely unlikely likelihood date time datetime ");
+    return is_among(last, " likely unlikely likelihood date time datetime values lag lead "
+                          "first_value last_value nth_value ");
 }
 
 /* Adds one of the values that a call, a CASE or a subquery may yield to *result. */
@@ -598,8 +627,13 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
             continue;
         }
         if (is_among(r->token, " select from set where on group having order limit ")) {
+            /* SQLite keeps the WHERE of a FILTER to itself, and some terms of an outer join. */
+            struct base_slice sources = scope.sources;
             clause = last = take(r);
-            scope.is_hidden = !is_among(clause, " where on ") || hides_terms(r);
+            scope.is_hidden = !is_among(clause, " where on ") || scope.outer != &outer ||
+                              hides_terms(r) ||
+                              skip_to(&sources, vtabi_token_is(clause, "on") ? " left right full "
+                                                                             : " right full ");
             scope.sees_aliases = scope.outer == &outer && is_among(clause, " having order ");
             continue;
         }
@@ -628,6 +662,9 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
             find_item(r, &outer, scope.query,
                       vtabi_is_name(first) ? vtabi_strip_quotes(first) : NO_NAME,
                       get_position(first), &item);
+        if (item.column && item.type->kind != MODEL_TYPE_BOOLEAN && vtabi_token_is(last, "by") &&
+            vtabi_token_is(clause, "order") && has_range_offset(get_unread(r)))
+            refuse(r, item.column, "a RANGE needs a number; write CAST(… AS REAL) or unixepoch(…)");
         if (is_whole && is_among(clause, " order min max "))
             check_order(r, item);
         if (is_whole && is_among(opener, " min max nullif ")) { /* these compare their arguments */
