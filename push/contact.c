@@ -16,13 +16,17 @@ static void date_on_arrival(struct pushi_state *state, int64_t end, int64_t time
         state->calendar.floor_us = time_us;
 }
 
-/* Gives up the dates that a fast clock of the cluster has caused, because its table lacks them. */
-static void lower_floor(struct pushi_state *state, int64_t time_us)
+/* Gives up the dates that a fast clock of the cluster has caused, because its table lacks them.
+ * Returns true if there were any. */
+static bool lower_floor(struct pushi_state *state, int64_t time_us)
 {
     if (state->calendar.floor_us <= time_us + AHEAD_MAX_US)
-        return;
+        return false;
+
     state->calendar.floor_us = state->calendar.raised.date_max_us = time_us + 1;
     state->deletions_start = state->deletions_end;
+    state->kept_date_count = -1; /* The collection lowers the records. */
+    return true;
 }
 
 /* The clock. */
@@ -116,7 +120,9 @@ static int accept_other_table(struct pushi_state *state, const struct push_conta
             "the rows that are set aside would lose against an adopted table; write "
             "them again, and add --discard-rejected");
 
-    lower_floor(state, contact->response.write_us);
+    /* A restore has given such rows its own time, against which the resent ones lose. */
+    if (lower_floor(state, contact->response.write_us) && oldest_us && options->resends)
+        state->is_in_doubt = true;
     state->needs_resend = options->resends;
     if (!options->adopts)
         return BASE_OK;

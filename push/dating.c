@@ -180,8 +180,10 @@ static int apply_date(struct rule *rule, int64_t *ts_us)
     const struct pushi_dating *dating = rule->dating;
     const bool was_sent = dating->origin == PUSHI_RESEND || dating->origin == PUSHI_BACKFILL;
     if (*ts_us != rule->ts_us && was_sent) {
-        /* A timestamp above the floor belongs to an unsent entry, which must still win. */
-        rule->date = (struct pushi_date){min_of(*ts_us, dating->calendar->floor_us), 0};
+        /* A timestamp above the floor has no date that holds, so it must overwrite nothing. */
+        const int64_t floor_us = dating->calendar->floor_us;
+        rule->date = (struct pushi_date){
+            *ts_us <= floor_us ? *ts_us : min_of(floor_us, PUSHI_EARLIEST_US), 0};
         BASE_TRY(dating->find(dating->ctx, *ts_us, &rule->date));
     } else if (*ts_us != rule->ts_us) {
         rule->date =

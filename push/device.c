@@ -109,6 +109,7 @@ static int decode_state(void *out, int64_t position, struct base_slice data)
     if (!base_reader_left(&in)) { /* Release 0.5.0 has saved it. */
         const int64_t raised_us = state->calendar.raised.ts_max_us;
         const int64_t lowered_us = state->calendar.lowered.ts_max_us;
+        state->has_freed = state->freed_upto_us != 0;
         state->last_sent_us = state->last_success_us;
         state->deletions_start = state->deletions_end = state->acked > 0; /* it has retained none */
         state->unrecorded_upto_us = raised_us > lowered_us ? raised_us : lowered_us;

@@ -178,6 +178,7 @@ static int free_some_rows(struct sweep *s, struct base_err *err)
     const struct model_write spec = {.mutations = base_buf_view(&s->deletions),
                                      .mutation_count = s->deletion_count};
     BASE_TRY(node_write_rows(d->session, d->table, &spec, NODE_WRITE_GIVEN_TIMESTAMP, err));
+    d->state.has_freed = true;
     d->state.uncompacted_rows += (int64_t)s->freed_rows;
     return pushi_save(d, &d->state, err);
 }

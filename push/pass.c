@@ -530,10 +530,21 @@ static int resend(struct pass *p)
 
     while (state->needs_resend)
         BASE_TRY(send_existing(p, PUSHI_RESEND));
+
+    struct push_report *report = p->report;
+    report->warning_count = 0;
     if (state->deletions_start)
-        p->report->warning =
-            "the device has not retained all its past deletions; check the cluster "
-            "for rows that have returned, and delete them there";
+        report->warnings[report->warning_count++] =
+            "the device has not retained all its past deletions; check the cluster for rows that "
+            "have returned, and delete them there";
+    if (state->adopted_us)
+        report->warnings[report->warning_count++] =
+            "the resent rows include those that the cluster had erased before --adopt; delete them "
+            "again";
+    if (state->has_freed)
+        report->warnings[report->warning_count++] =
+            "the rows that --keep has freed were not resent; check that the backup is newer than "
+            "they are";
     return BASE_OK;
 }
 
@@ -727,7 +738,7 @@ static int record_outcome(struct pass *p, int rc)
     if (rc == BASE_E_INTERRUPTED)
         return rc;
 
-    const char *warning = p->report->warning ? p->report->warning : "";
+    const char *warning = p->report->warning_count ? p->report->warnings[0] : "";
     pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_TARGET,
                   base_slice_str(push_target_describe(p->target)));
     pushi_add_row(d, NODE_OUTBOX_HEADER, PUSHI_ROW_ERROR,

@@ -11,7 +11,9 @@
 struct push_report {
     uint64_t sent_rows, rejected_rows, expired_rows, freed_rows;
     bool has_made_contact; /* `resends`, `adopts` and `is_confirmed` have taken effect */
-    const char *warning;   /* a static text, or NULL; it is also recorded as the last error */
+    /* Static texts about the limits of a resend. The first is also recorded as the last error. */
+    const char *warnings[3];
+    size_t warning_count;
 };
 
 struct push_options {

@@ -76,10 +76,12 @@ int pushi_find_date(void *ctx, int64_t ts_us, struct pushi_date *date)
     if (!found.date_us)
         return BASE_OK;
 
-    /* The floor falls if the cluster replaces a table that was dated ahead. */
-    *date =
-        (struct pushi_date){found.date_us < calendar->floor_us ? found.date_us : calendar->floor_us,
-                            found.lag_s + state->cluster_steps_s};
+    /* The floor falls if the cluster replaces a table that was dated ahead. The value then gets its
+     * true time if the device's clock has shown that, and otherwise one that overwrites nothing. */
+    *date = (struct pushi_date){found.date_us, found.lag_s + state->cluster_steps_s};
+    if (found.date_us > calendar->floor_us)
+        date->date_us = ts_us <= calendar->floor_us ? ts_us : PUSHI_EARLIEST_US;
+
     if (date->date_us != found.date_us || dates->next->dates_part != state->dates_part)
         pushi_record_date(dates, ts_us, *date);
     return BASE_OK;
@@ -111,7 +113,8 @@ static int copy_dates(void *collector, const struct model_live_row *row)
 
 int pushi_collect_dates(struct pushi_device *d, struct base_err *err)
 {
-    if (d->state.date_count < 2 * d->state.kept_date_count + COLLECTION_MIN)
+    if (d->state.kept_date_count >= 0 &&
+        d->state.date_count < 2 * d->state.kept_date_count + COLLECTION_MIN)
         return BASE_OK;
 
     struct pushi_state next = d->state;

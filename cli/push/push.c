@@ -181,8 +181,8 @@ static bool push_table(struct job *job, struct table_job *table, bool *was_cut_s
     if (report.rejected_rows)
         fprintf(stderr, "ringlet: %s: rows were set aside; --status shows the reasons\n",
                 table->name);
-    if (report.warning)
-        fprintf(stderr, "ringlet: %s: warning: %s\n", table->name, report.warning);
+    for (size_t i = 0; i < report.warning_count; i++)
+        fprintf(stderr, "ringlet: %s: warning: %s\n", table->name, report.warnings[i]);
 
     const char *message = base_err_message(&err, rc);
     const uint64_t hash = rc == BASE_OK ? 0 : base_checksum(message, strlen(message));
