@@ -167,6 +167,20 @@ static int find_effect(struct nodei_effects *e, struct meeting m, struct base_sl
                : make_difference(e, before, after, out);
 }
 
+/* Returns true if the row's marker or one of its cells has this timestamp. */
+static bool has_timestamp(struct base_slice encoded, int64_t ts)
+{
+    struct model_row row;
+    if (!encoded.len || !model_row_decode(encoded, &row))
+        return false;
+
+    struct model_cells cells = model_cells_begin(&row);
+    for (struct model_cell cell; model_cells_next(&cells, &cell) > 0;)
+        if (cell.ts == ts)
+            return true;
+    return row.flags & MODEL_ROW_LIVENESS && row.row_ts == ts;
+}
+
 static int emit_effect(struct nodei_effects *e, struct meeting m, struct base_err *err)
 {
     struct base_slice effect;
@@ -176,7 +190,7 @@ static int emit_effect(struct nodei_effects *e, struct meeting m, struct base_er
 
     const struct model_row_stats stats = measure(effect);
     e->is_backfill = !stats.tombstone_count && stats.ts_min == stats.ts_max &&
-                     stats.ts_max == measure(m.stored).ts_max;
+                     has_timestamp(m.stored, stats.ts_max);
     const int rc = e->emit(e, m.pkey, m.ckey, effect, err);
     e->is_backfill = false;
     return rc;

@@ -27,7 +27,7 @@ struct nodei_effects {
     const struct model_table *table;
     nodei_effect_fn *emit;
     int64_t bound_us; /* no stored data is newer */
-    /* During `emit`: the effect only adds values with the write time that their row already has, as
+    /* During `emit`: the effect only adds values with a write time that their row already has, as
      * the filling of a new column does. */
     bool is_backfill;
     /* The rest is private. */

@@ -54,7 +54,7 @@ struct operand {
     bool is_untyped;     /* it is the column's value without its collation and its affinity */
     bool lacks_affinity; /* it still has the collation, as +column does */
     bool is_collated;    /* it has a COLLATE clause */
-    bool is_formatted;   /* it has passed through date(), time() or datetime() */
+    bool is_formatted;   /* it has passed through a function such as date() */
     bool is_outer; /* its table gets no term, being in an outer query or right of an outer join */
     bool is_indirect; /* whether its table gets the term depends on SQLite's plan */
 
@@ -544,9 +544,12 @@ static void read_comparison(struct reader *r, struct scope scope, struct operand
     while (accept_any(r, " = not distinct from values "))
         ;
 
-    do
-        check(r, scope, left, read_operand(r, scope), is_range);
-    while (is_list && accept_any(r, " , "));
+    do {
+        /* The items of a list have neither an affinity nor a collation. */
+        struct operand right = read_operand(r, scope);
+        right.is_untyped |= is_list && right.column && !left.column;
+        check(r, scope, left, right, is_range);
+    } while (is_list && accept_any(r, " , "));
 
     if (is_list)
         (void)read_group(r, scope, op);
@@ -564,7 +567,7 @@ static bool is_result(struct base_slice opener, struct base_slice last)
         return true;
     if (is_among(opener, " ( case "))
         return is_among(last, " ( select then else ");
-    if (vtabi_token_is(opener, "iif"))
+    if (is_among(opener, " iif time_bucket "))
         return vtabi_token_is(last, ",");
     return is_among(last, " likely unlikely likelihood date time datetime values lag lead "
                           "first_value last_value nth_value ");
@@ -585,8 +588,8 @@ static void add_result(struct base_slice opener, struct operand item, bool is_fi
     result->is_parameter = is_parameter;
     result->is_untyped = result->column != NULL;
     result->is_numeric &= vtabi_token_is(opener, "(");
-    result->is_formatted |= is_among(opener, " date time datetime ");
-    if (is_among(opener, " nullif date time datetime ") && !result->column)
+    result->is_formatted |= is_among(opener, " date time datetime time_bucket ");
+    if (is_among(opener, " nullif date time datetime time_bucket ") && !result->column)
         *result = (struct operand){0};
 }
 

@@ -1,7 +1,8 @@
 /* Gives the existing rows the default or the derived value of a new column (write.h).
  *
  * Each value gets the timestamp and the expiry time of its row. The row therefore keeps its
- * writetime and its ttl, and any later write or deletion prevails. Only a transaction that has
+ * writetime and its ttl, and any later write or deletion prevails. A default is as old as the row's oldest part, so that it
+ * loses against every assignment that a push brings or meets. Only a transaction that has
  * written the table uses the current time.
  *
  * Where a transaction has a size limit, the committed rows are filled outside it. That is safe
@@ -41,7 +42,7 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head,
 {
     struct vtabi_write *w = &b->write;
     struct model_cell cell;
-    int64_t present_s = -1;
+    int64_t present_s = -1, oldest_ts = head->flags & MODEL_ROW_LIVENESS ? head->row_ts : INT64_MAX;
     w->ts = MODEL_TS_NONE;
     w->expires_s = 0;
     b->first_expiry_s = MODEL_EXPIRY_NEVER;
@@ -55,9 +56,13 @@ static bool adopt_row_times(struct backfill *b, const struct model_row *head,
             present_s = b->has_default || base_slice_equal(cell.value, value) ? expires_s : 0;
         } else if (model_cell_is_live(&cell)) {
             note_part(w, cell.ts, expires_s);
+            oldest_ts = cell.ts < oldest_ts ? cell.ts : oldest_ts;
             b->first_expiry_s = expires_s < b->first_expiry_s ? expires_s : b->first_expiry_s;
         }
     }
+
+    if (b->has_default && present_s < 0 && oldest_ts < w->ts)
+        w->ts = oldest_ts;
 
     /* A read may show the transaction's own writes with timestamps in the future, and the commit
      * may redate them, so this write takes its place in their order. */
