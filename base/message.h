@@ -50,7 +50,8 @@ struct base_message {
     /* If nonzero, the number of a mandatory item that this node does not understand. Such a message
      * is rejected. */
     uint8_t unknown;
-    /* Optional in a reply to READ: the tombstones that the replica read but left out of the page. */
+    /* Optional in a reply to READ: the tombstones that the replica read but left out of the
+     * page. */
     uint32_t skipped_tombstones;
     struct base_slice body;
     /* For an outgoing message, the shared bytes that contain `body`, so that they can be retained.

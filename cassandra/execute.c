@@ -511,7 +511,8 @@ int cassi_run_ddl(struct cassi_client *f, const struct node_session *session,
                   const struct cql_query *query, const char *keyspace, struct base_arena *arena,
                   struct cass_reply *reply, struct base_err *err)
 {
-    /* The schema host knows this client's earlier changes, which a node with a full disk may not. */
+    /* The schema host knows this client's earlier changes, which a node with a full disk may
+     * not. */
     const size_t host = atomic_load(&f->schema_host);
     struct cassi_connection_spec wanted = {
         .route = {.has_first = host != CASS_NO_HOST, .first = (uint16_t)host}, .session = session};

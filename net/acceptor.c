@@ -4,7 +4,8 @@
  * acceptor then stops watching it for ACCEPT_PAUSE_NS, so that the loop does not spin, and resumes
  * by a timer. Clients wait in the socket's backlog meanwhile.
  *
- * No client gets one of the last descriptors, because storage and outgoing connections need them. */
+ * No client gets one of the last descriptors, because storage and outgoing connections need
+ * them. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <sys/resource.h>

@@ -1,4 +1,5 @@
-/* Notices that a cluster's clock was set, or that its table was restored or replaced (contact.h). */
+/* Notices that a cluster's clock was set, or that its table was restored or replaced
+ * (contact.h). */
 #include "push/contact.h"
 
 #include "base/checksum.h"

@@ -1,8 +1,8 @@
 /* The write times and expiry times with which a device sends its rows (README.md, "Clocks").
  *
- * The functions do no I/O: the same rows, calendar, records and order give the same dates. A pass relies on
- * that to repeat a step after a crash, so a change of the rules is a change of the outbox's format.
- * Times are in microseconds since 1970. */
+ * The functions do no I/O: the same rows, calendar, records and order give the same dates. A pass
+ * relies on that to repeat a step after a crash, so a change of the rules is a change of the
+ * outbox's format. Times are in microseconds since 1970. */
 #ifndef PUSH_DATING_H
 #define PUSH_DATING_H
 

@@ -27,8 +27,8 @@ struct push_options {
     /* Accepts that the table has been rebuilt on either side. The cluster's rows then prevail over
      * those that the device merely holds, and the unsent changes over both. */
     bool adopts;
-    /* The operator vouches for the cluster's table. Rows are resent even if it looks like a copy, and
-     * are freed although it was adopted, or an earlier pass has doubted it. */
+    /* The operator vouches for the cluster's table. Rows are resent even if it looks like a copy,
+     * and are freed although it was adopted, or an earlier pass has doubted it. */
     bool is_confirmed;
     /* If not NULL, it is called on the caller's thread after each step of the pass. */
     void (*on_progress)(void *ctx, const struct push_report *report);

@@ -2,8 +2,8 @@
  * restore (docs/decisions/0125-push-receipts.md).
  *
  * A request with the text PUSH_RECEIPT_REQUEST is that of batch.h, with the device's latest receipt
- * as a second value. A further byte there requests a sample. If the batch was written, the result's second row is a struct push_response.
- * The structs are encoded with node_outbox_put_numbers(). */
+ * as a second value. A further byte there requests a sample. If the batch was written, the result's
+ * second row is a struct push_response. The structs are encoded with node_outbox_put_numbers(). */
 #ifndef PUSH_RECEIPT_H
 #define PUSH_RECEIPT_H
 
@@ -25,8 +25,8 @@ struct push_response {
     /* 1 if each row is on only one of several nodes. A restore of that node's disk would then lose
      * rows, but no receipt. */
     int64_t is_unreplicated;
-    /* The node dates its own writes to the table after this time. It is ahead of the node's clock if
-     * that was once fast. */
+    /* The node dates its own writes to the table after this time. It is ahead of the node's clock
+     * if that was once fast. */
     int64_t write_us;
     /* The earliest write time in a sample of the table's rows, or 0. The node takes the sample only
      * if it was requested with a receipt of another generation. */

@@ -1,8 +1,9 @@
 /* The cluster to which a device pushes: the CQL port of Ringlet or of Apache Cassandra.
  *
  * A target connects when it is first used, stays connected between passes, and connects again after
- * a failure. It uses only the hosts of its URL, and a call fails only after it has tried each. One thread may use it at a time. Its functions
- * block for at most the timeout of each request (cassandra/uplink.h). */
+ * a failure. It uses only the hosts of its URL, and a call fails only after it has tried each. One
+ * thread may use it at a time. Its functions block for at most the timeout of each request
+ * (cassandra/uplink.h). */
 #ifndef PUSH_TARGET_H
 #define PUSH_TARGET_H
 

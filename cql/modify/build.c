@@ -321,7 +321,8 @@ static int eval_operands(struct cqli_update *u)
 }
 
 /* Returns true if the client has dated the write in the future, through its timestamp or the
- * protocol's now_in_seconds. The node's own timestamps can be ahead after its clock was set back. */
+ * protocol's now_in_seconds. The node's own timestamps can be ahead after its clock was set
+ * back. */
 static bool is_dated_ahead(const struct cqli_update *u)
 {
     const struct cqli_run *run = u->run;

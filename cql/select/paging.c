@@ -1,12 +1,12 @@
 /* Paging state, which records where the next page begins. Any node can decode it, and every node
  * treats it as untrusted input. docs/formats/paging.md has the format.
  *
- * The position is the last row returned, or a dead row after it. The next page begins after it, regardless of rows written
- * or deleted in the meantime. A page never splits a group, so no aggregation state is needed. The
- * checksum detects only accidental corruption. To handle forged states, the decoder checks that the
- * keys are valid for the table, and the caller checks that they lie within the statement's
- * target. The stamp keeps a client from continuing in a table whose earlier pages no longer belong
- * to it. */
+ * The position is the last row returned, or a dead row after it. The next page begins after it,
+ * regardless of rows written or deleted in the meantime. A page never splits a group, so no
+ * aggregation state is needed. The checksum detects only accidental corruption. To handle forged
+ * states, the decoder checks that the keys are valid for the table, and the caller checks that they
+ * lie within the statement's target. The stamp keeps a client from continuing in a table whose
+ * earlier pages no longer belong to it. */
 #include "base/checksum.h"
 #include "cql/select/select_private.h"
 #include "model/type/key.h"

@@ -152,8 +152,8 @@ int model_compare_ranges(const void *a, const void *b);
 struct model_tombstone_counter {
     uint64_t count;
     uint64_t max; /* the read fails with LIMIT as soon as `count` exceeds this */
-    /* If not NULL, it is called with the keys of each dead row that the merge drops, which are valid
-     * during the call. If it returns true, the read ends there with LIMIT. */
+    /* If not NULL, it is called with the keys of each dead row that the merge drops, which are
+     * valid during the call. If it returns true, the read ends there with LIMIT. */
     bool (*stops_at)(struct model_tombstone_counter *counter, struct base_slice pkey,
                      struct base_slice ckey);
 };

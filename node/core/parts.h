@@ -112,8 +112,8 @@ struct node_write_totals {
     uint64_t schema_epoch; /* of the last schema that a read found to fit the buffered writes */
 };
 
-/* Dates the node's later writes to a table after `ts_us`, and returns the time after which they were
- * dated until now. `ts_us` may be ahead of the clock only if that time is far ahead too
+/* Dates the node's later writes to a table after `ts_us`, and returns the time after which they
+ * were dated until now. `ts_us` may be ahead of the clock only if that time is far ahead too
  * (node_describe_floor()). Thread-safe. */
 int64_t node_raise_floor(struct node *node, struct base_uuid table_id, int64_t ts_us);
 

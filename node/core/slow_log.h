@@ -20,8 +20,8 @@ enum node_slow_kind {
     NODE_SLOW_KINDS
 };
 
-/* Returns slow_query_log_timeout in nanoseconds, or 0 if the log is disabled. It is the value of the
- * directory's owner, or of the member that receives this client's reports, if that is known. */
+/* Returns slow_query_log_timeout in nanoseconds, or 0 if the log is disabled. It is the value of
+ * the directory's owner, or of the member that receives this client's reports, if that is known. */
 uint64_t node_get_slow_timeout(const struct node *node);
 
 /* Counts a line, and returns true if it is within the limit of 50 in 5 seconds. It then sets

@@ -54,7 +54,8 @@ struct node_outbox_gate {
     int64_t settled; /* nothing is unsent if `end` has this value */
 };
 /* The clocks of this machine. An entry begins with those of its commit, which are followed by
- * encoded mutations of one row or static row each. A backfill (row_effect.h) has a table ID of zero. */
+ * encoded mutations of one row or static row each. A backfill (row_effect.h) has a table ID of
+ * zero. */
 struct node_clocks {
     int64_t wall_us;
     int64_t boot;      /* identifies this boot of the kernel, or is 0 if that is unknown */

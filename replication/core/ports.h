@@ -632,7 +632,8 @@ struct repl_read {
      * everything after the previous page's end, up to and including its own end. */
     struct base_slice page;
     uint64_t block_rows; /* the rows of `page` that are in columnar blocks */
-    /* Grows by the tombstones that replicas leave out of `live_only` pages. The caller resets it. */
+    /* Grows by the tombstones that replicas leave out of `live_only` pages. The caller resets
+     * it. */
     uint64_t skipped_tombstones;
     /* Set for streaming reads. A page may then consist of tombstones only, and replicas first wait
      * until they have applied the writes planned before the ownership change. If `source` is not

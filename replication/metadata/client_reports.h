@@ -1,6 +1,6 @@
 /* Client reports. A coordinator-only node, such as an SQL client over http://, coordinates its own
- * requests, but nobody monitors it. It therefore sends its statistics and its slow statements to one
- * member, which adds them to its own (docs/decisions/0128).
+ * requests, but nobody monitors it. It therefore sends its statistics and its slow statements to
+ * one member, which adds them to its own (docs/decisions/0128).
  *
  * All functions run on the event loop's thread, and none waits. */
 #ifndef REPLICATION_METADATA_CLIENT_REPORTS_H
@@ -27,9 +27,9 @@ const struct repl_client *repl_next_client(const struct repl *repl, size_t *posi
  * are already waiting. */
 void repl_report_statement(struct repl *repl, struct base_slice line);
 
-/* Adds `change` to the number of writes that have failed with `rc`, which is UNAVAILABLE or TIMEOUT.
- * It is 1 for a write that was refused before it reached the coordinator, and -1 for a failed
- * attempt that is being repeated. */
+/* Adds `change` to the number of writes that have failed with `rc`, which is UNAVAILABLE or
+ * TIMEOUT. It is 1 for a write that was refused before it reached the coordinator, and -1 for a
+ * failed attempt that is being repeated. */
 void repl_adjust_write_failures(struct repl *repl, int rc, int change);
 
 #endif

@@ -192,8 +192,8 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     const struct model_type *type = get_subject_type(t);
     require(t, !(is_length && constant.kind == MODEL_SQL_TEXT));
 
-    /* FLOAT may stand for an existing column of 32 bits. Whether CQL or SQLite enforces a CHECK must
-     * follow from the text alone, so the constant has to fit both widths. */
+    /* FLOAT may stand for an existing column of 32 bits. Whether CQL or SQLite enforces a CHECK
+     * must follow from the text alone, so the constant has to fit both widths. */
     struct base_slice type_name = t->column->source_type;
     if (vtabi_token_is(vtabi_next_token(&type_name), "float"))
         require(t, convert_exactly(model_type_scalar(MODEL_TYPE_FLOAT), &constant, &bytes, &text));

@@ -29,7 +29,8 @@ bool vtabi_has_only_milliseconds(const struct model_table *table,
                                  const struct vtabi_declared_column *declared);
 /* Parses a definition again if that is true of any of its columns, so that they have the type and
  * the CQL text of a plain DATETIME or TIMESTAMP. If `schema` is not NULL, the text is always parsed
- * again, with its user-defined types. The function only allocates from `arena`, and leaves the old columns unchanged. */
+ * again, with its user-defined types. The function only allocates from `arena`, and leaves the old
+ * columns unchanged. */
 BASE_MUST int vtabi_definition_fit_times(struct base_arena *arena,
                                          struct vtabi_definition *definition,
                                          const struct model_schema *schema,

@@ -1001,8 +1001,8 @@ static const struct function {
     {"ringlet_changes_trim", 2, SQLITE_DIRECTONLY, changes_trim_function, ANY_SQL},
     /** `ringlet_push(url, table [, option…])`: Sends the table's unsent changes to a cluster, and
      * returns the number of rows sent. The options are `keep=7d`, `consistency=ONE`,
-     * `backlog_limit=1GiB`, `retry_rejected`, `discard_rejected`, `resend`, `adopt`, `yes`, and those of
-     * `ringlet_connect`. The connection to the cluster stays open for the next call. */
+     * `backlog_limit=1GiB`, `retry_rejected`, `discard_rejected`, `resend`, `adopt`, `yes`, and
+     * those of `ringlet_connect`. The connection to the cluster stays open for the next call. */
     {"ringlet_push", -1, SQLITE_DIRECTONLY, push_function, TRUSTED_SQL},
     /** `ringlet_push_forget(table)`: Stops recording the table's changes for `ringlet_push`, and
      * discards those that are unsent. */

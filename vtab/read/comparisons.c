@@ -115,7 +115,8 @@ static struct base_slice next_in_query(struct base_slice *text)
     return is_among(token, " ) ; select ") ? (struct base_slice){0} : token;
 }
 
-/* Consumes a query up to the first of `words` outside its parentheses. Returns false if it has none. */
+/* Consumes a query up to the first of `words` outside its parentheses. Returns false if it has
+ * none. */
 static bool skip_to(struct base_slice *text, const char *words)
 {
     for (struct base_slice token; (token = next_in_query(text)).len;)

@@ -21,9 +21,9 @@ struct vtabi_usage {
 /* Starts the clock. `link` may be NULL or closed. */
 void vtabi_usage_begin(struct vtabi_usage *usage, const struct vtabi_link *link);
 
-/* Stops the clock, and logs the running statement if it was slow or has scanned. `plan` must contain
- * no values. *quiet_until_ns is the plan's record of when it may next be logged as a scan, and may
- * be NULL if it never is. This function runs no SQL, and waits only if it logs. */
+/* Stops the clock, and logs the running statement if it was slow or has scanned. `plan` must
+ * contain no values. *quiet_until_ns is the plan's record of when it may next be logged as a scan,
+ * and may be NULL if it never is. This function runs no SQL, and waits only if it logs. */
 void vtabi_usage_end(struct vtabi_usage *usage, const struct vtabi_table *table, const char *plan,
                      uint64_t *quiet_until_ns);
 

@@ -1,9 +1,9 @@
 /* Gives the existing rows the default or the derived value of a new column (write.h).
  *
  * Each value gets the timestamp and the expiry time of its row. The row therefore keeps its
- * writetime and its ttl, and any later write or deletion prevails. A default is as old as the row's oldest part, so that it
- * loses against every assignment that a push brings or meets. Only a transaction that has
- * written the table uses the current time.
+ * writetime and its ttl, and any later write or deletion prevails. A default is as old as the row's
+ * oldest part, so that it loses against every assignment that a push brings or meets. Only a
+ * transaction that has written the table uses the current time.
  *
  * Where a transaction has a size limit, the committed rows are filled outside it. That is safe
  * because the column stays hidden unless the transaction commits. The rows that the transaction has
