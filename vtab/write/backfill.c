@@ -13,6 +13,7 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/row/times.h"
+#include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/edits.h"
 #include "node/session/past_reads.h"
@@ -172,6 +173,9 @@ static int prepare_value(struct backfill *b, int column)
         b->problem = "Cannot add a column with non-constant default";
     else if (b->column->kind == MODEL_COLUMN_STATIC || model_table_has_counters(w->schema))
         b->problem = "Cannot add a STATIC or counter column with a default to a table with rows";
+    else if (b->has_written && model_table_get_outbox(w->binding->schema, w->schema))
+        b->problem = "Cannot add a default to a pushed table after the transaction has written it, "
+                     "because all rows would get new write times; add the column first";
     if (b->problem)
         return BASE_OK;
 
