@@ -21,6 +21,10 @@
 #define QUICK_STEP_US PUSHI_SECOND_US
 #define COMPACTION_BYTES (4 << 20) /* of removed entries, after which the outbox is compacted */
 #define DATE_BYTES 32              /* of a recorded date, approximately */
+#define WITHHELD_REASON                                                                            \
+    "a filled column could revive this old row; fill it in the cluster, and use "                  \
+    "--discard-rejected "                                                                          \
+    "once no other reason remains"
 
 struct pass {
     struct pushi_device device;
@@ -48,6 +52,12 @@ struct pass {
 static int64_t read_monotonic_us(const struct pass *p)
 {
     return (int64_t)(base_clock_mono(p->device.node->clock).ns / 1000);
+}
+
+static void warn(struct pass *p, const char *text)
+{
+    if (p->report->warning_count < BASE_COUNT(p->report->warnings))
+        p->report->warnings[p->report->warning_count++] = text;
 }
 
 /* Filling a batch. */
@@ -110,6 +120,18 @@ static bool has_backfill(struct base_reader in)
     return false;
 }
 
+static int find_refusal(void *is_refused, int64_t position, struct base_slice data)
+{
+    struct pushi_change change;
+    struct base_slice reason;
+    (void)position;
+    if (!pushi_decode_reject(data, &reason, &change))
+        return BASE_E_CORRUPT;
+
+    *(bool *)is_refused = !base_slice_equal(reason, BASE_SLICE_LIT(WITHHELD_REASON));
+    return BASE_OK;
+}
+
 /* Sets the backfill in p->row aside if the cluster may have deleted its row and then lost the
  * tombstone. A row that has changed since the previous round would be revived in any case. */
 static int withhold_if_old(struct pass *p, struct pushi_change change)
@@ -122,12 +144,17 @@ static int withhold_if_old(struct pass *p, struct pushi_change change)
          stats.ts_max > p->next.calendar.previous.since_us))
         return BASE_OK;
 
+    /* A row that the cluster has refused keeps that reason, because it must not be discarded. */
+    bool is_refused = false;
+    BASE_TRY(pushi_read_outbox(&p->device, NODE_OUTBOX_REJECTS, p->dates.key_hash,
+                               p->dates.key_hash + 1, find_refusal, &is_refused, p->err));
+    if (is_refused)
+        return BASE_OK;
+
     base_buf_reset(&p->row);
     BASE_TRY(model_pkey_decode(change.pkey, &p->row, p->err));
-    return cql_rows_put_fault(
-        &p->withheld, base_buf_view(&p->row), change.ckey,
-        BASE_SLICE_LIT("a filled column could revive this old row; fill it in "
-                       "the cluster and use --discard-rejected"));
+    return cql_rows_put_fault(&p->withheld, base_buf_view(&p->row), change.ckey,
+                              BASE_SLICE_LIT(WITHHELD_REASON));
 }
 
 static int add_entry(void *pass, int64_t position, struct base_slice data)
@@ -531,20 +558,19 @@ static int resend(struct pass *p)
     while (state->needs_resend)
         BASE_TRY(send_existing(p, PUSHI_RESEND));
 
-    struct push_report *report = p->report;
-    report->warning_count = 0;
     if (state->deletions_start)
-        report->warnings[report->warning_count++] =
-            "the device has not retained all its past deletions; check the cluster for rows that "
-            "have returned, and delete them there";
+        warn(p,
+             "the device has not retained all its past deletions; check the cluster for rows that "
+             "have returned, and delete them there");
     if (state->adopted_us)
-        report->warnings[report->warning_count++] =
+        warn(
+            p,
             "the resent rows include those that the cluster had erased before --adopt; delete them "
-            "again";
+            "again");
     if (state->has_freed)
-        report->warnings[report->warning_count++] =
-            "the rows that --keep has freed were not resent; check that the backup is newer than "
-            "they are";
+        warn(p,
+             "the rows that --keep has freed were not resent; check that the backup is newer than "
+             "they are");
     return BASE_OK;
 }
 
@@ -630,8 +656,11 @@ static int contact_target(struct pass *p, struct base_slice name, int64_t end)
         BASE_TRY(pushi_save(d, &next, p->err));
 
     p->report->has_made_contact = true;
-    if (next.needs_copy && next.is_copy_backdated)
+    if (next.needs_copy && next.is_copy_backdated) {
+        warn(p, "the copied rows fill all gaps, also of rows that the cluster erased before its "
+                "gc_grace_seconds or a rebuild; delete those again");
         return BASE_OK;
+    }
     return pushi_record_name(d, d->table->id, (struct push_receipt){0}, p->err);
 }
 

@@ -11,8 +11,8 @@
 struct push_report {
     uint64_t sent_rows, rejected_rows, expired_rows, freed_rows;
     bool has_made_contact; /* `resends`, `adopts` and `is_confirmed` have taken effect */
-    /* Static texts about the limits of a resend. The first is also recorded as the last error. */
-    const char *warnings[3];
+    /* Static texts about rows that may now differ. The first is also recorded as the last error. */
+    const char *warnings[4];
     size_t warning_count;
 };
 
