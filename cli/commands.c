@@ -352,7 +352,7 @@ static const struct {
           {"--discard-rejected", "Give up sending the rows that were set aside"},
           {"--resend", "Send all existing rows again, as after a restore of the cluster"},
           {"--adopt", "Continue after the table has been rebuilt here or in the cluster"},
-          {"--yes", "Confirm a --resend or --keep that an earlier pass has refused"},
+          {"--yes", "Confirm what an earlier pass has refused, if its error asks for that"},
           {"--password-file FILE", "Read the password from FILE"},
           {"--status", "Show the backlogs and the rows that are set aside; takes only SOURCE"},
           {"--forget", "Stop recording each TABLE and discard its unsent changes; takes no URL"}),

@@ -14,6 +14,7 @@
 #include "model/type/key.h"
 
 #include <ctype.h>
+#include <stdio.h>
 
 enum {
     VERSION_1 = 1,
@@ -66,6 +67,24 @@ static bool has_integer_key(const struct model_table *table)
             return true;
     }
     return false;
+}
+
+uint32_t push_table_find_replacing_column(const struct model_table *table)
+{
+    uint32_t id = 0;
+    for (size_t i = 0; i < table->dropped_count; i++) {
+        /* SQL renames a column before it drops it. */
+        char prefix[sizeof MODEL_SQL_ORPHAN_PREFIX + 16];
+        struct base_slice name = table->dropped[i].name;
+        snprintf(prefix, sizeof prefix, MODEL_SQL_ORPHAN_PREFIX "%u_", table->dropped[i].id);
+        if (model_sql_has_prefix(name, prefix))
+            name = base_slice(name.data + strlen(prefix), name.len - strlen(prefix));
+
+        const struct model_column *column = model_table_column(table, name);
+        if (column && column->id > id)
+            id = column->id;
+    }
+    return id;
 }
 
 const char *push_table_get_refusal(const struct model_table *table)

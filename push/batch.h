@@ -18,6 +18,9 @@
 /* Returns the reason why rows cannot be pushed from or to `table`, or NULL if they can. The reason
  * is a static clause that begins with "it" or "its". */
 const char *push_table_get_refusal(const struct model_table *table);
+/* Returns the greatest ID of a column that has taken the name of a dropped one, or 0. Its values
+ * are copies, like the rows of a rebuilt table. */
+uint32_t push_table_find_replacing_column(const struct model_table *table);
 
 /* Appends the batch of `count` encoded mutations, which may be in any order and may repeat a row.
  * They have the column IDs of `table`, which is the target's table as far as the client knows it.

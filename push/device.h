@@ -55,7 +55,8 @@ struct pushi_state {
      * acknowledged the earlier rows itself. If it is in doubt, there is also a sign that it lacks
      * some, or has older values that a resend cannot replace. */
     int64_t is_adopted, is_in_doubt;
-    int64_t has_freed; /* 1 once rows have been freed */
+    int64_t has_freed;        /* 1 once rows have been freed */
+    int64_t replacing_column; /* the accepted result of push_table_find_replacing_column() */
     /* For sent.c. `dates_part` is 0 or 1. `date_count` bounds the number of records, of which the
      * last collection has kept `kept_date_count`. That is -1 to make the next one due. */
     int64_t dates_part, date_count, kept_date_count;

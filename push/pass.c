@@ -510,7 +510,8 @@ static int send_existing(struct pass *p, enum pushi_origin origin)
         BASE_TRY(node_sync(d->session, p->err));
     }
 
-    p->next.is_in_doubt |= p->dates.is_inexact;
+    p->next.is_in_doubt |=
+        p->dates.is_inexact || (origin == PUSHI_RESEND && p->next.replacing_column);
     if (origin != PUSHI_RESEND)
         p->next.needs_copy = p->copy_position.len > 0;
     else
@@ -635,6 +636,14 @@ static int contact_target(struct pass *p, struct base_slice name, int64_t end)
             "undo the cluster's changes; pass --resend if the rows are new; if they are copies, "
             "repeat any update or deletion made between the copy and this error, and pass --adopt");
 
+    next.replacing_column = push_table_find_replacing_column(d->table);
+    if (next.replacing_column > d->state.replacing_column && next.target_hash &&
+        !options->is_confirmed)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "a column has replaced another of the same name, and its values would "
+                            "compete with that one's in the cluster; give it a new name on both "
+                            "sides, or pass --yes if the cluster has replaced it too");
+
     /* A table that was forgotten has taken its retained deletions along. */
     const struct push_receipt former = pushi_get_former_receipt(d);
     if (!next.target_hash && (former.generation || pushi_is_replacement(d)))
@@ -710,8 +719,8 @@ static int check_confidence(const struct pass *p)
         (state->is_in_doubt && (frees || p->options->resends || !p->was_in_doubt)))
         return base_err_set(
             p->err, BASE_E_INVALID,
-            "the changes were sent, but after --adopt or a wrong clock the cluster "
-            "may lack earlier ones; compare both sides, --resend missing rows, write "
+            "the changes were sent, but after a rebuild, a replaced column or a wrong clock the "
+            "cluster may lack earlier ones; compare both sides, --resend missing rows, write "
             "outdated ones again, and pass --yes to let --keep continue");
     if (frees && state->receipt.issuer && !p->contact.has_receipts)
         return base_err_set(

@@ -200,9 +200,10 @@ int serveri_receipt_exchange(struct serveri_native_request *r, struct base_err *
         native->receipt_issuer &= NODE_OUTBOX_NUMBER_MAX;
     }
 
-    const int64_t generation = (int64_t)(base_checksum_seeded(&x->table->id, sizeof x->table->id,
-                                                              (uint64_t)x->table->truncated_us) >>
-                                         5);
+    const uint64_t seed =
+        (uint64_t)x->table->truncated_us + push_table_find_replacing_column(x->table);
+    const int64_t generation =
+        (int64_t)(base_checksum_seeded(&x->table->id, sizeof x->table->id, seed) >> 5);
     x->response = (struct push_response){
         .receipt = {generation, x->presented.issuer, x->presented.sequence},
         .is_lost = x->presented.generation && x->presented.generation != generation,
