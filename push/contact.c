@@ -107,9 +107,13 @@ static int accept_other_table(struct pushi_state *state, const struct push_conta
     const int64_t oldest_us = contact->response.oldest_us;
     const bool is_all_newer =
         oldest_us > state->last_sent_us && oldest_us > state->calendar.floor_us;
+    /* Other devices may have added old rows to a copy, which would still defeat a backlog. */
+    const bool is_backlog_at_risk =
+        state->acked < end && contact->response.median_us > state->last_sent_us;
+
     if (!options->resends && !options->adopts)
         return base_err_set(err, BASE_E_INVALID, PUSH_OTHER_TABLE_MESSAGE);
-    if (!options->adopts && !options->is_confirmed && is_all_newer)
+    if (!options->adopts && !options->is_confirmed && (is_all_newer || is_backlog_at_risk))
         return base_err_set(
             err, BASE_E_INVALID,
             "the cluster's rows have new write times; if they were copied, as by INSERT … SELECT, "
@@ -151,6 +155,10 @@ int pushi_accept_contact(struct pushi_state *state, const struct push_contact *c
         BASE_TRY(accept_other_table(state, contact, end, options, err));
     else /* A loss now concerns the table that this one has replaced. */
         state->is_in_doubt |= contact->response.is_lost;
+
+    /* The cluster may have rebuilt its table before the first contact. */
+    if (!state->target_hash && options->adopts)
+        date_on_arrival(state, end, contact->response.write_us);
     state->target_hash = hash;
     state->receipt = contact->response.receipt;
     if (!contact->has_receipts && (options->resends || options->adopts))

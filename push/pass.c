@@ -568,10 +568,9 @@ static int resend(struct pass *p)
             p,
             "the resent rows include those that the cluster had erased before --adopt; delete them "
             "again");
-    if (state->has_freed)
-        warn(p,
-             "the rows that --keep has freed were not resent; check that the backup is newer than "
-             "they are");
+    if (state->has_freed || p->device.table->truncated_us > 0)
+        warn(p, "the rows that TRUNCATE or --keep has freed were not resent; check that the backup "
+                "is newer than they are");
     return BASE_OK;
 }
 

@@ -28,9 +28,9 @@ struct push_response {
     /* The node dates its own writes to the table after this time. It is ahead of the node's clock
      * if that was once fast. */
     int64_t write_us;
-    /* The earliest write time in a sample of the table's rows, or 0. The node takes the sample only
-     * if it was requested with a receipt of another generation. */
-    int64_t oldest_us;
+    /* The earliest and the median write time in a sample of the table's rows, or 0. The node takes
+     * the sample only if it was requested with a receipt of another generation. */
+    int64_t oldest_us, median_us;
 };
 
 #endif

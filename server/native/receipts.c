@@ -10,6 +10,7 @@
  *  3. A receipt is declared lost only if all replicas lack it. */
 #include "base/checksum.h"
 #include "base/consistency.h"
+#include "base/container/compare.h"
 #include "cql/cql.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
@@ -20,6 +21,7 @@
 #include "ring/members.h"
 #include "server/native/native_private.h"
 
+#define SAMPLE_BYTES_MAX (1 << 20)
 #define RECEIPTS "system_distributed.push_receipts"
 
 /* The statements of an exchange, in their order. Most exchanges need only ISSUE, or none. */
@@ -43,6 +45,7 @@ struct exchange {
     struct push_response response;
     bool is_unverified; /* no replica has shown the presented number yet */
     bool wants_sample;
+    struct base_buf sample; /* an array of write times; those beyond its limit are omitted */
     enum step step;
     struct node_async query;
 };
@@ -128,11 +131,10 @@ static int end_step(struct exchange *x)
     struct base_reader rows = base_reader(base_buf_view(&x->query.exec.result.rows));
     for (struct cql_value value; x->query.rc == BASE_OK && cql_next_row(&rows, &value, 1);) {
         const int64_t number = value.bytes.len == 8 ? (int64_t)base_get_be64(value.bytes.data) : 0;
-        int64_t *oldest_us = &x->response.oldest_us;
         if (!is_sample(x->step))
             x->is_unverified = number < x->presented.sequence;
-        else if (number > 0 && number < (*oldest_us ? *oldest_us : NODE_OUTBOX_NUMBER_MAX))
-            *oldest_us = number;
+        else if (number > 0 && number <= NODE_OUTBOX_NUMBER_MAX)
+            (void)!base_buf_put(&x->sample, &number, sizeof number);
     }
 
     node_async_end(&x->query);
@@ -167,6 +169,15 @@ static void continue_exchange(struct exchange *x, int rc)
             rc = end_step(x);
     }
 
+    int64_t *times = (int64_t *)x->sample.data;
+    const size_t count = x->sample.len / sizeof *times;
+    if (count) {
+        qsort(times, count, sizeof *times, base_compare_u64); /* All are positive. */
+        x->response.oldest_us = times[0];
+        x->response.median_us = times[(count - 1) / 2];
+    }
+    base_buf_fini(&x->sample);
+
     uint8_t bytes[2 * sizeof x->response];
     struct base_buf response = base_buf_fixed(bytes, sizeof bytes);
     x->response.has_gone_back = x->is_unverified;
@@ -193,6 +204,7 @@ int serveri_receipt_exchange(struct serveri_native_request *r, struct base_err *
     struct base_reader in = base_reader(r->options.values[1].bytes);
     if (!node_outbox_get_numbers(&in, &x->presented, sizeof x->presented))
         return base_err_set(err, BASE_E_INVALID, "the receipt is malformed");
+    base_buf_init(&x->sample, SAMPLE_BYTES_MAX);
     x->wants_sample = base_reader_left(&in) > 0;
 
     while (!native->receipt_issuer) {

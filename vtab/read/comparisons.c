@@ -337,7 +337,9 @@ static void check_order(struct reader *r, struct operand a)
     const enum model_type_kind kind =
         a.column && a.is_untyped && !a.is_formatted ? a.type->kind : MODEL_TYPE_TEXT;
     if (kind == MODEL_TYPE_DECIMAL || kind == MODEL_TYPE_VARINT)
-        refuse(r, a.column, "write CAST(… AS TEXT) COLLATE ringlet_decimal, or CAST(… AS REAL)");
+        refuse(r, a.column,
+               "write CAST(column AS REAL); to keep all digits, write CAST(expression AS TEXT) "
+               "COLLATE ringlet_decimal and quote the numbers, as in '5'");
     if (kind == MODEL_TYPE_TIMEUUID || kind == MODEL_TYPE_INET)
         refuse(r, a.column, "add COLLATE ringlet_timeuuid or ringlet_inet to the expression");
 }
