@@ -309,7 +309,10 @@ class Node:
             self.process = None
 
     def pause(self):
+        """Returns once all threads have stopped. Until then, a node on a busy machine can still respond."""
         self.process.send_signal(signal.SIGSTOP)
+        if self.process.returncode is None:
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
