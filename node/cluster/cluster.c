@@ -1,7 +1,8 @@
 /* The event loop thread of a clustered node, which runs replication/, the HTTP listener and the
  * internode connections. A coordinator-only node has neither the listener nor a store. This file
  * implements most of the ports, the interfaces through which replication/ uses the clock, timers
- * and the network.
+ * and the network. The file is not split, because opening and closing hand the same state to the
+ * loop thread and take it back, in the order that the invariants give.
  *
  * Invariants:
  *  1. While the loop thread runs, only it uses `repl`, `internode` and `server`. Before it starts
