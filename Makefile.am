@@ -46,6 +46,7 @@ include cassandra/Makefile.inc
 include auth/Makefile.inc
 include cdc/Makefile.inc
 include push/Makefile.inc
+include database/Makefile.inc
 include backup/Makefile.inc
 include admin/Makefile.inc
 include server/Makefile.inc

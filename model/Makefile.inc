@@ -89,6 +89,7 @@ libmodel_la_SOURCES = \
 	model/schema/change.h \
 	model/schema/codec_private.h \
 	model/schema/compaction.c \
+	model/schema/database.h \
 	model/schema/compaction.h \
 	model/schema/constraint.c \
 	model/schema/constraint.h \

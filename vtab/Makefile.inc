@@ -9,6 +9,7 @@ libvtab_la_SOURCES = \
 	vtab/module.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
+	vtab/database/vfs.h \
 	vtab/definition/alter.h \
 	vtab/definition/checks.c \
 	vtab/definition/columns.c \

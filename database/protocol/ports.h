@@ -1,0 +1,119 @@
+/* The ports of the replicated database's protocol (docs/decisions/0131). database/store.h and
+ * database/client.h implement them for a real cluster and process, and tests/sim simulates them.
+ *
+ * All calls block. The protocol holds no mutex during a call. */
+#ifndef DATABASE_PROTOCOL_PORTS_H
+#define DATABASE_PROTOCOL_PORTS_H
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/fs.h"
+
+/* The rows of the head. Three registers precede the log. */
+enum db_slot { DB_SLOT_STATE, DB_SLOT_ARRIVALS, DB_SLOT_HISTORY, DB_SLOT_LOG };
+
+enum {
+    DB_LOG_COMMITS_MAX = 1024, /* the number of slots from DB_SLOT_LOG on */
+    DB_BATCH_MAX = 1024,       /* the most objects or chunks in one call of a store */
+};
+
+/* The key of an immutable object. Chunks are numbered from 1, and are below 2^63. */
+struct db_ref {
+    uint64_t chunk; /* the partition; 0 in a reference to nothing */
+    uint64_t checksum;
+};
+
+struct db_object {
+    struct db_ref ref;
+    struct base_slice data; /* usually 4 KiB, and at most about 2 MiB */
+};
+
+/* A read of the slots [0, register_count) and [log_slot, log_slot + log_count). */
+struct db_head_read {
+    unsigned register_count; /* 1 to DB_SLOT_LOG */
+    unsigned log_slot, log_count;
+    bool is_serial; /* SERIAL instead of QUORUM */
+    /* Receives each row that exists, in ascending order. `data` is valid during the call. */
+    void (*on_row)(void *ctx, unsigned slot, struct base_slice data);
+    void *ctx;
+};
+
+/* A conditional write of one register, and of at most one row of the log with it. */
+struct db_swap {
+    enum db_slot slot;
+    struct base_slice expected; /* empty if the register must not exist */
+    struct base_slice data;
+    unsigned log_slot;
+    struct base_slice log_data; /* at most 64 KiB; empty if the log does not change */
+};
+
+/* A read of objects. */
+struct db_fetch {
+    const struct db_ref *refs; /* distinct, and sorted by chunk */
+    size_t count;
+    /* 0 reads any one replica. n reads only the n-th replica of each chunk, as far as the store can
+     * choose. DB_FETCH_QUORUM reads a quorum. */
+    unsigned replica;
+    /* Receives each object that exists, in any order, and may receive others too. */
+    void (*on_object)(void *ctx, const struct db_object *object);
+    void *ctx;
+};
+#define DB_FETCH_QUORUM UINT32_MAX
+
+/* The two tables of one database, for use by one thread at a time. Tables that do not exist read as
+ * empty. An acknowledged write is durable on a quorum, and a later read of a quorum sees it.
+ *
+ * The protocol repeats a call that returns UNAVAILABLE, OVERLOADED, or a code whose outcome is
+ * BASE_OUTCOME_MAYBE. After such a code, a write may take effect at any later time. Any other error
+ * of `swap` means that it never will. */
+struct db_store {
+    const struct db_store_ops *ops;
+};
+struct db_store_ops {
+    /* Creates the keyspace and the tables if they are missing. Returns CONFIG if writes would not
+     * be durable. It is called before each write transaction, so it must usually send nothing. */
+    int (*prepare_write)(struct db_store *store, struct base_err *err);
+    int (*read_head)(struct db_store *store, const struct db_head_read *read, struct base_err *err);
+    /* Returns CONDITION if the register does not have the expected value. */
+    int (*swap)(struct db_store *store, const struct db_swap *swap, struct base_err *err);
+
+    /* Returns the keyspace's total replication factor. */
+    unsigned (*count_replicas)(struct db_store *store);
+    /* After an error, some objects may have been delivered. */
+    int (*fetch)(struct db_store *store, const struct db_fetch *fetch, struct base_err *err);
+    /* These three need not be atomic. Their arrays are sorted by chunk. */
+    int (*put)(struct db_store *store, const struct db_object *objects, size_t count,
+               struct base_err *err);
+    int (*delete_objects)(struct db_store *store, const struct db_ref *refs, size_t count,
+                          struct base_err *err);
+    int (*delete_chunks)(struct db_store *store, uint64_t first, size_t count,
+                         struct base_err *err);
+
+    /* Reads the servers' clock during the call, in milliseconds since 1970. The result does not
+     * depend on any clock of the client. */
+    int (*get_time)(struct db_store *store, uint64_t *now_ms, struct base_err *err);
+};
+
+/* The background tasks of a connection. Each has a thread and a store of its own. */
+enum db_task { DB_TASK_KEEP_TURN, DB_TASK_COLLECT, DB_TASK_COUNT };
+#define DB_NEVER UINT64_MAX
+
+/* The process in which a connection runs. The tasks use only the clock and the generator. */
+struct db_host {
+    const struct db_host_ops *ops;
+    struct base_clock *clock;
+    struct base_random *random;
+};
+struct db_host_ops {
+    /* Sleeps for `ns`, which may be 0. Returns false if the application has cancelled the work. */
+    bool (*sleep)(struct db_host *host, uint64_t ns);
+    /* Has db_run_task() called within `delay_ns`, or as soon after that as a call in progress has
+     * returned. Fails if the task's thread cannot be started. */
+    int (*schedule)(struct db_host *host, enum db_task task, uint64_t delay_ns,
+                    struct base_err *err);
+    /* Opens an empty, sparse file that is deleted when it is closed. Only its `read`, `write` and
+     * `close` are used. */
+    int (*open_temporary)(struct db_host *host, struct base_file **out, struct base_err *err);
+};
+
+#endif

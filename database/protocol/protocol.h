@@ -1,0 +1,130 @@
+/* A file with strictly serializable transactions, stored in a cluster (docs/decisions/0131). The
+ * protocol knows nothing of SQLite.
+ *
+ * A transaction is db_begin() and reads. To write, it continues with db_lock(), writes, and
+ * db_commit() or db_unlock(). A snapshot holds nothing in the cluster, so it needs no end.
+ *
+ * One thread at a time may use a connection, apart from db_run_task(). A call repeats requests that
+ * fail transiently for db_limits.retry_ns. Besides NOMEM and the errors of the ports, it returns:
+ *
+ *   UNAVAILABLE  The cluster has not responded in that time. Nothing was committed.
+ *   CORRUPT      No replica has an intact copy of something that is needed.
+ *   STALE        The snapshot is older than the history. A new transaction can succeed.
+ *   CLOSED       The database was dropped, or replaced by one with a different history. Every later
+ *                transaction of this connection fails too.
+ *   VERSION      The database has a newer format.
+ *   INTERRUPTED  The host has cancelled the call. Nothing was committed. */
+#ifndef DATABASE_PROTOCOL_PROTOCOL_H
+#define DATABASE_PROTOCOL_PROTOCOL_H
+
+#include "database/protocol/ports.h"
+
+enum { DB_BLOCK_SIZE = 4096, DB_PREFETCH_MAX = 256 };
+#define DB_SIZE_MAX (UINT64_C(1) << 40)
+#define DB_RETENTION_DEFAULT_S 86400u
+
+/* A cache of verified objects, for any number of databases. It is thread-safe. Objects that are in
+ * use count against its limit but are not freed; a connection uses up to 2 MiB for the log. */
+struct db_cache;
+/* Returns NULL if memory is exhausted. */
+struct db_cache *db_cache_new(size_t bytes_max);
+/* All connections that use the cache must have been freed. */
+void db_cache_free(struct db_cache *cache);
+void db_cache_set_limit(struct db_cache *cache, size_t bytes_max);
+size_t db_cache_get_limit(struct db_cache *cache);
+/* These bracket fork(). */
+void db_cache_lock(struct db_cache *cache);
+void db_cache_unlock(struct db_cache *cache);
+
+/* Thresholds that a simulation lowers. None may exceed its default, and clients need not agree. */
+struct db_limits {
+    unsigned log_commits;   /* the commits between two checkpoints */
+    unsigned memory_blocks; /* the changed blocks that a transaction keeps in memory */
+    unsigned batch_objects; /* the objects in one upload or step of garbage collection; >= 1 */
+    uint64_t retry_ns;
+};
+extern const struct db_limits db_default_limits;
+
+/* Everything that this points to must outlive the connection. */
+struct db_config {
+    struct db_store *store;
+    struct db_host *host;
+    struct db_cache *cache;
+    uint64_t cache_scope; /* connections share cached objects only if this is equal */
+    const struct db_limits *limits;
+};
+
+struct db_connection;
+/* Creates a connection without any request. Returns NULL if memory is exhausted. */
+struct db_connection *db_connection_new(const struct db_config *config);
+/* Frees a connection without any request. No task may be running. Call db_leave() first. */
+void db_connection_free(struct db_connection *db);
+/* Discards uncommitted writes, and makes one attempt to leave the queue of writers. */
+void db_leave(struct db_connection *db);
+/* Makes the copy of a connection in a forked child independent of its parent's turn. A write
+ * transaction that was open can then only fail. */
+void db_reset_in_child(struct db_connection *db);
+
+/* Performs one step of a background task, concurrently with any other call. Returns the nanoseconds
+ * after which it must be called again, or DB_NEVER. */
+uint64_t db_run_task(struct db_connection *db, enum db_task task, struct db_store *store);
+
+/* Reading. */
+
+/* Takes a snapshot that has every commit acknowledged before the call. A database that does not
+ * exist is empty. After a failure there is no snapshot. The connection must not be locked. */
+BASE_MUST int db_begin(struct db_connection *db, struct base_err *err);
+/* Works like db_begin() for a transaction whose db_lock() has just returned CONFLICT. The snapshot
+ * is from an instant during that call or later, so it usually needs no request. */
+BASE_MUST int db_begin_again(struct db_connection *db, struct base_err *err);
+/* Returns the number of commits in the snapshot. */
+uint64_t db_get_sequence(const struct db_connection *db);
+
+/* These see the snapshot and the transaction's own writes. Sizes and offsets are in bytes, and a
+ * read must lie within the size. */
+uint64_t db_get_size(const struct db_connection *db);
+BASE_MUST int db_read(struct db_connection *db, uint64_t offset, void *out, size_t len,
+                      struct base_err *err);
+/* Announces up to DB_PREFETCH_MAX blocks that will probably be read next. If one of them has to be
+ * fetched, those after it in the list are fetched with it. Numbers beyond the size are ignored. */
+void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t count);
+
+/* Writing. */
+
+/* Waits for the connection's turn to write, in the order of arrival.
+ *
+ * `on_busy` is called when another writer is first found to be at work, and again for as long as a
+ * long transaction has the turn. It should sleep, preferably in db_wait(). If it returns false or
+ * is NULL, the result is BUSY. A dead or idle writer never causes BUSY.
+ *
+ * Returns CONFLICT if there has been a commit since the snapshot. With `on_busy`, the turn is then
+ * reserved for 200 ms, in which the caller should call db_begin_again() and this function. */
+BASE_MUST int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
+                      struct base_err *err);
+/* Sleeps for `ns`, or until the turn has come. Only `on_busy` may call it. */
+void db_wait(struct db_connection *db, uint64_t ns);
+/* Returns true between a successful db_lock() and db_commit() or db_unlock(). */
+bool db_is_locked(const struct db_connection *db);
+
+/* These change the transaction's private copy of the file. A gap reads as zeros. They return LIMIT
+ * beyond DB_SIZE_MAX, and INVALID unless the connection is locked. After any other error, the
+ * bytes that were to change are undefined. */
+BASE_MUST int db_write(struct db_connection *db, uint64_t offset, const void *data, size_t len,
+                       struct base_err *err);
+BASE_MUST int db_truncate(struct db_connection *db, uint64_t size, struct base_err *err);
+
+/* Commits the writes atomically and durably, and moves the snapshot to that commit. Without writes
+ * it adds no commit. It unlocks the connection in any case, and a failure leaves the old snapshot.
+ *
+ * Returns CONFLICT if the writer has lost its turn. Returns UNKNOWN if the commit may have taken
+ * effect, or may do so until the next writer gets its turn. No other error commits anything. */
+BASE_MUST int db_commit(struct db_connection *db, struct base_err *err);
+/* Discards the writes and passes the turn on. Does nothing unless the connection is locked. */
+void db_unlock(struct db_connection *db);
+
+/* History. A snapshot stays readable for at least the retention time after the next commit. The
+ * setting belongs to the database, takes effect at once, and is not part of a transaction. */
+BASE_MUST int db_get_retention(struct db_connection *db, uint32_t *seconds, struct base_err *err);
+BASE_MUST int db_set_retention(struct db_connection *db, uint32_t seconds, struct base_err *err);
+
+#endif

@@ -1,0 +1,17 @@
+/* The two tables in which a keyspace stores its replicated database (docs/formats/database.md).
+ * They are recognized by name, because Apache Cassandra has no other mark that a role can set. */
+#ifndef MODEL_SCHEMA_DATABASE_H
+#define MODEL_SCHEMA_DATABASE_H
+
+#include "base/bytes.h"
+
+#define MODEL_DATABASE_HEAD "ringlet_db_head"
+#define MODEL_DATABASE_OBJECTS "ringlet_db_objects"
+
+static inline bool model_is_database_table(struct base_slice name)
+{
+    return base_slice_equal(name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)) ||
+           base_slice_equal(name, BASE_SLICE_LIT(MODEL_DATABASE_OBJECTS));
+}
+
+#endif

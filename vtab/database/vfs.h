@@ -1,0 +1,52 @@
+/* The VFS "ringlet". A file whose name is a URL, as in file:http://HOST:PORT/KEYSPACE?vfs=ringlet,
+ * is the replicated database of that keyspace. The default VFS handles all other files.
+ *
+ * SQLite does not say whether it opens a main database or attaches one, and a VFS cannot return a
+ * message. xOpen therefore contacts nothing, and the file is connected later. */
+#ifndef VTAB_DATABASE_VFS_H
+#define VTAB_DATABASE_VFS_H
+
+#include "database/store.h"
+#include "vtab/sqlite/value.h"
+
+/* Extended result codes (docs/ordinary-tables.md). SQLite discards the pages of a failed commit only
+ * after SQLITE_IOERR or SQLITE_FULL. */
+enum {
+    VTABI_IOERR_UNAVAILABLE = SQLITE_IOERR | 100 << 8,
+    VTABI_IOERR_UNKNOWN_OUTCOME = SQLITE_IOERR | 101 << 8,
+    VTABI_IOERR_TURN_LOST = SQLITE_IOERR | 102 << 8,
+    VTABI_IOERR_SNAPSHOT_TOO_OLD = SQLITE_IOERR | 103 << 8,
+    VTABI_IOERR_REPLACED = SQLITE_IOERR | 104 << 8,
+    VTABI_IOERR_PARTIAL_COMMIT = SQLITE_IOERR | 105 << 8,
+};
+
+/* An open replicated database. It belongs to one connection, whose mutex protects it. */
+struct vtabi_file;
+
+/* Checks that `db` may use the file `name`, from which sqlite3_uri_parameter() can read, and fills
+ * *out. The caller releases out->node. It may be called inside xLock. */
+typedef int vtabi_resolve_fn(sqlite3 *db, const char *name, struct db_store_config *out,
+                             struct base_err *err);
+
+/* Registers the VFS for the process, unless that has been done. `resolve_attached` serves the files
+ * that are used without vtabi_file_connect(). Returns an SQLite result code. */
+int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached);
+
+/* Returns the file of the database `schema`, or NULL if that is not a replicated database. */
+struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
+/* Connects a file before its first use. Returns INVALID if it was opened with an unsafe option, or
+ * the error of `resolve`. */
+BASE_MUST int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve,
+                                 struct base_err *err);
+/* Returns true if SQLite has changed a page in the file's current transaction, even if it has
+ * since rolled back to a savepoint. BEGIN IMMEDIATE alone does so only in an empty database. */
+bool vtabi_file_has_changes(const struct vtabi_file *file);
+/* Records that the current transaction has committed rows of partitioned tables. If the file's own
+ * commit then fails, the result is VTABI_IOERR_PARTIAL_COMMIT. */
+void vtabi_file_note_committed_rows(struct vtabi_file *file);
+
+/* Returns the message of the calling thread's latest failure in any replicated database, or "".
+ * PRAGMA ringlet_error returns that of one file. */
+const char *vtabi_vfs_get_last_error(void);
+
+#endif
