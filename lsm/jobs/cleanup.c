@@ -85,8 +85,8 @@ static int probe_token_range(struct lsm_table *table, int64_t after, int64_t upt
 
     /* A read that reaches a corrupt SSTable fails with CORRUPT or BUSY. The file may hold rows of
      * the range, so that counts as data. Once the file has been salvaged (replaced by a copy of its
-     * readable blocks), only the surviving rows count, and lsm_read_salvaged returns those. An
-     * ordinary read would keep failing until the lost range had been fetched from other replicas,
+     * readable blocks), only the surviving rows count, and lsm_read_salvaged returns those. A
+     * normal read would keep failing until the lost range had been fetched from other replicas,
      * which the node may be unable to do before it discards the rows. */
     *found = rc == BASE_E_CORRUPT || rc == BASE_E_BUSY || (rc == BASE_OK && partition.pkey.len > 0);
     return *found ? BASE_OK : rc;

@@ -8,7 +8,7 @@
  *
  * A fence is a key range in which this store may have lost data (lsm/fence.h). It is pending while
  * the corrupt SSTable is still part of the table, and salvaged once that file has been replaced by
- * a copy of its readable blocks. An ordinary read fails when it reaches any fence.
+ * a copy of its readable blocks. A normal read fails when it reaches any fence.
  * lsm_read_salvaged, which serves repair, reads through salvaged fences and fails only at pending
  * ones.
  *

@@ -120,9 +120,9 @@ static int decode_reads(struct nodei_handler *handler, const struct model_schema
         if (!read->table || !command->cmd.pkey.len)
             return base_err_set(err, BASE_E_STALE, "the table no longer exists");
 
-        /* Until all members support checked commits, a transaction cannot protect its read of an
-         * ordinary table. A client that tries this for INSERT OR IGNORE gets INVALID, and then uses
-         * one lightweight transaction per row (node/session/guards.c). */
+        /* Until all members support checked commits, a transaction cannot protect its read of a
+         * non-transactional table. A client that tries this for INSERT OR IGNORE gets INVALID, and
+         * then uses one lightweight transaction per row (node/session/guards.c). */
         if (handler->backend->evaluates_remotely && !read->table->options.transactional &&
             !nodei_has_checked_commits(handler->node))
             return base_err_set(err, BASE_E_INVALID,

@@ -58,7 +58,7 @@ BASE_MUST int node_query_run_for(struct node_query *query, struct node_query_cli
                                  const struct cql_result **result, struct base_err *err);
 
 /* Internal CQL queries, which the node itself runs on the event loop. Roles and traces are stored
- * in ordinary tables and are read and written with CQL. */
+ * in partitioned tables and are read and written with CQL. */
 
 #define NODE_CREATE_SYSTEM_DISTRIBUTED                                                             \
     "CREATE KEYSPACE IF NOT EXISTS system_distributed WITH replication = {'class': "               \

@@ -1,5 +1,5 @@
 /* Creation of the replicated system keyspaces system_auth, system_traces and system_distributed,
- * which consist of ordinary tables. Every node that serves clients ensures that they exist once it
+ * which consist of stored tables. Every node that serves clients ensures that they exist once it
  * is a member. The metadata log orders concurrent attempts.
  *
  * Invariants:

@@ -2,7 +2,7 @@
  *
  * The first read of a statement gets its rows with the promise if it names them, so the usual
  * statement takes two round trips. Any other read could be large or end early. It only takes the
- * promise, and is then an ordinary read. Each new promise renews the earlier ones. */
+ * promise, and is then a plain read. Each new promise renews the earlier ones. */
 #include "node/session/held_reads.h"
 
 #include "base/consistency.h"

@@ -16,9 +16,9 @@ struct node_session;
 
 /* Returns whether the session's next read of `table` should keep its promise. */
 bool nodei_must_hold(struct node_session *session, const struct model_table *table);
-/* Takes the promise for the partition of `cmd`, a read of an ordinary table. If the promise has
- * returned the rows, sets *out to a source that reads them from `page`, which this function has
- * then initialized. Otherwise *out is NULL, and the caller makes an ordinary read. Returns BUSY
+/* Takes the promise for the partition of `cmd`, a read of a non-transactional table. If the promise
+ * has returned the rows, sets *out to a source that reads them from `page`, which this function has
+ * then initialized. Otherwise *out is NULL, and the caller makes a plain read. Returns BUSY
  * after the busy timeout, INTERRUPTED or NOMEM. */
 BASE_MUST int nodei_hold_partition(struct node_session *session, const struct model_table *table,
                                    const struct model_read *cmd, int consistency,

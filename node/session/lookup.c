@@ -555,7 +555,7 @@ static void init_lookup(struct lookup *l)
     l->rows = l->written;
 }
 
-/* Reads the first page. Returns LIMIT if the command must be executed as an ordinary read. */
+/* Reads the first page. Returns LIMIT if the command must be executed as a normal read. */
 static int read_first_page(struct lookup *l)
 {
     const struct model_read *cmd = l->cmd;

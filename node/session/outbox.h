@@ -1,7 +1,7 @@
 /* Outboxes, which hold the changes that a standalone store has not yet pushed to a cluster
  * (docs/decisions/0124-push.md).
  *
- * An outbox is an ordinary table (model/schema/outbox.h). Each commit to the pushed table appends
+ * An outbox is a partitioned table (model/schema/outbox.h). Each commit to the pushed table appends
  * entries to it, in the same commit log record or load. push/ reads and removes them.
  * docs/formats/outbox.md specifies the rows.
  *

@@ -2,8 +2,8 @@
  * writes and transactions, and reading a transaction's own writes.
  *
  * A transactional table is one whose `transactional_mode` enables serializable transactions; other
- * tables are called ordinary. In unlogged mode (ringlet_batch('unlogged')) a transaction's writes
- * are sent early and without atomicity. */
+ * tables are called non-transactional. In unlogged mode (ringlet_batch('unlogged')) a transaction's
+ * writes are sent early and without atomicity. */
 #ifndef NODE_SESSION_SESSION_H
 #define NODE_SESSION_SESSION_H
 
@@ -122,7 +122,7 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct model_tran
                                  struct base_err *err);
 
 /* Returns whether the node reaches a cluster whose members all support checked commits, which are
- * transactions on ordinary tables (decision 104). The result is false in a standalone store, over
+ * transactions on non-transactional tables (decision 104). It is false in a standalone store, over
  * cassandra://, and until the backend is ready. Any thread may call it. (cluster_txn.c) */
 bool nodei_has_checked_commits(const struct node *node);
 /* Returns the number of partitions that one transaction may involve. (cluster_txn.c) */
@@ -155,11 +155,11 @@ BASE_MUST int nodei_txn_open_source_above(struct node_session *session,
                                           const struct model_read *cmd, struct base_slice page,
                                           struct model_source **out, struct base_err *err);
 
-/* Sets txn.read_shift_us for a read of an ordinary table. The caller resets it once the read is
- * open. If the transaction has used a transactional table, its commit will raise the timestamps of
- * all its writes above the stored data. The read then has to show the buffered writes in place of
- * stored rows with later timestamps. If `cmd` covers any buffered write, it loses its rank limit,
- * and a second read finds the newest stored timestamp. */
+/* Sets txn.read_shift_us for a read of a non-transactional table. The caller resets it once the
+ * read is open. If the transaction has used a transactional table, its commit will raise the
+ * timestamps of all its writes above the stored data. The read then has to show the buffered writes
+ * in place of stored rows with later timestamps. If `cmd` covers any buffered write, it loses its
+ * rank limit, and a second read finds the newest stored timestamp. */
 BASE_MUST int nodei_choose_read_shift(struct node_session *session, const struct model_table *table,
                                       struct model_read *cmd, int consistency,
                                       struct base_err *err);

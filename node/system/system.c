@@ -4,7 +4,7 @@
  * first use, and it is never changed or freed. A read computes the table's current rows (only one
  * partition's, if the read names one) into an overlay, which is a private in-memory table, and then
  * reads the overlay. Slices, ordering, filters, limits and paging therefore use the same code as
- * for ordinary tables.
+ * for stored tables.
  *
  * Invariants:
  *  1. A table's id is derived from its keyspace and name, so it is the same on every node and in

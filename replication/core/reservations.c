@@ -4,7 +4,7 @@
  *  1. A waiter holds nothing in its pool. A coordinator may wait for the store's pool, whose
  *     holders wait only for the disk. There is therefore no deadlock.
  *  2. A reservation counts for at most three quarters of its pool. Any row fits into an empty pool,
- *     and ordinary pages fit beside it.
+ *     and normal pages fit beside it.
  *  3. Waiters are served in FIFO order. Only a request for at most an eighth of the pool may
  *     overtake them.
  *  4. No new reservation is granted while the responses to earlier reads are piling up. The servers

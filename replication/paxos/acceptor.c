@@ -2,8 +2,8 @@
  *
  * On PREPARE the acceptor promises to reject lower ballots. It returns the requested rows and any
  * accepted value that it does not know to be written by a majority. On ACCEPT it stores the value
- * on disk until it learns that a majority has written it. The mutation reaches the table through an
- * ordinary write that follows (proposer.c), or through a hint or a repair.
+ * on disk until it learns that a majority has written it. The mutation reaches the table through a
+ * plain write that follows (proposer.c), or through a hint or a repair.
  *
  * The file is not split, because PREPARE, ACCEPT and the leases change the same instance, and the
  * invariants can be checked only across all three.

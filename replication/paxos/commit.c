@@ -1,4 +1,4 @@
-/* The commit phase of Paxos. A chosen mutation is applied as an ordinary write, including hinted
+/* The commit phase of Paxos. A chosen mutation is applied as a plain write, including hinted
  * handoff. Once it is durable on a majority, the acceptors are notified that the round is done. */
 #include <stdlib.h>
 

@@ -73,7 +73,7 @@ static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t
 }
 
 /* Serves one page of records. The request holds the token range (after, upto] as two le64. If this
- * acceptor has lost state (`is_abstaining`), an ordinary read could fail with CORRUPT in the
+ * acceptor has lost state (`is_abstaining`), a normal read could fail with CORRUPT in the
  * damaged range, so the read sets `salvage` and returns the records that are left. */
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
 {

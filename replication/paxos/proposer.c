@@ -5,7 +5,7 @@
  *     no majority has written is completed first. Otherwise the conditions are evaluated.
  *  2. ACCEPT (second round trip). Once a majority has stored the mutation, it is chosen and the
  *     client receives the result.
- *  3. The mutation is applied as an ordinary write, including hinted handoff. Once it is durable on
+ *  3. The mutation is applied as a plain write, including hinted handoff. Once it is durable on
  *     a majority, the replicas receive DONE.
  *
  * If a read that does not wait for accepted values may have to see the mutation, the result is
@@ -591,7 +591,7 @@ static void on_level_write_done(struct repl_write *write)
  * that write completes. The acceptances alone are not enough in two cases. First, reads that do
  * not wait for accepted values may have to see the mutation. Second, fewer replicas than the level
  * needs may have accepted it. A replica that rejected the ballot, after a restart or a promise to a
- * competitor, still applies an ordinary write. */
+ * competitor, still applies a plain write. */
 static void write_at_level(struct repl *repl, struct repli_proposal *p)
 {
     struct repli_value value;

@@ -6,7 +6,7 @@
  *     (execution.c).
  *  2. ACCEPT (second round trip). In each partition a majority stores the part: its mutation and a
  *     description of the transaction. The transaction is now committed.
- *  3. The client receives the result, and the mutations are applied as ordinary writes. Once they
+ *  3. The client receives the result, and the mutations are applied as plain writes. Once they
  *     are durable on a majority of every partition, all acceptors receive DONE.
  *
  * If this is interrupted, a node that finds a part resolves the transaction (resolution.c).
@@ -199,7 +199,7 @@ void repli_txn_retry(struct repli_txn *t, uint64_t after_ns)
 
 /* Committing. */
 
-/* An ordinary write of the committed mutations, which `group` holds. It keeps a reference to the
+/* A plain write of the committed mutations, which `group` holds. It keeps a reference to the
  * transaction. */
 struct commit_write {
     struct repl_write write;

@@ -5,7 +5,7 @@
  *
  * If a single member has all the required data, its ranges are streamed together as whole SSTable
  * blocks (blocks_in.c). Otherwise, or if that fails, each range is copied by rows, table by table.
- * A copy by rows is an ordinary read, either at EACH_QUORUM or from the one member that this node
+ * A copy by rows is a normal read, either at EACH_QUORUM or from the one member that this node
  * replaces, whose pages are applied as local mutations. The responses are merged, so a replica that
  * missed a write does no harm. The read at EACH_QUORUM also needs a response from every other live
  * replica, including those of a departing data centre. Concurrent writes reach this node as they

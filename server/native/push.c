@@ -2,7 +2,7 @@
  * (request.c), which supplies the offload thread, authorization, retries and the audit record.
  *
  * A batch may expand to the size of the largest message, and no further. Its header declares that
- * size, which is charged before anything is decompressed. Replicas receive ordinary mutations, so
+ * size, which is charged before anything is decompressed. Replicas receive plain mutations, so
  * they may run any release. */
 #include "base/json.h"
 #include "model/schema/schema.h"

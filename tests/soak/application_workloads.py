@@ -119,7 +119,7 @@ class Members(SqlWorkload):
 
 
 class Wallets(SqlWorkload, Bounded):
-    """SQL transfers on an ordinary table. They preserve the total, and each one counts itself in its thread's row.
+    """SQL transfers on a non-transactional table. They preserve the total, and each one counts itself in its thread's row.
 
     The last thread migrates the table instead, which must not lose a transfer."""
     COLUMNS = "k BIGINT PRIMARY KEY, n BIGINT NOT NULL"

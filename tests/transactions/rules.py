@@ -44,7 +44,7 @@ class ClusterTransaction:
         self.written = set() if transaction.outcome == ABORTED else {part.partition for _, part in writes}
 
         self.checked = []  # pairs of a Step and a Part that hold together when the transaction takes effect
-        self.unchecked = []  # pairs whose Part is an ordinary read of what other transactions have committed
+        self.unchecked = []  # pairs whose Part is a plain read of what other transactions have committed
         self.sort_parts(parts, writes)
 
         self.is_blind = not any(part.reads or part.partition[0].is_transactional for _, part in self.checked)

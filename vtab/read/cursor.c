@@ -591,7 +591,7 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
 
 /* Returns false for a row that a KEY plan must skip. A partition that has nothing but static values
  * appears as one row, whose ringlet_key has no clustering key. Looking up such a key reads the
- * whole partition, so any ordinary row that it yields is not the requested one. */
+ * whole partition, so any regular row that it yields is not the requested one. */
 static bool is_requested_row(const struct cursor *c, const struct part_read *part,
                              const struct model_live_row *live)
 {

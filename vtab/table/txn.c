@@ -281,9 +281,9 @@ static int refuse_guards_with_transactional(struct base_err *err)
 {
     return base_err_set(
         err, BASE_E_INVALID,
-        "a transaction that uses a transactional table cannot also insert into an "
-        "ordinary table with ON CONFLICT ABORT, or in a cluster with OR IGNORE; give that table "
-        "transactional_mode='full', or commit in between");
+        "a transaction that uses a transactional table cannot also insert into a "
+        "non-transactional table with ON CONFLICT ABORT, or in a cluster with OR IGNORE; give that "
+        "table transactional_mode='full', or commit in between");
 }
 
 /* Takes the exclusive locks that SQLite is about to need for the files that the transaction has

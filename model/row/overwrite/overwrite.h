@@ -58,7 +58,7 @@ BASE_MUST int model_overwrite_summarize(const struct model_table *table,
 enum model_overwrite_time {
     MODEL_OVERWRITE_OWN_TIME,      /* the mutation's own: a lightweight transaction */
     MODEL_OVERWRITE_COMMIT_TIME,   /* the commit's: a transactional table */
-    MODEL_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
+    MODEL_OVERWRITE_LATER_OF_BOTH, /* a non-transactional table that is written in a transaction */
 };
 /* The inputs of model_overwrite_apply(). */
 struct model_overwrite {

@@ -37,7 +37,7 @@ INSERT INTO created VALUES (3);
 INSERT INTO created(id, ttl) SELECT id, ttl FROM old;
 SELECT id, ttl IS NULL FROM created WHERE id IN (1, 2, 3) ORDER BY id;
 ROLLBACK;
--- An ordinary column may be named ttl.
+-- A regular column may be named ttl.
 CREATE VIRTUAL TABLE dns USING ringlet(keyspace='lab', id INT PRIMARY KEY, ttl INT, ttl='1d');
 INSERT INTO dns(id, ttl) SELECT 1, NULL;
 -- An older write does not overwrite a newer one in a transactional table.

@@ -445,7 +445,7 @@ TEST_LOOP(crowd_takes_turns, 0, 4)
     wt_end();
 }
 
-TEST_GROUP(.name = "ordinary_tables", .timeout_s = 120);
+TEST_GROUP(.name = "non_transactional_tables", .timeout_s = 120);
 
 /* Either the insert sees the counter, or the transaction sees the insert. */
 TEST_LOOP(single_replica_orders_both_kinds, 0, 2)
