@@ -85,6 +85,10 @@ struct cql_read {
     /* If not NULL, the port may return a batch of rows here, as model_vectors_next() does. The
      * caller may change it between calls. */
     struct model_vectors *vectors;
+    /* If `may_restart` is set, a port that has reserved too little memory for a partition may set
+     * `must_restart` in place of the first row. The caller then closes this read and those that it
+     * has opened since, and opens them again with `is_large` in place of `may_restart`. */
+    bool may_restart, must_restart, is_large;
     /* Called after PENDING when read_next should be called again. That call may also return
      * PENDING. */
     void (*ready)(struct cql_read *read);

@@ -122,6 +122,9 @@ static void open_step(struct cqli_select_run *run, size_t step)
     slot->read.table = run->select->table;
     slot->read.consistency = run->exec->consistency;
     slot->read.vectors = NULL;
+    slot->read.may_restart = !run->has_restarted;
+    slot->read.must_restart = false;
+    slot->read.is_large = run->has_restarted;
     slot->read.ready = ready;
     slot->read.rc = BASE_OK;
     slot->read.ctx = slot;
@@ -163,6 +166,15 @@ static void open_ahead(struct cqli_select_run *run)
             return;
         open_step(run, run->opened++);
     }
+}
+
+/* Closes all open steps, so that open_ahead() opens them again as large reads. The following steps
+ * must not keep the memory for which the current one will wait. */
+static void restart_steps(struct cqli_select_run *run)
+{
+    run->has_restarted = true;
+    while (run->opened > run->step)
+        close_slot(run, slot_of(run, --run->opened));
 }
 
 /* Skips the remaining rows of the current partition. */
@@ -478,6 +490,10 @@ static int process_read_result(struct cqli_select_run *run, struct cqli_select_s
                                enum next_action *next_action)
 {
     struct cql_read *read = &slot->read;
+    if (read->must_restart) {
+        restart_steps(run);
+        return BASE_OK;
+    }
     if (read->rc != BASE_OK && slot->ends_page) {
         *next_action = STOP_WITH_MORE;
         run->last_returned.partition_rows_left = UINT64_MAX;

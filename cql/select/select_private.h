@@ -190,6 +190,7 @@ struct cqli_select_run {
     struct base_slice start_pkey;
     struct cqli_select_slot *slots; /* step i uses slot i % slot_count */
     size_t slot_count, opened;      /* opened: number of steps opened, including the current one */
+    bool has_restarted;             /* a read has set cql_read.must_restart */
     /* Maximum number of rows that a partition can yield, and rows read in the current step. */
     uint64_t partition_rows_max, step_rows;
     /* The batch that the current step's read has returned, and the row of it that is processed. */

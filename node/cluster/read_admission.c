@@ -123,6 +123,21 @@ bool nodei_read_try_reserve(struct nodei_read_admission *admission,
     return true;
 }
 
+bool nodei_read_try_extend(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
+                           size_t bytes)
+{
+    if (bytes <= ticket->held)
+        return true;
+
+    const size_t extra = bytes - ticket->held;
+    if (admission->held + extra > admission->bytes_max / 4 ||
+        ticket->reader->held + extra > admission->bytes_max / 16)
+        return false;
+
+    nodei_read_set_reserved(admission, ticket, bytes);
+    return true;
+}
+
 void nodei_read_release(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
     if (ticket->is_waiting)

@@ -45,6 +45,10 @@ BASE_MUST bool nodei_read_try_next_page(struct nodei_read_admission *admission,
  * call this function again when `on_resume` is called. */
 BASE_MUST bool nodei_read_try_reserve(struct nodei_read_admission *admission,
                                       struct nodei_read_ticket *ticket, size_t bytes);
+/* Raises the reservation of an admitted client read to `bytes` if most of the budget and half of
+ * the client's share remain free. Returns whether the read now holds that much. It never waits. */
+BASE_MUST bool nodei_read_try_extend(struct nodei_read_admission *admission,
+                                     struct nodei_read_ticket *ticket, size_t bytes);
 /* Sets the read's reservation to the number of bytes that it actually holds. */
 void nodei_read_set_reserved(struct nodei_read_admission *admission,
                              struct nodei_read_ticket *ticket, size_t bytes);

@@ -7,7 +7,10 @@
  *  2. A row or a batch points into its page, which stays valid until the next call.
  *  3. A client's read waits for memory before its first page and may yield to other reads between
  *     rows and batches (node/cluster/read_admission.h). Internal reads do neither.
- *  4. A read that waits for other clients until its timeout fails with OVERLOADED. */
+ *  4. A read that waits for other clients until its timeout fails with OVERLOADED.
+ *  5. A reservation rests on an estimate, which can be far too low, so it also limits the size of
+ *     the pages. That limit never splits the first page of a partition, which the client must see
+ *     as of one instant. The read restarts instead, and waits for the memory of a full page. */
 #include "node/query/async.h"
 
 #include <unistd.h>
@@ -28,7 +31,7 @@
 #define BLOCK_PAGE_ROWS 8000
 #define SPARE_MAX 64
 enum { PAGE_ESTIMATE_MAX = 1 << 20, SPARE_PAGE_MAX = 256 << 10 };
-enum { SMALL_PAGE_GUESS = 4 << 10 };
+enum { SMALL_PAGE_GUESS = 4 << 10, PAGE_LIMIT_MIN = 16 << 10 };
 
 struct nodei_loop_read {
     struct nodei_loop_read *next; /* in the free list */
@@ -40,6 +43,7 @@ struct nodei_loop_read {
     struct model_source *merge;      /* reused across pages and reads */
     struct nodei_read_ticket ticket; /* this read's state in read admission */
     struct net_timer wait_timer;     /* armed while the read waits for admission */
+    size_t estimate;                 /* the bytes for which the read was admitted */
     bool has_expired;                /* the read was not admitted before its timeout */
     bool is_started;                 /* the read has been started at the coordinator */
     bool rows_open;
@@ -53,13 +57,15 @@ struct nodei_loop_read {
 
 /* Estimates the size of the next page in bytes from the table's average row size. A read of one
  * partition is capped at twice the average partition size. Large rows distort these averages, so
- * a partition without any is assumed to be small. If it is not, the coordinator's reservation
- * limits the memory (replication/core/reservations.h). */
+ * a partition without any is assumed to be small. Invariant 5 covers a wrong estimate. */
 static size_t estimate_page_size(struct nodei_loop_read *r)
 {
     const struct model_read *cmd = r->read->cmd;
     const struct nodei_row_sizes *sizes =
         nodei_row_sizes(r->client->node->cluster, r->read->table->id);
+    if (r->read->is_large)
+        return sizes->row > PAGE_ESTIMATE_MAX ? (size_t)sizes->row : PAGE_ESTIMATE_MAX;
+
     uint64_t rows = r->repl.page_rows_max, bytes = rows * sizes->row;
     if (cmd->pkey.len && bytes > 2 * sizes->partition)
         bytes = 2 * sizes->partition;
@@ -127,6 +133,40 @@ static uint64_t get_page_rows(const struct nodei_loop_read *r)
     return had_blocks ? BLOCK_PAGE_ROWS : PAGE_ROWS;
 }
 
+/* Returns whether the next page may have a size limit. A limit cannot shorten a single row or a
+ * ranked page. Unless tombstones are counted, the coordinator continues past a page without live
+ * rows, so was_split() would not see it. */
+static bool can_limit_page(const struct nodei_loop_read *r)
+{
+    return r->ticket.reader && r->read->may_restart && r->repl.page_rows_max > 1 && !r->cmd.rank &&
+           r->cmd.tombstones;
+}
+
+/* Reserves memory for the next page of an admitted read, and sets the page's size limit. There is
+ * none while memory is plentiful. Otherwise it allows for some deviation from the estimate. */
+static void limit_page(struct nodei_loop_read *r)
+{
+    struct nodei_read_admission *admission = &r->client->node->cluster->read_admission;
+    const size_t limit = PAGE_LIMIT_MIN + r->estimate + r->estimate / 2;
+
+    r->cmd.size_bytes_max = r->read->cmd->size_bytes_max;
+    if (!can_limit_page(r))
+        return;
+
+    nodei_read_set_reserved(admission, &r->ticket, r->estimate);
+    if (!nodei_read_try_extend(admission, &r->ticket, PAGE_ESTIMATE_MAX) &&
+        limit < PAGE_ESTIMATE_MAX)
+        r->cmd.size_bytes_max = limit;
+}
+
+/* Returns whether the page that has arrived is the first of a partition, and may have ended early
+ * because of limit_page(). */
+static bool was_split(const struct nodei_loop_read *r)
+{
+    return r->cmd.size_bytes_max != r->read->cmd->size_bytes_max && r->cmd.pkey.len &&
+           !r->rows.more && r->repl.more && r->repl.rows < r->repl.page_rows_max;
+}
+
 /* Requests the next page, subject to read admission. Returns true if it is available at once. */
 static bool request_page(struct nodei_loop_read *r)
 {
@@ -138,11 +178,14 @@ static bool request_page(struct nodei_loop_read *r)
                       : first                    ? r->read->cmd->row_limit
                                                  : r->rows.rows_left;
     r->repl.page_rows_max = wanted < page_rows ? wanted : page_rows;
-    if (first && r->ticket.reader &&
-        !nodei_read_try_reserve(&cluster->read_admission, &r->ticket, estimate_page_size(r))) {
-        arm_wait_timer(r);
-        return false;
+    if (first && r->ticket.reader) {
+        r->estimate = estimate_page_size(r);
+        if (!nodei_read_try_reserve(&cluster->read_admission, &r->ticket, r->estimate)) {
+            arm_wait_timer(r);
+            return false;
+        }
     }
+    limit_page(r);
 
     r->is_started = true;
     r->wants_page = false;
@@ -203,6 +246,10 @@ static enum cql_progress next_row(struct nodei_loop_read *r)
             return CQL_PENDING;
         if (r->wants_page && !request_page(r))
             return CQL_PENDING;
+        if (r->is_page_pending && was_split(r)) {
+            read->must_restart = true;
+            return CQL_DONE;
+        }
         if (r->is_page_pending && (read->rc = open_page(r, &read->err)) != BASE_OK)
             return CQL_DONE;
         read->rc = read->vectors

@@ -631,7 +631,7 @@ struct repl_read {
      * tombstones. It is valid until the next page is requested or the read is closed. It contains
      * everything after the previous page's end, up to and including its own end. */
     struct base_slice page;
-    uint64_t block_rows; /* the rows of `page` that are in columnar blocks */
+    uint64_t rows, block_rows; /* the live rows of `page`, and its rows in columnar blocks */
     /* Grows by the tombstones that replicas leave out of `live_only` pages. The caller resets
      * it. */
     uint64_t skipped_tombstones;

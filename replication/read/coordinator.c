@@ -489,6 +489,7 @@ static void on_partition_fetched(struct repli_fetch *f)
     }
 
     read->page = base_buf_view(&f->page);
+    read->rows = f->end.rows;
     read->block_rows = f->end.block_rows;
     read->end_pkey = read->more ? f->end.pkey : (struct base_slice){0};
     read->end_ckey = read->more ? f->end.ckey : (struct base_slice){0};
@@ -516,6 +517,7 @@ static void on_range_page(void *ctx, const struct repli_range_page *page)
     }
 
     read->page = page->bytes;
+    read->rows = page->rows;
     read->block_rows = page->block_rows;
     read->end_pkey = read->more ? page->end_pkey : (struct base_slice){0};
     read->end_ckey = read->more ? page->end_ckey : (struct base_slice){0};
