@@ -79,6 +79,10 @@ const char *admin_metric_help(const char *name);
  * cassandra://, no member counts as down. Blocks, and returns the errors of the request. */
 BASE_MUST int admin_get_topology(struct node_session *session, struct base_arena *arena,
                                  struct backup_topology *out, struct base_err *err);
+/* Creates a keyspace with up to three replicas in each data centre, unless it exists. Except over
+ * cassandra://, its replication then grows with the cluster. */
+BASE_MUST int admin_create_keyspace(struct node_session *session, const char *name,
+                                    struct base_err *err);
 /* Makes a schema change that needs the default keyspace, in a cluster that lacks it, fail with an
  * SQL statement that creates it with a replication that fits the cluster. */
 void admin_suggest_default_keyspace(struct node_session *session);

@@ -3,8 +3,10 @@
 
 #include <stdio.h>
 
+#include "auth/auth.h"
 #include "base/json.h"
 #include "cql/ddl/describe.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/parts.h"
 
@@ -125,4 +127,31 @@ static int suggest_default_keyspace(struct node_session *session, struct base_er
 void admin_suggest_default_keyspace(struct node_session *session)
 {
     node_session_on_missing_keyspace(session, suggest_default_keyspace);
+}
+
+int admin_create_keyspace(struct node_session *session, const char *name, struct base_err *err)
+{
+    struct model_keyspace keyspace = {
+        .name = base_slice_str(name), .durable_writes = true, .grows = true};
+    struct model_schema *schema = node_schema(node_session_node(session));
+    const bool exists = model_schema_keyspace(schema, keyspace.name) != NULL;
+    model_schema_release(schema);
+    if (exists)
+        return BASE_OK;
+
+    struct backup_topology topology;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = admin_get_topology(session, &arena, &topology, err);
+    if (rc == BASE_OK &&
+        backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
+        rc = base_err_no_memory(err, NULL);
+    if (rc == BASE_OK)
+        rc = auth_create_keyspace(session, &keyspace, err);
+    base_arena_fini(&arena);
+
+    if (rc != BASE_E_EXISTS)
+        return rc;
+    base_err_clear(err); /* Another client has created it. */
+    return node_refresh_schema(session, true, err);
 }

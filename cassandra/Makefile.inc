@@ -11,6 +11,7 @@ libcassandra_la_SOURCES = \
 	cassandra/execute.c \
 	cassandra/guardrails.c \
 	cassandra/masks.c \
+	cassandra/members.c \
 	cassandra/nearest.c \
 	cassandra/query.c \
 	cassandra/read.c \

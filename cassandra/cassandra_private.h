@@ -188,6 +188,9 @@ struct cassi_client {
     atomic_bool searches_at_one;              /* the server has refused ANN OF at a higher level */
     struct cassi_select_limits select_limits; /* under the mutex of `pool` */
     atomic_bool has_select_limits;            /* a guardrail has set `select_limits` */
+    /* How often a node has appeared or may have restarted, and 1 + that count before the last
+     * successful check of durability (members.c). */
+    _Atomic uint64_t arrival_count, checked_arrivals;
     /* Used by masks.c: */
     atomic_bool never_sends_masks;  /* the server is a Ringlet node, or checks no permissions */
     _Atomic uint64_t unmasked[256]; /* hashes of the tables on which UNMASK is in effect, or 0 */
@@ -212,7 +215,8 @@ struct cassi_connection_spec { /* requirements for a connection */
     const struct node_session *session; /* checked for interrupts; may be NULL */
     bool without_keyspace;              /* no USE may have been executed on it */
     bool only_up;                       /* only nodes that are known to be up */
-    int timeout_ms; /* replaces the request timeout in cassi_run_unprepared(), unless 0 */
+    bool only_first;                    /* only the node route.first, even if it seems to be down */
+    int timeout_ms; /* replaces the timeout of the session or the location, unless 0 */
 };
 /* Sets `password` to the first line of the file `path` or, if that is NULL or empty and
  * `uses_environment` is set, to $RINGLET_PASSWORD. Does nothing if the location has no user.
@@ -431,8 +435,12 @@ BASE_MUST int cassi_page_encode_key(struct cassi_page *rows, const struct cql_va
 BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *result,
                                  struct base_err *err);
 
-/* Operations of struct node_backend (read.c, write.c, query.c, change_logs.c). */
+/* Operations of struct node_backend (read.c, write.c, query.c, change_logs.c, members.c). */
 extern const struct node_backend cassi_backend;
+BASE_MUST int cassi_check_durability(struct node_session *session, struct base_err *err);
+BASE_MUST int cassi_discover_table(struct node_session *session, const char *keyspace,
+                                   const char *name, struct base_err *err);
+BASE_MUST int cassi_read_time(struct node_session *session, int64_t *now_us, struct base_err *err);
 BASE_MUST int cassi_call_logs(struct node_session *session, struct node_log_call *calls,
                               size_t count, struct base_err *err);
 BASE_MUST int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch,

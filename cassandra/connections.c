@@ -14,6 +14,7 @@
 #include "net/tls.h"
 #include "node/client.h"
 #include "node/core/parts.h"
+#include "node/session/sync.h"
 
 enum {
     CONNECT_MS = 5000,
@@ -56,18 +57,23 @@ int cassi_connect(struct cass_connection *c, const struct node_location *locatio
     return base_err_set(err, rc, "%.*s; %s", (int)len, text, advice);
 }
 
-/* Connects and authenticates to conn->name. A timeout in the location overrides `connect_ms`. */
+static int get_default_timeout_ms(const struct cassi_client *f)
+{
+    return (int)(f->location->timeout_ms ? f->location->timeout_ms
+                                         : f->node->settings.range_request_timeout_ns / 1000000u);
+}
+
+/* Connects and authenticates to conn->name. */
 static int connect_host(struct cassi_client *f, struct cassi_pooled *conn, uint16_t port,
                         int connect_ms, const struct node_session *session, struct base_err *err)
 {
     const struct node_settings *s = &f->node->settings;
-    const int given_ms = (int)f->location->timeout_ms;
     const struct cass_config config = {
         .host = conn->name,
         .port = port,
         .lz4 = !net_address_is_loopback(conn->name),
-        .connect_timeout_ms = given_ms ? given_ms : connect_ms,
-        .request_timeout_ms = given_ms ? given_ms : (int)(s->range_request_timeout_ns / 1000000u),
+        .connect_timeout_ms = connect_ms,
+        .request_timeout_ms = get_default_timeout_ms(f),
         .tls = {.certificate = s->internode_certificate[0] ? s->internode_certificate : NULL,
                 .key = s->internode_key[0] ? s->internode_key : NULL,
                 .ca = s->internode_ca[0] ? s->internode_ca : NULL},
@@ -120,8 +126,10 @@ struct cassi_pooled *cassi_connection_take_idle(struct cassi_client *f, size_t h
                                                 bool without_keyspace)
 {
     struct cassi_pooled *conn;
-    while ((conn = take_pooled(f, host, without_keyspace)) != NULL && !is_still_open(conn))
+    while ((conn = take_pooled(f, host, without_keyspace)) != NULL && !is_still_open(conn)) {
+        f->arrival_count++;
         cassi_connection_free(f, conn);
+    }
     return conn;
 }
 
@@ -142,8 +150,9 @@ bool cassi_is_final_connect_result(int rc)
 }
 
 /* Opens a new connection to `host` and records whether the node was reachable. */
-static int open_connection(struct cassi_client *f, size_t host, const struct node_session *session,
-                           struct cassi_pooled **out, struct base_err *err)
+static int open_connection(struct cassi_client *f, size_t host,
+                           const struct cassi_connection_spec *wanted, struct cassi_pooled **out,
+                           struct base_err *err)
 {
     struct cassi_pooled *conn = calloc(1, sizeof *conn);
     if (!conn)
@@ -161,21 +170,28 @@ static int open_connection(struct cassi_client *f, size_t host, const struct nod
         has_other_live_host |= i != host && f->cluster.hosts[i].is_up;
     pthread_mutex_unlock(&f->pool.mutex);
 
+    int connect_ms = has_other_live_host ? CONNECT_WITH_FALLBACK_MS : CONNECT_MS;
+    if (f->location->timeout_ms)
+        connect_ms = (int)f->location->timeout_ms;
+    if (wanted->timeout_ms && has_other_live_host)
+        connect_ms = wanted->timeout_ms;
+
     conn->host = host;
     int rc =
         is_full ? base_err_set(
                       err, BASE_E_OVERLOADED,
                       "%d requests to %s:%u are in flight: reduce the number of concurrent threads",
                       CONNECTIONS_MAX, conn->name, port)
-                : connect_host(f, conn, port,
-                               has_other_live_host ? CONNECT_WITH_FALLBACK_MS : CONNECT_MS, session,
-                               err);
+                : connect_host(f, conn, port, connect_ms, wanted->session, err);
 
     pthread_mutex_lock(&f->pool.mutex);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
+        f->arrival_count += !f->cluster.hosts[host].is_up;
+        f->cluster.hosts[host].syncs_on_request = conn->c.can_sync;
         cass_host_on_connected(&f->cluster.hosts[host]);
-    else if (!is_full)
+    } else if (!is_full) {
         f->cluster.hosts[host].connections--;
+    }
     if (!cassi_is_final_connect_result(rc) && !is_full)
         cass_host_on_failure(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
@@ -196,9 +212,15 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
     struct cassi_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
 
-    while (!cassi_is_final_connect_result(rc)) {
+    const struct node_request_policy policy = node_session_get_policy(wanted->session);
+    wanted->route.replica = policy.replica;
+    if (!wanted->timeout_ms)
+        wanted->timeout_ms = (int)policy.timeout_ms;
+
+    do {
         pthread_mutex_lock(&f->pool.mutex);
-        size_t host = cass_cluster_next_host(&f->cluster, &wanted->route);
+        size_t host = wanted->only_first ? wanted->route.first
+                                         : cass_cluster_next_host(&f->cluster, &wanted->route);
         pthread_mutex_unlock(&f->pool.mutex);
         if (host == CASS_NO_HOST) {
             int search_rc = wanted->only_up ? rc : cassi_find_live_host(f, wanted, &host, err);
@@ -210,11 +232,15 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
         }
 
         conn = cassi_connection_take_idle(f, host, wanted->without_keyspace);
-        rc = conn ? BASE_OK : open_connection(f, host, wanted->session, &conn, err);
-    }
+        rc = conn ? BASE_OK : open_connection(f, host, wanted, &conn, err);
+    } while (!cassi_is_final_connect_result(rc) && !wanted->only_first);
 
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
         conn->c.config.interrupted_ctx = (void *)(uintptr_t)wanted->session;
+        conn->c.config.request_timeout_ms =
+            wanted->timeout_ms ? wanted->timeout_ms : get_default_timeout_ms(f);
+        conn->c.requests_sync = policy.is_synced;
+    }
     *out = conn;
     return rc;
 }

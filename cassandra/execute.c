@@ -495,13 +495,9 @@ int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *w
     wanted->without_keyspace = !keyspace[0];
     *reply = (struct cass_reply){0};
     BASE_TRY(cassi_connection_take(f, wanted, &conn, err));
-    const int usual_timeout_ms = conn->c.config.request_timeout_ms;
-    if (wanted->timeout_ms)
-        conn->c.config.request_timeout_ms = wanted->timeout_ms;
     int rc = use_keyspace(conn, keyspace, err);
     if (rc == BASE_OK)
         rc = mark_broken_on_error(conn, cass_query(&conn->c, arena, query, false, reply, err));
-    conn->c.config.request_timeout_ms = usual_timeout_ms;
     if (rc == BASE_OK && !reply->is_error && reply->result.kind == CQL_RESULT_SCHEMA_CHANGE)
         atomic_store(&f->schema_host, conn->host); /* other nodes learn of the change later */
     return end_request(f, conn, rc, reply, err);

@@ -118,6 +118,7 @@ static void apply_probe_result(struct cassi_client *f, uint16_t host, int failed
         cass_host_on_failure(&f->cluster.hosts[host], now_ms);
     else
         cass_host_on_probe_success(&f->cluster.hosts[host]);
+    f->arrival_count += !failed;
     pthread_mutex_unlock(&f->pool.mutex);
 }
 

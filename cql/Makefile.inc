@@ -121,6 +121,7 @@ libcql_la_SOURCES = \
 	cql/transaction/transaction.h \
 	cql/transaction/transaction_private.h \
 	cql/wire/envelope.c \
+	cql/wire/extensions.h \
 	cql/wire/error.c \
 	cql/wire/request.c \
 	cql/wire/result.c \

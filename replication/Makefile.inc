@@ -50,6 +50,7 @@ libreplication_la_SOURCES = \
 	replication/gossip/gossip_private.h \
 	replication/gossip/info.c \
 	replication/gossip/pick.c \
+	replication/gossip/poll.c \
 	replication/gossip/snitch.c \
 	replication/lwt/evaluate.c \
 	replication/lwt/evaluate.h \

@@ -234,6 +234,22 @@ struct repl_schema_check {
  * statement runs with the schema that this node has. */
 void repl_check_schema(struct repl *repl, struct repl_schema_check *check);
 
+/* A poll of the members. The caller zeroes it and sets the first two members. */
+struct repl_poll {
+    uint64_t timeout_ns;
+    void (*done)(struct repl_poll *poll);
+    /* Results: */
+    int missing;     /* positive if fewer than a majority have responded */
+    uint64_t epoch;  /* the greatest one reported; this node then fetches it in the background */
+    int64_t time_us; /* the median of the members' clocks as one of them has measured it, or 0 */
+    /* Private: */
+    int pending;
+    void *calls;
+};
+/* Asks all members, and calls `done` once a majority has responded or the time is up. Only a
+ * coordinator-only node may call it, and must stay open until then. */
+void repl_poll_members(struct repl *repl, struct repl_poll *poll);
+
 void repl_read_start(struct repl *repl, struct repl_read *read);
 void repl_transaction_start(struct repl *repl, struct repl_transaction *transaction);
 /* Ends the transaction with INTERRUPTED if it is in progress and has not proposed its writes. */

@@ -8,6 +8,7 @@
 #include "cassandra/driver/client.h"
 #include "base/arena.h"
 #include "config.h"
+#include "cql/wire/extensions.h"
 #include "net/fork.h"
 #include "net/tls_client.h"
 
@@ -38,7 +39,7 @@ bool cass_is_flagged(void *flag)
 
 /* Socket I/O. */
 
-enum { WAIT_MAX = 4 };
+enum { WAIT_MAX = 4, LOGIN_TIMEOUT_MS_MIN = 2000 };
 
 /* Waits until one of `fds` is ready. Fails with TIMEOUT at `until_ms`, or with INTERRUPTED. */
 static int wait_any(const struct cass_connection *c, struct pollfd *fds, size_t count,
@@ -274,7 +275,15 @@ static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint
                          struct base_err *err)
 {
     c->stream = (int16_t)(c->stream >= CASS_CALL_STREAM_MAX ? 1 : c->stream + 1);
-    const int rc = cql_wire_begin(&c->out, opcode, c->stream, flags);
+    const bool syncs = c->can_sync && c->requests_sync;
+    int rc =
+        cql_wire_begin(&c->out, opcode, c->stream, syncs ? flags | CQL_FLAG_CUSTOM_PAYLOAD : flags);
+
+    if (rc == BASE_OK && syncs) {
+        struct cql_wire_pair pair = {BASE_SLICE_LIT(CQL_SYNC_KEY), BASE_SLICE_LIT("")};
+        rc = cql_put_prefix(&c->out.bytes,
+                            &(struct cql_prefix){.payload = &pair, .payload_count = 1});
+    }
     return rc == BASE_OK ? rc : base_err_set(err, rc, "cannot allocate memory for a request");
 }
 
@@ -516,6 +525,9 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
         return base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed SUPPORTED message",
                             c->config.host, c->config.port);
 
+    for (size_t i = 0; i < count && c->version >= 4; i++) /* Version 3 has no custom payloads. */
+        c->can_sync |= base_slice_equal(entries[i].key, BASE_SLICE_LIT(CQL_SYNC_KEY));
+
     *lz4 = false;
     for (size_t i = 0; i < count; i++)
         for (size_t v = 0; base_slice_equal(entries[i].key, BASE_SLICE_LIT("COMPRESSION")) &&
@@ -545,8 +557,11 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
 
     const struct base_slice view = base_buf_view(&token);
     BASE_TRY(begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0, err));
+    /* Hashing the password may take longer than a caller waits for a sign of life. */
+    const int timeout_ms = c->config.connect_timeout_ms;
     BASE_TRY(send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
-                              c->config.connect_timeout_ms, &message, err));
+                              timeout_ms > LOGIN_TIMEOUT_MS_MIN ? timeout_ms : LOGIN_TIMEOUT_MS_MIN,
+                              &message, err));
     return message.opcode == CQL_OPCODE_AUTH_SUCCESS ? BASE_OK
                                                      : fail_handshake(c, arena, &message, err);
 }

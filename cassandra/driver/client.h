@@ -52,6 +52,8 @@ struct cass_connection {
     struct net_tls_client *tls; /* NULL without TLS */
     uint8_t version;
     bool compressed;
+    bool can_sync;      /* the server supports CQL_SYNC_KEY */
+    bool requests_sync; /* set by the caller: blocking calls send that key if they can */
     struct cql_wire_in in;
     struct cql_wire_out out;
     struct base_buf received;

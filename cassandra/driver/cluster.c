@@ -240,7 +240,10 @@ static size_t next_replica(const struct cass_cluster *cluster, const struct cass
         return CASS_NO_HOST;
     const size_t count = find_replicas(cluster->metadata, route->keyspace, route->token, replicas);
     for (size_t i = 0; i < count; i++) {
-        size_t at = cluster->host_by_node[replicas[(cluster->round_robin + i) % count]];
+        size_t at =
+            cluster->host_by_node
+                [replicas[((route->replica ? route->replica - 1 : cluster->round_robin) + i) %
+                          count]];
         const struct cass_host *host = &cluster->hosts[at];
         if (host->is_up && host->is_local_dc && !has_tried(route, at))
             return at;
@@ -289,6 +292,17 @@ static size_t next_round_robin(const struct cass_cluster *cluster,
     return CASS_NO_HOST;
 }
 
+/* Returns the live, untried host with the lowest token, or CASS_NO_HOST. */
+static size_t next_in_ring(const struct cass_cluster *cluster, const struct cass_query_plan *route)
+{
+    for (size_t i = 0; cluster->metadata && i < cluster->metadata->ring.token_count; i++) {
+        const size_t at = cluster->host_by_node[cluster->metadata->ring.tokens[i].node];
+        if (cluster->hosts[at].is_up && !has_tried(route, at))
+            return at;
+    }
+    return CASS_NO_HOST;
+}
+
 size_t cass_cluster_next_host(struct cass_cluster *cluster, struct cass_query_plan *route)
 {
     if (route->tried_count == CASS_TRIES_MAX)
@@ -298,6 +312,8 @@ size_t cass_cluster_next_host(struct cass_cluster *cluster, struct cass_query_pl
         route->has_first && cluster->hosts[route->first].is_up && !has_tried(route, route->first)
             ? route->first
             : next_replica(cluster, route);
+    if (route->replica && !route->has_token)
+        host = next_in_ring(cluster, route);
     if (host == CASS_NO_HOST)
         host = next_round_robin(cluster, route, true);
     if (host == CASS_NO_HOST && cluster->remote_max && !route->is_local)

@@ -49,6 +49,7 @@ struct cass_host { /* its index is stable for the cluster's lifetime */
     unsigned misses;         /* consecutive failures */
     uint64_t next_ms;        /* time of the next probe */
     uint16_t dc;             /* its dc_number in the ring */
+    bool syncs_on_request;   /* cass_connection.can_sync; maintained by the caller */
     unsigned connections;    /* maintained by the caller */
 };
 
@@ -82,6 +83,9 @@ struct cass_query_plan {
     bool is_local;  /* the consistency level is a LOCAL one */
     bool has_first; /* prefer host `first` if it is up */
     uint16_t first;
+    /* If this is n > 0, the n-th replica is preferred to all others. Without a token, the hosts are
+     * tried in the order of the ring. */
+    unsigned replica;
     uint16_t tried[CASS_TRIES_MAX];
     size_t tried_count;
 };

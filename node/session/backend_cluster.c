@@ -292,6 +292,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
     call->write = (struct repl_write){
         .admission.epoch = session->admitted_epoch, .timeout_ns = timeout_ns, .done = write_done};
     BASE_TRY(retain_write_bytes(&call->write, spec, err));
+    call->write.spec.is_synced |= session->is_synced;
 
     /* The loop holds its own reference, so that an interrupted caller can abandon the call. */
     discard_signals(&call->done);
@@ -349,10 +350,11 @@ static int write_with_retry(struct node_session *session, const struct model_tab
     (void)durable;
     BASE_TRY(nodei_cluster_wait(node, session, err));
     const uint64_t began_ns = node->coordinator_only ? base_clock_mono(node->clock).ns : 0;
-    int rc = write_once(session, table, spec, 0, current, err);
+    const uint64_t timeout_ns = session->timeout_ms * UINT64_C(1000000);
+    int rc = write_once(session, table, spec, timeout_ns, current, err);
     if (rc == BASE_E_UNAVAILABLE && nodei_prepare_write_retry(session, rc))
-        rc = write_once(session, table, spec, 0, current, err);
-    if (rc == BASE_E_TIMEOUT && node->coordinator_only &&
+        rc = write_once(session, table, spec, timeout_ns, current, err);
+    if (rc == BASE_E_TIMEOUT && node->coordinator_only && !timeout_ns &&
         session->write_call->write.outcome.repeat_safe)
         rc = repeat_write(session, table, spec, began_ns + node->settings.write_request_timeout_ns);
     if (rc == BASE_OK)
@@ -711,6 +713,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
 
     bool filtered = cmd->filter_count > 0;
     p->read.table = table;
+    p->read.timeout_ns = session->timeout_ms * UINT64_C(1000000);
+    p->read.replica = session->replica;
     p->read.skipped_tombstones = 0;
     p->read.consistency = nodei_get_read_consistency(table, cmd, consistency);
     p->read.page_rows_max = !filtered && cmd->row_limit < PAGE_ROWS ? cmd->row_limit : PAGE_ROWS;
@@ -895,6 +899,50 @@ static bool relay_statement(struct node_session *session, struct base_slice line
            node_run_on_loop(session->node, report_on_loop, &line, NULL) == BASE_OK;
 }
 
+/* Polls of the members. */
+
+struct poll_call {
+    struct nodei_loop_call loop;
+    struct repl_poll poll;
+};
+
+static void finish_poll(struct repl_poll *poll)
+{
+    sem_post(&BASE_CONTAINER(poll, struct poll_call, poll)->loop.done);
+}
+
+static void start_poll(struct net_task *task)
+{
+    struct poll_call *call = BASE_CONTAINER(task, struct poll_call, loop.task);
+    repl_poll_members(call->loop.cluster->repl, &call->poll);
+}
+
+static struct repl_poll poll_members(struct node_session *session)
+{
+    enum { POLL_TIMEOUT_NS = 2000000000 };
+    struct poll_call call = {.loop.task.run = start_poll,
+                             .poll = {.timeout_ns = POLL_TIMEOUT_NS, .done = finish_poll}};
+    nodei_call_on_loop(session->node->cluster, &call.loop);
+    return call.poll;
+}
+
+static int discover_table(struct node_session *session, const char *keyspace, const char *name,
+                          struct base_err *err)
+{
+    (void)keyspace, (void)name;
+    const struct repl_poll poll = poll_members(session);
+    if (poll.missing > 0)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "no majority of the nodes responded");
+    return await_epoch(session, poll.epoch, err);
+}
+
+static int read_time(struct node_session *session, int64_t *now_us, struct base_err *err)
+{
+    BASE_TRY(nodei_cluster_wait(session->node, session, err));
+    *now_us = poll_members(session).time_us;
+    return BASE_OK;
+}
+
 const struct node_backend nodei_backend_cluster = {
     .reads_ahead = READS_AHEAD,
     .evaluates_remotely = true,
@@ -911,4 +959,6 @@ const struct node_backend nodei_backend_cluster = {
     .sync = nodei_sync_store,
     .call_logs = call_logs,
     .relay_statement = relay_statement,
+    .discover_table = discover_table,
+    .read_time = read_time,
 };

@@ -640,6 +640,8 @@ struct repl_read {
      * zero, only that replica is queried. */
     bool copies;
     struct base_uuid source;
+    /* If this is n > 0, only the n-th replica of the range is queried. The level must be ONE. */
+    unsigned replica;
     /* Nonzero for anti-entropy repair. A page may then consist of tombstones only. If replicas
      * differ in a page larger than this many bytes, a smaller page is read instead, to limit the
      * data transferred. Replicas are repaired regardless of the table's `read_repair` option. */

@@ -818,7 +818,8 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
     write->outcome.write_type = REPL_WRITE_CAS;
     if (rc == BASE_OK)
         rc = repli_fences_recheck(repl, write->spec.mutations, &write->admission, err);
-    if (rc == BASE_OK && !needs_paxos)
+    /* Paxos syncs what it accepts, whereas WRITE_IF does not. */
+    if (rc == BASE_OK && !needs_paxos && !write->spec.is_synced)
         rc = find_replica(repl, write, &replica);
     if (rc == BASE_OK && replica < 0) {
         repl->paxos_hooks->start(repl, write, deadline_ns);

@@ -70,6 +70,8 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
         return BASE_E_NOMEM;
     for (size_t i = 0; i < set->count; i++) {
         uint16_t member = set->members[i];
+        if (read->replica && i != (read->replica - 1) % set->count)
+            continue;
         if (repl_is_alive(repl, repl->ring->members[member].host_id) &&
             (!need->local_only ||
              base_slice_equal(repl->ring->members[member].dc, repl->config.dc)))

@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
+#include "cql/wire/extensions.h"
 #include "node/client.h"
 #include "node/query/statements.h"
 #include "push/batch.h"
@@ -560,14 +561,15 @@ static bool offload_request(struct serveri_native_request *r)
     offloaded->request = r;
     offloaded->job.run = run_offloaded;
     offloaded->job.done = finish_offloaded;
-    offloaded->client = conn->client;
+    struct node_client *original = r->client;
+    offloaded->client = *original;
     offloaded->client.ports.ops = &offloaded->ops;
     r->client = &offloaded->client;
 
     if (node_offload_submit(&conn->native->node->cluster->offload, &offloaded->job,
                             &conn->offload_turn))
         return true;
-    r->client = &conn->client;
+    r->client = original;
     return false;
 }
 
@@ -724,7 +726,7 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     if (!client)
         return base_err_no_memory(err, NULL);
 
-    *client = r->conn->client;
+    *client = *r->client;
     client->trace = NULL;
 
     if (r->opcode == CQL_OPCODE_EXECUTE) {
@@ -778,14 +780,14 @@ static void trace_request(struct serveri_native_request *r, bool requested,
         node_trace_export(r->client, parent, !is_stored);
 }
 
-/* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */
+/* Strips the custom payload from `m`. Only `traceparent` and CQL_SYNC_KEY are interpreted. */
 static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_message *m,
-                                bool *has_parent, struct node_span_parent *parent,
+                                bool *is_synced, bool *has_parent, struct node_span_parent *parent,
                                 struct base_err *err)
 {
     struct base_arena scratch;
     struct cql_prefix prefix;
-    *has_parent = false;
+    *is_synced = *has_parent = false;
     if (!(m->flags & CQL_FLAG_CUSTOM_PAYLOAD))
         return BASE_OK;
     base_arena_init(&scratch);
@@ -794,17 +796,32 @@ static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_mes
         if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT("traceparent")))
             *has_parent = node_is_span_export_enabled(conn->native->node->cluster) &&
                           node_span_parent(prefix.payload[i].value, parent);
+        else if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT(CQL_SYNC_KEY)))
+            *is_synced = true;
     base_arena_fini(&scratch);
     return rc;
+}
+
+/* Gives the request a private copy of the client, whose writes are synced. */
+static int request_sync(struct serveri_native_request *r, struct base_err *err)
+{
+    struct node_client *client = base_arena_alloc(&r->arena, sizeof *client);
+    if (!client)
+        return base_err_no_memory(err, NULL);
+
+    *client = *r->client;
+    client->is_synced = true;
+    r->client = client;
+    return BASE_OK;
 }
 
 void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *m)
 {
     struct node_span_parent parent;
-    bool has_parent;
+    bool is_synced, has_parent;
     struct base_err err = {0};
 
-    int rc = strip_custom_payload(conn, m, &has_parent, &parent, &err);
+    int rc = strip_custom_payload(conn, m, &is_synced, &has_parent, &parent, &err);
     if (rc != BASE_OK) {
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
@@ -832,6 +849,8 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
         return;
 
     rc = decode_request(r, &err);
+    if (rc == BASE_OK && is_synced)
+        rc = request_sync(r, &err);
     if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
         rc = serveri_request_set_keyspace(r, &err);
     if (rc != BASE_OK) {

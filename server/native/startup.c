@@ -10,6 +10,7 @@
  *     that login ends. */
 #include "auth/auth.h"
 #include "base/log.h"
+#include "cql/wire/extensions.h"
 #include "node/core/parts.h"
 #include "server/native/native_private.h"
 
@@ -30,6 +31,7 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
         {BASE_SLICE_LIT("COMPRESSION"), compressions,
          conn->version >= 5 ? 1 : BASE_COUNT(compressions)},
         {BASE_SLICE_LIT("PROTOCOL_VERSIONS"), versions, BASE_COUNT(versions)},
+        {BASE_SLICE_LIT(CQL_SYNC_KEY), NULL, 0},
     };
 
     struct base_buf body;

@@ -11,6 +11,7 @@ script_tests += \
 	tests/proc/cluster_run_test \
 	tests/proc/commit_order_test \
 	tests/proc/concurrent_ddl_test \
+	tests/proc/database_store_test \
 	tests/proc/degraded_test \
 	tests/proc/deleted_test \
 	tests/proc/drop_dc_test \
@@ -138,3 +139,5 @@ EXTRA_DIST += \
 	tests/proc/snapshot-0.3.0 \
 	tests/proc/transaction_model.py \
 	tests/proc/walk_through.py
+check_PROGRAMS += tests/proc/database_store_client
+tests_proc_database_store_client_LDADD = $(NODE_LIBS)

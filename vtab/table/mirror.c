@@ -350,27 +350,5 @@ int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *e
 
 int vtabi_mirror_create_keyspace(const struct vtabi_host *host, struct base_err *err)
 {
-    const struct vtabi_link *link = host->default_link;
-    struct model_keyspace keyspace = {
-        .name = base_slice_str(host->keyspace), .durable_writes = true, .grows = true};
-    struct model_schema *schema = node_schema(link->node);
-    const bool exists = model_schema_keyspace(schema, keyspace.name) != NULL;
-    model_schema_release(schema);
-    if (exists)
-        return BASE_OK;
-
-    struct backup_topology topology;
-    struct base_arena arena;
-    base_arena_init(&arena);
-    int rc = admin_get_topology(link->session, &arena, &topology, err);
-    if (rc == BASE_OK &&
-        backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
-        rc = base_err_no_memory(err, NULL);
-    if (rc == BASE_OK)
-        rc = auth_create_keyspace(link->session, &keyspace, err);
-    base_arena_fini(&arena);
-
-    if (rc == BASE_E_EXISTS) /* another client has created it */
-        base_err_clear(err);
-    return rc == BASE_E_EXISTS ? BASE_OK : rc;
+    return admin_create_keyspace(host->default_link->session, host->keyspace, err);
 }

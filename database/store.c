@@ -1,0 +1,583 @@
+/* The store of a replicated database on a node's session (store.h).
+ *
+ * Invariants:
+ *  1. The head reads as empty only if a majority of the members has confirmed that it has no table.
+ *  2. Writes go only to the tables of the latest read of the head.
+ *  3. No timestamp that matters comes from this machine's clock. Objects and their deletions carry
+ *     the servers' time, and a conditional write is dated above the data that it replaces.
+ *  4. A call soon gives up on a silent node, because the protocol repeats it. The timeout follows
+ *     the duration of the previous call of its kind, so a slow cluster still makes progress. */
+#include "database/store.h"
+
+#include <stdlib.h>
+
+#include "base/consistency.h"
+#include "database/tables.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/schema/database.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "node/client.h"
+#include "node/session/sync.h"
+
+enum {
+    TIMEOUT_MS_MAX = 10000,
+    LISTED_SLOTS_MAX = 64, /* as many rows as one SELECT lists over cassandra:// */
+    READS_MAX = 256,       /* in flight */
+    WRITE_BYTES = 4 << 20, /* objects are sent when they reach this size */
+    UPLOAD_TIME_AGE_MS = 10000,
+    KEY_LEN_MAX = 32,
+};
+
+enum call {
+    CALL_PREPARE,
+    CALL_READ_HEAD,
+    CALL_SWAP,
+    CALL_FETCH,
+    CALL_WRITE,
+    CALL_TIME,
+    CALL_COUNT
+};
+
+struct store {
+    struct db_store port;
+    struct db_store_config config;
+    struct node_session *session;
+    struct db_tables tables;
+    uint64_t identity; /* db_tables_identify() at the latest read of the head */
+
+    enum call call; /* the call in progress */
+    uint64_t began_ms, durations_ms[CALL_COUNT];
+    struct base_arena arena; /* reset after each call */
+    struct node_read *reads[READS_MAX];
+
+    int64_t server_us;       /* the latest reading of the servers' clock, or 0 */
+    uint64_t server_read_ms; /* when it was taken, on the monotonic clock */
+};
+
+/* Calls. */
+
+static uint64_t get_monotonic_ms(void)
+{
+    return node_get_monotonic_ns(true) / 1000000;
+}
+
+static struct store *begin_call(struct db_store *port, enum call call)
+{
+    struct store *s = BASE_CONTAINER(port, struct store, port);
+    const uint64_t timeout_ms = (call == CALL_WRITE ? 2000 : 500) + 2 * s->durations_ms[call];
+
+    s->call = call;
+    s->began_ms = get_monotonic_ms();
+    node_session_set_timeout(s->session,
+                             timeout_ms < TIMEOUT_MS_MAX ? (unsigned)timeout_ms : TIMEOUT_MS_MAX);
+    return s;
+}
+
+/* Translates the node's result into one of the port. */
+static int end_call(struct store *s, int rc, struct base_err *err)
+{
+    s->durations_ms[s->call] = get_monotonic_ms() - s->began_ms;
+    node_session_select_replica(s->session, 0);
+    base_arena_reset(&s->arena);
+
+    switch (rc) {
+    case BASE_E_INVALID: /* This also stands for an internal error of a CQL server. */
+    case BASE_E_NOTFOUND:
+    case BASE_E_STALE:
+        /* This client or a server may have missed a schema change. */
+        if (node_refresh_schema(s->session, true, NULL) == BASE_E_NOMEM)
+            base_err_no_memory(err, NULL);
+        break;
+
+    case BASE_E_BUSY:
+    case BASE_E_CLOSED:
+    case BASE_E_CONFLICT:
+    case BASE_E_CORRUPT:
+    case BASE_E_STOPPED:
+        break;
+
+    case BASE_E_NOMEM: /* The request may have been sent. */
+        if (s->call == CALL_SWAP)
+            break;
+        return rc;
+
+    default:
+        return rc;
+    }
+
+    return base_err_set(err, s->call == CALL_SWAP ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE, "%s",
+                        base_err_message(err, rc));
+}
+
+/* Tables. */
+
+/* Updates s->tables. It sends requests only if the known schema has no usable tables. */
+static int find_tables(struct store *s, struct base_err *err)
+{
+    const char *keyspace = s->config.keyspace;
+    if (db_tables_find(s->session, keyspace, &s->tables, NULL) == BASE_OK && s->tables.head)
+        return BASE_OK;
+
+    BASE_TRY(node_wait_ready(s->session, err));
+    if (db_tables_find(s->session, keyspace, &s->tables, NULL) != BASE_OK || !s->tables.head)
+        BASE_TRY(node_discover_table(s->session, keyspace, MODEL_DATABASE_HEAD, err));
+    return db_tables_find(s->session, keyspace, &s->tables, err);
+}
+
+/* Works like find_tables(), and enforces invariant 2. */
+static int find_same_tables(struct store *s, struct base_err *err)
+{
+    BASE_TRY(find_tables(s, err));
+    if (s->tables.head && (!s->identity || s->identity == db_tables_identify(&s->tables)))
+        return BASE_OK;
+
+    return base_err_set(err, s->call == CALL_SWAP ? BASE_E_CONDITION : BASE_E_CONFIG,
+                        "the database in keyspace %s was dropped or replaced; open it again",
+                        s->config.keyspace);
+}
+
+static int prepare_tables(struct store *s, struct base_err *err)
+{
+    BASE_TRY(node_wait_ready(s->session, err));
+    BASE_TRY(find_tables(s, err));
+    if (!s->config.skips_durability_check)
+        BASE_TRY(node_check_durability(s->session, s->config.keyspace, err));
+    if (s->tables.head)
+        return BASE_OK;
+
+    /* If two nodes of Apache Cassandra 5 create a table at once, they give it different IDs, and
+     * the writes to one of the two are lost. All clients therefore ask the same node. */
+    node_session_select_replica(s->session, 1);
+    node_session_set_timeout(s->session, 0);
+    return db_tables_create(s->session, s->config.keyspace, err);
+}
+
+static int prepare_write(struct db_store *port, struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_PREPARE);
+    return end_call(s, prepare_tables(s, err), err);
+}
+
+static unsigned count_replicas(struct db_store *port)
+{
+    const struct db_tables *tables = &BASE_CONTAINER(port, struct store, port)->tables;
+    if (!tables->head)
+        return 1;
+
+    /* Every option but the class is a replication factor. */
+    const struct model_options *options =
+        &model_schema_keyspace(tables->schema, tables->head->keyspace)->replication;
+    unsigned count = 0;
+    for (size_t i = 0; i < options->count; i++) {
+        char digits[4];
+        snprintf(digits, sizeof digits, "%.*s", BASE_SLICE_ARG(options->items[i].value));
+        count += (unsigned)abs(atoi(digits));
+    }
+    return count ? count : 1;
+}
+
+/* Keys. In each table, both key columns have the same integer type. */
+
+struct key {
+    uint8_t bytes[KEY_LEN_MAX];
+};
+
+/* Encodes a clustering key that ends with `position`, or a partition key if that is 0. The result
+ * points into *key. */
+static struct base_slice encode_key(const struct model_table *table, uint64_t number,
+                                    enum model_key_byte position, struct key *key)
+{
+    const struct model_type *type = table->columns[DB_COLUMN_ROW].type;
+    const size_t len = type->kind == MODEL_TYPE_INT ? 4 : 8;
+    uint8_t bytes[8];
+    base_put_be64(bytes, number);
+    const struct base_slice value = base_slice(bytes + sizeof bytes - len, len);
+
+    struct base_buf out = base_buf_fixed(key->bytes, sizeof key->bytes);
+    if (position) {
+        base_buf_record(&out, model_ckey_put(type, false, value, &out, &(bool){true}, NULL));
+        base_buf_add_u8(&out, (uint8_t)position);
+    } else {
+        base_buf_record(&out, model_pkey_put(value, &out));
+    }
+
+    const int rc = base_buf_end(&out);
+    BASE_ASSERT(rc == BASE_OK);
+    return base_buf_view(&out);
+}
+
+/* Reads. A row of the head is treated as an object of chunk 0 whose checksum is its slot. */
+
+/* Starts a read of some rows of one partition. With `is_range`, it reads all rows from the first
+ * to the last. */
+static int open_read(struct store *s, const struct model_table *table, const struct db_ref *refs,
+                     size_t count, bool is_range, int consistency, struct node_read **read,
+                     struct base_err *err)
+{
+    struct model_read *cmd = base_arena_alloc(&s->arena, sizeof *cmd);
+    struct model_range *ranges = base_arena_alloc(&s->arena, count * sizeof *ranges);
+    struct key *keys = base_arena_alloc(&s->arena, (count + 2) * sizeof *keys);
+    if (!cmd || !ranges || !keys)
+        return base_err_no_memory(err, "read the database");
+
+    if (is_range) {
+        ranges->lo = encode_key(table, refs[0].checksum, MODEL_KEY_BEFORE, keys++);
+        ranges->hi = encode_key(table, refs[count - 1].checksum, MODEL_KEY_AFTER, keys++);
+    } else {
+        for (size_t i = 0; i < count; i++)
+            ranges[i].lo = ranges[i].hi = encode_key(table, refs[i].checksum, MODEL_KEY_AT, keys++);
+        qsort(ranges, count, sizeof *ranges, model_compare_ranges);
+    }
+
+    *cmd = MODEL_READ_INIT;
+    cmd->table_id = table->id;
+    cmd->epoch = s->tables.schema->epoch;
+    cmd->pkey = encode_key(table, refs->chunk, 0, keys);
+    cmd->slices = (struct model_slices){ranges, is_range ? 1 : count};
+    return node_read_open(s->session, table, cmd, consistency, read, err);
+}
+
+/* Passes the rows of an open read to sink->on_object. */
+static int deliver_rows(const struct model_table *table, struct node_read *read, uint64_t chunk,
+                        const struct db_fetch *sink, struct base_err *err)
+{
+    for (;;) {
+        struct model_live_row live;
+        BASE_TRY(node_read_next(read, &live, err));
+        if (!live.pkey.len)
+            return BASE_OK;
+
+        struct model_row row;
+        int64_t key;
+        if (!model_ckey_first_integer(table->columns[DB_COLUMN_ROW].type, false, live.ckey, &key) ||
+            !model_row_decode(live.row, &row))
+            return base_err_set(err, BASE_E_CORRUPT, "a server has sent a malformed row");
+
+        struct db_object object = {.ref = {chunk, (uint64_t)key}};
+        struct model_cell cell;
+        for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
+            if (cell.column == table->columns[DB_COLUMN_DATA].id)
+                object.data = cell.value;
+        sink->on_object(sink->ctx, &object);
+    }
+}
+
+static void deliver_slot(void *ctx, const struct db_object *row)
+{
+    const struct db_head_read *read = ctx;
+    const uint64_t slot = row->ref.checksum;
+    if (slot < read->register_count || slot - read->log_slot < read->log_count)
+        read->on_row(read->ctx, (unsigned)slot, row->data);
+}
+
+static int read_slots(struct store *s, struct db_head_read read, struct base_err *err)
+{
+    BASE_TRY(find_tables(s, err));
+    const struct model_table *head = s->tables.head;
+    const uint64_t identity = db_tables_identify(&s->tables);
+    if (!head)
+        return BASE_OK;
+
+    /* CQL cannot select two ranges at once, so the slots are either listed or read as one range. */
+    struct db_ref refs[DB_SLOT_LOG + DB_LOG_COMMITS_MAX];
+    const unsigned count = read.register_count + read.log_count;
+    BASE_ASSERT(count > 0 && count <= BASE_COUNT(refs));
+    for (unsigned i = 0; i < count; i++)
+        refs[i] = (struct db_ref){
+            0, i < read.register_count ? i : read.log_slot + i - read.register_count};
+
+    BASE_TRY(open_read(s, head, refs, count, count > LISTED_SLOTS_MAX,
+                       read.is_serial ? BASE_CL_SERIAL : BASE_CL_QUORUM, s->reads, err));
+    const struct db_fetch sink = {.on_object = deliver_slot, .ctx = &read};
+    const int rc = deliver_rows(head, s->reads[0], 0, &sink, err);
+    node_read_close(s->reads[0]);
+    BASE_TRY(rc);
+
+    /* The response may have revealed a schema change. */
+    BASE_TRY(db_tables_find(s->session, s->config.keyspace, &s->tables, err));
+    if (identity != db_tables_identify(&s->tables))
+        return base_err_set(err, BASE_E_UNAVAILABLE, "the database was replaced during a read");
+
+    if (identity != s->identity)
+        s->server_us = 0; /* Uploads must be dated after a TRUNCATE. */
+    s->identity = identity;
+    return BASE_OK;
+}
+
+static int read_head(struct db_store *port, const struct db_head_read *read, struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_READ_HEAD);
+    return end_call(s, read_slots(s, *read, err), err);
+}
+
+/* Reads as many chunks from fetch->refs[*at] on as may be in flight, and advances *at. */
+static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at,
+                       struct base_err *err)
+{
+    const int consistency = fetch->replica == DB_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
+    const size_t count_max =
+        node_is_foreign(s->config.node) ? node_max_concurrent_reads(s->session) : READS_MAX;
+    uint64_t chunks[READS_MAX];
+    size_t count = 0;
+    int rc = BASE_OK;
+
+    node_read_group_begin(s->session);
+    while (rc == BASE_OK && count < count_max && *at < fetch->count) {
+        const size_t from = *at;
+        chunks[count] = fetch->refs[from].chunk;
+        while (*at < fetch->count && fetch->refs[*at].chunk == chunks[count])
+            ++*at;
+        rc = open_read(s, s->tables.objects, fetch->refs + from, *at - from, false, consistency,
+                       &s->reads[count++], err);
+    }
+    node_read_group_end(s->session);
+
+    /* The n-th replicas of the chunks are different nodes, so one that is down must not keep the
+     * others from delivering. Only the first read keeps its memory. */
+    bool proceeds = rc == BASE_OK;
+    for (size_t i = 0; i < count; i++) {
+        if (proceeds) {
+            const int read_rc = deliver_rows(s->tables.objects, s->reads[i], chunks[i], fetch,
+                                             rc == BASE_OK ? err : NULL);
+            rc = rc == BASE_OK ? read_rc : rc;
+            proceeds = read_rc != BASE_E_TIMEOUT || !node_is_foreign(s->config.node);
+        }
+
+        node_read_close(s->reads[i]);
+        if (i > 0) {
+            node_read_free(s->reads[i]);
+            s->reads[i] = NULL;
+        }
+    }
+    return rc;
+}
+
+static int fetch_objects(struct db_store *port, const struct db_fetch *fetch, struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_FETCH);
+    int rc = find_tables(s, err);
+
+    if (fetch->replica != DB_FETCH_QUORUM)
+        node_session_select_replica(s->session, fetch->replica);
+    for (size_t at = 0; rc == BASE_OK && s->tables.head && at < fetch->count;)
+        rc = fetch_group(s, fetch, &at, err);
+    return end_call(s, rc, err);
+}
+
+/* Writes. */
+
+static int compare_parts(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct model_mutation_row_part *)a)->ckey,
+                              ((const struct model_mutation_row_part *)b)->ckey);
+}
+
+/* Appends a mutation that writes `count` rows of one partition, and deletes those whose data is
+ * NULL. If `count` is 0, it deletes the partition of rows[0]. Returns NOMEM on failure. */
+static int put_mutation(struct store *s, const struct model_table *table,
+                        const struct db_object *rows, size_t count, int64_t ts_us,
+                        struct base_buf *out)
+{
+    const struct model_deletion deletion = {ts_us, ts_us / 1000000};
+    struct model_mutation_row_part *parts =
+        base_arena_alloc(&s->arena, (count + 1) * sizeof *parts);
+    struct key *keys = base_arena_alloc(&s->arena, (count + 1) * sizeof *keys);
+    if (!parts || !keys)
+        return BASE_E_NOMEM;
+
+    for (size_t i = 0; i < count; i++) {
+        struct base_buf row;
+        struct model_row_builder builder;
+        base_buf_init_in_arena(&row, &s->arena, SIZE_MAX / 2);
+        BASE_TRY(model_row_begin(&builder, &row, ts_us));
+        if (rows[i].data.data)
+            BASE_TRY(
+                model_row_put_value(&builder, table->columns[DB_COLUMN_DATA].id, rows[i].data));
+        else
+            BASE_TRY(model_row_put_deletion(&builder, deletion));
+        model_row_end(&builder);
+
+        parts[i].ckey = encode_key(table, rows[i].ref.checksum, MODEL_KEY_AT, keys++);
+        parts[i].row = base_buf_view(&row);
+    }
+
+    /* Equal blocks of a chunk have the same key, and a mutation must not repeat it. */
+    size_t distinct = 0;
+    qsort(parts, count, sizeof *parts, compare_parts);
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || compare_parts(&parts[i], &parts[distinct - 1]) != 0)
+            parts[distinct++] = parts[i];
+
+    return model_mutation_put(out, table->id, encode_key(table, rows->ref.chunk, 0, keys),
+                              count ? MODEL_DELETION_NONE : deletion, (struct base_slice){0}, NULL,
+                              0, parts, distinct);
+}
+
+static int write_register(struct store *s, const struct db_swap *swap, struct base_err *err)
+{
+    BASE_TRY(find_same_tables(s, err));
+    const struct model_table *head = s->tables.head;
+    const struct db_object rows[] = {{{0, swap->slot}, swap->data},
+                                     {{0, swap->log_slot}, swap->log_data}};
+    const struct model_condition_operand expected = {!swap->expected.len, swap->expected};
+
+    struct key key;
+    struct base_buf mutation, condition;
+    base_buf_init_in_arena(&mutation, &s->arena, SIZE_MAX / 2);
+    base_buf_init_in_arena(&condition, &s->arena, SIZE_MAX / 2);
+    if (put_mutation(s, head, rows, swap->log_data.len ? 2 : 1,
+                     node_cluster_timestamp(s->config.node), &mutation) != BASE_OK ||
+        base_buf_put_varint(&condition, 1) != BASE_OK ||
+        model_condition_put_column(&condition, encode_key(head, swap->slot, MODEL_KEY_AT, &key),
+                                   head->columns[DB_COLUMN_DATA].id, MODEL_CONDITION_EQ,
+                                   MODEL_CONDITION_WHOLE, (struct base_slice){0}, 0, &expected,
+                                   1) != BASE_OK)
+        return base_err_no_memory(err, "write the database");
+
+    const struct model_write write = {.mutations = base_buf_view(&mutation),
+                                      .mutation_count = 1,
+                                      .condition = base_buf_view(&condition),
+                                      .consistency = BASE_CL_QUORUM};
+    return node_write(s->session, head, &write, NULL, err);
+}
+
+static int swap_register(struct db_store *port, const struct db_swap *swap, struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_SWAP);
+    return end_call(s, write_register(s, swap, err), err);
+}
+
+static int read_time(struct store *s, struct base_err *err)
+{
+    s->server_read_ms = get_monotonic_ms();
+    return node_read_server_time(s->session, &s->server_us, err);
+}
+
+static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_TIME);
+    const int rc = read_time(s, err);
+    *now_ms = (uint64_t)s->server_us / 1000;
+    return end_call(s, rc, err);
+}
+
+enum action { PUT_OBJECTS, DELETE_OBJECTS, DELETE_CHUNKS };
+
+static int write_objects(struct store *s, enum action action, const struct db_object *objects,
+                         size_t count, struct base_err *err)
+{
+    /* An upload may be dated early, but a deletion must not be older than its objects. */
+    if (action != PUT_OBJECTS || !s->server_us ||
+        s->began_ms - s->server_read_ms > UPLOAD_TIME_AGE_MS)
+        BASE_TRY(read_time(s, err));
+
+    /* CQL addresses a table by name, so only the client can tell that it has been replaced. */
+    if (node_is_foreign(s->config.node))
+        BASE_TRY(node_refresh_schema(s->session, true, err));
+    BASE_TRY(find_same_tables(s, err));
+
+    struct base_buf mutations;
+    int rc = BASE_OK;
+    base_buf_init(&mutations, SIZE_MAX / 2);
+    for (size_t at = 0; rc == BASE_OK && at < count; base_buf_reset(&mutations)) {
+        struct model_write write = {.consistency = BASE_CL_QUORUM};
+        for (size_t size = 0; at < count && size < WRITE_BYTES; write.mutation_count++) {
+            const struct db_object *first = &objects[at];
+            while (at < count && size < WRITE_BYTES && objects[at].ref.chunk == first->ref.chunk)
+                size += objects[at++].data.len;
+
+            const size_t row_count = action == DELETE_CHUNKS ? 0 : (size_t)(objects + at - first);
+            base_buf_record(&mutations, put_mutation(s, s->tables.objects, first, row_count,
+                                                     s->server_us, &mutations));
+        }
+
+        rc = base_err_explain(err, base_buf_end(&mutations), "write the database");
+        write.mutations = base_buf_view(&mutations);
+        if (rc == BASE_OK)
+            rc = node_write(s->session, s->tables.objects, &write, NULL, err);
+    }
+
+    base_buf_fini(&mutations);
+    return rc;
+}
+
+static int put_objects(struct db_store *port, const struct db_object *objects, size_t count,
+                       struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_WRITE);
+    return end_call(s, write_objects(s, PUT_OBJECTS, objects, count, err), err);
+}
+
+/* Deletes `count` objects or, if `refs` is NULL, `count` chunks from `first` on. */
+static int write_deletions(struct db_store *port, const struct db_ref *refs, uint64_t first,
+                           size_t count, struct base_err *err)
+{
+    struct store *s = begin_call(port, CALL_WRITE);
+    struct db_object objects[DB_BATCH_MAX];
+    BASE_ASSERT(count <= DB_BATCH_MAX);
+
+    for (size_t i = 0; i < count; i++)
+        objects[i] = (struct db_object){.ref = refs ? refs[i] : (struct db_ref){first + i, 0}};
+    return end_call(s, write_objects(s, refs ? DELETE_OBJECTS : DELETE_CHUNKS, objects, count, err),
+                    err);
+}
+
+static int delete_objects(struct db_store *port, const struct db_ref *refs, size_t count,
+                          struct base_err *err)
+{
+    return write_deletions(port, refs, 0, count, err);
+}
+
+static int delete_chunks(struct db_store *port, uint64_t first, size_t count, struct base_err *err)
+{
+    return write_deletions(port, NULL, first, count, err);
+}
+
+/* Opening and closing. */
+
+static const struct db_store_ops store_ops = {prepare_write,  read_head,     swap_register,
+                                              count_replicas, fetch_objects, put_objects,
+                                              delete_objects, delete_chunks, get_time};
+
+int db_store_open(const struct db_store_config *config, struct db_store **out, struct base_err *err)
+{
+    *out = NULL;
+    const size_t len =
+        strspn(config->keyspace, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_");
+    if (len == 0 || len > 48 || config->keyspace[len])
+        return base_err_set(err, BASE_E_INVALID,
+                            "a keyspace's name must have 1 to 48 letters, digits or underscores");
+
+    struct store *s = calloc(1, sizeof *s);
+    if (!s)
+        return base_err_no_memory(err, "open the database");
+
+    const int rc = node_session_new(config->node, &s->session, err);
+    if (rc != BASE_OK) {
+        free(s);
+        return rc;
+    }
+
+    s->port.ops = &store_ops;
+    s->config = *config;
+    base_arena_init(&s->arena);
+    node_session_set_synced(s->session, true);
+    *out = &s->port;
+    return BASE_OK;
+}
+
+void db_store_close(struct db_store *port)
+{
+    if (!port)
+        return;
+
+    struct store *s = BASE_CONTAINER(port, struct store, port);
+    node_read_free(s->reads[0]);
+    model_schema_release(s->tables.schema);
+    node_session_free(s->session);
+    base_arena_fini(&s->arena);
+    free(s);
+}

@@ -1,0 +1,35 @@
+/* Finds, checks and creates the two tables of a replicated database (model/schema/database.h). */
+#ifndef DATABASE_TABLES_H
+#define DATABASE_TABLES_H
+
+#include <stdint.h>
+
+#include "base/err.h"
+
+struct model_schema;
+struct model_table;
+struct node_session;
+
+/* Each table has exactly these columns, in this order. */
+enum { DB_COLUMN_PARTITION, DB_COLUMN_ROW, DB_COLUMN_DATA, DB_COLUMN_COUNT };
+
+struct db_tables {
+    struct model_schema *schema; /* a reference, or NULL before the first lookup */
+    /* These belong to `schema`. Both are NULL if the database does not exist. */
+    const struct model_table *head, *objects;
+};
+
+/* Updates *tables, which must be zeroed at first, from the node's current schema. Sends no request.
+ * Returns CONFIG, and leaves *tables unchanged, if the tables cannot hold a database or a restore
+ * has not finished them. The caller releases tables->schema. */
+BASE_MUST int db_tables_find(struct node_session *session, const char *keyspace,
+                             struct db_tables *tables, struct base_err *err);
+
+/* Returns a number that changes when a table is replaced or truncated, or 0 if there are none. */
+uint64_t db_tables_identify(const struct db_tables *tables);
+
+/* Creates the keyspace and the tables unless they exist. Other clients may do so concurrently. */
+BASE_MUST int db_tables_create(struct node_session *session, const char *keyspace,
+                               struct base_err *err);
+
+#endif
