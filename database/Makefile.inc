@@ -5,7 +5,28 @@ libdatabase_la_SOURCES = \
 	database/store.h \
 	database/tables.c \
 	database/tables.h
+	database/client.c \
+	database/client.h \
+	database/store.h
 
 libdbprotocol_la_SOURCES = \
+	database/protocol/begin.c \
+	database/protocol/cache.c \
+	database/protocol/cache.h \
+	database/protocol/checkpoint.c \
+	database/protocol/commit.c \
+	database/protocol/connection.c \
+	database/protocol/format.c \
+	database/protocol/format.h \
+	database/protocol/head.c \
+	database/protocol/history.c \
+	database/protocol/objects.c \
 	database/protocol/ports.h \
-	database/protocol/protocol.h
+	database/protocol/protocol.h \
+	database/protocol/protocol_private.h \
+	database/protocol/read.c \
+	database/protocol/scratch.c \
+	database/protocol/scratch.h \
+	database/protocol/snapshot.c \
+	database/protocol/turn.c \
+	database/protocol/wait.c

@@ -9,6 +9,12 @@ libvtab_la_SOURCES = \
 	vtab/module.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
+	vtab/database/database_private.h \
+	vtab/database/file.c \
+	vtab/database/journal.c \
+	vtab/database/pragmas.c \
+	vtab/database/scan.c \
+	vtab/database/vfs.c \
 	vtab/database/vfs.h \
 	vtab/definition/alter.h \
 	vtab/definition/checks.c \

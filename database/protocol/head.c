@@ -1,0 +1,202 @@
+/* Requests to the head, and the policy for repeating requests.
+ *
+ * 1. The registers in a struct dbi_head are valid, and agree with each other if it is complete.
+ * 2. The version of its state never decreases. A state that has gone back belongs to another
+ *    history, and the head then refuses all further requests. */
+#include "database/protocol/protocol_private.h"
+
+#define BACKOFF_MIN_NS (DBI_MS / 4)
+#define BACKOFF_DOUBLINGS 9
+
+int dbi_report_damage(const char *what, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CORRUPT,
+                        "%s is missing or corrupt; repair the keyspace, or restore a backup", what);
+}
+
+int dbi_report_lost_turn(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CONFLICT,
+                        "the writer has lost its turn, because it was paused or cut off from the "
+                        "cluster; nothing was committed, so run the transaction again");
+}
+
+int dbi_report_replaced(struct dbi_head *head, struct base_err *err)
+{
+    head->is_replaced = true;
+    return base_err_set(err, BASE_E_CLOSED,
+                        "the database has been dropped or restored since this connection first "
+                        "used it; open it again");
+}
+
+int dbi_sleep(const struct db_config *config, uint64_t ns, struct base_err *err)
+{
+    if (config->host->ops->sleep(config->host, ns))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+}
+
+bool dbi_should_retry(struct dbi_head *head, struct dbi_retry *retry, int *rc, struct base_err *err)
+{
+    const struct db_config *config = head->config;
+    if (*rc == BASE_OK || (*rc != BASE_E_UNAVAILABLE && *rc != BASE_E_OVERLOADED &&
+                           *rc != BASE_E_CONDITION && base_err_outcome(*rc) != BASE_OUTCOME_MAYBE))
+        return false;
+
+    if (retry->count == 0)
+        retry->deadline_ns = dbi_now_ns(config) + config->limits->retry_ns;
+    if (!head->retries || dbi_now_ns(config) > retry->deadline_ns) {
+        *rc = base_err_set(err, BASE_E_UNAVAILABLE,
+                           "the cluster is unavailable; check its nodes and try again (the last "
+                           "request reported: %s)",
+                           base_err_message(err, *rc));
+        return false;
+    }
+
+    const uint64_t backoff_ns = BACKOFF_MIN_NS << dbi_min(retry->count++, BACKOFF_DOUBLINGS);
+    base_err_clear(err);
+    *rc = dbi_sleep(config, base_random_u64(config->host->random) % backoff_ns, err);
+    return *rc == BASE_OK;
+}
+
+int dbi_prepare_write(struct dbi_head *head, struct base_err *err)
+{
+    struct dbi_retry retry = {0};
+    int rc;
+    if (head->is_replaced)
+        return dbi_report_replaced(head, err);
+
+    do
+        rc = head->store->ops->prepare_write(head->store, err);
+    while (dbi_should_retry(head, &retry, &rc, err));
+    return rc;
+}
+
+int dbi_get_server_time(struct dbi_head *head, uint64_t *now_ms, struct base_err *err)
+{
+    struct dbi_retry retry = {0};
+    int rc;
+    do
+        rc = head->store->ops->get_time(head->store, now_ms, err);
+    while (dbi_should_retry(head, &retry, &rc, err));
+    return rc;
+}
+
+static void *get_register(struct dbi_head *head, enum db_slot slot)
+{
+    void *const registers[DB_SLOT_LOG] = {&head->state, &head->arrivals, &head->history};
+    return registers[slot];
+}
+
+/* The response to a read, before it has been checked. */
+struct response {
+    const struct db_head_read *read;
+    struct dbi_head found;
+    int rc; /* of the first register that could not be decoded */
+};
+
+static void receive_row(void *ctx, unsigned slot, struct base_slice data)
+{
+    struct response *response = ctx;
+    const struct db_head_read *read = response->read;
+
+    if (slot < read->register_count && response->rc == BASE_OK)
+        response->rc = dbi_register_decode(slot, data, get_register(&response->found, slot));
+    else if (slot >= read->log_slot && slot - read->log_slot < read->log_count)
+        read->on_row(read->ctx, slot, data);
+}
+
+/* Returns VERSION, CORRUPT or CLOSED if the response would break an invariant. */
+static int check_response(const struct dbi_head *head, const struct response *response)
+{
+    const struct dbi_state *state = &response->found.state;
+    const struct dbi_arrivals *arrivals = &response->found.arrivals;
+    BASE_TRY(response->rc);
+
+    if (state->version < head->state.version || state->tip.sequence < head->state.tip.sequence ||
+        (head->state.version && state->database_id != head->state.database_id))
+        return BASE_E_CLOSED;
+
+    if (response->read->register_count == DB_SLOT_LOG &&
+        (arrivals->version - state->admitted > arrivals->queue.count ||
+         dbi_count_writers(&response->found) > DBI_QUEUE_MAX ||
+         response->found.history.horizon > state->tip.base.sequence))
+        return BASE_E_CORRUPT;
+    return BASE_OK;
+}
+
+static int request_rows(struct dbi_head *head, const struct db_head_read *read,
+                        struct response *response, struct base_err *err)
+{
+    struct db_head_read request = *read;
+    request.on_row = receive_row;
+    request.ctx = response;
+
+    struct dbi_retry retry = {0};
+    int rc;
+    do {
+        *response = (struct response){.read = read,
+                                      .found.read_ns = dbi_now_ns(head->config),
+                                      .found.history.retention_s = DB_RETENTION_DEFAULT_S};
+        rc = head->store->ops->read_head(head->store, &request, err);
+    } while (dbi_should_retry(head, &retry, &rc, err));
+    return rc;
+}
+
+int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err)
+{
+    struct response response;
+    if (head->is_replaced)
+        return dbi_report_replaced(head, err);
+    BASE_TRY(request_rows(head, &read, &response, err));
+
+    /* A quorum's merged rows can be from different moments, so only SERIAL proves a fault. */
+    if (check_response(head, &response) != BASE_OK && !read.is_serial) {
+        read.is_serial = true;
+        BASE_TRY(request_rows(head, &read, &response, err));
+    }
+
+    const int rc = check_response(head, &response);
+    if (rc == BASE_E_CLOSED)
+        return dbi_report_replaced(head, err);
+    if (rc == BASE_E_VERSION)
+        return base_err_set(err, rc, "the database has a newer format; upgrade Ringlet");
+    if (rc != BASE_OK)
+        return dbi_report_damage("the head of the database", err);
+
+    head->read_ns = response.found.read_ns;
+    head->state = response.found.state;
+    head->is_complete = read.register_count == DB_SLOT_LOG;
+    if (head->is_complete) {
+        head->arrivals = response.found.arrivals;
+        head->history = response.found.history;
+    }
+    return BASE_OK;
+}
+
+int dbi_read_registers(struct dbi_head *head, struct base_err *err)
+{
+    return dbi_read_head(head, (struct db_head_read){.register_count = DB_SLOT_LOG}, err);
+}
+
+int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value, struct base_slice commit,
+             struct base_err *err)
+{
+    static const size_t sizes[DB_SLOT_LOG] = {sizeof head->state, sizeof head->arrivals,
+                                              sizeof head->history};
+    uint8_t expected[DBI_REGISTER_BYTES_MAX], data[DBI_REGISTER_BYTES_MAX];
+    void *current = get_register(head, slot);
+    if (head->is_replaced)
+        return dbi_report_replaced(head, err);
+
+    base_put_le64(value, base_get_le64(current) + 1);
+    const struct db_swap swap = {.slot = slot,
+                                 .expected = dbi_register_encode(slot, current, expected),
+                                 .data = dbi_register_encode(slot, value, data),
+                                 .log_slot = DB_SLOT_LOG + dbi_count_logged(&head->state.tip),
+                                 .log_data = commit};
+    BASE_TRY(head->store->ops->swap(head->store, &swap, err));
+
+    memcpy(current, value, sizes[slot]);
+    return BASE_OK;
+}

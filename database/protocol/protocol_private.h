@@ -1,0 +1,265 @@
+/* The state of a connection, and the functions that the files of this directory share. They fail
+ * as protocol.h describes. */
+#ifndef DATABASE_PROTOCOL_PROTOCOL_PRIVATE_H
+#define DATABASE_PROTOCOL_PROTOCOL_PRIVATE_H
+
+#include <pthread.h>
+
+#include "database/protocol/cache.h"
+#include "database/protocol/format.h"
+#include "database/protocol/scratch.h"
+
+#define DBI_MS UINT64_C(1000000) /* in nanoseconds */
+
+static inline uint64_t dbi_min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t dbi_max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* One thread's access to the cluster, and the registers as it has last read or written them. */
+struct dbi_head {
+    const struct db_config *config;
+    struct db_store *store;
+    bool retries;     /* it sleeps and repeats failed requests; a background task does not */
+    bool is_replaced; /* it has found a different history */
+    bool is_complete; /* the latest read included `arrivals` and `history` */
+    uint64_t read_ns; /* when that read began */
+    struct dbi_state state;
+    struct dbi_arrivals arrivals;
+    struct dbi_history history;
+};
+
+/* A commit, as the map of a checkpoint and the patches of the log after it. */
+struct dbi_snapshot {
+    struct dbi_tip tip;
+    uint64_t size;
+    struct dbi_entry *record;             /* of tip.base; NULL before the first checkpoint */
+    struct dbi_entry *path[DBI_ROOT + 1]; /* the node that was last used on each level */
+
+    struct dbi_entry *log[DB_LOG_COMMITS_MAX];
+    size_t log_bytes;
+    struct dbi_patch *patches; /* of the whole log, from which they borrow */
+    size_t patch_count, patch_capacity;
+    /* A hash table with linear probing: 1 + the index of a block's newest patch, or 0. */
+    uint16_t newest[2 * DBI_LOG_BLOCKS_MAX];
+    size_t patched_blocks;
+};
+
+/* The commits after the snapshot that have arrived from the log, by slot. */
+struct dbi_incoming {
+    struct dbi_entry *commits[DB_LOG_COMMITS_MAX];
+    unsigned from, to; /* all other elements are NULL */
+    uint64_t sequence; /* of the newest */
+    unsigned expected; /* how many the next transaction requests with the state */
+};
+
+/* The pattern of recent reads, from which read.c decides what to prefetch. */
+struct dbi_read_pattern {
+    uint32_t announced[DB_PREFETCH_MAX];
+    size_t announced_count;
+    uint32_t miss_count;
+    struct dbi_leaf_misses {
+        uint32_t leaf, count, latest; /* `latest` is a value of miss_count */
+    } leaves[256];
+};
+
+enum dbi_phase {
+    DBI_NO_TICKET,
+    DBI_WAITING, /* inside db_lock() */
+    DBI_HOLDING, /* in a write transaction; the deadline is that of the next renewal */
+    DBI_IDLE,    /* the ticket is kept for the next db_lock(), until the deadline */
+};
+
+/* The connection's part in the queue of writers. */
+struct dbi_turn {
+    uint64_t connection_id;
+
+    /* DB_TASK_KEEP_TURN shares these. */
+    pthread_mutex_t mutex;
+    enum dbi_phase phase;
+    uint64_t deadline_ns;
+    uint64_t serial;    /* of the current or next ticket; the earlier ones are abandoned */
+    uint64_t withdrawn; /* the tickets below this serial have left the queue */
+
+    struct dbi_ticket ticket; /* of the latest db_lock() */
+    bool is_locked;
+    bool is_in_series;                       /* that call came soon after the previous turn */
+    uint64_t began_ns, ended_ns, typical_ns; /* of the connection's turns */
+    struct dbi_waiter *waiter;               /* inside db_lock() */
+
+    /* What the polls have shown of the holder. */
+    uint64_t progress, watched_ns, stalled_ns;
+    bool has_seen_progress;
+};
+
+struct db_connection {
+    struct db_config config;
+    struct dbi_head head;
+    struct dbi_snapshot snapshot;
+    struct dbi_incoming incoming;
+    struct dbi_read_pattern pattern;
+    struct dbi_turn turn;
+    bool expects_write; /* the previous transaction has called db_lock() */
+
+    /* The write transaction. Every block between the snapshot's size and `size` is in `changes`. */
+    struct db_scratch changes;
+    uint64_t size;
+
+    uint64_t next_collection_check_ns;
+};
+
+static inline uint64_t dbi_now_ns(const struct db_config *config)
+{
+    return base_clock_mono(config->host->clock).ns;
+}
+
+/* The client's wall clock only ever decides when to send a request. */
+static inline uint64_t dbi_get_wall_ms(const struct db_config *config)
+{
+    return (uint64_t)base_clock_wall(config->host->clock).us / 1000;
+}
+
+/* head.c */
+
+/* The state of a loop that repeats a request. It starts zeroed. */
+struct dbi_retry {
+    unsigned count;
+    uint64_t deadline_ns;
+};
+/* Returns true, after a delay, if a request that has returned *rc should be repeated. Otherwise it
+ * leaves the final result in *rc. A swap that has lost a race counts as a transient failure. */
+bool dbi_should_retry(struct dbi_head *head, struct dbi_retry *retry, int *rc,
+                      struct base_err *err);
+/* Returns INTERRUPTED if the application has cancelled the work. */
+BASE_MUST int dbi_sleep(const struct db_config *config, uint64_t ns, struct base_err *err);
+/* These set `err`, and return CORRUPT, CONFLICT and CLOSED. */
+int dbi_report_damage(const char *what, struct base_err *err);
+int dbi_report_lost_turn(struct base_err *err);
+int dbi_report_replaced(struct dbi_head *head, struct base_err *err);
+
+BASE_MUST int dbi_prepare_write(struct dbi_head *head, struct base_err *err);
+BASE_MUST int dbi_get_server_time(struct dbi_head *head, uint64_t *now_ms, struct base_err *err);
+/* Updates the registers that `read` selects, and passes only the rows of the log to its callback. */
+BASE_MUST int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err);
+BASE_MUST int dbi_read_registers(struct dbi_head *head, struct base_err *err);
+/* Makes one attempt to replace a register with `value`, whose version it sets. `commit` is empty,
+ * or is the newest commit of a new state. Returns the store's result. */
+BASE_MUST int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value,
+                       struct base_slice commit, struct base_err *err);
+
+/* objects.c */
+
+struct dbi_wanted {
+    struct db_ref ref;
+    uint64_t position;
+};
+int dbi_compare_refs(const void *a, const void *b);
+uint64_t dbi_compute_checksum(const struct dbi_head *head, uint64_t position, const void *data,
+                              size_t len);
+struct dbi_key dbi_make_key(const struct dbi_head *head, uint64_t position, uint64_t checksum);
+/* Sets *out to a reference to the first of up to DB_PREFETCH_MAX objects. If it has to be fetched,
+ * the others are fetched into the cache with it, and the array is reordered. The objects belong to
+ * the checkpoint whose sequence is `checkpoint`. */
+BASE_MUST int dbi_load(struct dbi_head *head, uint64_t checkpoint, struct dbi_wanted *wanted,
+                       size_t count, struct dbi_entry **out, struct base_err *err);
+/* Loads a record and validates it. */
+BASE_MUST int dbi_load_checkpoint(struct dbi_head *head, struct dbi_link link,
+                                  struct dbi_entry **out, struct base_err *err);
+/* Loads the record of the first checkpoint at or after `sequence`, which is 1 to from.sequence. */
+BASE_MUST int dbi_find_checkpoint(struct dbi_head *head, struct dbi_link from, uint64_t sequence,
+                                  struct dbi_entry **out, struct base_err *err);
+/* Returns the record in a validated entry, or that of the empty database for NULL. */
+const struct dbi_checkpoint *dbi_get_record(const struct dbi_entry *entry);
+
+/* snapshot.c */
+
+static inline unsigned dbi_count_logged(const struct dbi_tip *tip)
+{
+    return (unsigned)(tip->sequence - tip->base.sequence);
+}
+/* Moves the snapshot to a checkpoint, and takes the reference to its record. */
+void dbi_reset_snapshot(struct db_connection *db, struct dbi_link link, struct dbi_entry *record);
+/* Checks that a commit can follow the snapshot, and reserves the memory to append it. Returns
+ * CORRUPT if it is malformed, LIMIT if the log is too full, or NOMEM. */
+BASE_MUST int dbi_prepare_append(struct dbi_snapshot *snapshot, const struct dbi_entry *commit);
+/* Moves the snapshot to a commit that has been offered to the cache, and takes the reference. */
+void dbi_append_commit(struct dbi_snapshot *snapshot, struct dbi_entry *commit);
+/* Returns the newest patch of the block, or NULL. */
+const struct dbi_patch *dbi_find_patch(struct dbi_snapshot *snapshot, uint32_t block);
+
+/* begin.c */
+
+/* Reads the first `register_count` registers, and the next `commit_count` slots of the log. */
+BASE_MUST int dbi_poll(struct db_connection *db, unsigned register_count, unsigned commit_count,
+                       struct base_err *err);
+void dbi_drop_incoming(struct db_connection *db);
+/* Looks up the ID of the commit after the snapshot. The head must have shown that there is one. */
+BASE_MUST int dbi_find_successor(struct db_connection *db, uint64_t *id, struct base_err *err);
+
+/* read.c */
+
+/* Looks up an object in the map of the snapshot's checkpoint, which must cover `block`. */
+BASE_MUST int dbi_find_ref(struct db_connection *db, unsigned level, uint32_t block,
+                           struct db_ref *out, struct base_err *err);
+/* Sets *out to a reference to a block of the snapshot. */
+BASE_MUST int dbi_get_block(struct db_connection *db, uint32_t block, struct dbi_entry **out,
+                            struct base_err *err);
+
+/* turn.c */
+
+/* Returns the number of writers, and the one at a position. The head must be complete. */
+size_t dbi_count_writers(const struct dbi_head *head);
+struct dbi_ticket dbi_get_writer(const struct dbi_head *head, size_t position);
+/* Returns the position of a ticket, which is 0 for the holder, or -1 if it is not in the queue. */
+int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket);
+/* Sets *next to the head's state with all arrivals admitted, and without the tickets that the
+ * connection of `ticket` had before it. */
+void dbi_draft_state(const struct dbi_head *head, struct dbi_ticket ticket, struct dbi_state *next);
+
+/* Enters DBI_WAITING, with the kept ticket or a new one. */
+BASE_MUST int dbi_take_ticket(struct db_connection *db, struct base_err *err);
+/* Enters DBI_HOLDING or DBI_IDLE, with a deadline in `ns`. */
+void dbi_enter_phase(struct db_connection *db, enum dbi_phase phase, uint64_t ns);
+/* Enters DBI_NO_TICKET. The task withdraws the ticket unless it has left the queue already. */
+void dbi_abandon_ticket(struct db_connection *db, bool has_left);
+/* Performs one step of DB_TASK_KEEP_TURN. Returns 0 if it has lost a race. */
+uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head);
+
+/* A change of the state by the holder of the turn. */
+struct dbi_change {
+    uint64_t chunk_count;      /* to reserve */
+    const struct dbi_tip *tip; /* a new commit, or NULL */
+    struct base_slice commit;  /* its row in the log, unless it is a checkpoint */
+    bool ends_turn;
+    bool may_have_applied; /* is set if an attempt had an unknown outcome */
+};
+/* Returns CONFLICT if the head shows another holder, or a commit after the snapshot. */
+BASE_MUST int dbi_check_turn(const struct db_connection *db, struct base_err *err);
+/* Repeats the swap until it succeeds or dbi_check_turn() fails. No attempt can take effect after
+ * either. */
+BASE_MUST int dbi_change_state(struct db_connection *db, struct dbi_change *change,
+                               struct base_err *err);
+/* Unlocks the connection after an attempt to end its turn. */
+void dbi_finish_turn(struct db_connection *db, bool has_succeeded);
+
+/* checkpoint.c */
+
+/* Uploads the transaction as a checkpoint, without committing it. Sets *record to a reference, and
+ * *garbage_parts to the length of its list of garbage. */
+BASE_MUST int dbi_upload_checkpoint(struct db_connection *db, struct dbi_link *link,
+                                    struct dbi_entry **record, size_t *garbage_parts,
+                                    struct base_err *err);
+
+/* history.c */
+
+/* Performs one step of garbage collection. Returns the delay until the next, or DB_NEVER. */
+uint64_t dbi_collect(struct dbi_head *head);
+/* Performs up to `step_count` steps that are due, and schedules the task for the rest. */
+void dbi_continue_collection(struct db_connection *db, size_t step_count);
+
+#endif

@@ -1,0 +1,218 @@
+/* Reading blocks, with prefetching. A block is its version in the checkpoint's map, with the
+ * patches of the log applied. The result of patching is verified and cached like an object. */
+#include "database/protocol/protocol_private.h"
+
+int dbi_find_ref(struct db_connection *db, unsigned level, uint32_t block, struct db_ref *out,
+                 struct base_err *err)
+{
+    struct dbi_snapshot *snapshot = &db->snapshot;
+    *out = dbi_get_record(snapshot->record)->root;
+
+    for (unsigned at = DBI_ROOT; at > level; at--) {
+        struct dbi_entry **node = &snapshot->path[at];
+        if (!*node || (*node)->key.checksum != out->checksum) {
+            struct dbi_wanted wanted = {*out, dbi_position(at, block / dbi_get_span(at))};
+            dbi_cache_release(db->config.cache, *node);
+            BASE_TRY(dbi_load(&db->head, snapshot->tip.base.sequence, &wanted, 1, node, err));
+        }
+
+        const size_t child = block % dbi_get_span(at) / dbi_get_span(at - 1);
+        if (child >= (*node)->len / sizeof *out)
+            return dbi_report_damage("the map of pages", err);
+        memcpy(out, (*node)->data + child * sizeof *out, sizeof *out);
+    }
+    return BASE_OK;
+}
+
+/* How to obtain a block of the snapshot. It starts from `cached`, `stored`, or else zeros. */
+struct recipe {
+    struct dbi_entry *cached; /* a reference to the newest version in the cache, or NULL */
+    bool needs_fetch;
+    struct dbi_wanted stored;
+    size_t patch_count;
+    uint16_t patches[DB_LOG_COMMITS_MAX]; /* the indexes of those to apply, the newest first */
+};
+
+static struct dbi_entry *find_cached(struct db_connection *db, uint32_t block, uint64_t checksum)
+{
+    return dbi_cache_find(db->config.cache,
+                          dbi_make_key(&db->head, dbi_position(DBI_BLOCK, block), checksum));
+}
+
+static int find_recipe(struct db_connection *db, uint32_t block, struct recipe *recipe,
+                       struct base_err *err)
+{
+    const struct dbi_patch *all = db->snapshot.patches;
+    recipe->needs_fetch = false;
+    recipe->patch_count = 0;
+
+    for (const struct dbi_patch *patch = dbi_find_patch(&db->snapshot, block); patch;
+         patch = patch->previous ? &all[patch->previous - 1] : NULL) {
+        if ((recipe->cached = find_cached(db, block, patch->checksum)))
+            return BASE_OK;
+
+        recipe->patches[recipe->patch_count++] = (uint16_t)(patch - all);
+        if (patch->is_whole)
+            return BASE_OK;
+    }
+
+    recipe->stored.position = dbi_position(DBI_BLOCK, block);
+    BASE_TRY(dbi_find_ref(db, DBI_BLOCK, block, &recipe->stored.ref, err));
+    recipe->cached = find_cached(db, block, recipe->stored.ref.checksum);
+    recipe->needs_fetch = !recipe->cached;
+    return BASE_OK;
+}
+
+/* Prefetching. */
+
+void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t count)
+{
+    BASE_ASSERT(count <= DB_PREFETCH_MAX);
+    db->pattern.announced_count = count;
+    if (count)
+        memcpy(db->pattern.announced, blocks, count * sizeof *blocks);
+}
+
+/* Records a miss, and returns the size of the aligned window of blocks that is worth fetching. A
+ * request costs as much as about 16 more blocks, so the window grows once the misses below a leaf
+ * of the map have cost a good part of it. */
+static uint32_t choose_window(struct db_connection *db, uint32_t block, size_t cache_bytes)
+{
+    enum { RECENT_MISSES = 8 };
+    static const uint32_t windows[] = {1, 1, 16, 16, DBI_FANOUT};
+
+    struct dbi_read_pattern *pattern = &db->pattern;
+    const uint32_t leaf = block / DBI_FANOUT, now = ++pattern->miss_count;
+    struct dbi_leaf_misses *misses = &pattern->leaves[leaf % BASE_COUNT(pattern->leaves)];
+
+    /* If the database exceeds the cache, a block is only useful if it is read soon. */
+    if (misses->leaf != leaf || misses->count == BASE_COUNT(windows) ||
+        (db->snapshot.size > cache_bytes && now - misses->latest > RECENT_MISSES))
+        *misses = (struct dbi_leaf_misses){.leaf = leaf};
+
+    misses->latest = now;
+    return windows[misses->count++];
+}
+
+/* Lists the blocks that are to be fetched together with `block`, and returns their number. */
+static size_t choose_companions(struct db_connection *db, uint32_t block,
+                                uint32_t out[DB_PREFETCH_MAX])
+{
+    const struct dbi_read_pattern *pattern = &db->pattern;
+    const size_t cache_bytes = db_cache_get_limit(db->config.cache);
+    const size_t count_max = dbi_max(1, cache_bytes / DB_BLOCK_SIZE / 4);
+    size_t count = 0;
+
+    for (size_t i = 0; i < pattern->announced_count && count < count_max; i++)
+        if (count > 0 || pattern->announced[i] == block)
+            out[count++] = pattern->announced[i];
+    if (count > 0)
+        return count;
+
+    const uint32_t window = (uint32_t)dbi_min(choose_window(db, block, cache_bytes), count_max);
+    for (uint32_t i = 0; i < window; i++)
+        out[i] = block - block % window + i;
+    return window;
+}
+
+/* Fetches recipe->stored into recipe->cached. */
+static int fetch_block(struct db_connection *db, uint32_t block, struct recipe *recipe,
+                       struct base_err *err)
+{
+    uint32_t companions[DB_PREFETCH_MAX];
+    struct dbi_wanted wanted[DB_PREFETCH_MAX];
+    const size_t companion_count = choose_companions(db, block, companions);
+    size_t count = 0;
+
+    wanted[count++] = recipe->stored;
+    for (size_t i = 0; i < companion_count; i++) {
+        struct recipe other;
+        if (companions[i] == block || companions[i] >= dbi_count_blocks(db->snapshot.size))
+            continue;
+        if (find_recipe(db, companions[i], &other, NULL) != BASE_OK)
+            break;
+
+        dbi_cache_release(db->config.cache, other.cached);
+        if (other.needs_fetch)
+            wanted[count++] = other.stored;
+    }
+
+    return dbi_load(&db->head, db->snapshot.tip.base.sequence, wanted, count, &recipe->cached, err);
+}
+
+/* Reading. */
+
+static int apply_patches(struct db_connection *db, const struct recipe *recipe,
+                         struct dbi_entry **out, struct base_err *err)
+{
+    const struct dbi_patch *all = db->snapshot.patches, *newest = &all[recipe->patches[0]];
+    const uint64_t position = dbi_position(DBI_BLOCK, newest->block);
+    struct dbi_entry *result =
+        dbi_entry_new(recipe->cached ? recipe->cached->data : NULL, DB_BLOCK_SIZE);
+    if (!result)
+        return base_err_no_memory(err, NULL);
+
+    bool is_valid = true;
+    for (size_t i = recipe->patch_count; is_valid && i-- > 0;)
+        is_valid = dbi_patch_apply(&all[recipe->patches[i]], result->data);
+    if (!is_valid ||
+        dbi_compute_checksum(&db->head, position, result->data, result->len) != newest->checksum) {
+        dbi_cache_discard(db->config.cache, result);
+        return dbi_report_damage("a commit in the log", err);
+    }
+
+    dbi_cache_insert(db->config.cache, dbi_make_key(&db->head, position, newest->checksum), result);
+    *out = result;
+    return BASE_OK;
+}
+
+int dbi_get_block(struct db_connection *db, uint32_t block, struct dbi_entry **out,
+                  struct base_err *err)
+{
+    struct recipe recipe;
+    *out = NULL;
+    BASE_TRY(find_recipe(db, block, &recipe, err));
+    if (recipe.needs_fetch)
+        BASE_TRY(fetch_block(db, block, &recipe, err));
+
+    if (recipe.cached && recipe.cached->len != DB_BLOCK_SIZE) {
+        dbi_cache_discard(db->config.cache, recipe.cached);
+        return dbi_report_damage("a page", err);
+    }
+    if (recipe.patch_count == 0) {
+        *out = recipe.cached;
+        return BASE_OK;
+    }
+
+    /* The versions of a busy block must not fill the cache. That of the checkpoint stays, so that
+     * an older snapshot can rebuild its own without a request. */
+    const int rc = apply_patches(db, &recipe, out, err);
+    if (db->snapshot.patches[recipe.patches[recipe.patch_count - 1]].previous)
+        dbi_cache_discard(db->config.cache, recipe.cached);
+    else
+        dbi_cache_release(db->config.cache, recipe.cached);
+    return rc;
+}
+
+int db_read(struct db_connection *db, uint64_t offset, void *out, size_t len, struct base_err *err)
+{
+    BASE_ASSERT(offset + len <= db_get_size(db));
+    for (uint8_t *to = out; len > 0;) {
+        const uint32_t block = (uint32_t)(offset / DB_BLOCK_SIZE);
+        const size_t part = dbi_clip_to_block(offset, len);
+
+        if (db_scratch_has(&db->changes, block)) {
+            BASE_TRY(db_scratch_read(&db->changes, offset, to, part, err));
+        } else {
+            struct dbi_entry *entry;
+            BASE_TRY(dbi_get_block(db, block, &entry, err));
+            memcpy(to, entry->data + offset % DB_BLOCK_SIZE, part);
+            dbi_cache_release(db->config.cache, entry);
+        }
+
+        to += part;
+        offset += part;
+        len -= part;
+    }
+    return BASE_OK;
+}

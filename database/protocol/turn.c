@@ -1,0 +1,256 @@
+/* The queue of writers, and what the holder of the turn does with it. wait.c is the waiters' side.
+ *
+ * 1. A writer commits only by replacing a state in which it is the holder and its snapshot is the
+ *    latest commit. The times in this file therefore affect only progress.
+ * 2. An abandoned ticket is never used again. The task can thus withdraw it at any later time, and
+ *    a commit with an unknown outcome cannot take effect during the connection's next turn. */
+#include "database/protocol/protocol_private.h"
+
+#define RENEWAL_NS (300 * DBI_MS)
+#define TICK_NS (10 * DBI_MS) /* the task polls the phase, which is cheaper than waking it */
+#define LINGER_MIN_NS (10 * DBI_MS)
+#define LINGER_MAX_NS (40 * DBI_MS)
+
+/* The queue. */
+
+size_t dbi_count_writers(const struct dbi_head *head)
+{
+    return head->state.queue.count + (head->arrivals.version - head->state.admitted);
+}
+
+struct dbi_ticket dbi_get_writer(const struct dbi_head *head, size_t position)
+{
+    const struct dbi_queue *admitted = &head->state.queue, *arrived = &head->arrivals.queue;
+    BASE_ASSERT(head->is_complete && position < dbi_count_writers(head));
+    if (position < admitted->count)
+        return admitted->tickets[position];
+    return arrived->tickets[arrived->count - (dbi_count_writers(head) - position)];
+}
+
+int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket)
+{
+    for (size_t i = 0; i < dbi_count_writers(head); i++) {
+        const struct dbi_ticket other = dbi_get_writer(head, i);
+        if (other.connection == ticket.connection && other.serial == ticket.serial)
+            return (int)i;
+    }
+    return -1;
+}
+
+void dbi_draft_state(const struct dbi_head *head, struct dbi_ticket ticket, struct dbi_state *next)
+{
+    *next = head->state;
+    next->admitted = head->arrivals.version;
+    if (!next->database_id)
+        next->database_id = base_random_u64(head->config->host->random) | 1;
+
+    next->queue.count = 0;
+    for (size_t i = 0; i < dbi_count_writers(head); i++) {
+        const struct dbi_ticket other = dbi_get_writer(head, i);
+        if (other.connection != ticket.connection || other.serial >= ticket.serial)
+            next->queue.tickets[next->queue.count++] = other;
+        else if (i == 0)
+            next->renewed_ms = 0;
+    }
+}
+
+/* The phases of a connection. */
+
+/* Returns how long a ticket is kept for the next transaction. It grows with the cluster's latency,
+ * because that transaction first takes a snapshot. */
+static uint64_t get_linger_ns(const struct dbi_turn *turn)
+{
+    return dbi_min(LINGER_MIN_NS + turn->typical_ns, LINGER_MAX_NS);
+}
+
+/* The caller holds the mutex. */
+static void abandon(struct dbi_turn *turn)
+{
+    turn->serial += turn->phase != DBI_NO_TICKET;
+    turn->phase = DBI_NO_TICKET;
+}
+
+/* Locks the mutex, and abandons an idle ticket whose time is up. Returns the current ticket. */
+static struct dbi_ticket lock_turn(struct dbi_turn *turn, uint64_t now_ns)
+{
+    pthread_mutex_lock(&turn->mutex);
+    if (turn->phase == DBI_IDLE && now_ns >= turn->deadline_ns)
+        abandon(turn);
+    return (struct dbi_ticket){turn->connection_id, turn->serial};
+}
+
+int dbi_take_ticket(struct db_connection *db, struct base_err *err)
+{
+    struct dbi_turn *turn = &db->turn;
+    struct db_host *host = db->config.host;
+    const uint64_t now_ns = dbi_now_ns(&db->config);
+
+    turn->ticket = lock_turn(turn, now_ns);
+    const bool is_new = turn->phase == DBI_NO_TICKET;
+    turn->phase = DBI_WAITING;
+    pthread_mutex_unlock(&turn->mutex);
+
+    turn->is_in_series = turn->ended_ns && now_ns - turn->ended_ns < get_linger_ns(turn);
+    return is_new ? host->ops->schedule(host, DB_TASK_KEEP_TURN, TICK_NS, err) : BASE_OK;
+}
+
+void dbi_enter_phase(struct db_connection *db, enum dbi_phase phase, uint64_t ns)
+{
+    const uint64_t deadline_ns = dbi_now_ns(&db->config) + ns;
+    pthread_mutex_lock(&db->turn.mutex);
+    db->turn.phase = phase;
+    db->turn.deadline_ns = deadline_ns;
+    pthread_mutex_unlock(&db->turn.mutex);
+}
+
+void dbi_abandon_ticket(struct db_connection *db, bool has_left)
+{
+    struct dbi_turn *turn = &db->turn;
+    pthread_mutex_lock(&turn->mutex);
+    abandon(turn);
+    if (has_left)
+        turn->withdrawn = turn->serial;
+    pthread_mutex_unlock(&turn->mutex);
+}
+
+/* The task. */
+
+/* Withdraws the tickets before `ticket`. If `renews` is set and that is the holder, also shows the
+ * waiters that it is alive. */
+static int update_queue(struct dbi_head *head, struct dbi_ticket ticket, bool renews)
+{
+    struct dbi_state next;
+    BASE_TRY(dbi_read_registers(head, NULL));
+    dbi_draft_state(head, ticket, &next);
+
+    if (renews && dbi_find_ticket(head, ticket) == 0) {
+        const uint64_t now_ms = dbi_max(1, dbi_get_wall_ms(head->config));
+        next.renewed_ms = now_ms + (now_ms == next.renewed_ms);
+    } else if (next.queue.count == dbi_count_writers(head)) {
+        return BASE_OK;
+    }
+    return dbi_swap(head, DB_SLOT_STATE, &next, BASE_SLICE_LIT(""), NULL);
+}
+
+uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head)
+{
+    const uint64_t now_ns = dbi_now_ns(head->config);
+    const struct dbi_ticket ticket = lock_turn(turn, now_ns);
+    const bool has_ticket = turn->phase != DBI_NO_TICKET;
+    const bool renews = turn->phase == DBI_HOLDING && now_ns >= turn->deadline_ns;
+    const bool withdraws = turn->withdrawn < turn->serial;
+    pthread_mutex_unlock(&turn->mutex);
+    if (!renews && !withdraws)
+        return has_ticket ? TICK_NS : DB_NEVER;
+
+    const int rc = update_queue(head, ticket, renews);
+    if (rc == BASE_E_CONDITION)
+        return 0;
+    if (rc != BASE_OK)
+        return renews ? 5 * TICK_NS : RENEWAL_NS;
+
+    pthread_mutex_lock(&turn->mutex);
+    turn->withdrawn = dbi_max(turn->withdrawn, ticket.serial);
+    if (renews && turn->phase == DBI_HOLDING && turn->serial == ticket.serial)
+        turn->deadline_ns = now_ns + RENEWAL_NS;
+    pthread_mutex_unlock(&turn->mutex);
+    return TICK_NS;
+}
+
+/* The holder. */
+
+int dbi_check_turn(const struct db_connection *db, struct base_err *err)
+{
+    if (dbi_find_ticket(&db->head, db->turn.ticket) == 0 &&
+        memcmp(&db->head.state.tip, &db->snapshot.tip, sizeof db->snapshot.tip) == 0)
+        return BASE_OK;
+    return dbi_report_lost_turn(err);
+}
+
+/* Takes the holder off the front of the queue. In a series it goes to the end, unless the turn was
+ * so long that it might overtake writers whose arrival it has not seen. */
+static void pass_turn(const struct db_connection *db, struct dbi_state *next)
+{
+    const struct dbi_turn *turn = &db->turn;
+    struct dbi_queue *queue = &next->queue;
+
+    next->renewed_ms = 0;
+    memmove(queue->tickets, queue->tickets + 1, --queue->count * sizeof *queue->tickets);
+    if (turn->is_in_series && dbi_now_ns(&db->config) - turn->began_ns < get_linger_ns(turn))
+        queue->tickets[queue->count++] = turn->ticket;
+}
+
+int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct base_err *err)
+{
+    struct dbi_head *head = &db->head;
+    for (struct dbi_retry retry = {0};;) {
+        struct dbi_state next;
+        BASE_TRY(dbi_check_turn(db, err));
+
+        dbi_draft_state(head, db->turn.ticket, &next);
+        next.last_chunk += change->chunk_count;
+        if (change->tip)
+            next.tip = *change->tip;
+        if (change->ends_turn)
+            pass_turn(db, &next);
+        if (memcmp(&next, &head->state, sizeof next) == 0)
+            return BASE_OK;
+
+        int rc = dbi_swap(head, DB_SLOT_STATE, &next, change->commit, err);
+        change->may_have_applied |= rc != BASE_OK && base_err_outcome(rc) == BASE_OUTCOME_MAYBE;
+        if (!dbi_should_retry(head, &retry, &rc, err))
+            return rc;
+        BASE_TRY(dbi_read_registers(head, err));
+    }
+}
+
+void dbi_finish_turn(struct db_connection *db, bool has_succeeded)
+{
+    struct dbi_turn *turn = &db->turn;
+    db_scratch_clear(&db->changes);
+    turn->is_locked = false;
+
+    /* This moving average gives an occasional long turn little weight. */
+    turn->ended_ns = dbi_now_ns(&db->config);
+    const uint64_t turn_ns = dbi_min(turn->ended_ns - turn->began_ns, turn->typical_ns + DBI_MS);
+    turn->typical_ns = (3 * turn->typical_ns + turn_ns) / 4;
+
+    if (has_succeeded && dbi_find_ticket(&db->head, turn->ticket) >= 0)
+        dbi_enter_phase(db, DBI_IDLE, get_linger_ns(turn));
+    else
+        dbi_abandon_ticket(db, has_succeeded);
+}
+
+/* Withdraws all tickets without waiting out a failure, after which the task takes over. */
+static void withdraw(struct db_connection *db)
+{
+    enum { RACES_MAX = 64 };
+    dbi_abandon_ticket(db, false);
+
+    db->head.retries = false;
+    for (int i = 0; i < RACES_MAX && dbi_keep_turn(&db->turn, &db->head) == 0; i++)
+        ;
+    db->head.retries = true;
+}
+
+void db_unlock(struct db_connection *db)
+{
+    if (!db->turn.is_locked)
+        return;
+
+    db->head.retries = false;
+    const int rc = dbi_change_state(db, &(struct dbi_change){.ends_turn = true}, NULL);
+    db->head.retries = true;
+
+    /* The swap also fails if the task has renewed the turn. */
+    dbi_finish_turn(db, rc == BASE_OK);
+    if (rc != BASE_OK)
+        withdraw(db);
+}
+
+void db_leave(struct db_connection *db)
+{
+    if (db->turn.is_locked)
+        dbi_finish_turn(db, false);
+    withdraw(db);
+}

@@ -1,0 +1,247 @@
+/* Waiting for the turn: arrival, polling, and the eviction of a dead holder.
+ *
+ * The holder may be in a short transaction, keeping an idle ticket, or dead. None of these is a
+ * reason to fail with BUSY, and each ends soon. A waiter therefore leaves the decision to its
+ * caller only when a commit or a renewal proves that another writer is at work. */
+#include "base/checksum.h"
+#include "database/protocol/protocol_private.h"
+
+#define FIRST_RENEWAL_NS (50 * DBI_MS)
+#define RESERVATION_NS (200 * DBI_MS) /* twice the longest sleep of SQLite's busy handler */
+#define FRESH_NS (10 * DBI_MS)        /* the age up to which a read of the queue is used */
+#define SUSPICION_NS (1000 * DBI_MS)
+#define EVICTION_NS (2000 * DBI_MS)
+#define POLL_MIN_NS (DBI_MS / 10)
+#define POLL_MAX_NS (20 * DBI_MS)
+
+struct dbi_waiter {
+    int position; /* as from dbi_find_ticket() */
+    uint64_t poll_due_ns;
+    struct dbi_retry retry;
+    int rc; /* of db_wait() */
+    struct base_err *err;
+};
+
+/* Returns a delay that lets the first few waiters act in their order. */
+static uint64_t get_stagger_ns(int position)
+{
+    return 2 * POLL_MAX_NS * dbi_min((unsigned)position, 8);
+}
+
+/* Measures for how long the holder has shown no sign of life. A gap between two polls counts only
+ * in part, because whatever delayed the poll may have delayed the renewal too. */
+static void watch_holder(struct db_connection *db)
+{
+    const struct dbi_head *head = &db->head;
+    struct dbi_turn *turn = &db->turn;
+    const struct dbi_ticket holder =
+        dbi_count_writers(head) ? dbi_get_writer(head, 0) : (struct dbi_ticket){0};
+    const uint64_t signs[] = {holder.connection, holder.serial, head->state.tip.sequence,
+                              head->state.renewed_ms};
+    const uint64_t progress = base_checksum(signs, sizeof signs);
+    const uint64_t gap_ns = head->read_ns - turn->watched_ns;
+
+    if (progress == turn->progress) {
+        turn->stalled_ns += dbi_min(gap_ns, SUSPICION_NS / 2);
+    } else {
+        turn->stalled_ns = 0;
+        turn->has_seen_progress = turn->progress && gap_ns < SUSPICION_NS;
+    }
+    turn->progress = progress;
+    turn->watched_ns = head->read_ns;
+}
+
+/* Returns true if the holder is an earlier ticket of this connection. */
+static bool is_holder_abandoned(const struct db_connection *db)
+{
+    if (dbi_count_writers(&db->head) == 0)
+        return false;
+
+    const struct dbi_ticket holder = dbi_get_writer(&db->head, 0), own = db->turn.ticket;
+    return holder.connection == own.connection && holder.serial < own.serial;
+}
+
+/* Returns true if another writer has renewed its turn recently. If the two clocks disagree, that
+ * becomes apparent only with its next renewal. */
+static bool is_holder_active(const struct db_connection *db)
+{
+    const uint64_t renewed_ms = db->head.state.renewed_ms;
+    return renewed_ms && db->turn.stalled_ns < SUSPICION_NS && !is_holder_abandoned(db) &&
+           (db->turn.has_seen_progress ||
+            dbi_get_wall_ms(&db->config) - renewed_ms < SUSPICION_NS / DBI_MS);
+}
+
+static bool is_snapshot_outdated(const struct db_connection *db)
+{
+    return db->head.state.tip.commit_id != db->snapshot.tip.commit_id;
+}
+
+/* Updates the waiter from the head, and plans its next poll. It assumes that the turns ahead take
+ * as long as its own, and sleeps through most of them. */
+static void assess_queue(struct db_connection *db)
+{
+    struct dbi_waiter *waiter = db->turn.waiter;
+    waiter->position = dbi_find_ticket(&db->head, db->turn.ticket);
+    watch_holder(db);
+
+    const uint64_t ahead = waiter->position < 0 ? DBI_QUEUE_MAX : (unsigned)waiter->position;
+    uint64_t delay_ns = ahead > 1 ? (ahead - 1) * db->turn.typical_ns : db->turn.typical_ns / 4;
+    delay_ns = dbi_max(dbi_max(delay_ns, POLL_MIN_NS), ahead * db->turn.stalled_ns / 8);
+    if (db->head.state.renewed_ms || delay_ns > POLL_MAX_NS + ahead * DBI_MS)
+        delay_ns = POLL_MAX_NS + ahead * DBI_MS;
+    waiter->poll_due_ns = dbi_now_ns(&db->config) + delay_ns;
+}
+
+/* Reads the queue, and the commits that the writers ahead may have made. */
+static int poll_queue(struct db_connection *db, struct base_err *err)
+{
+    const int before = db->turn.waiter->position;
+    const bool expects_commits = before > 0 && !db->head.state.renewed_ms;
+    BASE_TRY(dbi_poll(db, DB_SLOT_LOG, expects_commits ? (unsigned)before : 0, err));
+
+    /* After an eviction has cleared the queue, the waiters arrive again in their order. */
+    if (before > 0 && dbi_find_ticket(&db->head, db->turn.ticket) < 0) {
+        BASE_TRY(dbi_sleep(&db->config, get_stagger_ns(before), err));
+        BASE_TRY(dbi_read_registers(&db->head, err));
+    }
+    assess_queue(db);
+    return BASE_OK;
+}
+
+/* Makes one attempt to replace a register, and finds out what the queue then is. */
+static int change_queue(struct db_connection *db, enum db_slot slot, void *value,
+                        struct base_err *err)
+{
+    struct dbi_waiter *waiter = db->turn.waiter;
+    int rc = dbi_swap(&db->head, slot, value, BASE_SLICE_LIT(""), err);
+    if (dbi_should_retry(&db->head, &waiter->retry, &rc, err))
+        return poll_queue(db, err);
+
+    assess_queue(db);
+    return rc;
+}
+
+static bool can_arrive(const struct db_connection *db)
+{
+    return db->turn.waiter->position < 0 && dbi_count_writers(&db->head) < DBI_QUEUE_MAX;
+}
+
+/* Appends the ticket to the arrivals that have not been admitted. If the queue was empty, success
+ * proves that there has been no writer since the head was read. */
+static int arrive(struct db_connection *db, struct base_err *err)
+{
+    const struct dbi_head *head = &db->head;
+    struct dbi_arrivals next = {0};
+
+    for (size_t i = head->state.queue.count; i < dbi_count_writers(head); i++)
+        next.queue.tickets[next.queue.count++] = dbi_get_writer(head, i);
+    next.queue.tickets[next.queue.count++] = db->turn.ticket;
+    return change_queue(db, DB_SLOT_ARRIVALS, &next, err);
+}
+
+/* Makes the next request that brings the turn closer, or sleeps until `deadline_ns`. */
+static int advance(struct db_connection *db, uint64_t deadline_ns, struct base_err *err)
+{
+    struct dbi_waiter *waiter = db->turn.waiter;
+    if (can_arrive(db))
+        return arrive(db, err);
+
+    const bool evicts = db->turn.stalled_ns >= EVICTION_NS + get_stagger_ns(waiter->position);
+    if (evicts || is_holder_abandoned(db)) {
+        struct dbi_state next;
+        dbi_draft_state(&db->head, db->turn.ticket, &next);
+        if (evicts) {
+            next.renewed_ms = 0;
+            next.queue = (struct dbi_queue){waiter->position > 0, {db->turn.ticket}};
+        }
+        return change_queue(db, DB_SLOT_STATE, &next, err);
+    }
+
+    const uint64_t now_ns = dbi_now_ns(&db->config);
+    const uint64_t wake_ns = dbi_max(now_ns, dbi_min(waiter->poll_due_ns, deadline_ns));
+    waiter->retry = (struct dbi_retry){0};
+    BASE_TRY(dbi_sleep(&db->config, wake_ns - now_ns, err));
+    return wake_ns >= waiter->poll_due_ns ? poll_queue(db, err) : BASE_OK;
+}
+
+void db_wait(struct db_connection *db, uint64_t ns)
+{
+    struct dbi_waiter *waiter = db->turn.waiter;
+    const uint64_t deadline_ns = dbi_now_ns(&db->config) + ns;
+    while (waiter->rc == BASE_OK && waiter->position != 0 && dbi_now_ns(&db->config) < deadline_ns)
+        waiter->rc = advance(db, deadline_ns, waiter->err);
+}
+
+static int report_outdated(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CONFLICT,
+                        "another writer has committed since this transaction began to read; run "
+                        "it again with BEGIN IMMEDIATE");
+}
+
+static int wait_for_turn(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
+                         struct base_err *err)
+{
+    struct dbi_waiter *waiter = db->turn.waiter;
+    if (!db->head.is_complete || dbi_now_ns(&db->config) - db->head.read_ns > FRESH_NS)
+        BASE_TRY(dbi_read_registers(&db->head, err));
+    assess_queue(db);
+
+    for (bool has_called = false; waiter->position != 0;) {
+        const bool is_busy = is_holder_active(db) || (is_snapshot_outdated(db) && !has_called);
+        if (!is_busy || (on_busy && can_arrive(db))) {
+            BASE_TRY(advance(db, DB_NEVER, err));
+            continue;
+        }
+
+        if (!on_busy && is_snapshot_outdated(db))
+            return report_outdated(err);
+        if (!on_busy || !on_busy(ctx))
+            return base_err_set(err, BASE_E_BUSY,
+                                "another writer has the turn; use BEGIN IMMEDIATE with a longer "
+                                "busy timeout");
+        has_called = true;
+
+        /* The callback may have slept without polling. */
+        BASE_TRY(waiter->rc);
+        if (waiter->position != 0)
+            BASE_TRY(advance(db, 0, err));
+    }
+    return is_snapshot_outdated(db) ? report_outdated(err) : BASE_OK;
+}
+
+int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx, struct base_err *err)
+{
+    struct dbi_turn *turn = &db->turn;
+    struct dbi_waiter waiter = {.position = -1, .err = err};
+    BASE_ASSERT(!turn->is_locked);
+    db->expects_write = true;
+    BASE_TRY(dbi_prepare_write(&db->head, err));
+
+    turn->waiter = &waiter;
+    int rc = dbi_take_ticket(db, err);
+    if (rc == BASE_OK)
+        rc = wait_for_turn(db, on_busy, ctx, err);
+    turn->waiter = NULL;
+    turn->began_ns = dbi_now_ns(&db->config);
+
+    if (rc == BASE_E_CONFLICT && on_busy) {
+        if (turn->is_in_series) /* the wait does not interrupt a series */
+            turn->ended_ns = turn->began_ns;
+        dbi_enter_phase(db, DBI_IDLE, RESERVATION_NS);
+        return rc;
+    }
+
+    /* The first writer creates the state, because the database's ID seeds all checksums. */
+    if (rc == BASE_OK && !db->head.state.database_id)
+        rc = dbi_change_state(db, &(struct dbi_change){0}, err);
+    if (rc != BASE_OK) {
+        dbi_abandon_ticket(db, false);
+        return rc;
+    }
+
+    dbi_enter_phase(db, DBI_HOLDING, FIRST_RENEWAL_NS);
+    turn->is_locked = true;
+    db->size = db->snapshot.size;
+    return BASE_OK;
+}

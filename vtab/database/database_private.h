@@ -1,0 +1,89 @@
+/* The open files of the VFS (vfs.h). */
+#ifndef VTAB_DATABASE_DATABASE_PRIVATE_H
+#define VTAB_DATABASE_DATABASE_PRIVATE_H
+
+#include "database/client.h"
+#include "database/protocol/scratch.h"
+#include "vtab/database/vfs.h"
+
+SQLITE_EXTENSION_INIT3
+
+/* The children of the interior page of a B-tree that SQLite has read last. */
+struct vtabi_scan {
+    uint32_t pages[1024];
+    size_t count;
+    size_t visited;   /* how many have been read since, in order */
+    size_t announced; /* the end of those that have been announced */
+};
+
+struct vtabi_file {
+    const char *name; /* SQLite's own string, which the parameters of the URI follow */
+    sqlite3 **db;     /* the connection that is using the file; NULL while SQLite opens it */
+    struct {
+        int (*invoke)(void *arg);
+        void *arg;
+    } busy_handler;
+    bool is_read_only;
+    struct db_client *client; /* NULL until the file is connected */
+
+    int lock;                /* SQLITE_LOCK_* */
+    bool has_committed;      /* since SQLite took the RESERVED lock */
+    bool has_committed_rows; /* see vtabi_file_note_committed_rows() */
+    struct vtabi_scan scan;
+    struct base_err error; /* of the latest failure */
+};
+
+/* What SQLite allocates for a replicated database, and for a journal. */
+struct vtabi_file_handle {
+    sqlite3_file base;
+    struct vtabi_file *file;
+};
+struct vtabi_journal {
+    sqlite3_file base;
+    struct vtabi_file *file; /* NULL for a super-journal, which stores nothing */
+    struct db_scratch contents;
+    uint64_t size;
+};
+
+/* The functions that take no base_err return SQLite result codes. */
+
+/* vfs.c */
+
+/* Implements db_callbacks.open_temporary with SQLite's temporary files. */
+BASE_MUST int vtabi_vfs_open_temporary(struct base_file **out, struct base_err *err);
+vtabi_resolve_fn *vtabi_vfs_get_resolver(void);
+
+/* file.c */
+
+int vtabi_file_open(const char *name, int flags, struct vtabi_file_handle *handle);
+/* Records why a URI that selects this VFS needs a URL, and returns SQLITE_CANTOPEN. */
+int vtabi_refuse_local_name(void);
+/* Connects an attached file at its first use. */
+BASE_MUST int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err);
+/* Serves a sleep of SQLite's busy handler if that is for the turn in a replicated database. */
+bool vtabi_file_sleep(int microseconds);
+/* Records the error unless `rc` is BASE_OK, and returns SQLite's code for it. */
+int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *err);
+/* These methods serve both kinds of file. */
+int vtabi_file_skip_sync(sqlite3_file *handle, int flags);
+int vtabi_file_get_sector_size(sqlite3_file *handle);
+int vtabi_file_get_characteristics(sqlite3_file *handle);
+
+/* journal.c */
+
+void vtabi_journal_open(struct vtabi_file *file, struct vtabi_journal *journal);
+
+/* pragmas.c */
+
+/* Implements SQLITE_FCNTL_PRAGMA. */
+int vtabi_file_run_pragma(struct vtabi_file *file, char **arguments);
+/* Returns INVALID if an unqualified PRAGMA has set locking_mode=EXCLUSIVE. */
+BASE_MUST int vtabi_check_default_locking_mode(sqlite3 *db, struct base_err *err);
+
+/* scan.c */
+
+/* Notes that SQLite has read a whole page, and announces the next ones if it is scanning. */
+void vtabi_scan_note_page(struct vtabi_scan *scan, struct db_connection *connection,
+                          uint64_t offset, struct base_slice page);
+
+#endif

@@ -1,0 +1,416 @@
+/* A replicated database as an SQLite file. The SHARED lock takes a snapshot, RESERVED waits for the
+ * turn, and the stronger locks do nothing. README.md explains the traps that this code avoids. */
+#include "node/client.h"
+#include "vtab/database/database_private.h"
+
+/* Fields of the database header ("Database File Format", section 1.3). */
+enum { PAGE_SIZE_AT = 16, FORMAT_VERSIONS_AT = 18, PAGE_COUNT_AT = 28, HEADER_SIZE = 100 };
+enum { PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 65536 };
+
+/* xSleep has no file argument, so the thread remembers why the busy handler is called. */
+static _Thread_local struct {
+    struct vtabi_file *waiting; /* its xLock is calling the handler */
+    /* Its xLock has returned BUSY only to get a new snapshot. This is never dereferenced. */
+    const struct vtabi_file *granted;
+    bool has_slept; /* the handler has run since, so the same statement is trying again */
+} busy;
+
+static _Thread_local char last_error[BASE_ERR_TEXT_SIZE];
+
+static struct vtabi_file *get_file(sqlite3_file *handle)
+{
+    return ((struct vtabi_file_handle *)handle)->file;
+}
+
+static struct db_connection *get_connection(const struct vtabi_file *file)
+{
+    return db_client_get_connection(file->client);
+}
+
+/* Returns the file's name in SQL. SQLite 3.38 reveals only that of a main database. */
+static const char *find_schema(const struct vtabi_file *file)
+{
+    const char *schema;
+    for (int i = 0; (schema = vtabi_get_schema_name(*file->db, i)); i++)
+        if (sqlite3_db_filename(*file->db, schema) == file->name)
+            break;
+    return schema;
+}
+
+/* Errors. */
+
+const char *vtabi_vfs_get_last_error(void)
+{
+    return last_error;
+}
+
+/* Returns SQLITE_FULL or a kind of SQLITE_IOERR. After any other code, SQLite would continue to use
+ * the pages of a failed commit. */
+static int get_io_code(int rc)
+{
+    switch (rc) {
+    case BASE_E_NOSPACE:
+    case BASE_E_LIMIT:
+        return SQLITE_FULL;
+    case BASE_E_NOMEM:
+        return SQLITE_IOERR_NOMEM;
+    case BASE_E_CORRUPT:
+        return SQLITE_IOERR_DATA;
+    case BASE_E_UNAUTHORIZED:
+        return SQLITE_IOERR_AUTH;
+    case BASE_E_UNAVAILABLE:
+        return VTABI_IOERR_UNAVAILABLE;
+    case BASE_E_UNKNOWN:
+        return VTABI_IOERR_UNKNOWN_OUTCOME;
+    case BASE_E_CONFLICT:
+        return VTABI_IOERR_TURN_LOST;
+    case BASE_E_STALE:
+        return VTABI_IOERR_SNAPSHOT_TOO_OLD;
+    case BASE_E_CLOSED:
+        return VTABI_IOERR_REPLACED;
+    default:
+        return SQLITE_IOERR;
+    }
+}
+
+int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *err)
+{
+    if (rc == BASE_OK)
+        return SQLITE_OK;
+
+    base_err_set(&file->error, rc, "%s", base_err_message(err, rc));
+    memcpy(last_error, file->error.text, sizeof last_error);
+    if (rc != BASE_E_BUSY)
+        sqlite3_log(get_io_code(rc), "ringlet: %s", last_error);
+    return get_io_code(rc);
+}
+
+int vtabi_refuse_local_name(void)
+{
+    strcpy(last_error, "vfs=ringlet needs a keyspace's URL, as in "
+                       "file:http://10.0.0.1:7000/shop?vfs=ringlet");
+    sqlite3_log(SQLITE_CANTOPEN, "ringlet: %s", last_error);
+    return SQLITE_CANTOPEN;
+}
+
+/* Connecting. */
+
+/* The parser notices an interrupt even in an empty statement, which runs nothing. */
+static bool is_interrupted(void *ctx)
+{
+    const struct vtabi_file *file = ctx;
+    sqlite3_stmt *none;
+    return sqlite3_prepare_v2(*file->db, " ", -1, &none, NULL) == SQLITE_INTERRUPT;
+}
+
+int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struct base_err *err)
+{
+    struct db_store_config config = {0};
+    if (file->client)
+        return BASE_OK;
+    if (sqlite3_uri_boolean(file->name, "nolock", 0) ||
+        sqlite3_uri_boolean(file->name, "immutable", 0))
+        return base_err_set(err, BASE_E_INVALID,
+                            "a replicated database cannot be opened with nolock or immutable, "
+                            "which would hide other clients' commits; use mode=ro instead");
+    BASE_TRY(resolve(*file->db, file->name, &config, err));
+
+    const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
+    const int rc = db_client_open(&config, callbacks, &file->client, err);
+    node_release(config.node);
+    return rc;
+}
+
+int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err)
+{
+    return vtabi_file_connect(file, vtabi_vfs_get_resolver(), err);
+}
+
+/* Reading and writing. */
+
+static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 position)
+{
+    struct vtabi_file *file = get_file(handle);
+    const uint64_t offset = (uint64_t)position;
+    struct base_err err;
+
+    /* While it opens the file, SQLite reads the header without a lock to guess the page size. */
+    const uint64_t size = file->lock ? db_get_size(get_connection(file)) : 0;
+    size_t len = (size_t)amount;
+    if (offset + len > size) {
+        memset(out, 0, len);
+        if (offset >= size)
+            return SQLITE_IOERR_SHORT_READ;
+        len = size - offset;
+    }
+
+    const int rc = db_read(get_connection(file), offset, out, len, &err);
+    if (rc != BASE_OK)
+        return vtabi_file_report(file, rc, &err);
+    if (len >= PAGE_SIZE_MIN)
+        vtabi_scan_note_page(&file->scan, get_connection(file), offset, base_slice(out, len));
+    return len == (size_t)amount ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
+}
+
+static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite3_int64 offset)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    const int rc = db_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
+    return vtabi_file_report(file, rc, &err);
+}
+
+static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    return vtabi_file_report(file, db_truncate(get_connection(file), (uint64_t)size, &err), &err);
+}
+
+/* Without a lock, this is the size in the latest snapshot. VACUUM INTO relies on that. */
+static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    const int rc = vtabi_file_ensure_connected(file, &err);
+    *size = rc == BASE_OK ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
+    return vtabi_file_report(file, rc, &err);
+}
+
+/* Locking. */
+
+static int take_snapshot(struct vtabi_file *file, struct base_err *err)
+{
+    const bool is_repeated = busy.granted == file && busy.has_slept;
+    busy.granted = NULL;
+    if (is_repeated && file->client)
+        return db_begin_again(get_connection(file), err);
+
+    /* An unqualified pragma applies to all files, but is offered only to the main database. */
+    if (sqlite3_db_filename(*file->db, "main") != file->name)
+        BASE_TRY(vtabi_check_default_locking_mode(*file->db, err));
+
+    BASE_TRY(vtabi_file_ensure_connected(file, err));
+    return db_begin(get_connection(file), err);
+}
+
+static bool call_busy_handler(void *ctx)
+{
+    struct vtabi_file *file = ctx;
+    busy.waiting = file;
+    const bool continues = file->busy_handler.invoke(file->busy_handler.arg);
+    busy.waiting = NULL;
+    return continues;
+}
+
+bool vtabi_file_sleep(int microseconds)
+{
+    if (busy.waiting) {
+        db_wait(get_connection(busy.waiting), (uint64_t)microseconds * 1000);
+        return true;
+    }
+
+    if (busy.has_slept)
+        busy.granted = NULL;
+    busy.has_slept = true;
+    return busy.granted != NULL;
+}
+
+/* SQLite has read the header before it asks for the lock. If there has been a commit since, BUSY
+ * makes it take a new snapshot and ask again. It cannot do that in a transaction that has read. */
+static int take_turn(struct vtabi_file *file, struct base_err *err)
+{
+    const char *schema = find_schema(file);
+    const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
+    file->has_committed = file->has_committed_rows = false;
+
+    const int rc = db_lock(get_connection(file), has_read ? NULL : call_busy_handler, file, err);
+    busy.granted = rc == BASE_E_CONFLICT && !has_read ? file : NULL;
+    busy.has_slept = false;
+    return rc;
+}
+
+static int file_lock(sqlite3_file *handle, int lock)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    int rc = BASE_OK;
+    base_err_clear(&err);
+    if (lock <= file->lock)
+        return SQLITE_OK;
+
+    if (file->lock == SQLITE_LOCK_NONE)
+        rc = take_snapshot(file, &err);
+    else if (file->lock == SQLITE_LOCK_SHARED)
+        rc = take_turn(file, &err);
+    if (rc == BASE_OK) {
+        file->lock = lock;
+        return SQLITE_OK;
+    }
+    if (busy.granted == file)
+        return SQLITE_BUSY;
+
+    /* No page has changed yet, so the codes on which applications act are safe here. */
+    const int code = vtabi_file_report(file, rc == BASE_E_CONFLICT ? BASE_E_BUSY : rc, &err);
+    if (rc == BASE_E_UNAUTHORIZED && lock > SQLITE_LOCK_SHARED)
+        return SQLITE_READONLY;
+    if (rc == BASE_E_BUSY || rc == BASE_E_CONFLICT || rc == BASE_E_INTERRUPTED)
+        return vtabi_sqlite_code(rc);
+    return code;
+}
+
+static int file_unlock(sqlite3_file *handle, int lock)
+{
+    struct vtabi_file *file = get_file(handle);
+    if (file->lock > SQLITE_LOCK_SHARED)
+        db_unlock(get_connection(file));
+    if (lock < file->lock)
+        file->lock = lock;
+    return SQLITE_OK;
+}
+
+static int file_check_reserved_lock(sqlite3_file *handle, int *is_reserved)
+{
+    *is_reserved = get_file(handle)->lock > SQLITE_LOCK_SHARED;
+    return SQLITE_OK;
+}
+
+/* Committing. */
+
+/* Gives the file the size that its header states, if SQLite has yet to truncate it. Also clears the
+ * mark of WAL mode, which the backup API copies from its source. */
+static int finish_file(struct db_connection *connection, bool truncates, struct base_err *err)
+{
+    static const uint8_t rollback_mode[] = {1, 1};
+    uint8_t header[HEADER_SIZE];
+    if (db_get_size(connection) < sizeof header)
+        return BASE_OK;
+    BASE_TRY(db_read(connection, 0, header, sizeof header, err));
+
+    const uint64_t page_size = base_get_be16(header + PAGE_SIZE_AT);
+    const uint64_t size =
+        base_get_be32(header + PAGE_COUNT_AT) * (page_size == 1 ? PAGE_SIZE_MAX : page_size);
+    if (truncates && size > 0)
+        BASE_TRY(db_truncate(connection, size, err));
+
+    if (memcmp(header + FORMAT_VERSIONS_AT, rollback_mode, sizeof rollback_mode) == 0)
+        return BASE_OK;
+    return db_write(connection, FORMAT_VERSIONS_AT, rollback_mode, sizeof rollback_mode, err);
+}
+
+static int commit(struct vtabi_file *file, bool truncates)
+{
+    struct base_err err = {0};
+    if (file->has_committed)
+        return SQLITE_OK;
+
+    int rc = finish_file(get_connection(file), truncates, &err);
+    if (rc == BASE_OK)
+        rc = db_commit(get_connection(file), &err);
+    db_unlock(get_connection(file));
+    file->has_committed = rc == BASE_OK;
+    if (rc == BASE_OK || !file->has_committed_rows)
+        return vtabi_file_report(file, rc, &err);
+
+    base_err_wrap(&err, rc,
+                  "partial commit: the rows of partitioned tables are stored, but for the ordinary "
+                  "tables");
+    vtabi_file_report(file, rc, &err);
+    return VTABI_IOERR_PARTIAL_COMMIT;
+}
+
+static int file_control(sqlite3_file *handle, int operation, void *arg)
+{
+    struct vtabi_file *file = get_file(handle);
+    switch (operation) {
+    case SQLITE_FCNTL_PDB:
+        file->db = arg;
+        return SQLITE_OK;
+    case SQLITE_FCNTL_BUSYHANDLER:
+        memcpy(&file->busy_handler, arg, sizeof file->busy_handler);
+        return SQLITE_OK;
+    case SQLITE_FCNTL_VFSNAME:
+        *(char **)arg = sqlite3_mprintf("ringlet");
+        return SQLITE_OK;
+    case SQLITE_FCNTL_PRAGMA:
+        return vtabi_file_run_pragma(file, arg);
+    case SQLITE_FCNTL_SYNC: /* with a super-journal, SQLite ignores errors of the second phase */
+        return arg ? commit(file, true) : SQLITE_OK;
+    case SQLITE_FCNTL_COMMIT_PHASETWO:
+        return commit(file, false);
+    default:
+        return SQLITE_NOTFOUND;
+    }
+}
+
+bool vtabi_file_has_changes(const struct vtabi_file *file)
+{
+    sqlite3_file *journal = NULL;
+    sqlite3_file_control(*file->db, find_schema(file), SQLITE_FCNTL_JOURNAL_POINTER, &journal);
+    return file->lock > SQLITE_LOCK_SHARED && journal && journal->pMethods;
+}
+
+void vtabi_file_note_committed_rows(struct vtabi_file *file)
+{
+    file->has_committed_rows = true;
+}
+
+/* Opening and closing. */
+
+int vtabi_file_skip_sync(sqlite3_file *handle, int flags)
+{
+    (void)handle, (void)flags;
+    return SQLITE_OK;
+}
+
+int vtabi_file_get_sector_size(sqlite3_file *handle)
+{
+    (void)handle;
+    return PAGE_SIZE_MIN;
+}
+
+int vtabi_file_get_characteristics(sqlite3_file *handle)
+{
+    (void)handle;
+    return SQLITE_IOCAP_SAFE_APPEND | SQLITE_IOCAP_SEQUENTIAL | SQLITE_IOCAP_POWERSAFE_OVERWRITE;
+}
+
+static int file_close(sqlite3_file *handle)
+{
+    db_client_close(get_file(handle)->client);
+    sqlite3_free(get_file(handle));
+    return SQLITE_OK;
+}
+
+static const sqlite3_io_methods methods = {
+    .iVersion = 1,
+    .xClose = file_close,
+    .xRead = file_read,
+    .xWrite = file_write,
+    .xTruncate = file_truncate,
+    .xSync = vtabi_file_skip_sync,
+    .xFileSize = file_get_size,
+    .xLock = file_lock,
+    .xUnlock = file_unlock,
+    .xCheckReservedLock = file_check_reserved_lock,
+    .xFileControl = file_control,
+    .xSectorSize = vtabi_file_get_sector_size,
+    .xDeviceCharacteristics = vtabi_file_get_characteristics,
+};
+
+int vtabi_file_open(const char *name, int flags, struct vtabi_file_handle *handle)
+{
+    if (!(handle->file = sqlite3_malloc64(sizeof *handle->file)))
+        return SQLITE_NOMEM;
+
+    *handle->file = (struct vtabi_file){.name = name, .is_read_only = flags & SQLITE_OPEN_READONLY};
+    handle->base.pMethods = &methods;
+    return SQLITE_OK;
+}
+
+struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema)
+{
+    sqlite3_file *handle = NULL;
+    sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &handle);
+    return handle && handle->pMethods == &methods ? get_file(handle) : NULL;
+}

@@ -1,0 +1,77 @@
+/* The rollback journal of a replicated database. It is private and never durable, because a crash
+ * leaves nothing to roll back. SQLite needs it for savepoints, and to restore its page cache. */
+#include "vtab/database/database_private.h"
+
+static int journal_read(sqlite3_file *handle, void *out, int len, sqlite3_int64 offset)
+{
+    struct vtabi_journal *journal = (struct vtabi_journal *)handle;
+    struct base_err err;
+    if ((uint64_t)(offset + len) > journal->size) {
+        memset(out, 0, (size_t)len);
+        return SQLITE_IOERR_SHORT_READ;
+    }
+
+    const int rc = db_scratch_read(&journal->contents, (uint64_t)offset, out, (size_t)len, &err);
+    return vtabi_file_report(journal->file, rc, &err);
+}
+
+static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite3_int64 offset)
+{
+    struct vtabi_journal *journal = (struct vtabi_journal *)handle;
+    struct base_err err;
+    if (!journal->file)
+        return SQLITE_OK;
+
+    const int rc = db_scratch_write(&journal->contents, (uint64_t)offset, data, (size_t)len, &err);
+    if (rc == BASE_OK && (uint64_t)(offset + len) > journal->size)
+        journal->size = (uint64_t)(offset + len);
+    return vtabi_file_report(journal->file, rc, &err);
+}
+
+static int journal_truncate(sqlite3_file *handle, sqlite3_int64 size)
+{
+    struct vtabi_journal *journal = (struct vtabi_journal *)handle;
+    journal->size = (uint64_t)size;
+    if (size == 0)
+        db_scratch_clear(&journal->contents);
+    return SQLITE_OK;
+}
+
+static int journal_close(sqlite3_file *handle)
+{
+    return journal_truncate(handle, 0);
+}
+
+static int journal_get_size(sqlite3_file *handle, sqlite3_int64 *size)
+{
+    *size = (sqlite3_int64)((struct vtabi_journal *)handle)->size;
+    return SQLITE_OK;
+}
+
+static int journal_control(sqlite3_file *handle, int operation, void *arg)
+{
+    (void)handle, (void)operation, (void)arg;
+    return SQLITE_NOTFOUND;
+}
+
+void vtabi_journal_open(struct vtabi_file *file, struct vtabi_journal *journal)
+{
+    static const sqlite3_io_methods methods = {
+        .iVersion = 1,
+        .xClose = journal_close,
+        .xRead = journal_read,
+        .xWrite = journal_write,
+        .xTruncate = journal_truncate,
+        .xSync = vtabi_file_skip_sync,
+        .xFileSize = journal_get_size,
+        .xFileControl = journal_control,
+        .xSectorSize = vtabi_file_get_sector_size,
+        .xDeviceCharacteristics = vtabi_file_get_characteristics,
+    };
+
+    *journal =
+        (struct vtabi_journal){.base.pMethods = &methods,
+                               .file = file,
+                               .contents = {.host = file ? db_client_get_host(file->client) : NULL,
+                                            .memory_blocks = db_default_limits.memory_blocks}};
+}
