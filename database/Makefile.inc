@@ -1,13 +1,12 @@
 # database/: the replicated database, which holds a keyspace's ordinary tables
 noinst_LTLIBRARIES += libdatabase.la libdbprotocol.la
 libdatabase_la_SOURCES = \
+	database/client.c \
+	database/client.h \
 	database/store.c \
 	database/store.h \
 	database/tables.c \
 	database/tables.h
-	database/client.c \
-	database/client.h \
-	database/store.h
 
 libdbprotocol_la_SOURCES = \
 	database/protocol/begin.c \
