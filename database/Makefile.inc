@@ -29,3 +29,6 @@ libdbprotocol_la_SOURCES = \
 	database/protocol/snapshot.c \
 	database/protocol/turn.c \
 	database/protocol/wait.c
+EXTRA_DIST += \
+	database/README.md \
+	database/protocol/README.md
