@@ -265,7 +265,8 @@ static const struct {
           "of sqlite3 are not available.\n"
           "LOCATION is " LOCATION_HELP
           " It can also be a database file (app.db), whose own tables and views are then available "
-          "too. The default is the node at --host and --port.\n"
+          "too. A URL that ends in /KEYSPACE opens the replicated database of that keyspace. "
+          "The default is the node at --host and --port.\n"
           "With --safe, statements can read and change all tables of LOCATION, but cannot "
           "reach files or other addresses. They cannot use node=, ringlet_open, ringlet_close, "
           "ringlet_connect, ringlet_source, ringlet_nodetool, load_extension, FTS, R-Tree or "

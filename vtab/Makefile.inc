@@ -109,6 +109,12 @@ libvtab_la_SOURCES = \
 	vtab/table/migration.h \
 	vtab/table/mirror.c \
 	vtab/table/mirror.h \
+	vtab/table/mixed.c \
+	vtab/table/mixed.h \
+	vtab/table/open.c \
+	vtab/table/open.h \
+	vtab/table/partitioned.c \
+	vtab/table/partitioned.h \
 	vtab/table/owned.c \
 	vtab/table/sequence.h \
 	vtab/table/slow_log.h \

@@ -19,6 +19,7 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/time.h"
 #include "vtab/sqlite/vector.h"
+#include "vtab/table/open.h"
 
 /* Tests whether the extension was loaded into this connection before. */
 static bool is_loaded(sqlite3 *db)
@@ -81,9 +82,27 @@ static int register_all(struct vtabi_host *host)
     return vtabi_txn_register_enlist_table(host);
 }
 
-int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, struct vtabi_host **out)
+/* SQLite calls this for every new connection of the process. */
+static int open_replicated(sqlite3 *db, char **message, const sqlite3_api_routines *api)
 {
-    *out = NULL;
+    struct base_err err = {0};
+    if (!vtabi_file_find(db, "main"))
+        return SQLITE_OK;
+
+    const int code = sqlite3_ringlet_init(db, message, api);
+    if (code != SQLITE_OK_LOAD_PERMANENTLY)
+        return code;
+
+    const int rc = vtabi_open_main(vtabi_host_find(db), &err);
+    if (rc == BASE_OK)
+        return SQLITE_OK;
+    *message =
+        sqlite3_mprintf("cannot open the replicated database: %s", base_err_message(&err, rc));
+    return SQLITE_CANTOPEN;
+}
+
+int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines *api)
+{
     if (!set_api_once(api)) {
         *message =
             api->mprintf("ringlet is already loaded by another copy of SQLite in this process");
@@ -96,8 +115,12 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
         return SQLITE_ERROR;
     }
 
-    if (is_loaded(db))
+    /* Another copy of the library may have been loaded, but not into a replicated database. */
+    if (vtabi_host_find(db) || (!vtabi_file_find(db, "main") && is_loaded(db)))
         return SQLITE_OK_LOAD_PERMANENTLY;
+
+    BASE_TRY(vtabi_vfs_register(vtabi_resolve_attached));
+    BASE_TRY(sqlite3_auto_extension((void (*)(void))open_replicated));
 
     disable_exists_to_join(db);
     struct vtabi_host *host = vtabi_host_new(db);
@@ -108,20 +131,18 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
 
     if (rc == SQLITE_OK && sqlite3_get_autocommit(db))
         vtabi_open_temp_database(db);
-    if (rc == SQLITE_OK)
-        *out = host; /* the modules and functions hold references */
     vtabi_host_release(host);
     return rc == SQLITE_OK ? SQLITE_OK_LOAD_PERMANENTLY : rc;
 }
 
-int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines *api)
+const char *vtab_describe_error(sqlite3 *db)
 {
-    struct vtabi_host *host;
-    return vtab_load(db, message, api, &host);
+    return vtabi_describe_error(db);
 }
 
-int vtab_confine(struct vtabi_host *host)
+int vtab_confine(sqlite3 *db)
 {
+    struct vtabi_host *host = vtabi_host_find(db);
     host->confined = true;
     return vtabi_functions_confine(host);
 }

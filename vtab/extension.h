@@ -5,19 +5,16 @@
 
 struct sqlite3;
 struct sqlite3_api_routines;
-struct vtabi_host;
 
-/* Registers the module, functions and tables in `db`. It may be called from any thread, and a
+/* Registers the module, functions and tables in `db`, and the VFS "ringlet" in the process. Every
+ * connection to a replicated database then loads the extension by itself. It may be called from any thread, and a
  * second call for the same connection changes nothing. Returns SQLITE_ERROR and sets *message
  * (allocated with sqlite3_malloc) if another copy of SQLite has already loaded the extension. */
 __attribute__((visibility("default"))) int
 sqlite3_ringlet_init(struct sqlite3 *db, char **message, const struct sqlite3_api_routines *api);
 
-/* Loads the extension as sqlite3_ringlet_init does, for a program that is linked with it. *host is
- * the extension's state for `db` and is valid until `db` is closed. It is NULL after a failure, and
- * if `db` had the extension already. */
-int vtab_load(struct sqlite3 *db, char **message, const struct sqlite3_api_routines *api,
-              struct vtabi_host **host);
+/* Works like sqlite3_errmsg(), but knows the cause of a failure in a replicated database. */
+const char *vtab_describe_error(struct sqlite3 *db);
 
 /* Confines a connection to the data directory or cluster that ringlet_open or ringlet_connect has
  * opened. From then on, a table definition cannot use node=, and the extension's functions that
@@ -26,6 +23,6 @@ int vtab_load(struct sqlite3 *db, char **message, const struct sqlite3_api_routi
  *
  * Call it from the connection's thread while no statement is running. Returns an SQLite result
  * code; after a failure the connection must not run untrusted SQL. */
-int vtab_confine(struct vtabi_host *host);
+int vtab_confine(struct sqlite3 *db);
 
 #endif

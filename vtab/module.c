@@ -15,10 +15,12 @@
  *    (vtabi_list_columns). */
 #include "vtab/module.h"
 #include "model/row/write_fence.h"
+#include "model/schema/database.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "node/session/fence.h"
 #include "vtab/backup/backup.h"
+#include "vtab/database/vfs.h"
 #include "vtab/definition/alter.h"
 #include "vtab/definition/times.h"
 #include "vtab/owned/registry.h"
@@ -28,6 +30,8 @@
 #include "vtab/table/expressions.h"
 #include "vtab/table/migration.h"
 #include "vtab/table/mirror.h"
+#include "vtab/table/mixed.h"
+#include "vtab/table/partitioned.h"
 #include "vtab/write/write.h"
 
 /* Create and connect. */
@@ -141,7 +145,7 @@ static bool can_own_table(const struct vtabi_table *table,
 {
     if (!table->is_anonymous || !node_is_standalone(table->link->node))
         return false;
-    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    const char *file = vtabi_get_path(table->host->db, table->schema);
     return strcmp(table->schema, "main") == 0 || table->is_temporary ||
            (file && file[0] && lacks_implied_keyspace(table, definition));
 }
@@ -345,7 +349,7 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
  * be declared SQLITE_VTAB_INNOCUOUS. */
 static bool is_self_contained(const struct vtabi_table *table)
 {
-    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    const char *file = vtabi_get_path(table->host->db, table->schema);
     return table->link && table->link->node && !table->node_spec.len &&
            !table->host->default_link && ((file && file[0]) || strcmp(table->schema, "main") == 0);
 }
@@ -365,7 +369,19 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         BASE_TRY(vtabi_try_default(table, &definition.declared[i], err));
     }
 
-    BASE_TRY(vtabi_mirror_resolve(table, &definition, err));
+    /* A definition gets into a replicated file only by a copy of pages, and can only be dropped. */
+    const bool is_replicated = vtabi_file_find(table->host->db, table->schema) != NULL;
+    if (create || !is_replicated)
+        BASE_TRY(vtabi_mirror_resolve(table, &definition, err));
+    if (model_is_database_table(definition.table))
+        return base_err_set(err, BASE_E_INVALID,
+                            "the name %.*s is reserved for the pages of the replicated database",
+                            BASE_SLICE_ARG(definition.table));
+    if (is_replicated && table->is_mirrored)
+        return vtabi_partitioned_move(table, &definition, err);
+    if (create)
+        BASE_TRY(vtabi_partitioned_check_name(table, table->name, err));
+
     if (!definition.keyspace.len)
         definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
 
@@ -382,8 +398,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->declares_computed = definition.is_computed && !table->is_mirrored;
     if (!table->is_mirrored)
         table->definition_to_store = definition.stored_text;
-    table->is_anonymous =
-        definition.omits_keyspace && !definition.names_table && !definition.attach;
+    table->is_anonymous = definition.omits_keyspace && !definition.names_table &&
+                          !definition.attach && !is_replicated;
     table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
 
     if (!create && table->is_anonymous && !table->is_mirrored) {
@@ -401,6 +417,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
 
     BASE_TRY(table->attached ? vtabi_shadow_create(table, err)
                              : vtabi_create_declared_indexes(table, err));
+    if (table->is_mirrored && table->host->partitioned && !table->attached && !table->is_pending)
+        BASE_TRY(vtabi_partitioned_remember(table, definition.arguments, err));
     if (table->definition_to_store.len)
         vtabi_store_definition(table);
     return vtabi_txn_join(table, err); /* a created table gets no xBegin */
@@ -511,8 +529,9 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
     bool is_recorded = false;
-    int rc =
-        table->is_renamable ? BASE_OK : vtabi_migration_rename(table, name, &is_recorded, &err);
+    int rc = vtabi_partitioned_check_name(table, name, &err);
+    if (rc == BASE_OK && !table->is_renamable)
+        rc = vtabi_migration_rename(table, name, &is_recorded, &err);
     if (rc != BASE_OK)
         return vtabi_report_status(vtab, rc, &err);
 
@@ -652,6 +671,11 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     int rc = SQLITE_OK;
     if (BASE_UNLIKELY(!table->may_write) && (rc = check_write(table)) == SQLITE_OK)
         rc = vtabi_txn_begin_created(vtab);
+    if (rc == SQLITE_OK && (argc == 1 || table->host->unlogged)) {
+        struct base_err err;
+        base_err_clear(&err);
+        rc = vtabi_report_status(vtab, vtabi_mixed_check_write(table->link, argc == 1, &err), &err);
+    }
     if (rc == SQLITE_OK)
         rc = vtabi_update(vtab, argc, argv, rowid);
     table->write_usage.rows += rc == SQLITE_OK;

@@ -12,6 +12,7 @@
 #include "cli/text/csv.h"
 #include "cli/text/format.h"
 #include "cli/text/table.h"
+#include "vtab/extension.h"
 
 enum { PAGE_ROWS = 1000, CELL_SIZE_MAX = 1 << 30 };
 
@@ -32,7 +33,7 @@ static int step_statement(struct result_printer *printer, bool *row, struct base
     int rc = sqlite3_step(printer->statement);
     *row = rc == SQLITE_ROW;
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-        return base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(printer->sql->db));
+        return base_err_set(err, BASE_E_INVALID, "%s", vtab_describe_error(printer->sql->db));
     if (*row && printer->sql->rows_max && printer->sql->row_count == printer->sql->rows_max) {
         printer->more = true;
         *row = false;

@@ -69,10 +69,11 @@ static const char *allowed_modules[] = {
 
 /* These describe the schema or the library. The extension sets user_version in a database of its
  * own to detect the end of a transaction (vtab/sqlite/boundary.h). SQLite runs quick_check
- * itself when ALTER TABLE adds a column with a constraint. */
+ * itself when ALTER TABLE adds a column with a constraint. CREATE VIRTUAL TABLE in a replicated
+ * database sets schema_version, which defensive mode keeps other statements from doing. */
 static const char *const allowed_pragmas[] = {
     "compile_options", "database_list", "function_list", "module_list", "quick_check", "table_info",
-    "table_list", "table_xinfo", "user_version",
+    "table_list", "table_xinfo", "schema_version", "user_version",
     NULL,
 };
 /* clang-format on */
@@ -258,9 +259,9 @@ static int authorize_pragma(void *ctx, int action, const char *name, const char 
 }
 
 /* Implements cli_sql_confine_connection(). Returns a SQLite result code. */
-static int confine_connection(sqlite3 *db, struct vtabi_host *host)
+static int confine_connection(sqlite3 *db)
 {
-    BASE_TRY(vtab_confine(host));
+    BASE_TRY(vtab_confine(db));
     BASE_TRY(remove_forbidden_functions(db));
     BASE_TRY(sqlite3_drop_modules(db, allowed_modules));
     BASE_TRY(sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL));
@@ -270,9 +271,9 @@ static int confine_connection(sqlite3 *db, struct vtabi_host *host)
     return sqlite3_set_authorizer(db, authorize_pragma, NULL);
 }
 
-int cli_sql_confine_connection(sqlite3 *db, struct vtabi_host *host, struct base_err *err)
+int cli_sql_confine_connection(sqlite3 *db, struct base_err *err)
 {
-    const int rc = confine_connection(db, host);
+    const int rc = confine_connection(db);
     if (rc == SQLITE_OK)
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID, "cannot apply --safe with SQLite %s: %s",

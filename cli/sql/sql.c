@@ -1,4 +1,5 @@
-/* Entry point of `ringlet sql`. Opens a database file with the Ringlet extension, or an in-memory
+/* Entry point of `ringlet sql`. Opens a database file or a replicated database with the Ringlet
+ * extension, or an in-memory
  * database that it connects to one cluster or data directory.
  *
  * 1. A keyspace is imported when a statement fails to compile without it. Tables therefore have
@@ -111,7 +112,7 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
         return BASE_OK;
     int rc = import_referenced_keyspaces(sql, text, err);
     if (rc == BASE_OK && sqlite3_prepare_v2(sql->db, text, -1, out, rest) != SQLITE_OK) {
-        const char *message = sqlite3_errmsg(sql->db);
+        const char *message = vtab_describe_error(sql->db);
         bool no_table = strncmp(message, "no such table: ", 15) == 0,
              is_unqualified = no_table && !sql->keyspace && !strchr(message, '.');
         rc = base_err_set(err, BASE_E_INVALID, "%s%s", message,
@@ -175,23 +176,58 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
 
 /* Opening the cluster or data directory. */
 
-/* Calls ringlet_connect() with the URL `target` and the secret and TLS options. */
+/* Replaces the empty database with the replicated one at `url`. `given` has the names and values of
+ * `count` options, whose values may be NULL. */
+static int open_replicated(struct cli_sql *sql, const char *url, const char *const given[][2],
+                           size_t count, struct base_err *err)
+{
+    struct base_buf uri = {.len_max = 1 << 20};
+    base_buf_addf(&uri, "file:%s%cvfs=ringlet", url, strchr(url, '?') ? '&' : '?');
+    for (size_t i = 0; i < count; i++) {
+        if (given[i][1])
+            base_buf_addf(&uri, "&%s=", given[i][0]);
+        for (const char *c = given[i][1]; c && *c; c++)
+            base_buf_addf(&uri, "%%%02x", (unsigned char)*c);
+    }
+    base_buf_add_u8(&uri, 0);
+
+    sqlite3 *empty = sql->db;
+    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI;
+    const int code =
+        uri.failure ? SQLITE_NOMEM : sqlite3_open_v2((const char *)uri.data, &sql->db, flags, NULL);
+    base_buf_fini(&uri);
+    if (code == SQLITE_NOMEM)
+        return base_err_no_memory(err, NULL);
+
+    interrupted_db = sql->db;
+    sqlite3_close(empty);
+    if (code == SQLITE_OK)
+        return BASE_OK;
+    const char *message = sqlite3_errmsg(sql->db), *cause = strstr(message, "cannot open");
+    return base_err_set(err, BASE_E_INVALID, "%s", cause ? cause : message);
+}
+
+/* Opens the URL `target` with the secret and TLS options. Unless it names a keyspace, this calls
+ * ringlet_connect(). */
 static int connect_to_url(struct cli_sql *sql, const struct cli_options *options,
                           const char *target, struct base_err *err)
 {
     /* $RINGLET_SECRET_FILE holds a cluster secret, which must not be sent as a password. */
     struct node_location location;
     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
+    const struct base_slice address = base_slice(target, strcspn(target, "?"));
+    const bool is_valid =
+        node_location_parse_with_keyspace(address, &location, keyspace, NULL) == BASE_OK;
     const bool uses_secret = options->has_secret_file_argument || options->username ||
-                             (node_location_parse_with_keyspace(base_slice_str(target), &location,
-                                                                keyspace, NULL) == BASE_OK &&
-                              location.protocol == NODE_PROTOCOL_INTERNODE);
+                             (is_valid && location.protocol == NODE_PROTOCOL_INTERNODE);
 
     const char *const given[][2] = {
         {"secret_file", uses_secret ? cli_get_client_secret_file(options) : NULL},
         {"cacert", options->cacert},
         {"cert", options->cert},
         {"key", options->key}};
+    if (is_valid && keyspace[0])
+        return open_replicated(sql, target, given, BASE_COUNT(given), err);
 
     char text[160] = "SELECT ringlet_connect(?";
     const char *values[1 + BASE_COUNT(given)] = {target};
@@ -247,23 +283,16 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
     return rc;
 }
 
-/* SQLite passes no context to an automatic extension, so its result is left here. */
-static struct vtabi_host *loaded_host;
-
-static int load_extension(sqlite3 *db, char **message, const struct sqlite3_api_routines *api)
-{
-    return vtab_load(db, message, api, &loaded_host);
-}
-
 /* Opens the database with the extension loaded, and makes SIGINT interrupt its statements. */
 static int open_db(struct cli_sql *sql, struct base_err *err)
 {
     int rc = sql->safe ? cli_sql_confine_process() : SQLITE_OK;
     if (rc == SQLITE_OK)
-        rc = sqlite3_auto_extension((void (*)(void))load_extension);
+        rc = sqlite3_auto_extension((void (*)(void))sqlite3_ringlet_init);
     if (rc == SQLITE_OK)
         rc = sqlite3_open(sql->database_file ? sql->database_file : ":memory:", &sql->db);
-    sqlite3_reset_auto_extension(); /* the extension opens private connections */
+    /* The extension opens private connections. */
+    sqlite3_cancel_auto_extension((void (*)(void))sqlite3_ringlet_init);
 
     if (rc == SQLITE_OK)
         rc = sqlite3_busy_timeout(sql->db, BUSY_TIMEOUT_MS);
@@ -391,7 +420,7 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
     cli_limit_time(options, "the statements to finish",
                    "a statement that has begun may still take effect");
     if (rc == BASE_OK && sql.safe)
-        rc = cli_sql_confine_connection(sql.db, loaded_host, &err);
+        rc = cli_sql_confine_connection(sql.db, &err);
     if (rc == BASE_OK && a.consistency)
         rc = run_internal_query(&sql, "SELECT ringlet_consistency(?1)", &a.consistency, 1, NULL,
                                 &err);

@@ -9,8 +9,6 @@
 
 #include "base/err.h"
 
-struct vtabi_host;
-
 struct cli_sql {
     sqlite3 *db;
     const char *database_file; /* NULL if the database is in memory */
@@ -45,10 +43,8 @@ void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err);
  * Returns an SQLite result code. */
 BASE_MUST int cli_sql_confine_process(void);
 /* Removes the functions, modules and pragmas that untrusted SQL must not use. Call it once the
- * cluster or data directory is open, while no statement is running. `host` comes from
- * vtab_load(). */
-BASE_MUST int cli_sql_confine_connection(sqlite3 *db, struct vtabi_host *host,
-                                         struct base_err *err);
+ * cluster or data directory is open, while no statement is running. */
+BASE_MUST int cli_sql_confine_connection(sqlite3 *db, struct base_err *err);
 
 /* progress.c: if stderr is a terminal, shows the elapsed time and row count of a statement that has
  * run for two seconds. It uses its own thread because the calling thread may be blocked inside

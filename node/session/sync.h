@@ -68,6 +68,13 @@ BASE_MUST int node_read_server_time(struct node_session *session, int64_t *now_u
  * releases the process's POSIX locks on it, so `path` must not be an SQLite database. */
 BASE_MUST int node_sync_path(const char *path, struct base_err *err);
 
+/* Prepares for a synced commit on which another commit depends, and raises its consistency level to
+ * a quorum. Returns CONDITION, without a message, if a buffered write deletes a row, and LIMIT if
+ * some writes have left the buffer. If `checks_servers` is set, a transaction in a cluster also
+ * fails like node_check_durability() for any keyspace that it writes. */
+BASE_MUST int node_txn_prepare_barrier(struct node_session *session, bool checks_servers,
+                                       struct base_err *err);
+
 /* Implements node_backend.sync for a process that owns its directory. */
 BASE_MUST int nodei_sync_store(struct node_session *session, bool flushes, struct base_err *err);
 

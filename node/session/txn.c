@@ -26,6 +26,7 @@
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/schema/outbox.h"
+#include "model/schema/unique.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -37,10 +38,12 @@
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
+#include "node/session/sync.h"
 #include "node/session/write_checks.h"
 #include "node/session/written_index.h"
 #include "node/session/written_rows.h"
 
+#include <stdio.h>
 #include <unistd.h>
 
 #define UNLOGGED_CHUNK (1u << 20) /* unlogged writes are sent in chunks of this many bytes */
@@ -709,6 +712,47 @@ void node_txn_rollback_to(struct node_session *session, int level)
 bool node_txn_has_writes(const struct node_session *session)
 {
     return session->txn.count > 0;
+}
+
+/* A row that is deleted and written at once is merely replaced. */
+static bool deletes_rows(struct model_mutation m)
+{
+    struct base_slice ckey, encoded;
+    struct model_row row;
+    for (uint64_t i = 0; i < m.row_count; i++)
+        if (!model_mutation_next_row(&m.rows, &ckey, &encoded) ||
+            !model_row_decode(encoded, &row) ||
+            ((row.flags & MODEL_ROW_DELETION) && model_row_liveness_ts(&row) <= row.deletion.ts))
+            return true;
+    return m.range_count || !model_deletion_is_none(m.deletion);
+}
+
+int node_txn_prepare_barrier(struct node_session *session, bool checks_servers,
+                             struct base_err *err)
+{
+    struct nodei_txn *txn = &session->txn;
+    if (txn->spill || txn->has_sent || txn->has_stored_chunk)
+        return base_err_set(err, BASE_E_LIMIT, "its rows exceed one batch; use two transactions");
+    txn->consistency = stronger_consistency(txn->consistency, BASE_CL_LOCAL_QUORUM);
+
+    struct model_schema *schema = node_schema(session->node);
+    struct base_reader in = base_reader(nodei_txn_get_buffer(txn));
+    struct model_mutation m;
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1] = "";
+    int rc = BASE_OK;
+    while (rc == BASE_OK && model_mutation_decode(&in, &m)) {
+        const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
+        if (table && !model_table_is_claims(table) && deletes_rows(m)) {
+            rc = BASE_E_CONDITION;
+        } else if (table && checks_servers && !node_is_standalone(session->node) &&
+                   !base_slice_equal(table->keyspace, base_slice_str(keyspace))) {
+            snprintf(keyspace, sizeof keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
+            rc = node_check_durability(session, keyspace, err);
+        }
+    }
+
+    model_schema_release(schema);
+    return rc;
 }
 
 int node_txn_apply(struct node_session *session, struct base_err *err)

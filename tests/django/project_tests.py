@@ -97,7 +97,7 @@ class Commands:
         return self.manage("shell", "-v0", "-c", "from app.models import *\n" + textwrap.dedent(code)).strip()
 
     def sql(self, statement):
-        with closing(ringlet.connect(self.name)) as connection:
+        with closing(ringlet.sqlite.connect_mirror(self.name)) as connection:
             return connection.execute(statement).fetchall()
 
     def check_migrations(self):

@@ -74,7 +74,8 @@ def setUpModule():
         call_command("migrate", run_syncdb=True, database=alias, verbosity=0)
     connection.query("CREATE VIRTUAL TABLE tripwire USING ringlet(id INT PRIMARY KEY, n INT)")
     connection.query("INSERT INTO tripwire VALUES (1, 0)")
-    rival = ringlet.connect(settings.DATABASES["default"]["NAME"], isolation_level=None, timeout=60, check_same_thread=False)
+    rival = ringlet.sqlite.connect_mirror(settings.DATABASES["default"]["NAME"], isolation_level=None, timeout=60,
+                                          check_same_thread=False)
     stack.callback(rival.close)
     stack.callback(connections.close_all)
 

@@ -29,6 +29,12 @@ struct vtabi_file {
     int lock;                /* SQLITE_LOCK_* */
     bool has_committed;      /* since SQLite took the RESERVED lock */
     bool has_committed_rows; /* see vtabi_file_note_committed_rows() */
+    vtabi_check_fn *check;   /* may be NULL */
+    void *check_arg;
+    /* When the turn began, the file had this schema cookie, or was empty. */
+    uint8_t first_cookie[4];
+    bool was_empty;
+    bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
 };

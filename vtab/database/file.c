@@ -5,6 +5,7 @@
 
 /* Fields of the database header ("Database File Format", section 1.3). */
 enum { PAGE_SIZE_AT = 16, FORMAT_VERSIONS_AT = 18, PAGE_COUNT_AT = 28, HEADER_SIZE = 100 };
+enum { SCHEMA_COOKIE_AT = 40 };
 enum { PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 65536 };
 
 /* xSleep has no file argument, so the thread remembers why the busy handler is called. */
@@ -16,6 +17,7 @@ static _Thread_local struct {
 } busy;
 
 static _Thread_local char last_error[BASE_ERR_TEXT_SIZE];
+static _Thread_local int last_code;
 
 static struct vtabi_file *get_file(sqlite3_file *handle)
 {
@@ -44,6 +46,19 @@ const char *vtabi_vfs_get_last_error(void)
     return last_error;
 }
 
+int vtabi_vfs_get_last_code(void)
+{
+    return last_code;
+}
+
+const char *vtabi_describe_error(sqlite3 *db)
+{
+    /* ATTACH and VACUUM may reduce the code to the primary one. */
+    const int code = sqlite3_extended_errcode(db);
+    return last_code && (code == last_code || code == (last_code & 0xff)) ? last_error
+                                                                          : sqlite3_errmsg(db);
+}
+
 /* Returns SQLITE_FULL or a kind of SQLITE_IOERR. After any other code, SQLite would continue to use
  * the pages of a failed commit. */
 static int get_io_code(int rc)
@@ -66,6 +81,8 @@ static int get_io_code(int rc)
         return VTABI_IOERR_TURN_LOST;
     case BASE_E_STALE:
         return VTABI_IOERR_SNAPSHOT_TOO_OLD;
+    case BASE_E_EXISTS:
+        return VTABI_IOERR_NAME_COLLISION;
     case BASE_E_CLOSED:
         return VTABI_IOERR_REPLACED;
     default:
@@ -82,7 +99,7 @@ int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *er
     memcpy(last_error, file->error.text, sizeof last_error);
     if (rc != BASE_E_BUSY)
         sqlite3_log(get_io_code(rc), "ringlet: %s", last_error);
-    return get_io_code(rc);
+    return last_code = get_io_code(rc);
 }
 
 int vtabi_refuse_local_name(void)
@@ -90,7 +107,7 @@ int vtabi_refuse_local_name(void)
     strcpy(last_error, "vfs=ringlet needs a keyspace's URL, as in "
                        "file:http://10.0.0.1:7000/shop?vfs=ringlet");
     sqlite3_log(SQLITE_CANTOPEN, "ringlet: %s", last_error);
-    return SQLITE_CANTOPEN;
+    return last_code = SQLITE_CANTOPEN;
 }
 
 /* Connecting. */
@@ -179,6 +196,22 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
 
 /* Locking. */
 
+void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check, void *arg)
+{
+    file->check = check;
+    file->check_arg = arg;
+}
+
+/* Completes the SHARED lock of a file that has a new snapshot. */
+static int check_snapshot(sqlite3_file *handle, struct base_err *err)
+{
+    struct vtabi_file *file = get_file(handle);
+    file->lock = SQLITE_LOCK_SHARED;
+    const int rc = file->check ? file->check(file->check_arg, handle, false, err) : BASE_OK;
+    file->lock = SQLITE_LOCK_NONE;
+    return rc;
+}
+
 static int take_snapshot(struct vtabi_file *file, struct base_err *err)
 {
     const bool is_repeated = busy.granted == file && busy.has_slept;
@@ -222,7 +255,11 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
 {
     const char *schema = find_schema(file);
     const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
-    file->has_committed = file->has_committed_rows = false;
+    file->has_committed = file->has_committed_rows = file->is_only_creating = false;
+
+    memset(file->first_cookie, 0, sizeof file->first_cookie);
+    if (!(file->was_empty = db_get_size(get_connection(file)) < HEADER_SIZE))
+        BASE_TRY(db_read(get_connection(file), SCHEMA_COOKIE_AT, file->first_cookie, 4, err));
 
     const int rc = db_lock(get_connection(file), has_read ? NULL : call_busy_handler, file, err);
     busy.granted = rc == BASE_E_CONFLICT && !has_read ? file : NULL;
@@ -243,6 +280,8 @@ static int file_lock(sqlite3_file *handle, int lock)
         rc = take_snapshot(file, &err);
     else if (file->lock == SQLITE_LOCK_SHARED)
         rc = take_turn(file, &err);
+    if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE)
+        rc = check_snapshot(handle, &err);
     if (rc == BASE_OK) {
         file->lock = lock;
         return SQLITE_OK;
@@ -253,9 +292,9 @@ static int file_lock(sqlite3_file *handle, int lock)
     /* No page has changed yet, so the codes on which applications act are safe here. */
     const int code = vtabi_file_report(file, rc == BASE_E_CONFLICT ? BASE_E_BUSY : rc, &err);
     if (rc == BASE_E_UNAUTHORIZED && lock > SQLITE_LOCK_SHARED)
-        return SQLITE_READONLY;
+        return last_code = SQLITE_READONLY;
     if (rc == BASE_E_BUSY || rc == BASE_E_CONFLICT || rc == BASE_E_INTERRUPTED)
-        return vtabi_sqlite_code(rc);
+        return last_code = vtabi_sqlite_code(rc);
     return code;
 }
 
@@ -298,13 +337,16 @@ static int finish_file(struct db_connection *connection, bool truncates, struct 
     return db_write(connection, FORMAT_VERSIONS_AT, rollback_mode, sizeof rollback_mode, err);
 }
 
-static int commit(struct vtabi_file *file, bool truncates)
+static int commit(sqlite3_file *handle, bool truncates)
 {
+    struct vtabi_file *file = get_file(handle);
     struct base_err err = {0};
     if (file->has_committed)
         return SQLITE_OK;
 
     int rc = finish_file(get_connection(file), truncates, &err);
+    if (rc == BASE_OK && file->check)
+        rc = file->check(file->check_arg, handle, true, &err);
     if (rc == BASE_OK)
         rc = db_commit(get_connection(file), &err);
     db_unlock(get_connection(file));
@@ -316,7 +358,7 @@ static int commit(struct vtabi_file *file, bool truncates)
                   "partial commit: the rows of partitioned tables are stored, but for the ordinary "
                   "tables");
     vtabi_file_report(file, rc, &err);
-    return VTABI_IOERR_PARTIAL_COMMIT;
+    return last_code = VTABI_IOERR_PARTIAL_COMMIT;
 }
 
 static int file_control(sqlite3_file *handle, int operation, void *arg)
@@ -335,19 +377,25 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
     case SQLITE_FCNTL_PRAGMA:
         return vtabi_file_run_pragma(file, arg);
     case SQLITE_FCNTL_SYNC: /* with a super-journal, SQLite ignores errors of the second phase */
-        return arg ? commit(file, true) : SQLITE_OK;
+        return arg ? commit(handle, true) : SQLITE_OK;
     case SQLITE_FCNTL_COMMIT_PHASETWO:
-        return commit(file, false);
+        return commit(handle, false);
     default:
         return SQLITE_NOTFOUND;
     }
 }
 
-bool vtabi_file_has_changes(const struct vtabi_file *file)
+bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cookie)
 {
     sqlite3_file *journal = NULL;
     sqlite3_file_control(*file->db, find_schema(file), SQLITE_FCNTL_JOURNAL_POINTER, &journal);
-    return file->lock > SQLITE_LOCK_SHARED && journal && journal->pMethods;
+    return schema_cookie != base_get_be32(file->first_cookie) ||
+           (journal && journal->pMethods && !file->was_empty && !file->is_only_creating);
+}
+
+bool vtabi_file_checks_durability(const struct vtabi_file *file)
+{
+    return !sqlite3_uri_parameter(file->name, "durability");
 }
 
 void vtabi_file_note_committed_rows(struct vtabi_file *file)

@@ -1,6 +1,7 @@
 /* The rollback journal of a replicated database. It is private and never durable, because a crash
  * leaves nothing to roll back. SQLite needs it for savepoints, and to restore its page cache. */
 #include "vtab/database/database_private.h"
+#include "vtab/sqlite/statement.h"
 
 static int journal_read(sqlite3_file *handle, void *out, int len, sqlite3_int64 offset)
 {
@@ -19,6 +20,9 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
 {
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     struct base_err err;
+    if (journal->file && (journal->size == 0 || journal->file->is_only_creating))
+        journal->file->is_only_creating = vtabi_is_creating_virtual_table(*journal->file->db);
+
     if (!journal->file)
         return SQLITE_OK;
 

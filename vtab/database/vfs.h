@@ -18,6 +18,7 @@ enum {
     VTABI_IOERR_SNAPSHOT_TOO_OLD = SQLITE_IOERR | 103 << 8,
     VTABI_IOERR_REPLACED = SQLITE_IOERR | 104 << 8,
     VTABI_IOERR_PARTIAL_COMMIT = SQLITE_IOERR | 105 << 8,
+    VTABI_IOERR_NAME_COLLISION = SQLITE_IOERR | 106 << 8,
 };
 
 /* An open replicated database. It belongs to one connection, whose mutex protects it. */
@@ -38,9 +39,18 @@ struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
  * the error of `resolve`. */
 BASE_MUST int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve,
                                  struct base_err *err);
-/* Returns true if SQLite has changed a page in the file's current transaction, even if it has
- * since rolled back to a savepoint. BEGIN IMMEDIATE alone does so only in an empty database. */
-bool vtabi_file_has_changes(const struct vtabi_file *file);
+
+/* Examines the file through `handle`, after it has taken a snapshot or before it commits. It must
+ * not use the connection. An error fails that operation; EXISTS is a collision of names. */
+typedef int vtabi_check_fn(void *arg, sqlite3_file *handle, bool is_commit, struct base_err *err);
+void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check, void *arg);
+
+/* Returns true if the file's write transaction has changed a page, even if it has since rolled back
+ * to a savepoint. `schema_cookie` is the current one. A CREATE VIRTUAL TABLE that has restored the
+ * cookie does not count, and neither does BEGIN IMMEDIATE in an empty database. */
+bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cookie);
+/* Returns false if the file's URI has durability=unchecked. */
+bool vtabi_file_checks_durability(const struct vtabi_file *file);
 /* Records that the current transaction has committed rows of partitioned tables. If the file's own
  * commit then fails, the result is VTABI_IOERR_PARTIAL_COMMIT. */
 void vtabi_file_note_committed_rows(struct vtabi_file *file);
@@ -48,5 +58,9 @@ void vtabi_file_note_committed_rows(struct vtabi_file *file);
 /* Returns the message of the calling thread's latest failure in any replicated database, or "".
  * PRAGMA ringlet_error returns that of one file. */
 const char *vtabi_vfs_get_last_error(void);
+/* Returns the extended result code of that failure, or 0. */
+int vtabi_vfs_get_last_code(void);
+/* Returns that message if the connection's current error has that code, or else sqlite3_errmsg(). */
+const char *vtabi_describe_error(sqlite3 *db);
 
 #endif

@@ -614,7 +614,7 @@ static int check_index_name(struct vtabi_alter *a, const char *schema, bool *is_
 }
 
 /* Takes the write locks of the files that the statement may change, before it reads them. SQLite
- * does not call the busy handler for a transaction that has read. The main database is always among
+ * does not call the busy handler for a transaction that has read. A local main database is always among
  * them because of vtabi_txn_enlist(). Errors other than BUSY are left to the statement. */
 static int lock_files(struct vtabi_alter *a)
 {
@@ -628,7 +628,7 @@ static int lock_files(struct vtabi_alter *a)
             continue;
 
         const bool may_change =
-            i == 0 ||
+            (i == 0 && !a->host->partitioned) ||
             (s->schema ? sqlite3_stricmp(schema, s->schema) == 0
                        : !s->table || !sqlite3_table_column_metadata(db, schema, s->table, NULL,
                                                                      NULL, NULL, NULL, NULL, NULL));

@@ -5,6 +5,7 @@
  *
  * Each such table is called a listing. A link is a data directory or cluster as one SQLite
  * connection uses it. */
+#include "model/schema/database.h"
 #include "vtab/functions/functions.h"
 
 #include <stdio.h>
@@ -177,7 +178,8 @@ static int fill_tables(struct vtabi_link *link, struct base_buf *rows, struct ba
         if (name.len > 7 && memcmp(name.data, "system_", 7) == 0)
             continue; /* Internal tables are hidden, like sqlite_schema. tablestats reports them. */
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
-            put_table_row(rows, link, schema->keyspaces[k].tables[t]);
+            if (!model_is_database_table(schema->keyspaces[k].tables[t]->name))
+                put_table_row(rows, link, schema->keyspaces[k].tables[t]);
     }
     model_schema_release(schema);
     return base_buf_end(rows);

@@ -5,11 +5,14 @@
  * The host is the extension's state for one SQLite connection. A link is a data directory or
  * cluster as one SQLite connection uses it. */
 #include "vtab/functions/functions.h"
+#include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "vtab/backup/backup.h"
+#include "vtab/database/vfs.h"
 #include "vtab/definition/times.h"
 #include "vtab/sqlite/time.h"
 #include "vtab/table/mirror.h"
+#include "vtab/table/partitioned.h"
 #include "vtab/table/sequence.h"
 
 #include <errno.h>
@@ -256,22 +259,6 @@ static int parse_connect_options(int argc, sqlite3_value **argv,
     return BASE_OK;
 }
 
-/* Refuses options that would have no effect. A certificate file may hold its own key. */
-static int check_connect_options(const struct node_location *location,
-                                 const char *const options[VTABI_CONNECT_OPTIONS],
-                                 struct base_err *err)
-{
-    if (!location->tls && (options[VTABI_CONNECT_CA] || options[VTABI_CONNECT_CERTIFICATE] ||
-                           options[VTABI_CONNECT_KEY]))
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "cacert=, cert= and key= apply only to https:// and cassandra://…?tls=1, not to %s",
-            location->url);
-    if (options[VTABI_CONNECT_KEY] && !options[VTABI_CONNECT_CERTIFICATE])
-        return base_err_set(err, BASE_E_INVALID, "key= requires cert=");
-    return BASE_OK;
-}
-
 /* Implements ringlet_connect('http://…' or 'cassandra://…' [, 'secret_file=PATH', …]). The
  * connection coordinates requests to that cluster, which becomes the default for tables without
  * node=. If the URL names a keyspace, the main database mirrors it. */
@@ -288,7 +275,6 @@ static int connect_function(struct call *call, struct base_err *err)
     BASE_TRY(parse_connect_options(call->argc, call->argv, options, err));
     BASE_TRY(node_location_parse_with_keyspace(vtabi_value_get_text(call->argv[0]), &location,
                                                keyspace, err));
-    BASE_TRY(check_connect_options(&location, options, err));
     BASE_TRY(keyspace[0] ? vtabi_mirror_connect(call->host, &location, keyspace, options, err)
                          : vtabi_host_connect(call->host, &location, options, err));
 
@@ -552,13 +538,15 @@ static int nodetool_function(struct call *call, struct base_err *err)
 
 /* Attaches an in-memory database as `name`, unless one is attached already. Returns EXISTS if the
  * name is main, temp or that of a database file. */
-static int attach_memory_database(sqlite3 *db, const char *name, struct base_err *err)
+static int attach_memory_database(const struct vtabi_host *host, const char *name,
+                                  struct base_err *err)
 {
+    sqlite3 *db = host->db;
     const char *file = sqlite3_db_filename(db, name);
     if (!file && sqlite3_stricmp(name, "temp") != 0)
         return vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name);
     if ((file && file[0]) || sqlite3_stricmp(name, "main") == 0 ||
-        sqlite3_stricmp(name, "temp") == 0)
+        sqlite3_stricmp(name, "temp") == 0 || vtabi_is_partitioned_schema(host, name))
         return base_err_set(
             err, BASE_E_EXISTS,
             "a database is already attached as %s; detach it, or attach the tables individually",
@@ -649,8 +637,10 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
 static int put_table_names(const struct model_keyspace *keyspace, struct base_buf *out)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
-        BASE_TRY(base_buf_printf(out, "%s%.*s.%.*s", i ? ", " : "", BASE_SLICE_ARG(keyspace->name),
-                                 BASE_SLICE_ARG(keyspace->tables[i]->name)));
+        if (!model_is_database_table(keyspace->tables[i]->name))
+            BASE_TRY(base_buf_printf(out, "%s%.*s.%.*s", out->len ? ", " : "",
+                                     BASE_SLICE_ARG(keyspace->name),
+                                     BASE_SLICE_ARG(keyspace->tables[i]->name)));
     return BASE_OK;
 }
 
@@ -678,7 +668,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
 
     struct model_schema *schema = node_schema(link->node);
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
-    int rc = keyspace ? attach_memory_database(host->db, name, err)
+    int rc = keyspace ? attach_memory_database(host, name, err)
                       : base_err_set(err, BASE_E_NOTFOUND,
                                      "ringlet_import: keyspace %s does not exist in %s; "
                                      "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
@@ -686,7 +676,8 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
     rc = vtabi_suggest_connect(link, rc, err);
 
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-        rc = import_table(host, name, keyspace->tables[i], err);
+        if (!model_is_database_table(keyspace->tables[i]->name))
+            rc = import_table(host, name, keyspace->tables[i], err);
     if (rc == BASE_OK)
         rc = drop_obsolete_tables(host->db, name, keyspace, schema, err);
     if (rc == BASE_E_READONLY)
@@ -898,12 +889,21 @@ static int lock_function(struct call *call, struct base_err *err)
 static int errcode_function(struct call *call, struct base_err *err)
 {
     const char *message = (const char *)sqlite3_value_text(call->argv[0]);
-    const int code = message ? vtabi_recall_code(message) : 0;
+    int code = message ? vtabi_recall_code(message) : 0;
+    if (message && strcmp(message, vtabi_vfs_get_last_error()) == 0)
+        code = vtabi_vfs_get_last_code();
     (void)err;
 
     if (code)
         sqlite3_result_int(call->context, code);
     return BASE_OK;
+}
+
+static int last_error_function(struct call *call, struct base_err *err)
+{
+    const char *message = vtabi_vfs_get_last_error();
+    (void)err;
+    return message[0] ? return_text(call, message) : BASE_OK;
 }
 
 /* Which SQL may call a function. A connection that vtab_confine() has restricted to one directory
@@ -987,6 +987,9 @@ static const struct function {
     /** `ringlet_errcode(message)`: Returns the extended result code of a recent error of this
      * process, or NULL. It is for hosts that report only the message. */
     {"ringlet_errcode", 1, SQLITE_DIRECTONLY, errcode_function, TRUSTED_SQL},
+    /** `ringlet_last_error()`: Returns the message of this thread's latest failure in a replicated
+     * database, or NULL. SQLite itself reports only a text such as "disk I/O error". */
+    {"ringlet_last_error", 0, SQLITE_DIRECTONLY, last_error_function, TRUSTED_SQL},
     /** `ringlet_token('ks.table', key…)`: Returns the Murmur3 token of a partition key. */
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},
     /** `ringlet_endpoints('ks.table', key…)`: Returns the addresses of a partition's replicas as a

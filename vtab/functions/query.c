@@ -3,6 +3,7 @@
 #include "cql/exec.h"
 #include "vtab/functions/functions.h"
 #include "vtab/sqlite/peek.h"
+#include "vtab/table/mixed.h"
 
 #define VALUES_MAX (VTABI_ARGUMENTS_MAX - 1)
 #define PAGE_ROWS 1000
@@ -104,7 +105,7 @@ static bool has_virtual_tables(sqlite3 *db)
  * statement. After a failure, those connections keep their columns. */
 static void notify_other_connections(sqlite3 *db)
 {
-    const char *file = sqlite3_db_filename(db, "main");
+    const char *file = vtabi_get_path(db, "main");
     const bool commits = sqlite3_get_autocommit(db);
     if (!file || !file[0] || (commits && sqlite3_txn_state(db, NULL) != SQLITE_TXN_NONE) ||
         !has_virtual_tables(db) || vtabi_exec(db, NULL, "SAVEPOINT ringlet_notify") != BASE_OK)
@@ -161,13 +162,17 @@ static int run_query(struct vtabi_link *link, struct node_query *query, const st
 
     vtabi_txn_discard_ended_reads(host);
     BASE_TRY(refuse_truncate_in_transaction(link, query, err));
+    const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
+    if (kind == CQL_DROP_TABLE || kind == CQL_DROP_KEYSPACE || kind == CQL_TRUNCATE ||
+        kind == CQL_TRANSACTION)
+        BASE_TRY(vtabi_mixed_prepare_erasure(link, err));
     if (writes_rows(query))
         BASE_TRY(vtabi_txn_prepare_cql_write(link, err));
 
     const int rc = node_query_run(query, values->items, values->count, &options, &result, err);
     if (rc != BASE_OK) /* DDL resolves its names only now */
         return rc == BASE_E_NOTFOUND ? vtabi_suggest_connect(link, rc, err) : rc;
-    if (cql_prepared_kind(node_query_prepared(query)) != CQL_SELECT)
+    if (kind != CQL_SELECT)
         BASE_TRY(vtabi_txn_finish_cql_write(link, err));
 
     log_warnings(query);

@@ -12,19 +12,14 @@
 
 SQLITE_EXTENSION_INIT3
 
-/* Returns the open file of the database `schema`, or NULL if its contents end with the process. */
+/* Returns the open file of the database `schema`, or NULL unless it is on a local disk. */
 static sqlite3_file *find_permanent_file(sqlite3 *db, const char *schema)
 {
-    const char *path = sqlite3_db_filename(db, schema);
+    const char *path = vtabi_get_path(db, schema);
     sqlite3_file *file = NULL;
-    sqlite3_vfs *vfs = NULL;
-    if (!path || !path[0])
-        return NULL;
-
-    /* Older versions of SQLite report a path for a deserialized database. */
-    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_VFS_POINTER, &vfs);
-    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
-    return file && file->pMethods && !(vfs && strcmp(vfs->zName, "memdb") == 0) ? file : NULL;
+    if (path && path[0])
+        (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+    return file && file->pMethods ? file : NULL;
 }
 
 void vtabi_write_barrier_clear(struct vtabi_write_barrier *barrier)

@@ -32,7 +32,7 @@ bool vtabi_pragma_contains(sqlite3 *db, const char *schema, const char *name, in
 
 sqlite3 *vtabi_peek_begin(sqlite3 *db, const char *schema)
 {
-    const char *path = sqlite3_db_filename(db, schema);
+    const char *path = vtabi_get_path(db, schema);
     if (sqlite3_get_autocommit(db) || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE || !path ||
         !path[0] || sqlite3_db_readonly(db, schema))
         return db;
@@ -63,4 +63,50 @@ void vtabi_peek_end(sqlite3 *db, sqlite3 *reader)
 {
     if (reader != db)
         sqlite3_close(reader);
+}
+
+/* The methods of an empty file in memory that shows the contents of `target`. */
+struct proxy {
+    sqlite3_io_methods methods; /* must be first */
+    sqlite3_file *target;
+};
+
+static int read_target(sqlite3_file *file, void *out, int len, sqlite3_int64 offset)
+{
+    sqlite3_file *target = ((const struct proxy *)file->pMethods)->target;
+    return target->pMethods->xRead(target, out, len, offset);
+}
+
+static int get_target_size(sqlite3_file *file, sqlite3_int64 *size)
+{
+    sqlite3_file *target = ((const struct proxy *)file->pMethods)->target;
+    return target->pMethods->xFileSize(target, size);
+}
+
+int vtabi_peek_names(sqlite3_file *target, const char *condition, struct base_buf *out,
+                     struct base_err *err)
+{
+    struct proxy proxy = {.target = target};
+    sqlite3 *db = NULL;
+    sqlite3_file *file;
+    sqlite3_stmt *row = NULL;
+
+    const int flags = SQLITE_OPEN_READONLY | SQLITE_OPEN_PRIVATECACHE;
+    if (sqlite3_open_v2("proxy", &db, flags, "memdb") == SQLITE_OK &&
+        sqlite3_file_control(db, NULL, SQLITE_FCNTL_FILE_POINTER, &file) == SQLITE_OK) {
+        proxy.methods = *file->pMethods;
+        proxy.methods.xRead = read_target;
+        proxy.methods.xFileSize = get_target_size;
+        file->pMethods = &proxy.methods;
+        (void)!vtabi_prepare(db, &row, NULL, "SELECT name FROM sqlite_schema WHERE %s", condition);
+    }
+    while (row && sqlite3_step(row) == SQLITE_ROW && sqlite3_column_text(row, 0))
+        base_buf_addf(out, "%s%c", sqlite3_column_text(row, 0), 0);
+
+    const int code = out->failure ? SQLITE_NOMEM : sqlite3_errcode(db);
+    sqlite3_finalize(row);
+    sqlite3_close(db);
+    if (code == SQLITE_DONE || code == SQLITE_CORRUPT || code == SQLITE_NOTADB)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_IO, "cannot read the schema: %s", sqlite3_errstr(code));
 }

@@ -9,6 +9,9 @@
 #include <sqlite3ext.h>
 #include <stdbool.h>
 
+#include "base/bytes.h"
+#include "base/err.h"
+
 /* Returns a connection through which to read the ordinary tables of the database `schema`, under
  * that name. If a read through `db` would leave a new lock, this is a temporary connection to the
  * same file. Otherwise, or if a second connection cannot read the file, it is `db`. The call may
@@ -17,6 +20,12 @@ sqlite3 *vtabi_peek_begin(sqlite3 *db, const char *schema);
 /* Releases `reader`, which vtabi_peek_begin() has returned for `db`. The caller has finalized its
  * statements. */
 void vtabi_peek_end(sqlite3 *db, sqlite3 *reader);
+
+/* Appends the names of the rows of sqlite_schema that satisfy the SQL `condition`, each with a NUL,
+ * in the order of their creation. It uses only xRead and xFileSize of `file`, which the caller has
+ * locked, so a VFS may call it. A malformed database yields no error. Returns IO otherwise. */
+BASE_MUST int vtabi_peek_names(sqlite3_file *file, const char *condition, struct base_buf *out,
+                               struct base_err *err);
 
 /* Returns the connection's busy timeout in milliseconds, or 0 if it has none. */
 int vtabi_get_busy_timeout_ms(sqlite3 *db);

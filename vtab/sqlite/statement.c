@@ -109,6 +109,30 @@ bool vtabi_says_if_not_exists(sqlite3 *db)
     return false;
 }
 
+bool vtabi_is_creating_virtual_table(sqlite3 *db)
+{
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
+        struct base_slice text = text_of(s);
+        if (vtabi_token_is(vtabi_next_token(&text), "create") &&
+            vtabi_token_is(vtabi_next_token(&text), "virtual"))
+            return true;
+    }
+    return false;
+}
+
+bool vtabi_may_use_unqualified(sqlite3 *db, const char *name)
+{
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
+        struct base_slice text = text_of(s), token, last = {0};
+        for (; (token = vtabi_next_token(&text)).len; last = token)
+            if (last.len ? token.data[0] != '\'' && !vtabi_token_is(last, ".") &&
+                               vtabi_may_be_name(token, base_slice_str(name))
+                         : vtabi_token_is(token, "begin"))
+                return true;
+    }
+    return !sqlite3_get_autocommit(db);
+}
+
 bool vtabi_is_deleting(sqlite3 *db)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {

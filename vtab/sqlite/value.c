@@ -416,3 +416,40 @@ const char *vtabi_get_schema_name(sqlite3 *db, int i)
     (void)db;
     return i == 0 ? "main" : NULL;
 }
+
+const char *vtabi_get_path(sqlite3 *db, const char *schema)
+{
+    const char *path = sqlite3_db_filename(db, schema);
+    sqlite3_vfs *vfs = NULL;
+    if (!path || !path[0])
+        return path;
+
+    /* Older versions of SQLite report a path for a deserialized database. The VFS "ringlet" makes
+     * the path of every local file absolute. */
+    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_VFS_POINTER, &vfs);
+    const char *kind = vfs ? vfs->zName : "";
+    return !strcmp(kind, "memdb") || (path[0] != '/' && !strcmp(kind, "ringlet")) ? "" : path;
+}
+
+int vtabi_get_schema_cookie(sqlite3 *db, const char *schema, int *out, struct base_err *err)
+{
+    sqlite3_stmt *row;
+    BASE_TRY(vtabi_prepare(db, &row, err, "PRAGMA \"%w\".schema_version", schema));
+    *out = sqlite3_step(row) == SQLITE_ROW ? sqlite3_column_int(row, 0) : -1;
+    return vtabi_finalize(db, row, BASE_OK, err);
+}
+
+struct vtabi_protection vtabi_unprotect_schema(sqlite3 *db)
+{
+    struct vtabi_protection before = {0};
+    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, -1, &before.is_defensive);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &before.is_writable);
+    vtabi_protect_schema(db, (struct vtabi_protection){.is_writable = 1});
+    return before;
+}
+
+void vtabi_protect_schema(sqlite3 *db, struct vtabi_protection protection)
+{
+    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, protection.is_defensive, NULL);
+    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, protection.is_writable, NULL);
+}

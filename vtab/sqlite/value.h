@@ -82,4 +82,18 @@ BASE_MUST int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, int rc, struc
  * list attached databases, so there only "main" is returned. */
 const char *vtabi_get_schema_name(sqlite3 *db, int i);
 
+/* Works like sqlite3_db_filename(), but returns "" for every database that is not a local file. */
+const char *vtabi_get_path(sqlite3 *db, const char *schema);
+/* Reads PRAGMA schema_version, which locks the database. */
+BASE_MUST int vtabi_get_schema_cookie(sqlite3 *db, const char *schema, int *out,
+                                      struct base_err *err);
+
+/* The settings that keep statements from writing sqlite_schema. */
+struct vtabi_protection {
+    int is_defensive, is_writable;
+};
+/* Allows such writes, and returns the settings for vtabi_protect_schema() to restore. */
+struct vtabi_protection vtabi_unprotect_schema(sqlite3 *db);
+void vtabi_protect_schema(sqlite3 *db, struct vtabi_protection protection);
+
 #endif

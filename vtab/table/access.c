@@ -16,8 +16,6 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#define ALLOW_LIST "~/.config/ringlet/allowed_hosts"
-
 /* Returns the link on which the application has called ringlet_connect() with a URL that covers
  * this link's location, or NULL. That call grants access to the cluster. A link that names the same
  * user is preferred. */
@@ -65,11 +63,11 @@ int vtabi_refuse_access(const struct vtabi_link *link, struct base_err *err)
     if (link->location)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "a stored table definition is not allowed to connect to %s; call "
-                            "ringlet_connect() with that URL first, or add it to " ALLOW_LIST,
+                            "ringlet_connect() with that URL first, or add it to " VTABI_ALLOW_LIST,
                             link->dir);
     return base_err_set(err, BASE_E_UNAUTHORIZED,
                         "%s is not this database's own data directory, or is a symbolic link; call "
-                        "ringlet_open() with this path first, or add it to " ALLOW_LIST,
+                        "ringlet_open() with this path first, or add it to " VTABI_ALLOW_LIST,
                         link->dir);
 }
 

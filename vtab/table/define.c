@@ -85,6 +85,12 @@ static struct vtabi_declared_column describe_column(const struct model_table *sc
 
 /* The stored definition. */
 
+/* A mirror's table obeys its own arguments only if the cluster stores no definition. */
+static bool follows_mirror(const struct vtabi_table *table, const struct model_table *found)
+{
+    return table->is_mirrored && (table->attached || model_table_get_sql_definition(found).len);
+}
+
 int vtabi_check_definition(const struct vtabi_table *table,
                            const struct vtabi_definition *definition,
                            const struct model_schema *schema, const struct model_table *found,
@@ -216,7 +222,7 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
     struct vtabi_definition stored;
 
     base_arena_reset(&table->constraint_arena);
-    table->follows_stored |= table->attached || table->is_mirrored ||
+    table->follows_stored |= table->attached || follows_mirror(table, binding->table) ||
                              vtabi_is_altered(binding->table) || table->declares_computed ||
                              model_table_has_computed_mark(binding->table);
 
@@ -615,7 +621,7 @@ enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
 /* Returns true if the table should have a shadow table. */
 static bool needs_shadow_table(const struct vtabi_table *table)
 {
-    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    const char *file = vtabi_get_path(table->host->db, table->schema);
     return table->attached && file && file[0];
 }
 
@@ -908,7 +914,8 @@ vtabi_list_columns(struct vtabi_table *table, const struct model_schema *schema,
 
     /* The attach form uses the stored definition, unless its shadow table was made without one. Its
      * declaration must not depend on whether the store is available. */
-    const bool is_altered = table->was_altered = table->is_mirrored || vtabi_is_altered(found);
+    const bool is_altered = table->was_altered =
+        follows_mirror(table, found) || vtabi_is_altered(found);
     if ((is_altered || (table->attached && (!recorded->count || recorded->has_definition))) &&
         vtabi_definition_parse_stored(&table->arena, found, &definition, NULL) == BASE_E_NOMEM)
         return NULL;

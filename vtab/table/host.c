@@ -13,9 +13,10 @@
 #include "backup/backup.h"
 #include "base/consistency.h"
 #include "server/server.h"
+#include "vtab/database/vfs.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/table.h"
+#include "vtab/table/partitioned.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -26,16 +27,35 @@
 
 #define INTERRUPT_CHECK_US 20000
 
+/* All hosts of the process, newest first, and the mutex that SQLite reserves for an extension's VFS. */
+static struct vtabi_host *hosts;
+#define HOSTS_MUTEX sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2)
+
 struct vtabi_host *vtabi_host_new(sqlite3 *db)
 {
     struct vtabi_host *host = sqlite3_malloc64(sizeof *host);
-    if (host)
-        *host = (struct vtabi_host){.db = db,
-                                    .refs = 1,
-                                    .consistency = BASE_CL_LOCAL_QUORUM,
-                                    .serial_consistency = BASE_CL_SERIAL};
-    if (host)
-        node_random(&host->random_id, sizeof host->random_id);
+    if (!host)
+        return NULL;
+    *host = (struct vtabi_host){.db = db,
+                                .refs = 1,
+                                .consistency = BASE_CL_LOCAL_QUORUM,
+                                .serial_consistency = BASE_CL_SERIAL};
+    node_random(&host->random_id, sizeof host->random_id);
+
+    sqlite3_mutex_enter(HOSTS_MUTEX);
+    host->next = hosts;
+    hosts = host;
+    sqlite3_mutex_leave(HOSTS_MUTEX);
+    return host;
+}
+
+struct vtabi_host *vtabi_host_find(const sqlite3 *db)
+{
+    sqlite3_mutex_enter(HOSTS_MUTEX);
+    struct vtabi_host *host = hosts;
+    while (host && host->db != db)
+        host = host->next;
+    sqlite3_mutex_leave(HOSTS_MUTEX);
     return host;
 }
 
@@ -97,6 +117,15 @@ void vtabi_host_release(void *arg)
     BASE_ASSERT(host->refs > 0);
     if (--host->refs)
         return;
+
+    sqlite3_mutex_enter(HOSTS_MUTEX);
+    struct vtabi_host **at = &hosts;
+    while (*at != host)
+        at = &(*at)->next;
+    *at = host->next;
+    sqlite3_mutex_leave(HOSTS_MUTEX);
+
+    vtabi_partitioned_free(host);
     while (host->links) {
         struct vtabi_link *link = host->links;
         host->links = link->next;
@@ -189,9 +218,9 @@ bool vtabi_host_reset_schema(struct vtabi_host *host)
 
 const char *vtabi_host_get_database_file(const struct vtabi_host *host, const char *schema)
 {
-    const char *file = sqlite3_db_filename(host->db, schema);
+    const char *file = vtabi_get_path(host->db, schema);
     if (!file || !file[0])
-        file = sqlite3_db_filename(host->db, "main");
+        file = vtabi_get_path(host->db, "main");
     return file && file[0] ? file : NULL;
 }
 
@@ -322,6 +351,12 @@ static int resolve_link(struct vtabi_host *host, const char *schema, struct base
 int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_link **out,
                                   struct base_err *err)
 {
+    if (vtabi_file_find(table->host->db, table->schema))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "the replicated database %s cannot hold the definition of %s; create the "
+            "table in temp, or on a connection to its keyspace",
+            table->schema, table->name);
     if (table->is_temporary && !table->node_spec.len &&
         (!table->host->default_link || table->host->keyspace[0]))
         return find_temporary_link(table->host, out, err);
@@ -341,8 +376,8 @@ bool vtabi_host_is_interrupted(void *arg)
 #endif
     sqlite3_stmt *probe = NULL;
     int64_t now_us = node_wall_us();
-    if (now_us >= host->interrupt_checked_us &&
-        now_us - host->interrupt_checked_us < INTERRUPT_CHECK_US)
+    if (host->is_in_vfs || (now_us >= host->interrupt_checked_us &&
+                            now_us - host->interrupt_checked_us < INTERRUPT_CHECK_US))
         return false;
     host->interrupt_checked_us = now_us;
     int rc = sqlite3_prepare_v2(host->db, "SELECT 1", -1, &probe, NULL);
@@ -380,7 +415,7 @@ int vtabi_host_retry_while_busy(struct vtabi_host *host,
 /* Tests whether the link is the store beside a database file, however its path is spelled. */
 static bool is_store_of(const struct vtabi_link *link, const char *schema)
 {
-    const char *file = sqlite3_db_filename(link->host->db, schema);
+    const char *file = vtabi_get_path(link->host->db, schema);
     char path[VTABI_PATH_SIZE];
     if (link->location || !file || !file[0] ||
         snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) >= (int)sizeof path)
@@ -460,7 +495,7 @@ static int wait_until_ready(struct vtabi_link *link, struct node_session *sessio
                             struct base_err *err)
 {
     sqlite3_stmt *running = NULL;
-    if (link->location &&
+    if (link->location && !link->host->is_in_vfs &&
         sqlite3_prepare_v2(link->host->db, "SELECT 1", -1, &running, NULL) == SQLITE_OK)
         (void)sqlite3_step(running);
     const int rc = node_wait_ready(session, err);
@@ -631,11 +666,28 @@ int vtabi_host_open(struct vtabi_host *host, const char *path, const struct node
     return open_as_default(link, options, option_count, err);
 }
 
+/* Refuses options that would have no effect. A certificate file may hold its own key. */
+static int check_connect_options(const struct node_location *location,
+                                 const char *const options[VTABI_CONNECT_OPTIONS],
+                                 struct base_err *err)
+{
+    if (!location->tls && (options[VTABI_CONNECT_CA] || options[VTABI_CONNECT_CERTIFICATE] ||
+                           options[VTABI_CONNECT_KEY]))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "cacert=, cert= and key= apply only to https:// and cassandra://…?tls=1, not to %s",
+            location->url);
+    if (options[VTABI_CONNECT_KEY] && !options[VTABI_CONNECT_CERTIFICATE])
+        return base_err_set(err, BASE_E_INVALID, "key= requires cert=");
+    return BASE_OK;
+}
+
 int vtabi_host_connect(struct vtabi_host *host, const struct node_location *location,
                        const char *const options[VTABI_CONNECT_OPTIONS], struct base_err *err)
 {
     struct vtabi_link *link;
 
+    BASE_TRY(check_connect_options(location, options, err));
     if (host->default_link)
         return refuse_second_default(host, err);
     BASE_TRY(find_cluster_link(host, location, &link, err));

@@ -14,6 +14,7 @@
 
 #include "base/checksum.h"
 #include "model/row/write_fence.h"
+#include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
 #include "node/query/migration.h"
@@ -62,7 +63,7 @@ static bool is_private(const struct vtabi_link *link, struct base_uuid id)
 /* The mark depends on the path, so that a copy of the file, such as a test's, lacks the right. */
 static struct base_uuid make_creator_mark(sqlite3 *db, const char *schema, struct base_uuid id)
 {
-    const char *file = sqlite3_db_filename(db, schema);
+    const char *file = vtabi_get_path(db, schema);
     base_put_le64(id.bytes, base_checksum_seeded(file ? file : "", file ? strlen(file) : 0,
                                                  base_get_le64(id.bytes)));
     return id;
@@ -353,6 +354,8 @@ int vtabi_migration_rename(struct vtabi_table *table, const char *name, bool *is
                                               ? vtabi_mirror_get_cql_name(table->host, name)
                                               : node_make_preferred_name(name, table->id);
     const struct base_slice new_name = base_slice_str(cql_name.text);
+    if (model_is_database_table(new_name))
+        return base_err_set(err, BASE_E_INVALID, "the name %s is reserved", name);
     if (!table->is_mirrored && !model_short_name_valid(base_slice_str(name)))
         return base_err_set(err, BASE_E_INVALID, "the name %s is too long or not valid in CQL",
                             name);
@@ -535,6 +538,31 @@ static int list_outcomes(const struct vtabi_link *link, struct node_migration *o
     return rc;
 }
 
+bool vtabi_migration_drops_rows(const struct vtabi_link *link)
+{
+    (void)!find_undone_steps(link, NULL); /* after a failure, all steps count */
+    const struct step *s = get_latest_step(link);
+    while (s && (s->kind != DROPPED || s->is_undone || is_private(link, s->table_id)))
+        s = s->earlier;
+    return s != NULL;
+}
+
+/* Drops the tables of a mirror over cassandra://, where a migration has no other steps. */
+static int drop_with_cql(const struct vtabi_link *link, struct base_err *err)
+{
+    struct base_buf result = {.len_max = VTABI_BUF_MAX};
+    int rc = BASE_OK;
+    for (const struct step *s = get_latest_step(link); s && rc == BASE_OK; s = s->earlier) {
+        char cql[512];
+        sqlite3_snprintf(sizeof cql, cql, "DROP TABLE IF EXISTS \"%w\".\"%.*w\"",
+                         link->host->keyspace, BASE_SLICE_ARG(s->name));
+        if (!s->is_undone)
+            rc = node_cql(link->session, base_slice_str(cql), &result, err);
+    }
+    base_buf_fini(&result);
+    return rc;
+}
+
 int vtabi_migration_commit(struct vtabi_link *link,
                            int (*apply)(struct vtabi_link *link, struct base_err *err),
                            struct base_err *err)
@@ -542,6 +570,11 @@ int vtabi_migration_commit(struct vtabi_link *link,
     struct vtabi_migration *m = link->migration;
     struct node_migration migration;
     BASE_TRY(list_outcomes(link, &migration, err));
+    if (node_is_foreign(link->node)) {
+        BASE_TRY(apply(link, err));
+        return drop_with_cql(link, err);
+    }
+
     BASE_TRY(node_check_migration(link->session, migration, err));
     BASE_TRY(node_fences_prepare_commit(link->session, err));
 

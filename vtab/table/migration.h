@@ -34,6 +34,8 @@ BASE_MUST int vtabi_migration_prepare_read(struct vtabi_table *table, bool is_sc
 /* Returns `rc`. If that is a limit which a copy would escape if its transaction had created the
  * target, this adds the remedy to the message. */
 int vtabi_migration_explain(const struct vtabi_link *link, int rc, struct base_err *err);
+/* Returns true if the transaction has dropped a table that existed before it. */
+bool vtabi_migration_drops_rows(const struct vtabi_link *link);
 
 /* These two require link->migration. */
 

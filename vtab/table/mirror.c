@@ -1,4 +1,4 @@
-/* A main database that mirrors a keyspace (mirror.h).
+/* A database that mirrors a keyspace (mirror.h).
  *
  * The rows of sqlite_schema are written directly, so a table costs nothing but its text until a
  * statement uses it. The connection's own CREATE, DROP and RENAME change those rows as in any
@@ -13,11 +13,13 @@
 #include "backup/backup.h"
 #include "base/checksum.h"
 #include "model/row/write_fence.h"
+#include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/unique.h"
 #include "node/query/keyspace.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/migration.h"
+#include "vtab/table/partitioned.h"
 
 #define ORPHAN_PATTERN "orphan_*_" HEX_4 HEX_4 HEX_4
 #define HEX_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
@@ -42,7 +44,8 @@ static struct base_slice get_sql_name(const struct model_table *table)
 {
     const struct node_cql_name cql = copy_cql_name(table);
     const struct base_slice recorded = get_entry(table, NODE_SQL_NAME_KEY);
-    if (model_table_is_claims(table) || model_table_get_fence(table).kind != MODEL_FENCE_SHARED)
+    if (model_table_is_claims(table) || model_is_database_table(table->name) ||
+        model_table_get_fence(table).kind != MODEL_FENCE_SHARED)
         return BASE_SLICE_LIT("");
 
     char *text = recorded.len ? vtabi_strdup(recorded) : NULL;
@@ -90,20 +93,37 @@ struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, co
     return name;
 }
 
+bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
+{
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const bool exists = find_table(schema, base_slice_str(host->keyspace), sql_name) != NULL;
+    model_schema_release(schema);
+    return exists;
+}
+
 int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_definition *definition,
                          struct base_err *err)
 {
     const struct vtabi_host *host = table->host;
-    if (!(table->is_mirrored = host->keyspace[0] && strcmp(table->schema, "main") == 0))
+    table->is_mirrored = (host->keyspace[0] && strcmp(table->schema, "main") == 0) ||
+                         vtabi_is_partitioned_schema(host, table->schema);
+    if (!table->is_mirrored)
         return BASE_OK;
-    if (!definition->omits_keyspace || definition->names_table || definition->node_spec.len)
-        return base_err_set(err, BASE_E_INVALID,
-                            "the main database is the keyspace %s, so table %s cannot name a "
-                            "keyspace, a table or a node; omit these, or create it in temp",
-                            host->keyspace, table->name);
 
     BASE_TRY(node_refresh_schema(host->default_link->session, false, err));
     const struct node_cql_name name = vtabi_mirror_get_cql_name(host, table->name);
+    if (definition->node_spec.len ||
+        (definition->names_table &&
+         !base_slice_equal(definition->table, base_slice_str(name.text))) ||
+        !(definition->omits_keyspace ||
+          base_slice_equal(definition->keyspace, base_slice_str(host->keyspace))))
+        return base_err_set(err, BASE_E_INVALID,
+                            "the main database is the keyspace %s, so table %s cannot name another "
+                            "keyspace, another table or a node; omit these, or create it in temp",
+                            host->keyspace, table->name);
+
+    definition->omits_keyspace = true;
+    definition->names_table = false;
     definition->keyspace = base_slice_str(host->keyspace);
     return base_arena_copy(&table->arena, base_slice_str(name.text), &definition->table) == BASE_OK
                ? BASE_OK
@@ -145,12 +165,40 @@ static int delete_rows(sqlite3 *db, sqlite3_int64 *last_rowid, struct base_err *
     return rc;
 }
 
+/* Returns the table's stored definition, or else its entry in `list`. An entry is the ID of a
+ * table, its arguments and a NUL. */
+static struct base_slice find_definition(const struct model_table *table, struct base_slice list)
+{
+    struct base_slice found = model_table_get_sql_definition(table), text;
+    for (size_t at = 0; !found.len && at < list.len; at += sizeof table->id + text.len + 1) {
+        text = base_slice_str((const char *)list.data + at + sizeof table->id);
+        if (memcmp(list.data + at, &table->id, sizeof table->id) == 0)
+            found = text;
+    }
+    return found;
+}
+
+int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_name,
+                                struct base_slice arguments, struct base_buf *definitions)
+{
+    BASE_TRY(base_buf_reserve(definitions, sizeof(struct base_uuid) + arguments.len + 2));
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
+    if (table && !find_definition(table, base_buf_view(definitions)).len) {
+        base_buf_add(definitions, &table->id, sizeof table->id);
+        base_buf_addf(definitions, "%.*s%c", BASE_SLICE_ARG(arguments), 0);
+    }
+    model_schema_release(schema);
+    return BASE_OK;
+}
+
 /* Returns the table's arguments in their parentheses, or NULL if memory is exhausted. They are
  * empty, which is the attach form, if it has no definition. So they are if SQLite cannot parse
  * that, because one malformed row would make it refuse the whole schema. */
-static char *format_arguments(sqlite3 *db, const struct model_table *table)
+static char *format_arguments(sqlite3 *db, const struct model_table *table,
+                              struct base_slice definitions)
 {
-    const struct base_slice definition = model_table_get_sql_definition(table),
+    const struct base_slice definition = find_definition(table, definitions),
                             options = get_entry(table, NODE_SQL_OPTIONS_KEY);
     const size_t from = model_table_has_computed_mark(table) ? strlen(MODEL_SQL_COMPUTED_MARK) : 0;
     const struct base_slice listed =
@@ -175,10 +223,12 @@ static char *format_arguments(sqlite3 *db, const struct model_table *table)
 }
 
 static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
-                      const struct model_table *table, struct base_err *err)
+                      const struct model_table *table, struct base_slice definitions,
+                      struct base_err *err)
 {
     sqlite3 *db = sqlite3_db_handle(insert);
-    char *name = vtabi_strdup(get_sql_name(table)), *arguments = format_arguments(db, table);
+    char *name = vtabi_strdup(get_sql_name(table)),
+         *arguments = format_arguments(db, table, definitions);
     char *sql = name && arguments ? sqlite3_mprintf("CREATE VIRTUAL TABLE \"%w\" USING ringlet%s",
                                                     name, arguments)
                                   : NULL;
@@ -201,17 +251,21 @@ static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
 }
 
 /* An ordinary table, view or index of the connection hides the table of its name. */
-static int replace_rows(sqlite3 *db, const struct model_schema *schema,
-                        const struct model_keyspace *keyspace, struct base_err *err)
+int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_slice definitions,
+                      struct base_err *err)
 {
     sqlite3_int64 last_rowid;
     sqlite3_stmt *insert;
     BASE_TRY(delete_rows(db, &last_rowid, err));
 
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(schema, base_slice_str(host->keyspace));
     int rc = vtabi_prepare(db, &insert, err,
                            "INSERT INTO main.sqlite_schema VALUES ('table', ?1, ?1, 0, ?2)");
     for (size_t i = 0; rc == BASE_OK && keyspace && i < keyspace->table_count; i++)
-        rc = insert_row(insert, schema, keyspace->tables[i], err);
+        rc = insert_row(insert, schema, keyspace->tables[i], definitions, err);
+    model_schema_release(schema);
     sqlite3_finalize(insert);
     BASE_TRY(rc);
 
@@ -224,29 +278,23 @@ static int replace_rows(sqlite3 *db, const struct model_schema *schema,
 
 /* Replaces the rows in one transaction, whatever protects them from the application, and makes
  * SQLite read them again. */
-static int rewrite_schema(const struct vtabi_host *host, const struct model_schema *schema,
-                          const struct model_keyspace *keyspace, struct base_err *err)
+static int rewrite_schema(const struct vtabi_host *host, struct base_err *err)
 {
     sqlite3 *db = host->db;
     const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
     const bool is_query_only = vtabi_check_writable(host->default_link, NULL) == BASE_E_READONLY;
-    int is_defensive = 0, is_writable = 0;
-    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, -1, &is_defensive);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &is_writable);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1, NULL);
+    const struct vtabi_protection protection = vtabi_unprotect_schema(db);
 
     int rc = vtabi_exec(db, err, "PRAGMA query_only = 0; BEGIN");
     if (rc == BASE_OK)
-        rc = replace_rows(db, schema, keyspace, err);
+        rc = vtabi_mirror_fill(db, host, (struct base_slice){0}, err);
     if (rc == BASE_OK)
         rc = vtabi_exec(db, err, "COMMIT; PRAGMA writable_schema = RESET");
     if (rc != BASE_OK)
         (void)!vtabi_exec(db, NULL, "ROLLBACK");
 
     (void)!vtabi_exec(db, NULL, "PRAGMA query_only = %d", is_query_only);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, is_writable, NULL);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, is_defensive, NULL);
+    vtabi_protect_schema(db, protection);
     sqlite3_set_last_insert_rowid(db, last_rowid);
     return rc;
 }
@@ -258,15 +306,11 @@ static uint64_t mix(uint64_t hash, struct base_slice bytes)
     return base_checksum_seeded(bytes.data, bytes.len, hash);
 }
 
-/* Sets *hash to one of all that decides the rows and the declarations of the tables. It includes
- * the number of the connection's own schema changes, which another client may have reversed. */
-static int hash_tables(sqlite3 *db, const struct model_keyspace *keyspace, uint64_t *hash,
-                       struct base_err *err)
+uint64_t vtabi_mirror_hash(const struct vtabi_host *host, uint64_t hash)
 {
-    sqlite3_stmt *version;
-    BASE_TRY(vtabi_prepare(db, &version, err, "PRAGMA main.schema_version"));
-    *hash = sqlite3_step(version) == SQLITE_ROW ? (uint64_t)sqlite3_column_int(version, 0) + 1 : 0;
-    BASE_TRY(vtabi_finalize(db, version, BASE_OK, err));
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(schema, base_slice_str(host->keyspace));
 
     for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
         const struct model_table *table = keyspace->tables[t];
@@ -274,39 +318,41 @@ static int hash_tables(sqlite3 *db, const struct model_keyspace *keyspace, uint6
         if (!name.len)
             continue;
 
-        *hash = mix(mix(*hash, name), base_slice(table->id.bytes, sizeof table->id.bytes));
-        *hash = mix(mix(*hash, model_table_get_sql_definition(table)),
-                    get_entry(table, NODE_SQL_OPTIONS_KEY));
+        hash = mix(mix(hash, name), base_slice(table->id.bytes, sizeof table->id.bytes));
+        hash = mix(mix(hash, model_table_get_sql_definition(table)),
+                   get_entry(table, NODE_SQL_OPTIONS_KEY));
         for (size_t i = 0; i < table->column_count; i++)
-            *hash = mix(*hash + table->columns[i].id, table->columns[i].name);
+            hash = mix(hash + table->columns[i].id, table->columns[i].name);
     }
-    return BASE_OK;
+    model_schema_release(schema);
+    return hash;
 }
 
 int vtabi_mirror_refresh(struct vtabi_host *host, bool *has_changed, struct base_err *err)
 {
     struct vtabi_link *link = host->default_link;
     *has_changed = false;
-    if (!host->keyspace[0] || !sqlite3_get_autocommit(host->db) ||
+    if (!host->keyspace[0] || host->partitioned || !sqlite3_get_autocommit(host->db) ||
         sqlite3_txn_state(host->db, NULL) != SQLITE_TXN_NONE)
         return BASE_OK;
 
     BASE_TRY(vtabi_link_open(link, NULL, 0, false, err));
-    if (host->mirrored_hash && host->mirrored_epoch == node_schema_epoch(link->node))
+    const uint64_t epoch = node_schema_epoch(link->node);
+    if (host->mirrored_hash && host->mirrored_epoch == epoch)
         return BASE_OK;
 
-    struct model_schema *schema = node_schema(link->node);
-    const struct model_keyspace *keyspace =
-        model_schema_keyspace(schema, base_slice_str(host->keyspace));
-    uint64_t hash;
-    int rc = hash_tables(host->db, keyspace, &hash, err);
-    if (rc == BASE_OK && (*has_changed = hash != host->mirrored_hash))
-        rc = rewrite_schema(host, schema, keyspace, err);
+    /* The cookie counts the connection's own changes, which another client may have reversed. */
+    int cookie;
+    BASE_TRY(vtabi_get_schema_cookie(host->db, "main", &cookie, err));
+    const uint64_t hash = vtabi_mirror_hash(host, (uint64_t)cookie + 1);
+    *has_changed = hash != host->mirrored_hash;
 
-    host->mirrored_hash = rc == BASE_OK ? hash : 0;
-    host->mirrored_epoch = schema->epoch;
-    model_schema_release(schema);
-    return rc;
+    host->mirrored_hash = 0;
+    if (*has_changed)
+        BASE_TRY(rewrite_schema(host, err));
+    host->mirrored_hash = hash;
+    host->mirrored_epoch = epoch;
+    return BASE_OK;
 }
 
 /* The keyspace. */
@@ -340,7 +386,7 @@ int vtabi_mirror_connect(struct vtabi_host *host, const struct node_location *lo
 
 int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *err)
 {
-    return vtabi_can_migrate(host->default_link)
+    return vtabi_can_migrate(host->default_link) || node_is_foreign(host->default_link->node)
                ? BASE_OK
                : base_err_set(err, BASE_E_INVALID,
                               "cannot change the tables of keyspace %s while a member of the "

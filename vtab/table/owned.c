@@ -47,7 +47,7 @@ struct vtabi_owned_changes {
 static const char *identify_database(const struct vtabi_link *link, const char *schema,
                                      struct base_arena *arena)
 {
-    const char *file = sqlite3_db_filename(link->host->db, schema);
+    const char *file = vtabi_get_path(link->host->db, schema);
     if (file && file[0])
         return vtabi_is_own_directory(link, schema)
                    ? "."
@@ -309,7 +309,7 @@ static int fail_name_taken(const struct vtabi_link *link, const struct model_tab
 static bool may_take_over(const struct vtabi_table *table, const struct vtabi_link *link,
                           const struct model_table *stored)
 {
-    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    const char *file = vtabi_get_path(table->host->db, table->schema);
     return ((file && file[0]) || link->temporary) && !table->is_temporary && !stored->view &&
            node_is_abandoned_table(stored, node_dir(link->node));
 }

@@ -98,6 +98,7 @@ struct vtabi_link {
     bool has_guarded_insert; /* it is explicit, and COMMIT must test an inserted key again */
     /* In the transaction, a copy has failed; a table has been dropped after that. */
     bool has_failed_copy, must_roll_back;
+    bool has_erased; /* ringlet_cql has deleted rows in it, without waiting for COMMIT */
     bool has_stored; /* its COMMIT has stored rows */
     /* The IDs of the tables of a cluster that the transaction has read without a fence. */
     struct base_buf unfenced_reads;
@@ -133,14 +134,17 @@ struct vtabi_plan_history {
 
 struct vtabi_host {
     sqlite3 *db;
-    unsigned refs; /* held by modules, functions and tables */
+    struct vtabi_host *next; /* in the process's list (host.c) */
+    unsigned refs;           /* held by modules, functions and tables */
     struct vtabi_link *links;
     struct vtabi_table *tables;      /* all connected tables, linked by `next` */
     struct vtabi_link *default_link; /* set by ringlet_open or ringlet_connect, or NULL */
-    /* The keyspace of that link which the main database mirrors (mirror.h), or empty. The other
+    /* The keyspace of that link which the connection mirrors (mirror.h), or empty. The other
      * two members identify the schema that it last copied; the hash is 0 if that failed. */
     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
     uint64_t mirrored_epoch, mirrored_hash;
+    struct vtabi_partitioned *partitioned; /* NULL unless the main database is replicated */
+    bool is_in_vfs;         /* a method of a file is running, so the connection must run no SQL */
     bool confined;          /* by vtab_confine: SQL can reach only the default link */
     bool is_listing_tables; /* prevents recursion in access.c */
     bool has_stale_plans;   /* a prepared statement may have a plan that cannot run */
@@ -261,7 +265,7 @@ struct vtabi_table {
      * `id`; this connection has created it and committed no write to it. */
     bool is_pending, is_unfilled;
     bool is_anonymous; /* it lists columns, and names neither a keyspace nor a table */
-    bool is_mirrored;  /* it is in a main database that mirrors a keyspace (mirror.h) */
+    bool is_mirrored;  /* it is in a database that mirrors a keyspace (mirror.h) */
     bool is_temporary; /* in temp, and kept in the temporary store by default */
     bool is_renamable; /* the definition names the CQL table, so RENAME is allowed */
     bool attached;     /* attach form; a shadow table records the columns */
@@ -326,6 +330,8 @@ struct vtabi_table {
 
 /* Returns a new host with one reference, or NULL if memory is exhausted. */
 struct vtabi_host *vtabi_host_new(sqlite3 *db);
+/* Returns the host of a connection that the caller is using, or NULL. It runs no SQL. */
+struct vtabi_host *vtabi_host_find(const sqlite3 *db);
 void vtabi_host_acquire(struct vtabi_host *host);
 /* Drops a reference. The last one closes all links and frees the host. */
 void vtabi_host_release(void *host);
@@ -388,6 +394,8 @@ BASE_MUST int vtabi_host_open_default_link(struct vtabi_host *host, bool create,
 BASE_MUST int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err *err);
 
 /* access.c: what table definitions may reach. */
+
+#define VTABI_ALLOW_LIST "~/.config/ringlet/allowed_hosts"
 
 /* Which SQL may use a link through a table. */
 enum vtabi_access {
@@ -596,7 +604,7 @@ void vtabi_owned_free(struct vtabi_link *link);
  * has already joined. */
 BASE_MUST int vtabi_txn_join(struct vtabi_table *table, struct base_err *err);
 /* Adds the open link to SQLite's transaction independently of its tables, so that it receives xSync
- * and xCommit. This locks the main database and resets changes(). */
+ * and xCommit. This locks the main database, unless that is replicated, and resets changes(). */
 BASE_MUST int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err);
 /* Removes the table from its link's transaction. When the last table leaves, the transaction ends,
  * and any writes that were not applied are discarded. */
@@ -654,7 +662,8 @@ BASE_MUST int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, str
  * is the link's only table in the transaction, the reads and ringlet_cql writes that the session
  * holds would never be committed, so the link joins the transaction through ringlet_enlist. */
 BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err);
-/* Prepares for a write by ringlet_cql. Inside BEGIN, the write is deferred until COMMIT. */
+/* Prepares for a write by ringlet_cql. Inside BEGIN, and in a statement that writes a replicated
+ * database, the write is deferred until the commit. */
 BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err);
 /* Call this after a CQL statement that may have written. If the link will get no xSync, but the
  * surrounding statement or transaction may change a database file, it syncs the store. */

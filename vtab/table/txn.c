@@ -33,6 +33,8 @@
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/edits.h"
 #include "vtab/table/migration.h"
+#include "vtab/table/mixed.h"
+#include "vtab/table/partitioned.h"
 
 /* Discards the reads that the session has recorded for validation. */
 static void discard_reads(struct vtabi_link *link)
@@ -191,7 +193,7 @@ void vtabi_txn_leave(struct vtabi_table *table)
         node_txn_end(link->session);
         vtabi_migration_end(link);
         base_buf_reset(&link->unfenced_reads);
-        link->has_failed_copy = link->must_roll_back = link->has_stored = false;
+        link->has_failed_copy = link->must_roll_back = link->has_stored = link->has_erased = false;
         link->recorded_scope = NODE_READS_SEPARATE;
     }
 }
@@ -220,7 +222,8 @@ int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
         if (is_enlisted(other))
             return join_participant(link, err);
     link->host->enlisting_link = link;
-    int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
+    int rc = vtabi_exec(link->host->db, err, "INSERT INTO %s.ringlet_enlist SELECT 0 WHERE 0",
+                        vtabi_partitioned_choose_enlist_schema(link->host));
     link->host->enlisting_link = NULL;
     if (rc == BASE_OK && !is_enlisted(link))
         rc = base_err_set(
@@ -566,7 +569,9 @@ const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolat
 
 int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
 {
-    const bool must_join = !link->joined_count && !sqlite3_get_autocommit(link->host->db);
+    BASE_TRY(vtabi_mixed_check_write(link, false, err));
+    const bool must_join = !link->joined_count && (!sqlite3_get_autocommit(link->host->db) ||
+                                                   vtabi_writes_database(link->host));
     const int rc = must_join ? vtabi_txn_enlist(link, err) : BASE_OK;
     link->has_cql_write = true;
     return rc;
@@ -703,8 +708,11 @@ static int commit_link(struct vtabi_link *link, struct base_err *err)
     BASE_TRY(vtabi_owned_prepare_commit(link, err));
     BASE_TRY(vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, err));
 
-    BASE_TRY(link->migration ? vtabi_migration_commit(link, apply_writes, err)
-                             : apply_writes(link, err));
+    bool is_mixed;
+    BASE_TRY(vtabi_mixed_begin_commit(link, &is_mixed, err));
+    const int rc =
+        link->migration ? vtabi_migration_commit(link, apply_writes, err) : apply_writes(link, err);
+    BASE_TRY(vtabi_mixed_end_commit(link, is_mixed, rc, err));
 
     BASE_TRY(vtabi_owned_mark_drops(link, err));
     return order_commits(link, err);
@@ -717,6 +725,7 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
     struct base_err err;
     base_err_clear(&err);
 
+    vtabi_partitioned_finish_move(table->host);
     if (!table->joined)
         return SQLITE_OK;
 
@@ -875,6 +884,7 @@ static int enlist_savepoint(sqlite3_vtab *vtab, int level)
 
 static int enlist_release(sqlite3_vtab *vtab, int level)
 {
+    vtabi_partitioned_finish_move(((struct enlist_table *)vtab)->host);
     return call_participants(vtab, NULL, vtabi_txn_release, level);
 }
 

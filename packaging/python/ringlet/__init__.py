@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from ringlet.cluster import Cluster, Node
 from ringlet.errors import ClusterError, ExtensionError, RingletError, StoreError
 from ringlet.files import EXTENSION, PROGRAM
-from ringlet.sqlite import connect, dbapi, load
+from ringlet.sqlite import connect, dbapi, error_code, load
 
 if TYPE_CHECKING:
     from ringlet.store import Change, Feed, Store, Table
@@ -90,6 +90,7 @@ __all__ = [
     "apilevel",
     "connect",
     "dbapi",
+    "error_code",
     "load",
     "paramstyle",
     "register_adapter",

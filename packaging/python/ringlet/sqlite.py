@@ -5,12 +5,13 @@ uses the package pysqlite3-binary, whose module has the same API as sqlite3.
 """
 
 import contextlib
+import functools
 import os
 import re
 import sqlite3
 import urllib.parse
 import warnings
-from typing import Any, Dict, List, NamedTuple, Optional, Union
+from typing import Any, Dict, Iterator, List, NamedTuple, Optional, Union
 
 from ringlet import files
 from ringlet.errors import ExtensionError
@@ -104,15 +105,79 @@ def _refuse_ordinary_tables(action: int, name: Optional[str], _: Any, schema: Op
     return sqlite3.SQLITE_DENY
 
 
+def _explain(error: Any) -> None:
+    """Add the cause to an error of a replicated database, for which SQLite has only a text such as "disk I/O error"."""
+    if str(error).startswith(("disk I/O", "database disk", "database or", "unable to open", "attempt to", "authoriz", "access")):
+        with contextlib.closing(connect()) as other:
+            cause, code = other.execute("SELECT ringlet_last_error(), ringlet_errcode(ringlet_last_error())").fetchone()
+        if cause and getattr(error, "sqlite_errorcode", code) in (code, code & 0xFF):
+            error.args, error.extendedresult = (f"{error}: {cause}",), code
+
+
+def _explained(method: Any) -> Any:
+    def call(*arguments: Any, **options: Any) -> Any:
+        try:
+            return method(*arguments, **options)
+        except dbapi.DatabaseError as error:
+            _explain(error)
+            raise
+
+    return call
+
+
+@functools.lru_cache(maxsize=64)
+def _explaining(base: Any) -> Any:
+    """Return a subclass of a class of connections or cursors whose errors have their causes."""
+    if not isinstance(base, type):
+        return base
+
+    def iterate(self: Any) -> Iterator[Any]:  # several times cheaper for each row than a wrapper of __next__
+        try:
+            yield from iter(functools.partial(base.__next__, self), self)  # type: ignore[attr-defined]
+        except dbapi.DatabaseError as error:
+            _explain(error)
+            raise
+
+    def cursor(self: Any, factory: Any = dbapi.Cursor) -> Any:
+        return base.cursor(self, _explaining(factory))  # type: ignore[attr-defined]
+
+    names = "execute executemany executescript fetchone fetchmany fetchall __next__ commit backup __exit__".split()
+    methods = {name: _explained(getattr(base, name)) for name in names if hasattr(base, name)}
+    methods.update({"cursor": cursor} if hasattr(base, "cursor") else {"__iter__": iterate})
+    if base.execute is dbapi.Connection.execute:  # type: ignore[attr-defined]  # it does not call cursor()
+        methods["execute"] = lambda self, *arguments: cursor(self).execute(*arguments)
+    return type(base.__name__, (base,), methods)
+
+
+@functools.lru_cache(maxsize=None)
+def _register_vfs() -> None:
+    connect().close()
+
+
 def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: Any) -> sqlite3.Connection:
     """Open a database file with Ringlet loaded. Ringlet stores its data next to the file, in `DATABASE-ringlet/`.
 
-    With a URL such as `http://10.0.0.1:7000,10.0.0.2:7000/shop?secret_file=PATH`, the main database is that keyspace of
-    a cluster instead. The query may also have `cacert`, `cert`, `key` and `dc`. Run `SELECT ringlet_refresh()` between
-    transactions to see the tables that other clients have changed. An authorizer refuses ordinary tables in
-    that database, which would exist only in memory.
+    A URL such as `http://10.0.0.1:7000,10.0.0.2:7000/shop?secret_file=PATH` or `cassandra://USER@HOST/shop` opens the
+    replicated database of that keyspace instead, together with its partitioned tables. The query may also have `cacert`,
+    `cert`, `key`, `durability`, `mode=ro`, and the options of any cluster's URL.
 
     The options are those of sqlite3.connect.
+    """
+    url = split_url(database)
+    if not url:
+        return connect_mirror(database, **options)
+
+    _register_vfs()
+    query = urllib.parse.urlencode({**url.options, "vfs": "ringlet"}, quote_via=urllib.parse.quote)
+    path = urllib.parse.quote(f"{url.address}/{url.keyspace}", safe=":/,@")
+    options.update(uri=True, factory=_explaining(options.get("factory", dbapi.Connection)))
+    return dbapi.connect(f"file:{path}?{query}", **options)  # type: ignore[no-any-return]
+
+
+def connect_mirror(database: Union[str, "os.PathLike[str]"], **options: Any) -> sqlite3.Connection:
+    """Work like `connect`, but give a URL a main database in memory that has only the keyspace's partitioned tables.
+
+    The backends for Django and SQLAlchemy use this. `SELECT ringlet_refresh()` finds the changes of other clients.
     """
     url = split_url(database)
     connection = dbapi.connect(":memory:" if url else os.fspath(database), **options)
@@ -130,6 +195,9 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
 
 #: Extended result codes. docs/guarantees.md says what each promises.
 BUSY, BUSY_SNAPSHOT, UNAVAILABLE, UNKNOWN_OUTCOME = 5, 517, 25601, 25857
+#: Those of a replicated database. docs/ordinary-tables.md describes them.
+IOERR_UNAVAILABLE, IOERR_UNKNOWN_OUTCOME, IOERR_TURN_LOST, IOERR_SNAPSHOT_TOO_OLD = 25610, 25866, 26122, 26378
+IOERR_REPLACED, IOERR_PARTIAL_COMMIT, IOERR_NAME_COLLISION = 26634, 26890, 27146
 
 
 def error_code(error: Optional[BaseException]) -> Optional[int]:

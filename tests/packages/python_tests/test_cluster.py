@@ -40,9 +40,26 @@ def test_a_driver_on_the_fixture(ringlet_cluster, ringlet_keyspace):
     assert ringlet_cluster.execute(f"SELECT v FROM {ringlet_keyspace}.t WHERE k = ?", 1) == [{"v": "a"}]
 
 
-def test_a_keyspace_as_the_main_database(ringlet_cluster, ringlet_keyspace):
+def test_the_replicated_database(ringlet_cluster, ringlet_keyspace):
     url = f"{ringlet_cluster.url}/{ringlet_keyspace}"
     db = ringlet.connect(url, timeout=TIMEOUT_S)
+    db.executescript("CREATE TABLE o AS SELECT 1 AS k; CREATE VIRTUAL TABLE p USING ringlet(k INT PRIMARY KEY)")
+    assert list(ringlet.connect(url + "?mode=ro").execute("SELECT k FROM o")) == [(1,)]
+
+    for run in (db.execute, db.executescript, db.cursor().execute):
+        with pytest.raises(ringlet.OperationalError, match="^disk I/O error: [^:]*partitioned table named p[^:]*$") as caught:
+            run("CREATE TABLE p(k)")
+        assert ringlet.error_code(caught.value) == ringlet.sqlite.IOERR_NAME_COLLISION
+
+    with pytest.raises(ringlet.OperationalError, match="partitioned") as caught, db:
+        db.execute("INSERT INTO p VALUES (1)")
+        db.execute("CREATE TABLE p(k)")
+    assert ringlet.error_code(caught.value) == ringlet.sqlite.IOERR_PARTIAL_COMMIT
+
+
+def test_a_keyspace_as_the_main_database(ringlet_cluster, ringlet_keyspace):
+    url = f"{ringlet_cluster.url}/{ringlet_keyspace}"
+    db = ringlet.sqlite.connect_mirror(url, timeout=TIMEOUT_S)
     db.executescript("BEGIN; CREATE VIRTUAL TABLE Notes USING ringlet(k INT PRIMARY KEY); INSERT INTO notes VALUES (1); COMMIT")
     assert ringlet.connect(url).execute("SELECT k FROM notes WHERE k = 1").fetchall() == [(1,)]
 

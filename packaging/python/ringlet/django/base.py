@@ -107,7 +107,7 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
             self._refresh(connection)
             return connection
 
-        connection = ringlet.connect(**conn_params)
+        connection = ringlet.sqlite.connect_mirror(**conn_params)
         sqlite.register_functions(connection)
         connection.create_function("django_round_duration", 1, _round_duration, deterministic=True)
         for command in "SELECT ringlet_allow_filtering(1)", "PRAGMA legacy_alter_table = OFF", *self.init_commands:

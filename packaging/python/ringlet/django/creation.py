@@ -39,14 +39,14 @@ def _identify(name):
 def _exists(name):
     if not split_url(name):
         return os.path.exists(name) or os.path.exists(f"{name}-ringlet")
-    with closing(ringlet.connect(name)) as connection:
+    with closing(ringlet.sqlite.connect_mirror(name)) as connection:
         return bool(connection.execute("SELECT 1 FROM sqlite_master").fetchall())
 
 
 def _remove(name):
     pool.close_all()
     if url := split_url(name):
-        with closing(ringlet.connect(name, isolation_level=None)) as connection:
+        with closing(ringlet.sqlite.connect_mirror(name, isolation_level=None)) as connection:
             connection.execute("SELECT ringlet_cql(?)", [f'DROP KEYSPACE IF EXISTS "{url.keyspace}"'])
         return
 

@@ -126,7 +126,7 @@ class RingletDialect(ReflectingDialect):
         return arguments, {"timeout": 30, "isolation_level": _LEVELS["READ COMMITTED"], **options}
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
-        return ringlet.connect(*arguments, **options)
+        return ringlet.sqlite.connect_mirror(*arguments, **options)
 
     def on_connect(self) -> Callable[[Any], None]:
         add_functions: Any = super().on_connect()

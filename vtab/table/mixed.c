@@ -1,0 +1,102 @@
+/* Transactions that write both kinds of table (mixed.h). */
+#include "vtab/table/mixed.h"
+
+#include "node/session/sync.h"
+#include "vtab/table/migration.h"
+#include "vtab/table/open.h"
+
+#define BOTH_KINDS "a transaction that writes both ordinary and partitioned tables is not atomic"
+
+/* Returns the next replicated database after number *at, which starts at -1, whose transaction has
+ * at least the state SQLITE_TXN_*. Returns NULL at the end. */
+static struct vtabi_file *next_file(sqlite3 *db, int state, int *at)
+{
+    const char *schema;
+    struct vtabi_file *file = NULL;
+    while (!file && vtabi_may_have_databases() && (schema = vtabi_get_schema_name(db, ++*at)))
+        if (sqlite3_txn_state(db, schema) >= state)
+            file = vtabi_file_find(db, schema);
+    return file;
+}
+
+/* Returns the first replicated database that the transaction has changed, or NULL. */
+static struct vtabi_file *find_changed_file(sqlite3 *db)
+{
+    struct vtabi_file *file;
+    for (int at = -1, cookie; (file = next_file(db, SQLITE_TXN_WRITE, &at));)
+        if (vtabi_get_schema_cookie(db, vtabi_get_schema_name(db, at), &cookie, NULL) != BASE_OK ||
+            vtabi_file_has_changes(file, (uint32_t)cookie))
+            break;
+    return file;
+}
+
+bool vtabi_writes_database(const struct vtabi_host *host)
+{
+    if (sqlite3_get_autocommit(host->db))
+        return next_file(host->db, SQLITE_TXN_WRITE, &(int){-1}) != NULL;
+    return find_changed_file(host->db) != NULL;
+}
+
+static int refuse(bool deletes, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID, BOTH_KINDS ", so it cannot %s; use two transactions",
+                        deletes ? "delete partitioned rows" : "be in unlogged mode");
+}
+
+int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct base_err *err)
+{
+    if ((deletes || link->host->unlogged) && !link->temporary && vtabi_writes_database(link->host))
+        return refuse(deletes, err);
+    return BASE_OK;
+}
+
+int vtabi_mixed_prepare_erasure(struct vtabi_link *link, struct base_err *err)
+{
+    sqlite3 *db = link->host->db;
+    BASE_TRY(vtabi_mixed_check_write(link, true, err));
+    if (sqlite3_get_autocommit(db) || !next_file(db, SQLITE_TXN_NONE, &(int){-1}))
+        return BASE_OK;
+
+    BASE_TRY(vtabi_txn_enlist(link, err));
+    link->has_erased = true;
+    return BASE_OK;
+}
+
+static int check_link(const struct vtabi_link *link, bool checks_servers, struct base_err *err)
+{
+    if (link->has_erased || vtabi_migration_drops_rows(link))
+        return refuse(true, err);
+    if (link->host->unlogged && (link->has_updated || link->has_cql_write))
+        return refuse(false, err);
+
+    const int rc = node_txn_prepare_barrier(link->session, checks_servers, err);
+    if (rc == BASE_E_CONDITION)
+        return refuse(true, err);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, BOTH_KINDS);
+}
+
+int vtabi_mixed_begin_commit(struct vtabi_link *link, bool *is_mixed, struct base_err *err)
+{
+    const struct vtabi_file *file = find_changed_file(link->host->db);
+    if (!(*is_mixed = file != NULL))
+        return BASE_OK;
+
+    for (const struct vtabi_link *each = link->host->links; each; each = each->next)
+        if (each->joined_count && !each->temporary)
+            BASE_TRY(check_link(each, vtabi_file_checks_durability(file), err));
+    node_session_set_synced(link->session, true);
+    return BASE_OK;
+}
+
+int vtabi_mixed_end_commit(struct vtabi_link *link, bool is_mixed, int rc, struct base_err *err)
+{
+    struct vtabi_file *file;
+    for (int at = -1;
+         link->has_stored && (file = next_file(link->host->db, SQLITE_TXN_WRITE, &at));)
+        vtabi_file_note_committed_rows(file);
+    if (!is_mixed)
+        return rc;
+
+    node_session_set_synced(link->session, false);
+    return rc == BASE_OK ? node_sync(link->session, err) : rc;
+}
