@@ -6,6 +6,7 @@ fuzz_targets = \
 	tests/fuzz/fuzz_columnar \
 	tests/fuzz/fuzz_commitlog \
 	tests/fuzz/fuzz_cql \
+	tests/fuzz/fuzz_database \
 	tests/fuzz/fuzz_definition \
 	tests/fuzz/fuzz_duplex \
 	tests/fuzz/fuzz_frame \

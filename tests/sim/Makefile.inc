@@ -1,6 +1,8 @@
 # tests/sim: the simulator's own tests, and the store's torture tests. README.md states the fault model.
 c_tests += \
 	tests/sim/alloc_test \
+	tests/sim/database_sim \
+	tests/sim/database_test \
 	tests/sim/flip_test \
 	tests/sim/gossip_scale \
 	tests/sim/lib_test \
@@ -8,7 +10,7 @@ c_tests += \
 	tests/sim/power_test \
 	tests/sim/store_model \
 	tests/sim/threads_test
-script_tests += tests/sim/canary.sh
+script_tests += tests/sim/canary.sh tests/sim/database_canary.sh
 test_helpers += \
 	tests/sim/canonical.c \
 	tests/sim/checked_source.c \
@@ -43,11 +45,24 @@ test_helpers += \
 	tests/sim/cluster_time.c \
 	tests/sim/cluster_world.c \
 	tests/sim/cluster_world.h \
+	tests/sim/database/clients.c \
+	tests/sim/database/clients.h \
+	tests/sim/database/coroutine.c \
+	tests/sim/database/coroutine.h \
+	tests/sim/database/history.c \
+	tests/sim/database/history.h \
+	tests/sim/database/image.c \
+	tests/sim/database/image.h \
+	tests/sim/database/process.c \
+	tests/sim/database/process.h \
+	tests/sim/database/store.c \
+	tests/sim/database/store.h \
 	tests/sim/gen.c \
 	tests/sim/gen.h \
 	tests/sim/model.c \
 	tests/sim/model.h \
 	tests/sim/workload/counters.c \
+	tests/sim/workload/database.c \
 	tests/sim/workload/feed.c \
 	tests/sim/workload/indexes.c \
 	tests/sim/workload/ordering.c \
@@ -64,6 +79,8 @@ threaded_tests += tests/sim/threads_test
 sanitized_tests_more += \
 	tests/sim/alloc_test \
 	tests/sim/cluster_sim \
+	tests/sim/database_sim \
+	tests/sim/database_test \
 	tests/sim/flip_test \
 	tests/sim/merge_model \
 	tests/sim/power_test \

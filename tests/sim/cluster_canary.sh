@@ -35,6 +35,7 @@ caught truncate 1 20
 caught no_refetch 1 40
 caught old_copy 1 10 old_copy
 caught unsynced 1 100 power
+caught unsynced_pages 1 100 database
 caught no_locate 1 20
 caught old_epoch 1 200
 caught pending 1 40

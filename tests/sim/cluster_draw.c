@@ -353,6 +353,26 @@ static void draw_power_scene(struct run *r, struct rng *rng, const struct settin
     r->load.logged = s->canary ? 0 : 10 + (unsigned)rng_below(rng, 20);
 }
 
+/* Configures the replicated database. Half of the runs have power cuts in the periodic mode, and
+ * the others have the usual faults and changes of the topology. */
+static void draw_database_scene(struct run *r, struct rng *rng, const struct settings *s)
+{
+    if (s->canary || rng_one_in(rng, 2)) {
+        draw_power_scene(r, rng, s);
+        r->world.nodes = rng_one_in(rng, 5) ? 1 : 3 + (unsigned)rng_below(rng, 2);
+        r->world.seeds = 1;
+    } else {
+        draw_single_workload(r, rng, WL_DATABASE);
+        r->safety_ns += 10 * CLUSTER_S;
+    }
+
+    r->workloads = (struct wl_options){.enabled[WL_DATABASE] = true,
+                                       .may_lose_plain_writes = r->workloads.may_lose_plain_writes};
+    r->load.clients = 1;
+    r->load.think_max_ns = CLUSTER_S;
+    r->world.lsm.memtable_size_max += 256 << 10;
+}
+
 /* Gives a few runs a scenario. */
 static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
 {
@@ -385,6 +405,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_feed_scene(r, &rng);
     else if (r->scene == SCENE_POWER)
         draw_power_scene(r, &rng, s);
+    else if (r->scene == SCENE_DATABASE)
+        draw_database_scene(r, &rng, s);
     else
         draw_single_workload(r, &rng, WL_REGISTERS);
     unsigned there = (r->world.nodes - r->world.late) / r->world.dcs;
@@ -642,7 +664,7 @@ void cd_print_run(const struct run *r)
                o->config.clock_fail_ns / CLUSTER_MS);
     if (r->scene > SCENE_NONE)
         printf("  scene: %s\n", scene_names[r->scene]);
-    if (r->scene == SCENE_POWER)
+    if (r->workloads.may_lose_plain_writes)
         printf("  commit logs are synced every %" PRIu64 " ms\n",
                o->lsm.sync_period_ns / CLUSTER_MS);
     if (r->load.alters)

@@ -18,11 +18,12 @@ enum scene {
     SCENE_INDEXES,
     SCENE_FEED,
     SCENE_POWER,
+    SCENE_DATABASE,
     SCENES
 };
-static const char *const scene_names[SCENES] = {"drawn",     "none",     "recover", "away",
-                                                "registers", "left_out", "regain",  "old_copy",
-                                                "drop_dc",   "indexes",  "feed",    "power"};
+static const char *const scene_names[SCENES] = {
+    "drawn",    "none",    "recover", "away", "registers", "left_out", "regain",
+    "old_copy", "drop_dc", "indexes", "feed", "power",     "database"};
 
 /* Seeds that once failed, each with its bug. A seed yields a different run when the option
  * generator changes, so each bug also has a unit test where possible. */

@@ -109,6 +109,8 @@ static void safety_phase(struct cluster_world *w, const struct run *r, const str
                          struct cl_load *load)
 {
     uint64_t until = w->now_ns + r->safety_ns, steps = s->steps ? s->steps : STEPS_MAX;
+    if (r->scene == SCENE_DATABASE && !s->steps) /* its waiting writers poll */
+        steps *= 4;
     for (uint64_t i = 0; i < steps && (s->steps || w->now_ns < until); i++) {
         cluster_step(w);
         wl_poll_feed(load->workloads);
@@ -277,6 +279,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cmb_stop(&members);
     cad_stop(&moves);
     cf_heal(&faults);
+    wl_stop_database(workloads);
     cc_finish(&corruption);
     cad_check(w);
     ce_converge(w, &load, cf_harms_disks(&r.faults));
@@ -355,6 +358,9 @@ static int run_default(struct settings *s)
         return 1;
     s->scene = asked_scene = SCENE_POWER;
     if (run_seeds(s, test_seed(1), test_rounds(40)) != 0)
+        return 1;
+    s->scene = asked_scene = SCENE_DATABASE;
+    if (run_seeds(s, test_seed(1), test_rounds(16)) != 0)
         return 1;
     s->scene = asked_scene = SCENE_DRAWN;
     const uint64_t runs = test_rounds(100);

@@ -97,6 +97,7 @@ enum cluster_canary {
     CLUSTER_CANARY_NO_REFETCH,     /* a fence is cleared without the refetched rows */
     CLUSTER_CANARY_OLD_COPY,       /* an old copy of a node is taken for current */
     CLUSTER_CANARY_UNSYNCED,       /* a store reports a sync without performing it */
+    CLUSTER_CANARY_UNSYNCED_PAGES, /* the objects of the replicated database are not synced */
     /* These three concern pending ranges and must stay last. */
     CLUSTER_CANARY_OLD_EPOCH,  /* writes planned for the previous replicas are accepted */
     CLUSTER_CANARY_PENDING,    /* a streaming node acknowledges but drops writes */

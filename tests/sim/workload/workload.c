@@ -15,7 +15,7 @@ const struct wl_workload *const wl_workloads[WL_KINDS] = {
     [WL_REGISTERS] = &wl_registers, [WL_COUNTERS] = &wl_counters,
     [WL_VIEWS] = &wl_views,         [WL_TRANSACTIONS] = &wl_transactions,
     [WL_ORDERING] = &wl_ordering,   [WL_INDEXES] = &wl_indexes,
-    [WL_FEED] = &wl_feed,
+    [WL_FEED] = &wl_feed,           [WL_DATABASE] = &wl_database,
 };
 
 /* Lifecycle. */
@@ -181,7 +181,7 @@ bool wl_start_request(struct wl_client *client)
     struct wl_mix *mix = client->mix;
     struct wl_run *run;
     /* Regression seeds that predate the last workloads must keep their random numbers. */
-    const unsigned kinds = mix->options.enabled[WL_FEED]      ? WL_KINDS
+    const unsigned kinds = mix->options.enabled[WL_FEED]      ? WL_DATABASE
                            : mix->options.enabled[WL_INDEXES] ? WL_FEED
                                                               : WL_INDEXES;
     do
@@ -403,7 +403,7 @@ static void check_stores(struct wl_run *run)
 void wl_check(struct wl_mix *mix)
 {
     struct cl_load *load = mix->load;
-    if (!mix->options.clients)
+    if (!mix->options.clients && !mix->options.enabled[WL_DATABASE])
         return;
     for (struct wl_run *run = mix->runs; run < mix->runs + WL_KINDS; run++)
         if (run->workload && wl_has_tables(run, load->log.schema))

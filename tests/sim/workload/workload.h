@@ -1,13 +1,14 @@
 /* Workloads of the cluster simulator that have their own tables and their own checker: lightweight
- * transactions, counters, materialized views, multi-table transactions, secondary indexes and
- * change feeds.
+ * transactions, counters, materialized views, multi-table transactions, secondary indexes,
+ * change feeds and the replicated database.
  *
  * A run enables any subset of them. Their requests come from additional clients (struct cl_client)
  * that run beside those of the plain model, in the same keyspaces and under the same faults. These
  * clients also change the workloads' schema: they create missing tables, alter and truncate them,
  * and create and drop views and indexes.
  *
- * Every table has the primary key (k int, c int), with k below WL_PARTITIONS.
+ * Every table has the primary key (k int, c int), with k below WL_PARTITIONS. The database is an
+ * exception, and has clients of its own.
  *
  * Each TRUNCATE of one of its tables starts a new era of a workload. A request belongs to the era
  * that its coordinator knows when it starts. A checker that cannot follow one row across a
@@ -64,16 +65,17 @@ enum wl_kind {
     WL_TRANSACTIONS,
     WL_ORDERING,
     WL_INDEXES,
-    WL_FEED, /* runs only in scenarios */
+    WL_FEED, /* this one and later ones run only in scenarios */
+    WL_DATABASE,
     WL_KINDS
 };
 extern const struct wl_workload wl_registers, wl_counters, wl_views, wl_transactions, wl_ordering,
-    wl_indexes, wl_feed;
+    wl_indexes, wl_feed, wl_database;
 extern const struct wl_workload *const wl_workloads[WL_KINDS];
 
 struct wl_options {
     bool enabled[WL_KINDS];
-    unsigned clients;     /* 0 if no workload is enabled; else 1 to WL_CLIENTS_MAX */
+    unsigned clients;     /* 0 if no enabled workload needs any; else 1 to WL_CLIENTS_MAX */
     unsigned ddl_percent; /* of requests */
     bool truncates;
     bool may_lose_plain_writes; /* the power fails, and commit logs are synced periodically */
@@ -135,6 +137,8 @@ void wl_set_up(struct wl_mix *mix);
  * every event, and now and then checks a pass. */
 void wl_start_feed(struct wl_mix *mix);
 void wl_poll_feed(struct wl_mix *mix);
+/* Runs the healed cluster until the clients of the workload `database`, if any, have finished. */
+void wl_stop_database(struct wl_mix *mix);
 /* Starts a request of some workload, or a schema change. Returns false if it started nothing. */
 bool wl_start_request(struct wl_client *client);
 /* Records a new entry of the metadata log. Returns true if it concerns a workload's table. */

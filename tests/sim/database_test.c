@@ -1,0 +1,525 @@
+/* Scripted cases of the replicated database's protocol on the simulated store: its costs, its
+ * limits, and the situations that database_sim rarely draws. All times are virtual. */
+#include "database/protocol/protocol_private.h"
+#include "tests/lib/ck.h"
+#include "tests/sim/database/process.h"
+#include "tests/sim/database/store.h"
+
+enum { CLIENTS = 6 };
+#define BLOCK ((uint64_t)DB_BLOCK_SIZE)
+
+static struct cluster_world w;
+static struct dbs_store *store;
+static struct base_err err;
+
+/* Each client has a process of its own. */
+static struct client {
+    struct dbs_process process;
+    struct dbs_connection *connection;
+    struct db_connection *db;
+    int rc; /* of a call in a coroutine */
+} clients[CLIENTS], *const alice = &clients[0], *const bob = &clients[1];
+
+static void start(struct client *c)
+{
+    dbs_process_init(&c->process, &w, &store->cluster, 8 << 20);
+    c->connection = dbs_connect(&c->process, "client", &db_default_limits);
+    c->db = c->connection->db;
+}
+
+static void stop(struct client *c)
+{
+    dbs_disconnect(c->connection);
+    dbs_process_fini(&c->process);
+}
+
+static void restart(struct client *c)
+{
+    stop(c);
+    start(c);
+}
+
+static void set_up(void)
+{
+    dbs_world_init(&w, 1, NULL);
+    store = dbs_store_new(&w);
+    for (size_t i = 0; i < CLIENTS; i++)
+        start(&clients[i]);
+}
+
+static void tear_down(void)
+{
+    for (size_t i = 0; i < CLIENTS; i++)
+        stop(&clients[i]);
+    dbs_store_free(store);
+    cluster_world_fini(&w);
+}
+
+static bool keep_waiting(void *db)
+{
+    db_wait(db, 100 * CLUSTER_MS);
+    return true;
+}
+
+static int lock(struct client *c)
+{
+    int rc;
+    BASE_TRY(db_begin(c->db, &err));
+    while ((rc = db_lock(c->db, keep_waiting, c->db, &err)) == BASE_E_CONFLICT) {
+        /* SQLite reads its header before it asks for the lock again. */
+        BASE_TRY(db_begin_again(c->db, &err));
+        BASE_TRY(db_read(c->db, 0, &(char){0}, 1, &err));
+    }
+    return rc;
+}
+
+static int lock_without_waiting(struct client *c)
+{
+    BASE_TRY(db_begin(c->db, &err));
+    return db_lock(c->db, NULL, NULL, &err);
+}
+
+/* Each block holds a number in its first bytes. */
+static void put(struct client *c, uint64_t block, uint64_t value)
+{
+    ck_ok(db_write(c->db, block * BLOCK, &value, sizeof value, &err), err);
+}
+
+static uint64_t get(struct client *c, uint64_t block)
+{
+    uint64_t value;
+    ck_ok(db_read(c->db, block * BLOCK, &value, sizeof value, &err), err);
+    return value;
+}
+
+static void commit_value(struct client *c, uint64_t block, uint64_t value)
+{
+    ck_ok(lock(c), err);
+    put(c, block, value);
+    ck_ok(db_commit(c->db, &err), err);
+}
+
+static void commit_size(struct client *c, uint64_t size)
+{
+    ck_ok(lock(c), err);
+    ck_ok(db_truncate(c->db, size, &err), err);
+    ck_ok(db_commit(c->db, &err), err);
+}
+
+/* Makes each commit of the client a checkpoint. */
+static void disable_log(struct client *c)
+{
+    c->connection->limits.log_commits = 0;
+}
+
+/* Returns the requests of the client's own thread since the previous call. */
+static struct dbs_counts take_counts(struct client *c)
+{
+    const struct dbs_counts counts = c->connection->port.counts;
+    c->connection->port.counts = (struct dbs_counts){0};
+    return counts;
+}
+
+/* Lets the collector finish, and asserts how many objects the store has besides the last record and
+ * its list of garbage. */
+static void expect_objects(size_t expected)
+{
+    size_t count = 0;
+    ck_ok(db_set_retention(alice->db, 0, &err), err);
+    dbs_sleep(&w, 100 * CLUSTER_S);
+
+    for (size_t i = 0; i < DBS_BUCKETS; i++)
+        for (const struct dbs_object *o = store->tables.objects[i]; o; o = o->next)
+            count += o->ref.chunk != store->tables.last_chunk;
+    ck_assert_uint_eq(count, expected);
+}
+
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+/* The table of requests in docs/decisions/0131. */
+
+TEST(reading_creates_nothing)
+{
+    ck_ok(db_begin(bob->db, &err), err);
+    ck_assert_uint_eq(db_get_size(bob->db), 0);
+    restart(bob);
+
+    for (size_t slot = 0; slot < DBS_SLOTS; slot++)
+        ck_assert_uint_eq(store->tables.head[slot].len, 0);
+}
+
+TEST(reader_reads_the_head_once_or_twice_after_unexpected_commits)
+{
+    static const struct {
+        unsigned commits, head_reads;
+    } rounds[] = {{5, 2}, {0, 1}, {1, 2}, {1, 1}, {1, 1}, {100, 2}, {0, 1}};
+
+    uint64_t value = 0;
+    for (size_t i = 0; i < BASE_COUNT(rounds); i++) {
+        for (unsigned n = 0; n < rounds[i].commits; n++)
+            commit_value(alice, 0, ++value);
+        ck_ok(db_begin(bob->db, &err), err);
+        ck_assert_uint_eq(get(bob, 0), value);
+
+        const struct dbs_counts counts = take_counts(bob);
+        ck_assert_uint_le(counts.head_reads, rounds[i].head_reads);
+        ck_assert_uint_eq(counts.swaps + counts.fetches, 0);
+    }
+}
+
+TEST(write_in_a_series_takes_one_read_and_one_swap)
+{
+    commit_value(alice, 0, 1);
+    commit_value(alice, 0, 2);
+    take_counts(alice);
+    for (uint64_t i = 0; i < 100; i++)
+        commit_value(alice, 0, i);
+
+    const struct dbs_counts counts = take_counts(alice);
+    ck_assert_uint_eq(counts.head_reads, 100);
+    ck_assert_uint_eq(counts.swaps, 100);
+    ck_assert_uint_eq(counts.fetches + counts.puts, 0);
+    ck_assert_uint_eq(alice->connection->tasks[DB_TASK_KEEP_TURN].port.counts.swaps, 0);
+}
+
+static void write_series(void *client)
+{
+    for (uint64_t i = 0; i < 100; i++)
+        commit_value(client, 0, i);
+}
+
+TEST(competing_series_take_about_one_swap_for_each_commit)
+{
+    struct dbs_coroutine *threads[CLIENTS];
+    for (size_t i = 0; i < CLIENTS; i++)
+        threads[i] = dbs_spawn(&w, write_series, &clients[i]);
+
+    for (size_t i = 0; i < CLIENTS; i++) {
+        dbs_join(threads[i]);
+        ck_assert_uint_le(take_counts(&clients[i]).swaps, 110);
+    }
+}
+
+TEST(isolated_write_takes_two_swaps)
+{
+    commit_value(alice, 0, 1);
+    for (uint64_t i = 0; i < 4; i++) {
+        dbs_sleep(&w, CLUSTER_S);
+        if (i % 2)
+            ck_ok(db_begin(alice->db, &err), err);
+        take_counts(alice);
+        commit_value(alice, 0, i);
+
+        const struct dbs_counts counts = take_counts(alice);
+        ck_assert_uint_le(counts.head_reads, 1 + i % 2);
+        ck_assert_uint_eq(counts.swaps, 2);
+    }
+    ck_assert_uint_eq(alice->connection->tasks[DB_TASK_KEEP_TURN].port.counts.swaps, 0);
+}
+
+/* Limits. */
+
+/* Asserts what a new process needs to read one block: the state, the log, a record, three nodes of
+ * the map, and the block. */
+static void expect_cold_read(uint64_t block, uint64_t value, uint64_t bytes_max)
+{
+    restart(bob);
+    ck_ok(db_begin(bob->db, &err), err);
+    ck_assert_uint_eq(get(bob, block), value);
+
+    const struct dbs_counts counts = take_counts(bob);
+    ck_assert_uint_le(counts.head_reads, 2);
+    ck_assert_uint_le(counts.fetches, 5);
+    ck_assert_uint_le(counts.bytes_read, bytes_max);
+}
+
+TEST(cost_of_a_cold_read_does_not_grow_with_age)
+{
+    for (uint64_t i = 1; i <= 10 * DB_LOG_COMMITS_MAX; i++) {
+        commit_value(alice, i % 50, i);
+        if (i % 256 == 0)
+            expect_cold_read(i % 50, i, 100 << 10);
+    }
+}
+
+TEST(large_commits_do_not_make_the_log_large)
+{
+    static uint8_t noise[60000];
+    for (uint64_t i = 1; i <= 80; i++) {
+        rng_fill(&w.rng, noise, sizeof noise);
+        ck_ok(lock(alice), err);
+        ck_ok(db_write(alice->db, 0, noise, sizeof noise, &err), err);
+        ck_ok(db_commit(alice->db, &err), err);
+        expect_cold_read(0, base_get_le64(noise), 2100 << 10);
+    }
+}
+
+/* The first case exceeds the log's number of patches, and the second its number of blocks. */
+TEST_LOOP(log_of_many_small_changes_ends_in_a_checkpoint, 0, 2)
+{
+    const uint64_t blocks = _i == 0 ? 200 : 2400, changes = _i == 0 ? 17000 : 2400;
+    for (uint64_t n = 0; n < changes;) {
+        ck_ok(lock(alice), err);
+        for (const uint64_t end = n + 200; n < end; n++)
+            put(alice, n % blocks, n);
+        ck_ok(db_commit(alice->db, &err), err);
+    }
+    ck_assert_uint_gt(take_counts(alice).puts, 0);
+
+    ck_ok(db_begin(bob->db, &err), err);
+    for (uint64_t n = changes - blocks; n < changes; n++)
+        ck_assert_uint_eq(get(bob, n % blocks), n);
+}
+
+TEST(idle_reader_skips_most_checkpoints)
+{
+    disable_log(alice);
+    commit_value(alice, 0, 0);
+    ck_ok(db_begin(bob->db, &err), err);
+    for (uint64_t i = 1; i <= 1000; i++)
+        commit_value(alice, 0, i);
+
+    take_counts(bob);
+    ck_ok(db_begin(bob->db, &err), err);
+    ck_assert_uint_le(take_counts(bob).fetches, 30);
+    ck_assert_uint_eq(get(bob, 0), 1000);
+}
+
+TEST(file_grows_and_shrinks_across_all_levels_of_the_map)
+{
+    static const uint64_t edges[] = {0, 255, 256, 30000, 65535, 65536, 65536 + 256};
+    disable_log(alice);
+    for (size_t i = 0; i < BASE_COUNT(edges); i++)
+        commit_value(alice, edges[i], i + 1);
+    expect_cold_read(65534, 0, 16 << 10);
+
+    for (size_t count = BASE_COUNT(edges); count > 0; count--) {
+        const uint64_t last = edges[count - 1];
+        commit_size(alice, (last + 1) * BLOCK);
+        expect_objects((last + 1) + (last / 256 + 1) + (last / 65536 + 1) + 1);
+        for (size_t i = 0; i < count; i++)
+            expect_cold_read(edges[i], i + 1, 16 << 10);
+    }
+
+    commit_size(alice, 0);
+    expect_objects(0);
+    commit_size(alice, BLOCK);
+    expect_cold_read(0, 0, 16 << 10);
+}
+
+TEST(writes_need_the_lock_and_have_a_limit)
+{
+    ck_ok(db_begin(alice->db, &err), err);
+    ck_fails(db_write(alice->db, 0, "x", 1, &err), BASE_E_INVALID, err);
+
+    ck_ok(lock(alice), err);
+    ck_fails(db_write(alice->db, DB_SIZE_MAX, "x", 1, &err), BASE_E_LIMIT, err);
+    ck_fails(db_truncate(alice->db, UINT64_MAX, &err), BASE_E_LIMIT, err);
+}
+
+/* The ID of a database comes from the cluster, so it must not lead into the scope of another. */
+TEST(forged_database_id_does_not_cross_cache_scopes)
+{
+    struct db_cache *cache = alice->process.cache;
+    const struct dbi_head victim = {&(struct db_config){.cache_scope = 10}, .state.database_id = 3};
+    const struct dbi_head forger = {&(struct db_config){.cache_scope = 12}, .state.database_id = 1};
+    struct dbi_entry *forged = dbi_entry_new("forged", 6);
+    dbi_cache_insert(cache, dbi_make_key(&forger, 0, 99), forged);
+
+    ck_assert_ptr_null(dbi_cache_find(cache, dbi_make_key(&victim, 0, 99)));
+    dbi_cache_release(cache, forged);
+}
+
+/* Turns. */
+
+static void append_own_number(void *ctx)
+{
+    struct client *c = ctx;
+    if (lock(c) != BASE_OK)
+        return;
+
+    put(c, 0, 10 * get(c, 0) + (uint64_t)(c - clients));
+    ck_ok(db_commit(c->db, &err), err);
+}
+
+/* Gives Alice the turn, and queues the others behind her. */
+static void form_queue(struct dbs_coroutine *threads[CLIENTS])
+{
+    commit_value(alice, 0, 0);
+    ck_ok(lock(alice), err);
+    for (size_t i = 1; i < CLIENTS; i++) {
+        threads[i] = dbs_spawn(&w, append_own_number, &clients[i]);
+        dbs_sleep(&w, 100 * CLUSTER_MS);
+    }
+}
+
+static void expect_order(struct dbs_coroutine *threads[CLIENTS], uint64_t digits)
+{
+    restart(alice);
+    ck_ok(db_begin(alice->db, &err), err);
+    ck_assert_uint_eq(get(alice, 0), digits);
+    for (size_t i = 1; i < CLIENTS; i++)
+        dbs_join(threads[i]);
+}
+
+TEST(live_writer_keeps_its_turn_through_a_long_transaction)
+{
+    struct dbs_coroutine *threads[CLIENTS];
+    form_queue(threads);
+    dbs_sleep(&w, 100 * CLUSTER_S);
+
+    put(alice, 0, 9);
+    ck_ok(db_commit(alice->db, &err), err);
+    dbs_sleep(&w, CLUSTER_S);
+    expect_order(threads, 912345);
+}
+
+TEST_LOOP(dead_writers_cost_one_delay_and_the_others_keep_their_order, 0, 10)
+{
+    struct dbs_coroutine *threads[CLIENTS];
+    w.rng = rng_seeded((uint64_t)_i);
+    form_queue(threads);
+
+    alice->process.is_dead = clients[3].process.is_dead = true;
+    dbs_sleep(&w, 3 * CLUSTER_S);
+    expect_order(threads, 1245);
+}
+
+/* When its turn comes, each waiter must first fetch the checkpoint of its predecessor. */
+TEST(waiters_keep_their_order_on_a_slow_network)
+{
+    struct dbs_coroutine *threads[CLIENTS];
+    for (size_t i = 1; i < CLIENTS; i += 2)
+        disable_log(&clients[i]);
+    form_queue(threads);
+
+    store->delay_min_ns = 30 * CLUSTER_MS;
+    db_unlock(alice->db);
+    dbs_sleep(&w, 30 * CLUSTER_S);
+    expect_order(threads, 12345);
+}
+
+TEST(writer_that_died_long_ago_does_not_cause_busy)
+{
+    /* Bob watches Alice renew her turn, up to the last renewal before her death. */
+    ck_ok(lock(alice), err);
+    for (int i = 0; i < 2; i++) {
+        dbs_sleep(&w, 400 * CLUSTER_MS);
+        ck_fails(lock_without_waiting(bob), BASE_E_BUSY, err);
+    }
+
+    alice->process.is_dead = true;
+    dbs_sleep(&w, 60 * CLUSTER_S);
+    ck_ok(lock_without_waiting(bob), err);
+}
+
+static void commit_in_background(void *ctx)
+{
+    struct client *c = ctx;
+    c->rc = db_commit(c->db, NULL);
+}
+
+/* Starts a checkpoint of Bob, and lets it run for some events. */
+static struct dbs_coroutine *start_checkpoint(int events)
+{
+    disable_log(alice);
+    disable_log(bob);
+    bob->connection->limits.batch_objects = 2;
+    commit_value(alice, 0, 1);
+    ck_ok(lock(bob), err);
+    put(bob, 0, 2);
+
+    struct dbs_coroutine *thread = dbs_spawn(&w, commit_in_background, bob);
+    for (int i = 0; i < events; i++)
+        cluster_step(&w);
+    return thread;
+}
+
+TEST_LOOP(writer_that_is_paused_beyond_the_history_leaves_no_garbage, 0, 24)
+{
+    struct dbs_coroutine *thread = start_checkpoint(_i);
+    bob->process.paused_until_ns = w.now_ns + 1000 * CLUSTER_S;
+
+    ck_ok(lock(alice), err);
+    const bool has_committed = get(alice, 0) == 2;
+    put(alice, 0, 3);
+    ck_ok(db_commit(alice->db, &err), err);
+    expect_objects(4);
+
+    dbs_join(thread);
+    ck_assert_int_eq(bob->rc, has_committed ? BASE_OK : BASE_E_CONFLICT);
+    expect_objects(4);
+    expect_cold_read(0, 3, 16 << 10);
+}
+
+/* History. */
+
+TEST_LOOP(restore_during_a_checkpoint_leaves_a_sound_database, 0, 24)
+{
+    struct dbs_coroutine *thread = start_checkpoint(_i);
+    struct dbs_tables *backup = dbs_store_back_up(store);
+    for (int i = 0; i < 3; i++)
+        cluster_step(&w);
+    dbs_store_restore(store, backup);
+    dbs_join(thread);
+
+    restart(alice);
+    ck_ok(db_begin(alice->db, &err), err);
+    ck_assert(get(alice, 0) == 1 || get(alice, 0) == 2);
+}
+
+/* The data directories are restored, so the store cannot notice. The new history is shorter than
+ * the old one, as long, or longer, with and without checkpoints. */
+TEST_LOOP(connection_that_finds_another_history_fails_until_it_is_reopened, 0, 8)
+{
+    commit_value(alice, 0, 1);
+    struct dbs_tables *backup = dbs_store_back_up(store);
+    commit_value(bob, 0, 2);
+    dbs_store_restore(store, backup);
+    store->cluster.generation--;
+
+    restart(alice);
+    if (_i >= 4)
+        disable_log(alice);
+    for (int i = 0; i < _i % 4; i++)
+        commit_value(alice, 1, 3);
+
+    ck_fails(db_begin(bob->db, &err), BASE_E_CLOSED, err);
+    ck_fails(db_begin(bob->db, &err), BASE_E_CLOSED, err);
+    expect_cold_read(0, 1, 16 << 10);
+}
+
+/* The writer's clock is a year slow, correct, or a year fast. */
+TEST_LOOP(snapshot_lasts_for_a_day_and_then_expires, -1, 2)
+{
+    struct client *carol = &clients[2];
+    alice->process.wall_offset_us = _i * INT64_C(31536000000000);
+    disable_log(alice);
+    commit_value(alice, 0, 1);
+    ck_ok(db_begin(bob->db, &err), err);
+    ck_ok(db_begin(carol->db, &err), err);
+    dbs_sleep(&w, 3600 * CLUSTER_S);
+    commit_value(alice, 0, 2);
+
+    dbs_sleep(&w, 86399 * CLUSTER_S);
+    ck_assert_uint_eq(get(bob, 0), 1);
+
+    dbs_sleep(&w, 100 * CLUSTER_S);
+    ck_fails(db_read(carol->db, 0, &(char){0}, 1, &err), BASE_E_STALE, err);
+    ck_ok(db_begin(carol->db, &err), err);
+    ck_assert_uint_eq(get(carol, 0), 2);
+}
+
+TEST(raising_the_retention_time_protects_open_snapshots)
+{
+    disable_log(alice);
+    ck_ok(db_set_retention(alice->db, 10, &err), err);
+    commit_value(alice, 0, 1);
+    ck_ok(db_begin(bob->db, &err), err);
+    commit_value(alice, 0, 2);
+
+    dbs_sleep(&w, 9 * CLUSTER_S);
+    ck_ok(db_set_retention(clients[2].db, 1000, &err), err);
+    dbs_sleep(&w, 990 * CLUSTER_S);
+    ck_assert_uint_eq(get(bob, 0), 1);
+}

@@ -1,0 +1,420 @@
+/* The clients of the replicated database (tests/sim/database/clients.h) on the simulated cluster.
+ *
+ * This file implements the store port with the requests that database/store.c makes of a node:
+ * conditional writes for the head, and synced plain writes for objects. Each request goes to a
+ * random coordinator. The clients are coroutines, so they need none of the mix's clients. */
+#include "base/consistency.h"
+#include "model/page/page.h"
+#include "model/row/mutation.h"
+#include "tests/sim/database/clients.h"
+#include "tests/sim/workload/workload.h"
+
+enum { HEAD, OBJECTS };
+#define BUFFER_MAX (16u << 20)
+
+struct state {
+    struct dbs_cluster cluster;
+    struct wl_run *run;
+    struct dbs_clients *clients;
+};
+
+struct request {
+    struct wl_run *run;
+    struct cluster_node *node;
+    struct model_schema *schema;
+    const struct model_table *table;
+    uint32_t column;
+    int64_t ts;
+    struct base_arena arena;
+    struct base_buf mutations;
+    struct repl_write write;
+    struct repl_read read;
+    /* A read delivers its rows to one of these. */
+    const struct db_head_read *head_read;
+    const struct db_fetch *fetch;
+    uint64_t chunk;
+
+    struct dbs_coroutine *waiter; /* NULL for the main program */
+    bool is_done;
+    struct repl_outcome outcome;
+};
+
+static struct wl_run *get_run(struct db_store *store)
+{
+    return BASE_CONTAINER(store, struct state, cluster.store)->run;
+}
+
+/* Requests. */
+
+/* Chooses a coordinator. After a success, the request must be started and awaited. */
+static int open_request(struct request *r, struct db_store *store, size_t table,
+                        struct base_err *err)
+{
+    struct wl_run *run = get_run(store);
+    struct cl_client client = {.load = run->load};
+    dbs_sleep(run->w, run->w->options.delay_min_ns);
+    if (!cl_pick_node(&client) || !wl_has_tables(run, repl_schema(client.node->repl)))
+        return base_err_explain(err, BASE_E_UNAVAILABLE, "connect");
+
+    *r = (struct request){.run = run,
+                          .node = client.node,
+                          .schema = model_schema_acquire(repl_schema(client.node->repl)),
+                          .column = wl_column_id(run, table, "v"),
+                          .ts = cluster_node_timestamp(client.node),
+                          .waiter = dbs_get_current()};
+    r->table = model_schema_table_by_id(r->schema, run->tables[table].id);
+    base_arena_init(&r->arena);
+    base_buf_init_in_arena(&r->mutations, &r->arena, BUFFER_MAX);
+    return BASE_OK;
+}
+
+/* The client of a dying coordinator sees only that its connection breaks. */
+static void finish_request(struct request *r, const struct repl_outcome *outcome)
+{
+    r->outcome = *outcome;
+    if (r->node->state == CLUSTER_NODE_DYING)
+        r->outcome.rc = BASE_E_UNKNOWN;
+    r->is_done = true;
+    if (r->waiter)
+        dbs_wake(r->waiter);
+}
+
+static int await_request(struct request *r, struct base_err *err)
+{
+    while (!r->is_done)
+        dbs_sleep(r->run->w, r->waiter ? 60 * CLUSTER_S : CLUSTER_MS);
+    base_arena_fini(&r->arena);
+    model_schema_release(r->schema);
+
+    /* These errors concern one node, so another may succeed. */
+    int rc = r->outcome.rc;
+    if (rc == BASE_E_CLOSED || rc == BASE_E_STOPPED || rc == BASE_E_NOSPACE || rc == BASE_E_BUSY ||
+        rc == BASE_E_STALE || rc == BASE_E_CORRUPT)
+        rc = BASE_E_UNAVAILABLE;
+    return base_err_explain(err, rc, r->outcome.err.text);
+}
+
+static struct base_buf make_buffer(struct request *r)
+{
+    struct base_buf buffer;
+    base_buf_init_in_arena(&buffer, &r->arena, BUFFER_MAX);
+    return buffer;
+}
+
+static struct base_slice encode_pkey(struct request *r, uint64_t chunk)
+{
+    struct base_buf key = make_buffer(r);
+    cl_put_pkey(&r->run->tables[OBJECTS], (unsigned)chunk, &key);
+    return base_buf_view(&key);
+}
+
+static struct base_slice encode_ckey(struct request *r, uint64_t number)
+{
+    struct base_buf key = make_buffer(r);
+    uint8_t value[8];
+    bool is_exact = true;
+    base_put_be64(value, number);
+    CL_OK(model_ckey_put(model_type_scalar(MODEL_TYPE_BIGINT), false,
+                         base_slice(value, sizeof value), &key, &is_exact, NULL));
+    CL_OK(model_ckey_end(MODEL_KEY_AT, &key));
+    return base_buf_view(&key);
+}
+
+/* A cell starts with the number of its row, which saves decoding the key. */
+static struct base_slice encode_value(struct request *r, uint64_t number, struct base_slice data)
+{
+    struct base_buf value = make_buffer(r);
+    CL_OK(base_buf_put_le64(&value, number));
+    CL_OK(base_buf_put_slice(&value, data));
+    return base_buf_view(&value);
+}
+
+/* Writes. */
+
+static struct model_deletion get_deletion(const struct request *r)
+{
+    return (struct model_deletion){r->ts, base_clock_wall_s(&r->node->clock.base)};
+}
+
+/* Encodes a row, or its deletion if `data` is empty. */
+static struct model_mutation_row_part encode_row(struct request *r, uint64_t number,
+                                                 struct base_slice data)
+{
+    const struct model_cell cell = {
+        .column = r->column, .ts = r->ts, .value = encode_value(r, number, data)};
+    struct base_buf row = make_buffer(r);
+    struct model_row_builder builder;
+
+    CL_OK(model_row_begin(&builder, &row, r->ts));
+    if (data.len)
+        CL_OK(model_row_put_cell(&builder, &cell));
+    else
+        CL_OK(model_row_put_deletion(&builder, get_deletion(r)));
+    model_row_end(&builder);
+    return (struct model_mutation_row_part){encode_ckey(r, number), base_buf_view(&row)};
+}
+
+/* Adds a mutation of some rows, or a deletion of the partition if there are none. */
+static void add_mutation(struct request *r, uint64_t chunk,
+                         const struct model_mutation_row_part *rows, size_t count)
+{
+    CL_OK(model_mutation_put(&r->mutations, r->table->id, encode_pkey(r, chunk),
+                             count ? MODEL_DELETION_NONE : get_deletion(r), (struct base_slice){0},
+                             NULL, 0, rows, count));
+    r->write.spec.mutation_count++;
+}
+
+static void finish_write(struct repl_write *write)
+{
+    finish_request(write->ctx, &write->outcome);
+}
+
+static int send_write(struct request *r, struct base_err *err)
+{
+    r->write.spec.mutations = base_buf_view(&r->mutations);
+    r->write.spec.consistency = BASE_CL_QUORUM;
+    r->write.spec.is_synced =
+        r->write.spec.condition.len || r->run->w->options.canary != CLUSTER_CANARY_UNSYNCED_PAGES;
+    r->write.done = finish_write;
+    r->write.ctx = r;
+    repl_write_start(r->node->repl, &r->write);
+    return await_request(r, err);
+}
+
+static int swap(struct db_store *store, const struct db_swap *change, struct base_err *err)
+{
+    struct request r;
+    BASE_TRY(open_request(&r, store, HEAD, err));
+    const struct model_mutation_row_part rows[] = {
+        encode_row(&r, change->slot, change->data),
+        encode_row(&r, change->log_slot, change->log_data)};
+    add_mutation(&r, 0, rows, change->log_data.len ? 2 : 1);
+
+    const struct model_condition_operand expected = {
+        .value = encode_value(&r, change->slot, change->expected)};
+    struct base_buf condition = make_buffer(&r);
+    CL_OK(base_buf_put_varint(&condition, 1));
+    if (change->expected.len)
+        CL_OK(model_condition_put_column(&condition, rows[0].ckey, r.column, MODEL_CONDITION_EQ,
+                                         MODEL_CONDITION_WHOLE, (struct base_slice){0}, 0,
+                                         &expected, 1));
+    else
+        CL_OK(model_condition_put_row(&condition, MODEL_CONDITION_NOT_EXISTS, rows[0].ckey));
+    r.write.spec.condition = base_buf_view(&condition);
+    return send_write(&r, err);
+}
+
+static void add_object(struct request *r, struct db_ref ref, struct base_slice data)
+{
+    const struct model_mutation_row_part row = encode_row(r, ref.checksum, data);
+    add_mutation(r, ref.chunk, &row, 1);
+}
+
+static int put(struct db_store *store, const struct db_object *objects, size_t count,
+               struct base_err *err)
+{
+    struct request r;
+    BASE_TRY(open_request(&r, store, OBJECTS, err));
+    for (size_t i = 0; i < count; i++)
+        add_object(&r, objects[i].ref, objects[i].data);
+    return send_write(&r, err);
+}
+
+static int delete_objects(struct db_store *store, const struct db_ref *refs, size_t count,
+                          struct base_err *err)
+{
+    struct request r;
+    BASE_TRY(open_request(&r, store, OBJECTS, err));
+    for (size_t i = 0; i < count; i++)
+        add_object(&r, refs[i], (struct base_slice){0});
+    return send_write(&r, err);
+}
+
+static int delete_chunks(struct db_store *store, uint64_t first, size_t count, struct base_err *err)
+{
+    struct request r;
+    BASE_TRY(open_request(&r, store, OBJECTS, err));
+    for (size_t i = 0; i < count; i++)
+        add_mutation(&r, first + i, NULL, 0);
+    return send_write(&r, err);
+}
+
+/* Reads. */
+
+static void deliver_page(struct request *r)
+{
+    const struct model_merge_options live_only = {
+        .purge = {.now_s = r->read.cmd->now_s, .purgeable_ts = INT64_MAX, .live_only = true}};
+    struct model_source *stored, *live;
+    struct model_rows rows = {0};
+    CL_OK(model_page_open_source(r->read.page, false, NULL, &stored, NULL));
+    CL_OK(model_merge_open(&stored, 1, &live_only, &live, NULL));
+    model_rows_open(&rows, r->read.cmd, r->table, live);
+
+    for (;;) {
+        struct model_live_row row;
+        struct model_cell cell;
+        CL_OK(model_rows_next(&rows, &row, NULL));
+        if (!row.pkey.len || !wl_find_cell(row.row, r->column, &cell))
+            break;
+
+        const uint64_t number = base_get_le64(cell.value.data);
+        const struct base_slice data = base_slice(cell.value.data + 8, cell.value.len - 8);
+        if (r->fetch)
+            r->fetch->on_object(r->fetch->ctx, &(struct db_object){{r->chunk, number}, data});
+        else
+            r->head_read->on_row(r->head_read->ctx, (unsigned)number, data);
+    }
+    model_rows_close(&rows);
+}
+
+static void finish_page(struct repl_read *read)
+{
+    struct request *r = read->ctx;
+    if (read->outcome.rc == BASE_OK)
+        deliver_page(r);
+
+    if (read->outcome.rc == BASE_OK && read->more && cluster_node_is_up(r->node)) {
+        repl_read_next(r->node->repl, read);
+    } else {
+        finish_request(r, &read->outcome);
+        repl_read_close(r->node->repl, read);
+    }
+}
+
+static int send_read(struct request *r, struct model_slices slices, int consistency,
+                     struct base_err *err)
+{
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.table_id = r->table->id;
+    cmd.pkey = encode_pkey(r, r->chunk);
+    cmd.slices = slices;
+    cmd.epoch = r->schema->epoch;
+    cmd.now_s = base_clock_wall_s(&r->node->clock.base);
+
+    r->read = (struct repl_read){.cmd = &cmd,
+                                 .table = r->table,
+                                 .consistency = consistency,
+                                 .page_rows_max = 5000,
+                                 .done = finish_page,
+                                 .ctx = r};
+    repl_read_start(r->node->repl, &r->read);
+    return await_request(r, err);
+}
+
+static int read_head(struct db_store *store, const struct db_head_read *read, struct base_err *err)
+{
+    struct request r;
+    BASE_TRY(open_request(&r, store, HEAD, err));
+    r.head_read = read;
+
+    const struct model_range ranges[] = {
+        {encode_ckey(&r, 0), encode_ckey(&r, read->register_count - 1)},
+        {encode_ckey(&r, read->log_slot), encode_ckey(&r, read->log_slot + read->log_count - 1)}};
+    return send_read(&r, (struct model_slices){ranges, read->log_count ? 2 : 1},
+                     read->is_serial ? BASE_CL_SERIAL : BASE_CL_QUORUM, err);
+}
+
+/* Reads the range of each chunk that has the objects. This store cannot choose a replica. */
+static int fetch(struct db_store *store, const struct db_fetch *wanted, struct base_err *err)
+{
+    const int consistency = wanted->replica == DB_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
+    for (size_t i = 0; i < wanted->count;) {
+        struct request r;
+        BASE_TRY(open_request(&r, store, OBJECTS, err));
+        r.fetch = wanted;
+        r.chunk = wanted->refs[i].chunk;
+
+        int64_t least = INT64_MAX, greatest = INT64_MIN;
+        for (; i < wanted->count && wanted->refs[i].chunk == r.chunk; i++) {
+            const int64_t key = (int64_t)wanted->refs[i].checksum;
+            least = key < least ? key : least;
+            greatest = key > greatest ? key : greatest;
+        }
+
+        const struct model_range range = {encode_ckey(&r, (uint64_t)least),
+                                          encode_ckey(&r, (uint64_t)greatest)};
+        BASE_TRY(send_read(&r, (struct model_slices){&range, 1}, consistency, err));
+    }
+    return BASE_OK;
+}
+
+static unsigned count_replicas(struct db_store *store)
+{
+    return get_run(store)->load->options.rf[0];
+}
+
+/* Retention relies on the servers' clocks, so this one is correct. */
+static int get_time(struct db_store *store, uint64_t *now_ms, struct base_err *err)
+{
+    (void)err;
+    *now_ms = UINT64_C(1767225600000) + get_run(store)->w->now_ns / CLUSTER_MS;
+    return BASE_OK;
+}
+
+/* The workload. */
+
+static void set_up(struct wl_run *run)
+{
+    static const struct db_store_ops ops = {
+        .read_head = read_head,
+        .swap = swap,
+        .count_replicas = count_replicas,
+        .fetch = fetch,
+        .put = put,
+        .delete_objects = delete_objects,
+        .delete_chunks = delete_chunks,
+        .get_time = get_time,
+    };
+    struct state *state = run->state;
+    state->cluster.store.ops = &ops;
+    state->run = run;
+
+    /* The stores of a simulated cluster are small. */
+    struct dbs_options options = dbs_draw_options(&run->w->rng, 10);
+    options.size_max = options.write_max = 10000 + rng_below(&run->w->rng, 60000);
+    options.think_max_ns += 300 * CLUSTER_MS;
+    options.long_percent /= 4;
+    options.allowed_errors = DBS_OUTAGE_ERRORS;
+    state->clients = dbs_clients_start(run->w, &state->cluster, &options);
+}
+
+void wl_stop_database(struct wl_mix *mix)
+{
+    const struct state *state = mix->runs[WL_DATABASE].state;
+    if (state)
+        dbs_clients_join(state->clients);
+}
+
+static void check(struct wl_run *run)
+{
+    const struct state *state = run->state;
+    struct dbs_clients *clients = state->clients;
+    run->outcomes[CM_ACKED] = clients->commits;
+    run->outcomes[CM_UNKNOWN] = clients->errors[BASE_E_UNKNOWN];
+    run->outcomes[CM_REFUSED] = clients->errors[BASE_E_CONFLICT];
+
+    dbs_check_contents(clients);
+    dbs_check_commits(clients, 2, CLUSTER_S);
+    dbs_check_contents(clients);
+}
+
+static void tear_down(struct wl_run *run)
+{
+    const struct state *state = run->state;
+    dbs_clients_free(state->clients);
+}
+
+const struct wl_workload wl_database = {
+    .name = "database",
+    .tables = {{.name = "head",
+                .definition = "CREATE TABLE head (k int, c bigint, v blob, PRIMARY KEY (k, c))"},
+               {.name = "objects",
+                .definition =
+                    "CREATE TABLE objects (k int, c bigint, v blob, PRIMARY KEY (k, c))"}},
+    .state_size = sizeof(struct state),
+    .uses_paxos = true,
+    .set_up = set_up,
+    .check = check,
+    .tear_down = tear_down,
+};
