@@ -2,7 +2,7 @@
  *
  * Invariants:
  *  1. The head reads as empty only if a majority of the members has confirmed that it has no table.
- *  2. Writes go only to the tables of the latest read of the head.
+ *  2. Once it has read the head, it neither reads the head of other tables nor writes to them.
  *  3. No timestamp that matters comes from this machine's clock. Objects and their deletions carry
  *     the servers' time, and a conditional write is dated above the data that it replaces.
  *  4. A call soon gives up on a silent node, because the protocol repeats it. The timeout follows
@@ -46,7 +46,8 @@ struct store {
     struct db_store_config config;
     struct node_session *session;
     struct db_tables tables;
-    uint64_t identity; /* db_tables_identify() at the latest read of the head */
+    uint64_t identity; /* db_tables_identify() at the first read of the head */
+    bool is_replaced;
 
     enum call call; /* the call in progress */
     uint64_t began_ms, durations_ms[CALL_COUNT];
@@ -127,6 +128,13 @@ static int find_tables(struct store *s, struct base_err *err)
     return db_tables_find(s->session, keyspace, &s->tables, err);
 }
 
+static int report_replaced(const struct store *s, int rc, struct base_err *err)
+{
+    return base_err_set(err, rc,
+                        "the database in keyspace %s was dropped or replaced; open it again",
+                        s->config.keyspace);
+}
+
 /* Works like find_tables(), and enforces invariant 2. */
 static int find_same_tables(struct store *s, struct base_err *err)
 {
@@ -134,9 +142,7 @@ static int find_same_tables(struct store *s, struct base_err *err)
     if (s->tables.head && (!s->identity || s->identity == db_tables_identify(&s->tables)))
         return BASE_OK;
 
-    return base_err_set(err, s->call == CALL_SWAP ? BASE_E_CONDITION : BASE_E_CONFIG,
-                        "the database in keyspace %s was dropped or replaced; open it again",
-                        s->config.keyspace);
+    return report_replaced(s, s->call == CALL_SWAP ? BASE_E_CONDITION : BASE_E_CONFIG, err);
 }
 
 static int prepare_tables(struct store *s, struct base_err *err)
@@ -278,7 +284,8 @@ static int read_slots(struct store *s, struct db_head_read read, struct base_err
     BASE_TRY(find_tables(s, err));
     const struct model_table *head = s->tables.head;
     const uint64_t identity = db_tables_identify(&s->tables);
-    if (!head)
+    s->is_replaced |= s->identity && s->identity != identity;
+    if (!head || s->is_replaced)
         return BASE_OK;
 
     /* CQL cannot select two ranges at once, so the slots are either listed or read as one range. */
@@ -301,8 +308,6 @@ static int read_slots(struct store *s, struct db_head_read read, struct base_err
     if (identity != db_tables_identify(&s->tables))
         return base_err_set(err, BASE_E_UNAVAILABLE, "the database was replaced during a read");
 
-    if (identity != s->identity)
-        s->server_us = 0; /* Uploads must be dated after a TRUNCATE. */
     s->identity = identity;
     return BASE_OK;
 }
@@ -310,7 +315,8 @@ static int read_slots(struct store *s, struct db_head_read read, struct base_err
 static int read_head(struct db_store *port, const struct db_head_read *read, struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_READ_HEAD);
-    return end_call(s, read_slots(s, *read, err), err);
+    BASE_TRY(end_call(s, read_slots(s, *read, err), err));
+    return s->is_replaced ? report_replaced(s, BASE_E_CLOSED, err) : BASE_OK;
 }
 
 /* Reads as many chunks from fetch->refs[*at] on as may be in flight, and advances *at. */

@@ -92,7 +92,7 @@ struct dbi_entry *dbi_entry_new(const void *data, size_t len)
 static struct dbi_entry *find_entry(struct db_cache *cache, struct dbi_key key)
 {
     BASE_HASH_FOREACH_MATCH (struct dbi_entry, entry, &cache->entries, key.checksum, by_key) {
-        if (entry->key.name == key.name)
+        if (entry->key.name == key.name && entry->key.scope == key.scope)
             return entry;
     }
     return NULL;

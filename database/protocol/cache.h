@@ -10,7 +10,8 @@
 #include "database/protocol/protocol.h"
 
 struct dbi_key {
-    uint64_t name; /* combines the cache scope, the database and the object's position */
+    uint64_t scope; /* as in struct db_config */
+    uint64_t name;  /* combines the database and the object's position */
     uint64_t checksum;
 };
 

@@ -131,7 +131,7 @@ static bool is_valid_state(const struct dbi_state *state)
 static bool is_valid_history(const struct dbi_history *history)
 {
     return history->retention_s <= UINT32_MAX && history->seen_ms < COUNTER_MAX &&
-           history->sweep_from <= history->sweep_to && history->sweep_to < COUNTER_MAX;
+           history->sweep_from <= history->sweep_to && (history->sweep_from || !history->sweep_to);
 }
 
 int dbi_register_decode(enum db_slot slot, struct base_slice in, void *value)

@@ -120,7 +120,8 @@ static int check_response(const struct dbi_head *head, const struct response *re
     if (response->read->register_count == DB_SLOT_LOG &&
         (arrivals->version - state->admitted > arrivals->queue.count ||
          dbi_count_writers(&response->found) > DBI_QUEUE_MAX ||
-         response->found.history.horizon > state->tip.base.sequence))
+         response->found.history.horizon > state->tip.base.sequence ||
+         response->found.history.sweep_to > state->tip.base.record.chunk))
         return BASE_E_CORRUPT;
     return BASE_OK;
 }
@@ -140,7 +141,7 @@ static int request_rows(struct dbi_head *head, const struct db_head_read *read,
                                       .found.history.retention_s = DB_RETENTION_DEFAULT_S};
         rc = head->store->ops->read_head(head->store, &request, err);
     } while (dbi_should_retry(head, &retry, &rc, err));
-    return rc;
+    return rc == BASE_E_CLOSED ? dbi_report_replaced(head, err) : rc;
 }
 
 int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err)

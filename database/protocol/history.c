@@ -39,8 +39,11 @@ static int delete_garbage(struct dbi_head *head, struct dbi_history *next)
     if (count < 2)
         return BASE_E_CORRUPT;
 
-    next->garbage = refs[0];
     qsort(refs + 1, count - 1, sizeof *refs, dbi_compare_refs);
+    if (refs[1].chunk == 0 || refs[count - 1].chunk >= next->garbage.chunk)
+        return BASE_E_CORRUPT;
+
+    next->garbage = refs[0];
     return head->store->ops->delete_objects(head->store, refs + 1, count - 1, NULL);
 }
 

@@ -19,7 +19,7 @@ uint64_t dbi_compute_checksum(const struct dbi_head *head, uint64_t position, co
 
 struct dbi_key dbi_make_key(const struct dbi_head *head, uint64_t position, uint64_t checksum)
 {
-    return (struct dbi_key){head->config->cache_scope + head->state.database_id + position,
+    return (struct dbi_key){head->config->cache_scope, head->state.database_id + position,
                             checksum};
 }
 

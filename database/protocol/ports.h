@@ -63,6 +63,9 @@ struct db_fetch {
 /* The two tables of one database, for use by one thread at a time. Tables that do not exist read as
  * empty. An acknowledged write is durable on a quorum, and a later read of a quorum sees it.
  *
+ * A store stays with the tables whose head it has read. Once they have been replaced, `read_head`
+ * returns CLOSED and writes fail, so that no commit refers to an upload that a restore has undone.
+ *
  * The protocol repeats a call that returns UNAVAILABLE, OVERLOADED, or a code whose outcome is
  * BASE_OUTCOME_MAYBE. After such a code, a write may take effect at any later time. Any other error
  * of `swap` means that it never will. */

@@ -98,7 +98,7 @@ void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t 
  * is NULL, the result is BUSY. A dead or idle writer never causes BUSY.
  *
  * Returns CONFLICT if there has been a commit since the snapshot. With `on_busy`, the turn is then
- * reserved for 200 ms, in which the caller should call db_begin_again() and this function. */
+ * reserved for 200 ms or more, for the caller to call db_begin_again() and this function. */
 BASE_MUST int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
                       struct base_err *err);
 /* Sleeps for `ns`, or until the turn has come. Only `on_busy` may call it. */

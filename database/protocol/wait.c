@@ -43,6 +43,7 @@ static void watch_holder(struct db_connection *db)
 
     if (progress == turn->progress) {
         turn->stalled_ns += dbi_min(gap_ns, SUSPICION_NS / 2);
+        turn->has_seen_progress &= gap_ns < SUSPICION_NS;
     } else {
         turn->stalled_ns = 0;
         turn->has_seen_progress = turn->progress && gap_ns < SUSPICION_NS;
@@ -228,7 +229,10 @@ int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx, str
     if (rc == BASE_E_CONFLICT && on_busy) {
         if (turn->is_in_series) /* the wait does not interrupt a series */
             turn->ended_ns = turn->began_ns;
-        dbi_enter_phase(db, DBI_IDLE, RESERVATION_NS);
+
+        /* The new snapshot may take several requests like the last poll. */
+        const uint64_t catch_up_ns = dbi_min(8 * (turn->began_ns - db->head.read_ns), SUSPICION_NS);
+        dbi_enter_phase(db, DBI_IDLE, RESERVATION_NS + catch_up_ns);
         return rc;
     }
 

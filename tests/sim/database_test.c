@@ -386,17 +386,21 @@ TEST_LOOP(dead_writers_cost_one_delay_and_the_others_keep_their_order, 0, 10)
 }
 
 /* When its turn comes, each waiter must first fetch the checkpoint of its predecessor. */
-TEST(waiters_keep_their_order_on_a_slow_network)
+TEST(waiters_keep_their_tickets_on_a_slow_network)
 {
     struct dbs_coroutine *threads[CLIENTS];
     for (size_t i = 1; i < CLIENTS; i += 2)
         disable_log(&clients[i]);
     form_queue(threads);
 
+    const uint64_t arrived_ns = w.now_ns;
     store->delay_min_ns = 30 * CLUSTER_MS;
     db_unlock(alice->db);
     dbs_sleep(&w, 30 * CLUSTER_S);
+
     expect_order(threads, 12345);
+    for (size_t i = 1; i < CLIENTS; i++)
+        ck_assert_uint_le(clients[i].connection->arrival_end_ns, arrived_ns);
 }
 
 TEST(writer_that_died_long_ago_does_not_cause_busy)
