@@ -150,11 +150,13 @@ static bool can_own_table(const struct vtabi_table *table,
            (file && file[0] && lacks_implied_keyspace(table, definition));
 }
 
-/* Returns true if the CREATE of the definition can be part of a migration in a cluster. */
+/* Returns true if the CREATE of the definition can be part of a migration in a cluster. Beside a
+ * replicated database only that of the mirror can, because enlisting may make SQLite reload temp,
+ * and so free a table that it is creating there. */
 static bool is_migrated(const struct vtabi_table *table)
 {
-    return (!table->attached || table->is_mirrored) && !table->is_renamable &&
-           vtabi_can_migrate(table->link);
+    return (table->is_mirrored || !(table->attached || table->host->partitioned)) &&
+           !table->is_renamable && vtabi_can_migrate(table->link);
 }
 
 /* Creates the CQL table of a definition that does not own it, or checks that the existing one
@@ -440,9 +442,12 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
             vtabi_owned_cancel_create(table);
         if (create)
             vtabi_txn_note_failed_copy(table);
+        const bool may_repeat = !create || (table->is_mirrored && table->host->partitioned);
         table_free(table);
-        /* If another connection has changed the database's schema, SQLite must load it again. */
-        return !create && rc == BASE_E_STALE ? SQLITE_SCHEMA : vtabi_sqlite_code(rc);
+
+        /* If another connection has changed the database's schema, SQLite must load it again.
+         * Recent versions do not do so for the statements that xCreate runs. */
+        return may_repeat && rc == BASE_E_STALE ? SQLITE_SCHEMA : vtabi_sqlite_code(rc);
     }
 
     table->is_new = create;

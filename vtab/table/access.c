@@ -11,7 +11,7 @@
  * result. */
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/table.h"
+#include "vtab/table/partitioned.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
@@ -185,7 +185,7 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
  * to prevent that, but what it covers depends on SQLite's version. Stored SQL runs only while its
  * database is in a transaction, and can call only a function that it names. The schema of each such
  * database is therefore searched for `name`. The usual call, a SELECT without a table, needs no
- * search. */
+ * search. Neither does the attached mirror, whose definitions run only in a sandbox. */
 int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err)
 {
     const char *schema;
@@ -196,7 +196,8 @@ int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err)
                             "%s() requires SQLite 3.39 or later in a statement that uses a table",
                             name);
     for (int i = 0; (schema = vtabi_get_schema_name(db, i)); i++)
-        if (strcmp(schema, "temp") != 0 && sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)
+        if (strcmp(schema, "temp") != 0 && sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE &&
+            !vtabi_is_partitioned_schema(vtabi_host_find(db), schema))
             BASE_TRY(check_schema_text(db, schema, name, err));
     return BASE_OK;
 }

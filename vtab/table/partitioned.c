@@ -12,6 +12,8 @@
 /* See "Database File Format" in SQLite's documentation. */
 enum { COUNTER_AT = 24, COOKIE_AT = 40, ENCODING_AT = 56, VALID_FOR_AT = 92 };
 
+#define IS_TABLE "type IN ('table', 'view')"
+
 struct vtabi_partitioned {
     sqlite3_io_methods methods; /* of the mirror's file; must be first */
     const sqlite3_io_methods *original;
@@ -33,6 +35,13 @@ struct vtabi_partitioned {
     uint64_t checked_hash;
     uint32_t checked_cookie;
 };
+
+static sqlite3_file *find_file(sqlite3 *db, const char *schema)
+{
+    sqlite3_file *file = NULL;
+    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+    return file;
+}
 
 /* Returns a field of the header of a locked database, or 0 if it cannot be read. */
 static uint32_t read_field(sqlite3_file *file, int offset)
@@ -138,7 +147,7 @@ static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file
                            struct base_buf *out, struct base_err *err)
 {
     struct base_buf names = {.len_max = VTABI_BUF_MAX};
-    int rc = p->hash ? vtabi_peek_names(file, "type IN ('table', 'view')", &names, err) : BASE_OK;
+    int rc = p->hash ? vtabi_peek_names(file, IS_TABLE, &names, err) : BASE_OK;
 
     for (size_t at = 0, size; rc == BASE_OK && at < names.len; at += size) {
         const char *name = (const char *)names.data + at;
@@ -201,7 +210,7 @@ static int check_unused(sqlite3 *db, const char *schema, const char *name, struc
 {
     sqlite3_stmt *row;
     int rc = vtabi_prepare(db, &row, err,
-                           "SELECT 1 FROM %s.sqlite_schema WHERE type IN ('table', 'view') AND "
+                           "SELECT 1 FROM %s.sqlite_schema WHERE " IS_TABLE " AND "
                            "name = %Q COLLATE NOCASE",
                            schema, name);
     if (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
@@ -214,17 +223,24 @@ int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *na
 {
     if (!table->is_mirrored || !table->host->partitioned)
         return BASE_OK;
-    return check_unused(table->host->db, "main", name, err);
+    sqlite3 *db = table->host->db;
+    int rc = check_unused(db, "main", name, err);
+    if (rc != BASE_E_STALE)
+        return rc;
+
+    /* Recent versions of SQLite reload no schema inside xCreate or xRename. The transaction cannot
+     * have changed a stale one, and the query has locked the file, so that is up to date. */
+    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    char *condition = sqlite3_mprintf(IS_TABLE " AND name = %Q COLLATE NOCASE", name);
+    rc = vtabi_peek_names(find_file(db, "main"), condition, &names, err);
+    if (rc == BASE_OK && names.len)
+        rc = base_err_set(err, BASE_E_EXISTS, "table main.%s already exists", name);
+    sqlite3_free(condition);
+    base_buf_fini(&names);
+    return rc;
 }
 
 /* Attaching. */
-
-static sqlite3_file *find_file(sqlite3 *db, const char *schema)
-{
-    sqlite3_file *file = NULL;
-    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
-    return file;
-}
 
 int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
 {
@@ -277,10 +293,8 @@ bool vtabi_is_partitioned_schema(const struct vtabi_host *host, const char *sche
 
 const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host)
 {
-    /* SQLite reloads temp together with the mirror, which must not happen under xCreate. */
     sqlite3 *db = host->db;
-    if (!host->partitioned || sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE ||
-        (sqlite3_txn_state(db, "temp") == SQLITE_TXN_WRITE && vtabi_is_creating_virtual_table(db)))
+    if (!host->partitioned || sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE)
         return "main";
 
     host->partitioned->needs_enlist = true;
@@ -310,6 +324,8 @@ static int move_definition(struct vtabi_table *table, const struct vtabi_definit
     sqlite3 *db = table->host->db;
     const bool may_exist = definition->attach || vtabi_says_if_not_exists(db);
     int cookie;
+    if (!sqlite3_get_autocommit(db)) /* the placeholder gets no xRelease */
+        BASE_TRY(vtabi_txn_enlist(table->host->default_link, err));
 
     BASE_TRY(vtabi_exec(
         db, err, "DELETE FROM main.sqlite_schema WHERE type = 'table' AND name = %Q", table->name));
@@ -318,8 +334,6 @@ static int move_definition(struct vtabi_table *table, const struct vtabi_definit
     BASE_TRY(vtabi_exec(
         db, err, "CREATE VIRTUAL TABLE %s " VTABI_PARTITIONED ".\"%w\" USING ringlet(%.*s)",
         may_exist ? "IF NOT EXISTS" : "", table->name, BASE_SLICE_ARG(definition->arguments)));
-    if (!sqlite3_get_autocommit(db)) /* the placeholder gets no xRelease */
-        BASE_TRY(vtabi_txn_enlist(table->host->default_link, err));
 
     BASE_TRY(vtabi_get_schema_cookie(db, "main", &cookie, err));
     return vtabi_exec(db, err, "PRAGMA main.schema_version = %lld", cookie - 1LL);
@@ -336,7 +350,8 @@ int vtabi_partitioned_move(struct vtabi_table *table, const struct vtabi_definit
     const int rc = move_definition(table, definition, err);
     vtabi_protect_schema(db, protection);
 
-    table->host->partitioned->has_placeholder = rc == BASE_OK;
+    /* Inside BEGIN, SQLite also remembers the table of a statement that has failed. */
+    table->host->partitioned->has_placeholder = rc == BASE_OK || !sqlite3_get_autocommit(db);
     return rc;
 }
 

@@ -825,6 +825,8 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
 struct enlist_table {
     sqlite3_vtab base; /* must be first */
     struct vtabi_host *host;
+    /* It is in the transaction. SQLite may disconnect an obsolete instance during another's. */
+    bool has_begun;
 };
 
 static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *argv,
@@ -869,11 +871,13 @@ static int enlist_sync(sqlite3_vtab *vtab)
 
 static int enlist_commit(sqlite3_vtab *vtab)
 {
+    ((struct enlist_table *)vtab)->has_begun = false;
     return call_participants(vtab, vtabi_txn_commit, NULL, 0);
 }
 
 static int enlist_rollback(sqlite3_vtab *vtab)
 {
+    ((struct enlist_table *)vtab)->has_begun = false;
     return call_participants(vtab, vtabi_txn_rollback, NULL, 0);
 }
 
@@ -895,10 +899,17 @@ static int enlist_rollback_to(sqlite3_vtab *vtab, int level)
 
 static int enlist_disconnect(sqlite3_vtab *vtab)
 {
-    (void)enlist_rollback(vtab);
+    if (((struct enlist_table *)vtab)->has_begun)
+        (void)enlist_rollback(vtab);
     vtabi_host_release(((struct enlist_table *)vtab)->host);
     sqlite3_free(vtab);
     return SQLITE_OK;
+}
+
+static int enlist_destroy(sqlite3_vtab *vtab)
+{
+    (void)vtab;
+    return SQLITE_LOCKED;
 }
 
 static int enlist_begin(sqlite3_vtab *vtab)
@@ -907,6 +918,7 @@ static int enlist_begin(sqlite3_vtab *vtab)
     struct base_err err = {0};
     int rc = link ? join_participant(link, &err)
                   : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
+    ((struct enlist_table *)vtab)->has_begun = rc == BASE_OK;
     return vtabi_report_status(vtab, rc, &err);
 }
 
@@ -936,6 +948,7 @@ int vtabi_txn_register_enlist_table(struct vtabi_host *host)
         .xConnect = enlist_connect,
         .xBestIndex = enlist_best_index,
         .xDisconnect = enlist_disconnect,
+        .xDestroy = enlist_destroy,
         .xOpen = enlist_open,
         .xUpdate = enlist_update,
         .xBegin = enlist_begin,

@@ -110,7 +110,7 @@ def _explain(error: Any) -> None:
     if str(error).startswith(("disk I/O", "database disk", "database or", "unable to open", "attempt to", "authoriz", "access")):
         with contextlib.closing(connect()) as other:
             cause, code = other.execute("SELECT ringlet_last_error(), ringlet_errcode(ringlet_last_error())").fetchone()
-        if cause and getattr(error, "sqlite_errorcode", code) in (code, code & 0xFF):
+        if cause and cause not in str(error) and getattr(error, "sqlite_errorcode", code) in (code, code & 0xFF):
             error.args, error.extendedresult = (f"{error}: {cause}",), code
 
 
