@@ -13,6 +13,7 @@ EXTRA_DIST += \
 	bench/local_cluster.py \
 	bench/memory \
 	bench/neighbourbench \
+	bench/ordinary_tables \
 	bench/push \
 	bench/replicated_sql \
 	bench/replicated_sql.go \

@@ -12,7 +12,8 @@ def cpu_clock(pid):
 
 
 class Cluster(contextlib.ExitStack):
-    """Starts the nodes with the `ringlet` program at the path `program`. Closing it stops them and removes their data."""
+    """Starts the nodes with the `ringlet` program at the path `program`. Closing it stops them and removes their data.
+    In an option, {host} stands for the node's address."""
 
     def __init__(self, program, hosts=HOSTS, options=()):
         super().__init__()
@@ -20,9 +21,10 @@ class Cluster(contextlib.ExitStack):
         self.hosts, self.url = hosts, f'http://{seeds}'
         self.program, self.clocks = program, [time.CLOCK_PROCESS_CPUTIME_ID]
         with contextlib.ExitStack() as stack:
-            folder = stack.enter_context(tempfile.TemporaryDirectory())
+            folder = self.folder = stack.enter_context(tempfile.TemporaryDirectory())
             for host in hosts:
-                command = [program, 'node', '--data', f'{folder}/{host}', '--listen', f'{host}:7000', '--seeds', seeds, *options]
+                command = [program, 'node', '--data', f'{folder}/{host}', '--listen', f'{host}:7000', '--seeds', seeds]
+                command += [option.format(host=host) for option in options]
                 node = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
                 stack.callback(node.terminate)
                 self.clocks.append(cpu_clock(node.pid))

@@ -2,7 +2,7 @@
 //
 //	replicated_sql node ID ADDRESS DIRECTORY
 //	replicated_sql dqlite COUNT ADDRESS…
-//	replicated_sql ringlet COUNT EXTENSION URL
+//	replicated_sql partitioned|ordinary COUNT EXTENSION URL
 //
 // The client checks every answer. For each workload it prints a label, a tab and the elapsed microseconds per operation.
 package main
@@ -59,13 +59,22 @@ func openDqlite(addresses []string) *sql.DB {
 		check(leader.Add(ctx, client.NodeInfo{ID: uint64(i + 2), Address: address, Role: client.Voter}))
 	}
 	sql.Register("dqlite", must(driver.New(store)))
-	db := must(sql.Open("dqlite", "bench"))
+	return createTables(must(sql.Open("dqlite", "bench")))
+}
+
+func openOrdinary(extension, url string) *sql.DB {
+	sql.Register("ringlet", &sqlite3.SQLiteDriver{Extensions: []string{extension}})
+	check(must(sql.Open("ringlet", ":memory:")).Ping())
+	return createTables(must(sql.Open("sqlite3", "file:"+url+"/w?vfs=ringlet")))
+}
+
+func createTables(db *sql.DB) *sql.DB {
 	must(db.Exec("CREATE TABLE readings(" + readings + ") WITHOUT ROWID"))
 	must(db.Exec("CREATE TABLE accounts(" + accounts + ") WITHOUT ROWID"))
 	return db
 }
 
-func openRinglet(extension, url string) *sql.DB {
+func openPartitioned(extension, url string) *sql.DB {
 	sql.Register("ringlet", &sqlite3.SQLiteDriver{Extensions: []string{extension}})
 	db := must(sql.Open("ringlet", ":memory:"))
 	must(db.Exec("SELECT ringlet_connect(?)", url))
@@ -136,7 +145,9 @@ func main() {
 		serve(number, rest[0], rest[1])
 	case "dqlite":
 		run(openDqlite(rest), number)
-	case "ringlet":
-		run(openRinglet(rest[0], rest[1]), number)
+	case "ordinary":
+		run(openOrdinary(rest[0], rest[1]), number)
+	case "partitioned":
+		run(openPartitioned(rest[0], rest[1]), number)
 	}
 }

@@ -3,6 +3,7 @@ c_tests += tests/proc/kill_test
 script_tests += \
 	tests/proc/audit_test \
 	tests/proc/bulk_test \
+	tests/proc/database_test \
 	tests/proc/caches_test \
 	tests/proc/certificates_test \
 	tests/proc/change_logs_test \
