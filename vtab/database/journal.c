@@ -16,6 +16,15 @@ static int journal_read(sqlite3_file *handle, void *out, int len, sqlite3_int64 
     return vtabi_file_report(journal->file, rc, &err);
 }
 
+/* The rollback of a local file deletes the super-journal, because it finds no other journal on the
+ * disk. If this journal named it, SQLite would then take the transaction as committed, and keep its
+ * pages. SQLite ignores a name that is not followed by the magic number. */
+static bool ends_super_journal_record(const void *data, int len)
+{
+    static const uint8_t magic[] = {0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7};
+    return len == sizeof magic && memcmp(data, magic, sizeof magic) == 0;
+}
+
 static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite3_int64 offset)
 {
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
@@ -23,7 +32,7 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
     if (journal->file && (journal->size == 0 || journal->file->is_only_creating))
         journal->file->is_only_creating = vtabi_is_creating_virtual_table(*journal->file->db);
 
-    if (!journal->file)
+    if (!journal->file || ends_super_journal_record(data, len))
         return SQLITE_OK;
 
     const int rc = db_scratch_write(&journal->contents, (uint64_t)offset, data, (size_t)len, &err);
