@@ -5,7 +5,7 @@
 
 /* Fields of the database header ("Database File Format", section 1.3). */
 enum { PAGE_SIZE_AT = 16, FORMAT_VERSIONS_AT = 18, PAGE_COUNT_AT = 28, HEADER_SIZE = 100 };
-enum { SCHEMA_COOKIE_AT = 40 };
+enum { CHANGE_COUNTER_AT = 24, SCHEMA_COOKIE_AT = 40, VALID_FOR_AT = 92 };
 enum { PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 65536 };
 
 /* xSleep has no file argument, so the thread remembers why the busy handler is called. */
@@ -189,8 +189,8 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
-    const int rc = vtabi_file_ensure_connected(file, &err);
-    *size = rc == BASE_OK ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
+    const int rc = file->db ? vtabi_file_ensure_connected(file, &err) : BASE_OK;
+    *size = file->client ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
     return vtabi_file_report(file, rc, &err);
 }
 
@@ -334,7 +334,13 @@ static int finish_file(struct db_connection *connection, bool truncates, struct 
 
     if (memcmp(header + FORMAT_VERSIONS_AT, rollback_mode, sizeof rollback_mode) == 0)
         return BASE_OK;
-    return db_write(connection, FORMAT_VERSIONS_AT, rollback_mode, sizeof rollback_mode, err);
+
+    /* An unexpected change counter makes SQLite drop its own copy of the header. */
+    const uint32_t counter = base_get_be32(header + CHANGE_COUNTER_AT) + 1;
+    base_put_be32(header + CHANGE_COUNTER_AT, counter);
+    base_put_be32(header + VALID_FOR_AT, counter);
+    memcpy(header + FORMAT_VERSIONS_AT, rollback_mode, sizeof rollback_mode);
+    return db_write(connection, 0, header, sizeof header, err);
 }
 
 static int commit(sqlite3_file *handle, bool truncates)
