@@ -6,6 +6,7 @@
 #include "admin/render/render.h"
 #include "backup/backup.h"
 #include "lsm/lsm.h"
+#include "model/schema/database.h"
 #include "model/schema/unique.h"
 #include "node/cluster/service.h"
 
@@ -194,6 +195,17 @@ static int flush_tables(struct admini_call *call, const struct selection *select
     return rc;
 }
 
+/* Returns a warning if `import` will refuse one of the tables, or else NULL. */
+static const char *get_database_warning(const struct admini_call *call,
+                                        const struct selection *selection)
+{
+    for (size_t i = 0; i < selection->count; i++)
+        if (model_is_database_table(
+                model_schema_table_by_id(call->schema, selection->ids[i])->name))
+            return "a snapshot cannot restore ordinary tables; use `ringlet backup create`";
+    return NULL;
+}
+
 int admini_snapshot(struct admini_call *call)
 {
     char default_tag[24];
@@ -237,6 +249,7 @@ int admini_snapshot(struct admini_call *call)
         admini_put_bool(call, "skip_flush", request.skips_memtables);
         put_optional(call, "ttl", ttl);
         put_optional(call, "warning", warning.code ? warning.text : NULL);
+        put_optional(call, "database_warning", get_database_warning(call, &selection));
         base_json_close_object(&call->json);
     }
 
@@ -276,6 +289,7 @@ void admini_show_snapshot(struct admini_renderer *l, struct base_slice json)
     show_member(l, json, ", ttl=", "ttl", "");
     show_member(l, json, "}\nSnapshot directory: ", "tag", "\n");
     show_member(l, json, "Warning: the snapshot may lack rows: ", "warning", "\n");
+    show_member(l, json, "Warning: ", "database_warning", "\n");
 }
 
 /* The listsnapshots command. */

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "arrow/store.h"
+#include "model/schema/database.h"
 #include "model/schema/schema.h"
 
 /* Copies a name without its double quotes or, if it has none and `folds` is set, in lower case.
@@ -43,6 +44,12 @@ int arrowi_find_table(const struct arrowi_operation *op, const struct model_sche
     struct arrowi_name folded = {0}, exact;
     const bool is_valid =
         parse_name(op, text, true, &folded) && parse_name(op, text, false, &exact);
+    *table = NULL;
+    if (model_is_database_table(base_slice_str(folded.table)))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s is reserved for the pages of ordinary tables; use those through SQL", text);
+
     *table = is_valid ? look_up(schema, &folded) : NULL;
     if (!*table && is_valid)
         *table = look_up(schema, &exact);
@@ -62,10 +69,11 @@ int arrowi_find_table(const struct arrowi_operation *op, const struct model_sche
             "there is no table %s: a CQL name has 1 to %d letters, digits or underscores; use the "
             "CQL name, or pass connection= in Python to use a SQL name",
             text, MODEL_NAME_LEN_MAX);
-    return base_err_set(err, BASE_E_NOTFOUND,
-                        "there is no table %s.%s in %s; use the CQL name, KEYSPACE.TABLE, or pass "
-                        "connection= in Python to use a SQL name",
-                        folded.keyspace, folded.table, node_dir(op->node));
+    return base_err_set(
+        err, BASE_E_NOTFOUND,
+        "there is no table %s.%s in %s; use the CQL name, KEYSPACE.TABLE, or pass "
+        "connection= in Python to use a SQL name; only SQL can read an ordinary table",
+        folded.keyspace, folded.table, node_dir(op->node));
 }
 
 int ringlet_find_table(struct ringlet_store *store, const char *table, char out[RINGLET_NAME_SIZE],

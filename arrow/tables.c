@@ -1,6 +1,7 @@
 /* Lists and drops tables. */
 #include "arrow/store.h"
 
+#include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
@@ -76,7 +77,8 @@ int ringlet_list_tables(struct ringlet_store *store,
     for (size_t k = 0; k < schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-            if (!is_system_keyspace(keyspace->name))
+            if (!is_system_keyspace(keyspace->name) &&
+                !model_is_database_table(keyspace->tables[i]->name))
                 rc = report_table(op.node, schema, keyspace->tables[i], each, context);
     }
 

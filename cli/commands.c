@@ -321,6 +321,7 @@ static const struct {
            "Read and write at this consistency level (default LOCAL_QUORUM)"},
           {"--keep-timestamps", "Accept write times that are ahead of the clock of TO"},
           {"--no-check", "Skip the comparison after a plain copy"},
+          {"--partitioned-only", "Skip the ordinary tables of a keyspace instead of refusing it"},
           {"--from-secret FILE", "Read the password or cluster secret for FROM from FILE"},
           {"--to-secret FILE", "Read the password or cluster secret for TO from FILE"}),
       .examples = "ringlet copy cassandra://10.0.0.1 http://127.0.0.1:7000 lab\n"

@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "cql/auth/permission.h"
 #include "model/columnar/columnar.h"
+#include "model/schema/database.h"
 #include "model/schema/unique.h"
 #include "model/type/key.h"
 
@@ -91,6 +92,8 @@ const char *push_table_get_refusal(const struct model_table *table)
 {
     if (cql_keyspace_is_system(table->keyspace))
         return "it is a system table";
+    if (model_is_database_table(table->name))
+        return "it holds the pages of ordinary tables; copy those with VACUUM INTO";
     if (table->view)
         return "it is a materialized view; push its base table";
     if (model_table_has_counters(table))

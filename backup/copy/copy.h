@@ -101,6 +101,7 @@ struct backup_copy_job {
     bool skips_check, follows; /* The options --no-check and --follow. */
     bool accepts_future;       /* --keep-timestamps */
     bool deletes;              /* --delete, which requires `follows` */
+    bool skips_databases;      /* --partitioned-only */
     bool is_dry_run;           /* --dry-run */
     backup_topology_fn *get_topology;
     bool (*is_interrupted)(void *ctx); /* the only callback that worker threads call */

@@ -6,6 +6,7 @@
 #include "backup/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "model/schema/database.h"
 #include "model/schema/outbox.h"
 #include "model/schema/unique.h"
 #include "model/sql/column.h"
@@ -51,6 +52,7 @@ bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
                                     const struct model_table *table)
 {
     return !table->view && !model_table_is_claims(table) && !model_table_is_outbox(table) &&
+           !model_is_database_table(table->name) &&
            is_selected(names, table->keyspace, table->name);
 }
 
@@ -65,6 +67,19 @@ int backupi_copy_check_names(const struct backup_copy_job *job, const struct mod
                              struct base_err *err)
 {
     const struct backup_copy_names *names = &job->names;
+
+    /* Scans of the two tables would not be of one instant, and two histories cannot be merged. */
+    for (size_t i = 0; i < schema->table_count && !job->skips_databases; i++) {
+        const struct model_table *table = schema->tables_by_id[i];
+        if (model_is_database_table(table->name) &&
+            is_selected(names, table->keyspace, table->name))
+            return base_err_set(
+                err, BASE_E_INVALID,
+                "keyspace %.*s has ordinary tables, which this command cannot copy; copy them with "
+                "VACUUM INTO or SQLite's backup API, and the others with --partitioned-only",
+                BASE_SLICE_ARG(table->keyspace));
+    }
+
     for (size_t i = 0; i < names->count; i++) {
         bool found = false;
         for (size_t k = 0; k < schema->keyspace_count; k++) {
@@ -74,8 +89,10 @@ int backupi_copy_check_names(const struct backup_copy_job *job, const struct mod
                 found |= matches_name(names->items[i], keyspace->name, keyspace->tables[t]->name);
         }
         if (!found)
-            return base_err_set(err, BASE_E_NOTFOUND, "%s does not exist in %s", names->items[i],
-                                job->from.name);
+            return base_err_set(
+                err, BASE_E_NOTFOUND,
+                "%s does not exist in %s, or is an ordinary table, which only SQL can copy",
+                names->items[i], job->from.name);
     }
     return BASE_OK;
 }

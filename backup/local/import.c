@@ -13,6 +13,7 @@
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"
 #include "model/row/merge.h"
+#include "model/schema/database.h"
 #include "node/client.h"
 #include "node/core/parts.h"
 #include "node/query/unique.h"
@@ -243,6 +244,12 @@ static int load_snapshot(struct node_session *session, struct backup_import *imp
 int backup_import_snapshots(struct node_session *session, struct backup_import *import,
                             const char *const *dirs, size_t dir_count, struct base_err *err)
 {
+    if (model_is_database_table(import->table->name))
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot import the pages of ordinary tables, because snapshots are not "
+                            "of one instant and cannot be merged; use `ringlet backup create` and "
+                            "`ringlet restore`, or VACUUM INTO");
+
     struct saved_table *saved = calloc(dir_count, sizeof *saved);
     if (!saved)
         return base_err_no_memory(err, "import a snapshot");

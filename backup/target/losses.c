@@ -5,6 +5,7 @@
 #include "backup/local/load.h"
 #include "backup/local/protection.h"
 #include "backup/target/target_private.h"
+#include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/tombstone_gc.h"
 
@@ -117,8 +118,12 @@ static void add_table_losses(const struct backupi_selection *s, const struct mod
     if (!old || t->state != BACKUP_TARGET_REPLACED)
         return;
 
-    s->target->notify("--overwrite discards the present rows%s of " BACKUP_NAME_FMT,
-                      old->options.cdc ? " and the change feed" : "", BACKUP_NAME_ARG(old));
+    if (base_slice_equal(old->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
+        s->target->notify("--overwrite discards all present ordinary tables of %.*s",
+                          BASE_SLICE_ARG(old->keyspace));
+    else if (!model_is_database_table(old->name))
+        s->target->notify("--overwrite discards the present rows%s of " BACKUP_NAME_FMT,
+                          old->options.cdc ? " and the change feed" : "", BACKUP_NAME_ARG(old));
     backup_add_lost_protection(old, t->from, old, false, out);
     add_dropped_parts(old, t, out);
     add_weakened_options(old, t->from, out);

@@ -29,6 +29,7 @@
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "model/row/read.h"
+#include "model/schema/database.h"
 #include "model/schema/outbox.h"
 #include "model/schema/unique.h"
 #include "model/type/type.h"
@@ -851,6 +852,10 @@ static int check_is_empty(struct editor *e, const struct model_table *table)
                             "another restore of it has not finished; repeat that command with "
                             "--backup %.*s, or use --overwrite to replace the table",
                             (int)(id_end - mark.data), (const char *)mark.data);
+    if (model_is_database_table(table->name))
+        return base_err_set(e->err, BASE_E_EXISTS,
+                            "the keyspace has ordinary tables, which cannot be merged; choose "
+                            "another keyspace with --as, or use --overwrite to replace them all");
     return base_err_set(e->err, BASE_E_EXISTS,
                         "it exists and has rows; choose another name with --as, or use "
                         "--overwrite to replace the table");
@@ -875,6 +880,27 @@ static int find_state(struct editor *e, struct backup_target_table *t)
     return t->state == BACKUP_TARGET_EMPTY ? check_is_empty(e, table) : BASE_OK;
 }
 
+/* Refuses to load a part of a replicated database, or to combine the tables of two. A backup has
+ * only one of the tables if it was taken while they were being created. */
+static int check_database(const struct editor *e, const struct backup_target_table *t)
+{
+    if (backup_is_incomplete(t->from))
+        return base_err_set(e->err, BASE_E_INVALID,
+                            "the backup was taken during a restore of the ordinary tables; choose "
+                            "another with --backup, or name the other tables");
+
+    const bool is_head = base_slice_equal(t->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD));
+    const struct base_slice other =
+        base_slice_str(is_head ? MODEL_DATABASE_OBJECTS : MODEL_DATABASE_HEAD);
+    if (model_schema_table(e->schema, t->keyspace, other) &&
+        !model_schema_table(e->selection->backup->schema, t->from->keyspace, other))
+        return base_err_set(e->err, BASE_E_EXISTS,
+                            "the backup lacks %.*s, so it would damage the target's ordinary "
+                            "tables; choose another with --backup, or another keyspace with --as",
+                            BASE_SLICE_ARG(other));
+    return BASE_OK;
+}
+
 int backupi_check_schema(struct node_session *session, struct backupi_selection *selection,
                          struct base_err *err)
 {
@@ -886,6 +912,9 @@ int backupi_check_schema(struct node_session *session, struct backupi_selection 
     for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++)
         rc = name_table(&e, &selection->tables[i],
                         backupi_identify_table(selection, &selection->tables[i], e.schema, err));
+    for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++)
+        if (model_is_database_table(selection->tables[i].name))
+            rc = name_table(&e, &selection->tables[i], check_database(&e, &selection->tables[i]));
     for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++) {
         rc = name_table(&e, &selection->tables[i], find_state(&e, &selection->tables[i]));
         selection->is_staged |= selection->tables[i].state == BACKUP_TARGET_REPLACED;

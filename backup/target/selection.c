@@ -5,7 +5,12 @@
 #include "backup/local/marks.h"
 #include "backup/target/target_private.h"
 #include "base/checksum.h"
+#include "model/schema/database.h"
 #include "model/schema/outbox.h"
+
+#define ORDINARY_TABLES_REMEDY                                                                     \
+    "ordinary tables are restored only together, so restore their keyspace with --as KEYSPACE "    \
+    "and copy from it in SQL"
 
 /* Splits KEYSPACE[.TABLE]. The data of *table is NULL if there is no dot. */
 static struct base_slice split_name(const char *text, struct base_slice *table)
@@ -34,6 +39,16 @@ static void add_table(struct backupi_selection *s, const struct model_table *tab
         .from = table, .keyspace = table->keyspace, .name = table->name};
 }
 
+/* Returns true if the name of `named`, or of the keyspace if that is NULL, selects `table`. Either
+ * table of a replicated database stands for both. */
+static bool selects(const struct model_table *named, const struct model_table *table)
+{
+    if (!named)
+        return !table->view && !backup_is_staged(table) && !model_table_is_outbox(table);
+    return table == named ||
+           (model_is_database_table(named->name) && model_is_database_table(table->name));
+}
+
 /* Adds one table of the keyspace, or all of them if `table` is NULL. */
 static void add_keyspace(struct backupi_selection *s, const struct model_keyspace *keyspace,
                          const struct model_table *table)
@@ -55,9 +70,7 @@ static void add_keyspace(struct backupi_selection *s, const struct model_keyspac
     k->is_whole |= !table;
 
     for (size_t i = 0; i < keyspace->table_count; i++)
-        if (table ? keyspace->tables[i] == table
-                  : !keyspace->tables[i]->view && !backup_is_staged(keyspace->tables[i]) &&
-                        !model_table_is_outbox(keyspace->tables[i]))
+        if (selects(table, keyspace->tables[i]))
             add_table(s, keyspace->tables[i]);
 }
 
@@ -82,10 +95,13 @@ static int report_missing_table(const struct backupi_selection *s,
 
     if (omitted_count > 0)
         snprintf(rest, sizeof rest, " and %zu more", omitted_count);
+    const bool has_database =
+        model_schema_table(s->backup->schema, keyspace->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD));
     return base_err_set(err, BASE_E_NOTFOUND,
                         "backup %s has no table %s; check the name, or choose another backup with "
-                        "--backup; in that keyspace it has %s%s",
-                        s->backup->id, text, names, rest);
+                        "--backup; in that keyspace it has %s%s%s",
+                        s->backup->id, text, names, rest,
+                        has_database ? "; " ORDINARY_TABLES_REMEDY : "");
 }
 
 static int add_name(struct backupi_selection *s, const char *text, struct base_err *err)
@@ -140,6 +156,10 @@ static int apply_new_name(struct backupi_selection *s, const char *text, struct 
                             MODEL_NAME_LEN_MAX, text);
     if (base_slice_equal(keyspace, BACKUPI_AUTH_KEYSPACE) || model_keyspace_is_diagnostic(keyspace))
         return base_err_set(err, BASE_E_INVALID, "--as cannot name a system keyspace");
+    if (!k->is_whole &&
+        (model_is_database_table(table) || model_is_database_table(s->tables[0].name)))
+        return base_err_set(err, BASE_E_INVALID,
+                            "--as cannot apply to a table of pages; " ORDINARY_TABLES_REMEDY);
 
     k->name = keyspace;
     for (size_t i = 0; i < s->table_count; i++) {

@@ -8,10 +8,12 @@
 #include "base/consistency.h"
 #include "model/row/merge.h"
 #include "model/row/write_fence.h"
+#include "model/schema/database.h"
 #include "node/core/parts.h"
 #include "node/os/testing.h"
 #include "node/query/edits.h"
 #include "node/query/unique.h"
+#include "node/session/sync.h"
 
 struct restore {
     const struct backup_target *target;
@@ -262,6 +264,8 @@ static int load_tables(struct restore *r, struct base_err *err)
             continue;
         BASE_TRY(load_table(r, t, err));
         BASE_TRY(flush_target(r, err));
+        if (model_is_database_table(t->name)) /* Later commits rely on every page. */
+            BASE_TRY(node_sync_cluster(r->session, err));
         BASE_TRY(backupi_mark_loaded(r->session, s, t, err));
     }
     return BASE_OK;
@@ -359,8 +363,17 @@ static int run_restore(struct restore *r, struct base_err *err)
     BASE_TRY(backup_check_coverage(q->backup, r->target->warn, r->target->ctx, err));
     BASE_TRY(backupi_select(r->target, q, r->arena, &r->selection, err));
     BASE_TRY(backupi_read_registry(r->arena, &r->selection, err));
-    for (size_t i = 0; i < r->selection.table_count; i++)
-        backup_warn_if_incomplete(r->selection.tables[i].from, r->target->warn, r->target->ctx);
+    for (size_t i = 0; i < r->selection.table_count; i++) {
+        const struct backup_target_table *t = &r->selection.tables[i];
+        backup_warn_if_incomplete(t->from, r->target->warn, r->target->ctx);
+        if (!r->target->is_cluster &&
+            base_slice_equal(t->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
+            backupi_warn(&r->selection,
+                         "only a node can serve the ordinary tables of %.*s; run `ringlet node "
+                         "--data` on the target, and use VACUUM INTO if you need an SQLite file",
+                         BASE_SLICE_ARG(t->keyspace));
+    }
+
     r->is_copy = q->backup->member_count == 1 && q->name_count == 0 && !r->target->is_cluster &&
                  backup_restore_can_copy_to(r->target->name) && !r->selection.may_repeat_drop;
     return r->is_copy ? restore_by_copy(r, err) : restore_by_load(r, err);

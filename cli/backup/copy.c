@@ -266,6 +266,7 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         {"yes", no_argument, NULL, 'y'},
         {"keep-timestamps", no_argument, NULL, 'k'},
         {"no-check", no_argument, NULL, 'n'},
+        {"partitioned-only", no_argument, NULL, 'p'},
         {NULL, 0, NULL, 0},
     };
 
@@ -308,6 +309,9 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
             break;
         case 'n':
             job->skips_check = true;
+            break;
+        case 'p':
+            job->skips_databases = true;
             break;
         default:
             return cli_reject_option(command, words);

@@ -35,6 +35,14 @@ class Package(unittest.TestCase):
     def read(self, name, store=None):
         return sorted(pa.table((store or self.store).table(name))["v"].to_pylist())
 
+    def test_tables_of_pages_are_hidden(self):
+        self.create("t")
+        self.db.execute("SELECT ringlet_cql('CREATE TABLE ringlet_db_head (k bigint PRIMARY KEY, v text)')")
+        self.assertNotIn("ringlet_db_head", str(self.store.tables()))
+        for name in "ringlet_db_head", "public.RINGLET_DB_OBJECTS":
+            for use in self.read, self.store.drop, lambda name: self.store.write(name, ROW, partition_key="k", replace=True):
+                self.assertRaisesRegex(Exception, "reserved for the pages", use, name)
+
     def test_default_replaces_no_stored_value(self):
         self.db.execute("CREATE VIRTUAL TABLE t USING ringlet(k INTEGER PRIMARY KEY, v TEXT DEFAULT 'none')")
         self.store.write("t", ROW.select(["k"]))

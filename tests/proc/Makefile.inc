@@ -77,6 +77,7 @@ slow_script_tests += \
 	tests/proc/connect_errors_test \
 	tests/proc/consent_test \
 	tests/proc/copy_test \
+	tests/proc/database_operations_test \
 	tests/proc/dc_test \
 	tests/proc/deletion_runs_test \
 	tests/proc/default_replication_test \
@@ -125,6 +126,8 @@ sanitized_tests_more += \
 EXTRA_DIST += \
 	tests/proc/chaos \
 	tests/proc/cluster_sql.expected \
+	tests/proc/database_history \
+	tests/proc/database_workload.py \
 	tests/proc/faulty_proxy.py \
 	tests/proc/feed_model.py \
 	tests/proc/fixture.py \

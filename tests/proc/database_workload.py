@@ -1,0 +1,243 @@
+"""Client processes for a replicated database, and the check of their history.
+
+Each write transaction changes some blobs, and appends a row to the table `commits`. The row has the transaction's ID,
+the ID of the row before it, and the sum of the blobs' checksums. The final table therefore states the serial order, and
+any snapshot can be verified by itself. The clients record their operations with times from the machine's monotonic
+clock. A history is strictly serializable if every operation has seen a prefix of the final table, and if that prefix
+includes whatever had been acknowledged or read before the operation began."""
+import bisect
+import collections
+import contextlib
+import itertools
+import json
+import os
+import random
+import select
+import sqlite3
+import subprocess
+import sys
+import threading
+import time
+import traceback
+import zlib
+
+from fixture import CQL_PORT, PORT, TIMEOUT, connect, rows, shift_clock, wait_until
+
+# The extended result codes of docs/ordinary-tables.md.
+UNAVAILABLE, UNKNOWN, TURN_LOST, TOO_OLD, REPLACED = (sqlite3.SQLITE_IOERR | n << 8 for n in range(100, 105))
+KEYS = 100
+LAST = "SELECT position, id, total FROM commits ORDER BY position DESC LIMIT 1"
+
+
+def get_urls(nodes, keyspace):
+    """Returns the keyspace's URL for each of the two protocols."""
+    return [f"{scheme}://{','.join(f'{node.host}:{port}' for node in nodes)}/{keyspace}"
+            for scheme, port in (("http", PORT), ("cassandra", CQL_PORT))]
+
+
+def open_database(url):
+    connect(":memory:").close()
+    db = sqlite3.connect(f"file:{url}?vfs=ringlet", uri=True, isolation_level=None, timeout=TIMEOUT)
+    db.create_function("crc", 1, zlib.crc32)
+    return db
+
+
+def create(url, retention_s):
+    with contextlib.closing(open_database(url)) as db:
+        db.executescript(f"""
+            BEGIN IMMEDIATE;
+            CREATE TABLE commits(position INTEGER PRIMARY KEY, id TEXT UNIQUE, parent TEXT, total INT);
+            CREATE TABLE blobs(key INTEGER PRIMARY KEY, data BLOB);
+            INSERT INTO commits VALUES (0, 'first', NULL, 0);
+            COMMIT;
+            PRAGMA ringlet_history = {retention_s}""")
+
+
+def verify_snapshot(db):
+    assert rows(db, "PRAGMA integrity_check") == [("ok",)], rows(db, "PRAGMA integrity_check")
+    assert rows(db, "SELECT total(crc(data)) FROM blobs")[0][0] == rows(db, LAST)[0][2], "the blobs are of another commit"
+
+
+def read_commits(url):
+    """Verifies the database in a new process, which has no cached pages. Returns the IDs of its commits in order."""
+    return json.loads(subprocess.check_output([sys.executable, "-B", __file__, url], timeout=TIMEOUT))
+
+
+def print_commits(url):
+    db = open_database(url)
+    db.execute("BEGIN")
+    try:
+        verify_snapshot(db)
+    except sqlite3.Error as error:
+        sys.exit(f"{error}: {rows(db, 'PRAGMA ringlet_error')}")
+    ids, parents = zip(*rows(db, "SELECT id, parent FROM commits ORDER BY position"))
+    assert parents[1:] == ids[:-1], "a commit did not see its predecessor"
+    print(json.dumps(ids))
+
+
+def change_blobs(db, id, rng, count, size):
+    """Performs the statements of a write transaction."""
+    [(position, parent, total)] = rows(db, LAST)
+    for key in rng.sample(range(KEYS), count):
+        data = rng.randbytes(rng.randrange(1, size))
+        total += zlib.crc32(data) - sum(crc for crc, in rows(db, "SELECT crc(data) FROM blobs WHERE key = ?", key))
+        db.execute("REPLACE INTO blobs VALUES (?, ?)", (key, data))
+    db.execute("INSERT INTO commits VALUES (?, ?, ?, ?)", (position + 1, id, parent, total))
+
+
+def write(db, id, rng):
+    """Runs a random write transaction, and returns the fields of its event."""
+    kind, = rng.choices(["statement", "small", "large", "rollback", "vacuum"], [30, 55, 10, 4, 1])
+    if kind == "statement":
+        db.execute(f"INSERT INTO commits SELECT position + 1, ?, id, total FROM ({LAST})", (id,))
+    elif kind == "vacuum":
+        db.execute("VACUUM")
+        return dict(outcome="vacuumed")
+    else:
+        db.execute("BEGIN IMMEDIATE")
+        change_blobs(db, id, rng, *((2, 200) if kind == "small" else (20, 30000)))
+        if kind == "rollback":
+            db.execute("ROLLBACK")
+            return dict(outcome="rolled back")
+        db.execute("COMMIT")
+    return dict(outcome="acknowledged", saw=id)
+
+
+def read(db, id, rng):
+    db.execute("BEGIN")
+    last = rows(db, LAST)[0][1]
+    if rng.random() < 0.1:
+        verify_snapshot(db)
+    db.execute("COMMIT")
+    return dict(outcome="read", saw=last)
+
+
+def run_thread(url, name, operation, think_s):
+    """Repeats the operation until standard input ends. The start is recorded too, because the process may be killed."""
+    def record(**event):
+        os.write(1, json.dumps(event).encode() + b"\n")
+
+    rng, db = random.Random(name), None
+    for id in (f"{name}-{n}" for n in itertools.count()):
+        if select.select([0], [], [], rng.choice([0, rng.uniform(0, 4 * think_s)]))[0]:
+            break
+
+        record(id=id, began=time.monotonic(), outcome="interrupted")
+        try:
+            if not db:
+                db = open_database(url)
+                db.executescript("PRAGMA cache_size = 20; PRAGMA ringlet_cache_size = 1")  # Pages spill, and are fetched again.
+            record(id=id, **operation(db, id, rng), ended=time.monotonic())
+        except sqlite3.Error as error:
+            code = error.sqlite_errorcode if db else UNAVAILABLE
+            record(id=id, outcome="unknown" if code == UNKNOWN else "refused", code=code,
+                   error=f"{url.split(':')[0]}: {error}: {db and rows(db, 'PRAGMA ringlet_error')}")
+            if db:
+                db.rollback()
+            select.select([0], [], [], 0.1)
+    if db:
+        db.close()
+
+
+def run_client(url, name, think_s):
+    threading.excepthook = lambda failure: (traceback.print_exception(failure.exc_value), os._exit(1))
+    for number, operation in enumerate([write, write, read]):
+        threading.Thread(target=run_thread, args=(url, f"{name}.{number}", operation, float(think_s))).start()
+
+
+class Workload:
+    """In a `with` statement, runs one client process for each URL. A client has two writing threads and a reading one,
+    which pause for `think_s` on average between their operations."""
+
+    def __init__(self, directory, urls, seed, think_s=0.05):
+        self.directory, self.urls, self.think_s = directory, urls, think_s
+        self.names = (f"{seed}.{n}" for n in itertools.count())
+        self.clients, self.logs = {}, []
+        self.events = collections.defaultdict(dict)
+
+    def __enter__(self):
+        for index in range(len(self.urls)):
+            self.start_client(index)
+        return self
+
+    def __exit__(self, *exception):
+        for client in self.clients.values():
+            client.kill()
+            client.stdin.close()
+            client.wait()
+        for log in self.logs:
+            log.close()
+
+    def start_client(self, index, clock_s=0):
+        """Starts a client whose clock is off by `clock_s`, and kills its predecessor."""
+        if old := self.clients.get(index):
+            assert old.poll() is None, f"client {old.name} exited with {old.returncode}"
+            old.kill()
+            old.communicate()
+
+        name = next(self.names)
+        with open(f"{self.directory}/client{name}.log", "ab") as log:
+            self.clients[index] = subprocess.Popen(
+                [sys.executable, "-B", __file__, self.urls[index], name, str(self.think_s)], stdin=subprocess.PIPE,
+                stdout=log, env={**os.environ, **(shift_clock(clock_s) if clock_s else {})})
+        self.clients[index].name = name
+        self.logs.append(open(log.name, "rb"))
+
+    def get_events(self):
+        for log in self.logs:
+            *lines, rest = log.read().split(b"\n")
+            log.seek(-len(rest), os.SEEK_CUR)
+            for event in map(json.loads, lines):
+                self.events[event["id"]].update(event)
+        return list(self.events.values())
+
+    def get_acknowledged(self):
+        return {event["id"] for event in self.get_events() if event["outcome"] == "acknowledged"}
+
+    def wait_for_commits(self, count=3):
+        """Waits until each client has committed `count` more transactions."""
+        def has_progressed(client):
+            assert client.poll() is None, f"client {client.name} exited with {client.returncode}"
+            return sum(id.startswith(client.name + ".") for id in self.get_acknowledged() - before) >= count
+
+        before = self.get_acknowledged()
+        for client in self.clients.values():
+            wait_until(f"commits of client {client.name}", lambda: has_progressed(client))
+
+    def finish(self, allowed_codes=()):
+        """Stops the clients, checks their history, and returns the number of operations with each outcome."""
+        for client in self.clients.values():
+            client.stdin.close()
+        for client in self.clients.values():
+            assert client.wait(TIMEOUT) == 0, f"client {client.name} exited with {client.returncode}"
+
+        events = self.get_events()
+        problems = list(find_anomalies(events, read_commits(self.urls[0])))
+        problems += [f"unexpected error: {event}" for event in events if event.get("code") not in (None, *allowed_codes)]
+        assert not problems, "\n".join([f"{len(problems)} problems", *problems[:10]])
+        return collections.Counter(event["outcome"] for event in events)
+
+
+def find_anomalies(events, commits):
+    """Yields a description of each event that contradicts the serial order `commits`."""
+    positions = {id: position for position, id in enumerate(commits)}
+    observations = sorted((event["ended"], positions[event["saw"]]) for event in events if event.get("saw") in positions)
+    latest = [0, *itertools.accumulate((position for _, position in observations), max)]
+
+    for event in events:
+        known = latest[bisect.bisect_left(observations, (event["began"],))]
+        if "saw" in event and event["saw"] not in positions:
+            yield f"lost commit: {event}"
+        elif event["id"] in positions and event["outcome"] not in ("acknowledged", "unknown", "interrupted"):
+            yield f"failed commit is present: {event}"
+        elif event["id"] in positions and positions[event["id"]] <= known:
+            yield f"commit precedes {commits[known]}: {event}"
+        elif "saw" in event and positions[event["saw"]] < known:
+            yield f"stale read, which lacks {commits[known]}: {event}"
+
+
+if __name__ == "__main__":
+    if len(sys.argv) == 2:
+        print_commits(sys.argv[1])
+    else:
+        run_client(*sys.argv[1:])
