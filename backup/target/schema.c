@@ -335,9 +335,21 @@ void backup_warn_if_incomplete(const struct model_table *table,
     warn(ctx, text);
 }
 
-/* Replaces the mark in *extensions, or removes it if `mark` is empty. */
-static int replace_mark(struct editor *e, struct model_options *extensions, struct base_slice mark)
+/* Replaces the mark in *extensions, or removes it if `mark` is empty. `name` is the final name of
+ * the table. The objects of a replicated database also get MODEL_DATABASE_RESTORED_KEY. */
+static int replace_mark(struct editor *e, struct base_slice name, struct model_options *extensions,
+                        struct base_slice mark)
 {
+    if (base_slice_equal(name, BASE_SLICE_LIT(MODEL_DATABASE_OBJECTS))) {
+        struct base_buf time;
+        base_buf_init_in_arena(&time, &e->arena, MARK_SIZE);
+        BASE_TRY(base_buf_printf(&time, "%" PRId64,
+                                 node_cluster_timestamp(node_session_node(e->session))));
+        BASE_TRY(node_set_extension(&e->arena, extensions,
+                                    BASE_SLICE_LIT(MODEL_DATABASE_RESTORED_KEY),
+                                    base_buf_view(&time)));
+    }
+
     return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(CQL_RESTORE_MARK_KEY), mark);
 }
 
@@ -360,7 +372,7 @@ static int write_mark(struct editor *e, const struct backup_target_table *t, str
         return BASE_OK;
 
     struct model_options extensions = table->options.extensions;
-    int rc = replace_mark(e, &extensions, mark);
+    int rc = replace_mark(e, t->name, &extensions, mark);
     if (rc == BASE_OK && !model_table_get_sql_definition(table).len)
         rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY),
                                 model_table_get_sql_definition(t->from));
@@ -654,7 +666,7 @@ static int prepare_table(struct editor *e, const struct backup_target_table *t,
         BASE_TRY(create_types(e, t->keyspace, renamed.columns[i].type));
     renamed.options.transactional = false;
     int rc = node_set_original_id(&e->arena, &renamed, t->has_original_id ? &t->original_id : NULL);
-    return rc == BASE_OK && replace_mark(e, &renamed.options.extensions, mark) == BASE_OK
+    return rc == BASE_OK && replace_mark(e, t->name, &renamed.options.extensions, mark) == BASE_OK
                ? add_definition(e, renamed)
                : base_err_no_memory(e->err, NULL);
 }
@@ -738,7 +750,8 @@ static int make_final_definition(struct editor *e, const struct model_table *sta
 {
     const struct model_table wanted = *table;
     if (node_assign_restored_id(&e->arena, table, staged->id) != BASE_OK ||
-        replace_mark(e, &table->options.extensions, (struct base_slice){0}) != BASE_OK ||
+        replace_mark(e, table->name, &table->options.extensions, (struct base_slice){0}) !=
+            BASE_OK ||
         node_set_extension(
             &e->arena, &table->options.extensions, BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY),
             model_options_get(&staged->options.extensions, MODEL_SQL_UNIQUE_KEY)) != BASE_OK)

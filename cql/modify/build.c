@@ -8,10 +8,14 @@
  *     the arena. */
 #include "cql/modify/modify_private.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "cql/auth/requirements.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 #include "model/row/index_terms.h"
+#include "model/schema/database.h"
 #include "model/type/key.h"
 
 static int fail(const struct cqli_update *u, const char *text)
@@ -20,6 +24,8 @@ static int fail(const struct cqli_update *u, const char *text)
 }
 
 /* USING TIMESTAMP and USING TTL. */
+
+enum { RESTORE_MARGIN_S = 30 };
 
 int cqli_update_check_timestamp(struct cqli_update *u)
 {
@@ -350,6 +356,25 @@ static int eval_target(struct cqli_update *u)
     return BASE_OK;
 }
 
+/* CQL addresses tables by name, so a late request of a garbage collector could delete pages that a
+ * restore has brought back. A collector chooses its timestamp before it checks the table's ID. The
+ * margin covers the skew of the nodes' clocks, and only postpones the work of a new collector. */
+static int check_page_deletion(struct cqli_update *u)
+{
+    const struct model_table *table = u->modify->table;
+    if (u->modify->kind != CQL_DELETE || !model_is_database_table(table->name))
+        return BASE_OK;
+
+    const struct base_slice time =
+        model_options_get(&table->options.extensions, MODEL_DATABASE_RESTORED_KEY);
+    char digits[24];
+    snprintf(digits, sizeof digits, "%.*s", BASE_SLICE_ARG(time));
+    if (time.len && u->ts / 1000000 <= strtoll(digits, NULL, 10) / 1000000 + RESTORE_MARGIN_S)
+        return fail(
+            u, "The deletion may be meant for pages that a restore has replaced; try again later");
+    return BASE_OK;
+}
+
 /* Chooses the timestamps that decide between the statement and the others of its execution. These
  * are invariants 4 and 5 of run.c. */
 static void order_timestamps(struct cqli_update *u)
@@ -391,6 +416,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
         return base_err_no_memory(&exec->err, NULL);
 
     BASE_TRY(eval_timestamp(u, ts));
+    BASE_TRY(check_page_deletion(u));
     order_timestamps(u);
     BASE_TRY(eval_ttl(u));
     BASE_TRY(eval_target(u));

@@ -7,6 +7,9 @@
 
 #define MODEL_DATABASE_HEAD "ringlet_db_head"
 #define MODEL_DATABASE_OBJECTS "ringlet_db_objects"
+/* The entry in the `extensions` of a restored table of objects that holds the time at which the
+ * restore ended, as decimal microseconds since 1970. */
+#define MODEL_DATABASE_RESTORED_KEY "restored_at"
 
 static inline bool model_is_database_table(struct base_slice name)
 {
