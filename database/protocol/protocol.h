@@ -95,7 +95,8 @@ void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t 
  *
  * `on_busy` is called when another writer is first found to be at work, and again for as long as a
  * long transaction has the turn. It should sleep, preferably in db_wait(). If it returns false or
- * is NULL, the result is BUSY. A dead or idle writer never causes BUSY.
+ * is NULL, the result is BUSY. An idle writer never causes BUSY, and a dead one does so only for
+ * a second or two after its last renewal.
  *
  * Returns CONFLICT if there has been a commit since the snapshot. With `on_busy`, the turn is then
  * reserved for 200 ms or more, for the caller to call db_begin_again() and this function. */

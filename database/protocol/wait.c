@@ -144,11 +144,14 @@ static int arrive(struct db_connection *db, struct base_err *err)
 static int advance(struct db_connection *db, uint64_t deadline_ns, struct base_err *err)
 {
     struct dbi_waiter *waiter = db->turn.waiter;
-    if (can_arrive(db))
+
+    /* The state is created before any arrival, because the database's ID seeds all checksums. */
+    const bool has_state = db->head.state.database_id != 0;
+    if (has_state && can_arrive(db))
         return arrive(db, err);
 
     const bool evicts = db->turn.stalled_ns >= EVICTION_NS + get_stagger_ns(waiter->position);
-    if (evicts || is_holder_abandoned(db)) {
+    if (!has_state || evicts || is_holder_abandoned(db)) {
         struct dbi_state next;
         dbi_draft_state(&db->head, db->turn.ticket, &next);
         if (evicts) {
@@ -236,9 +239,6 @@ int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx, str
         return rc;
     }
 
-    /* The first writer creates the state, because the database's ID seeds all checksums. */
-    if (rc == BASE_OK && !db->head.state.database_id)
-        rc = dbi_change_state(db, &(struct dbi_change){0}, err);
     if (rc != BASE_OK) {
         dbi_abandon_ticket(db, false);
         return rc;

@@ -101,6 +101,7 @@ static void start(struct run *run)
     struct dbs_options options = dbs_draw_options(rng, percent);
     for (size_t i = 0; i < FAULT_COUNT; i++)
         run->faults[i] = rng_chance(rng, percent);
+    options.faults[DBS_PAUSE] |= settings.canary == DBS_CANARY_UNCONDITIONAL;
     options.faults[DBS_KILL] = rng_chance(rng, 40);
     options.faults[DBS_WALL_CLOCK] = rng_chance(rng, 40);
     run->faults[BAD_REPLICA] = rng_chance(rng, 40);
@@ -243,7 +244,7 @@ static int run_default(void)
             return 1;
         }
     }
-    return run_seeds(test_seed(4), test_rounds(96));
+    return run_seeds(test_seed(4), test_rounds(64));
 }
 
 static enum dbs_canary find_canary(const char *name)

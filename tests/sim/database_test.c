@@ -417,6 +417,26 @@ TEST(writer_that_died_long_ago_does_not_cause_busy)
     ck_ok(lock_without_waiting(bob), err);
 }
 
+static void lock_in_background(void *ctx)
+{
+    struct client *c = ctx;
+    c->rc = db_lock(c->db, keep_waiting, c->db, NULL);
+}
+
+TEST_LOOP(paused_creator_of_the_database_finds_no_conflict_without_a_commit, 0, 8)
+{
+    ck_ok(db_begin(bob->db, &err), err);
+    struct dbs_coroutine *thread = dbs_spawn(&w, lock_in_background, bob);
+    for (int i = 0; i < _i; i++)
+        cluster_step(&w);
+    bob->process.paused_until_ns = w.now_ns + 10 * CLUSTER_S;
+
+    ck_ok(lock(alice), err);
+    db_unlock(alice->db);
+    dbs_join(thread);
+    ck_assert_int_eq(bob->rc, BASE_OK);
+}
+
 static void commit_in_background(void *ctx)
 {
     struct client *c = ctx;

@@ -53,7 +53,7 @@ static bool was_another_writer_at_work(const struct dbs_client *c)
     for (const struct dbs_client *o = c->all->clients; o < c->all->clients + DBS_CLIENTS_MAX; o++)
         if (o != c && o->work_end_ns >= c->start_ns)
             return true;
-    return false;
+    return c->start_ns < c->all->dead_writer_until_ns;
 }
 
 static bool has_cause(const struct dbs_client *c, int rc)
@@ -356,10 +356,10 @@ static void use_turn(struct dbs_client *c, struct dbs_version *version)
         roll_back(c, version);
 }
 
-/* Records that the client neither waits nor writes, as others can see after `delay_ns`. */
-static void end_work(struct dbs_client *c, uint64_t delay_ns)
+/* Records that the client neither waits nor writes. */
+static void end_work(struct dbs_client *c)
 {
-    c->work_end_ns = get_now_ns(c) + delay_ns;
+    c->work_end_ns = get_now_ns(c);
     if (c->has_turn) {
         c->has_turn = false;
         c->all->holders--;
@@ -389,7 +389,7 @@ static void run_writer(struct dbs_client *c)
     }
     if (c->process->is_dead)
         return;
-    end_work(c, 0);
+    end_work(c);
 
     /* The snapshot is now that of the commit, or still the old one. */
     if (version && !c->must_reconnect && rng_one_in(rng, 4))
@@ -471,9 +471,12 @@ static void kill_process(struct dbs_clients *all, struct dbs_process *process)
 {
     process->is_dead = true;
     all->progress_ns = all->w->now_ns;
-    for (struct dbs_client *c = all->clients; c < all->clients + DBS_CLIENTS_MAX; c++)
-        if (c->process == process && c->work_end_ns == DB_NEVER)
-            end_work(c, DEAD_WRITER_DELAY_MAX_NS);
+    for (struct dbs_client *c = all->clients; c < all->clients + DBS_CLIENTS_MAX; c++) {
+        if (c->process == process && c->work_end_ns == DB_NEVER) {
+            all->dead_writer_until_ns = all->w->now_ns + DEAD_WRITER_DELAY_MAX_NS;
+            end_work(c);
+        }
+    }
 }
 
 static void inject_fault(struct dbs_clients *all, enum dbs_fault fault)

@@ -67,8 +67,9 @@ struct dbs_clients {
     struct dbs_client clients[DBS_CLIENTS_MAX];
     struct cluster_event next_fault;
     bool is_stopping;
-    unsigned holders;     /* the live clients that believe that they have the turn */
-    uint64_t progress_ns; /* when a turn last ended, or a process was killed */
+    unsigned holders;              /* the live clients that believe that they have the turn */
+    uint64_t dead_writer_until_ns; /* until then, a killed writer may seem to be at work */
+    uint64_t progress_ns;          /* when a turn last ended, or a process was killed */
     uint64_t transactions, commits, bytes_checked, errors[32];
 };
 

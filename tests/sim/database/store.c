@@ -130,7 +130,7 @@ static int apply(struct dbs_store *store, const struct dbs_write *write, bool is
     for (size_t i = 0; i < write->count; i++) {
         if (is_partial && draw_permille(store, 300))
             continue;
-        if (write->kind == DELETE_CHUNKS && write->objects[i].ref.chunk > store->tables.swept_chunk)
+        if (write->kind != PUT && write->objects[i].ref.chunk > store->tables.swept_chunk)
             store->tables.swept_chunk = write->objects[i].ref.chunk;
 
         if (write->kind == PUT)

@@ -25,7 +25,7 @@ struct dbs_object {
     struct db_ref ref;
     unsigned absent_from; /* the replica (from 1) that the write has not reached, or 0 */
     bool was_fetched;
-    bool is_after_sweep; /* it arrived after its chunk had been deleted */
+    bool is_after_sweep; /* it arrived after the collector had reached its chunk */
     size_t len;
     uint8_t data[];
 };
@@ -34,7 +34,7 @@ struct dbs_object {
 struct dbs_tables {
     struct base_slice head[DBS_SLOTS];
     struct dbs_object *objects[DBS_BUCKETS]; /* hashed by chunk */
-    uint64_t last_chunk, swept_chunk;        /* the greatest that were written and deleted */
+    uint64_t last_chunk, swept_chunk;        /* the greatest with a write and with a deletion */
 };
 
 struct dbs_store {
