@@ -88,7 +88,10 @@ static int query_replica(struct fetch *fetch, unsigned replica, struct base_err 
 /* Returns STALE if the collector may have deleted the objects. */
 static int check_horizon(const struct fetch *fetch, struct base_err *err)
 {
-    BASE_TRY(dbi_read_registers(fetch->head, err));
+    struct base_err own = {0}; /* a success must keep the caller's message */
+    const int rc = dbi_read_registers(fetch->head, &own);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "%s", own.text);
     if (fetch->head->history.horizon <= fetch->checkpoint)
         return BASE_OK;
 

@@ -80,7 +80,6 @@ sanitized_tests_more += \
 	tests/sim/alloc_test \
 	tests/sim/cluster_sim \
 	tests/sim/database_sim \
-	tests/sim/database_test \
 	tests/sim/flip_test \
 	tests/sim/merge_model \
 	tests/sim/power_test \

@@ -238,7 +238,7 @@ static int run_seeds(uint64_t first, uint64_t runs)
 
 static int run_default(void)
 {
-    for (uint64_t seed = 1; seed <= 3; seed++) {
+    for (uint64_t seed = 1; seed <= scale_rounds(3); seed++) {
         if (run_seed(seed) != run_seed(seed)) {
             fprintf(stderr, "seed %" PRIu64 " is not deterministic\n", seed);
             return 1;

@@ -330,6 +330,29 @@ TEST(forged_database_id_does_not_cross_cache_scopes)
     dbi_cache_release(cache, forged);
 }
 
+/* Errors. */
+
+static int refuse_fetch(struct db_store *port, const struct db_fetch *fetch, struct base_err *out)
+{
+    (void)port;
+    (void)fetch;
+    return base_err_set(out, BASE_E_UNAUTHORIZED, "no permission");
+}
+
+TEST(failed_fetch_keeps_its_message_while_the_horizon_is_checked)
+{
+    static struct db_store_ops ops;
+    disable_log(alice);
+    commit_value(alice, 0, 1);
+    ck_ok(db_begin(bob->db, &err), err);
+
+    ops = *store->cluster.store.ops;
+    ops.fetch = refuse_fetch;
+    store->cluster.store.ops = &ops;
+    store->outage_until_ns = w.now_ns + CLUSTER_S;
+    ck_fails(db_read(bob->db, 0, &(char){0}, 1, &err), BASE_E_UNAUTHORIZED, err);
+}
+
 /* Turns. */
 
 static void append_own_number(void *ctx)
