@@ -14,6 +14,7 @@
  *    definition or the shadow table records. Columns that were added later follow
  *    (vtabi_list_columns). */
 #include "vtab/module.h"
+#include "admin/admin.h"
 #include "model/row/write_fence.h"
 #include "model/schema/database.h"
 #include "node/query/create_table.h"
@@ -174,7 +175,7 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
         cql.sql_name = table->name;
         cql.sql_options = vtabi_definition_get_own_options(definition);
         BASE_TRY(vtabi_mirror_check_members(table->host, err));
-        BASE_TRY(vtabi_mirror_create_keyspace(table->host, err));
+        BASE_TRY(admin_create_keyspace(table->link->session, table->host->keyspace, err));
     }
 
     bool exists;
@@ -182,7 +183,7 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
                                 : node_create_table(table->link->session, &cql, &exists, err));
     if (!exists)
         return BASE_OK;
-    if (table->is_mirrored && !vtabi_says_if_not_exists(table->host->db))
+    if (table->is_mirrored && !vtabi_is_running(table->host->db, "CREATE VIRTUAL TABLE IF"))
         return base_err_set(err, BASE_E_EXISTS, "table %s already exists", table->name);
 
     struct model_schema *schema;

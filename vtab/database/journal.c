@@ -30,7 +30,7 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     struct base_err err;
     if (journal->file && (journal->size == 0 || journal->file->is_only_creating))
-        journal->file->is_only_creating = vtabi_is_creating_virtual_table(*journal->file->db);
+        journal->file->is_only_creating = vtabi_is_running(*journal->file->db, "CREATE VIRTUAL");
 
     if (!journal->file || ends_super_journal_record(data, len))
         return SQLITE_OK;

@@ -165,7 +165,7 @@ static int run_query(struct vtabi_link *link, struct node_query *query, const st
     const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
     if (kind == CQL_DROP_TABLE || kind == CQL_DROP_KEYSPACE || kind == CQL_TRUNCATE ||
         kind == CQL_TRANSACTION)
-        BASE_TRY(vtabi_mixed_prepare_erasure(link, err));
+        BASE_TRY(vtabi_mixed_check_write(link, true, err));
     if (writes_rows(query))
         BASE_TRY(vtabi_txn_prepare_cql_write(link, err));
 

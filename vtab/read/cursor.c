@@ -791,7 +791,7 @@ static bool is_range_of_delete(const struct cursor *c)
 {
     return get_table(c)->joined && c->filter_calls == 1 && c->plan.kind == VTABI_PLAN_PARTITION &&
            c->plan.prefix_count < c->binding->table->clustering_count && !c->plan.limit &&
-           vtabi_is_deleting(get_table(c)->host->db);
+           vtabi_is_running(get_table(c)->host->db, "DELETE");
 }
 
 /* Reports the failure of a read. A timeout leaves nothing in doubt, except in unlogged mode, where

@@ -98,24 +98,13 @@ bool vtabi_says_or_abort(sqlite3 *db)
     return false;
 }
 
-bool vtabi_says_if_not_exists(sqlite3 *db)
+bool vtabi_is_running(sqlite3 *db, const char *words)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
-        struct base_slice text = text_of(s);
-        if (vtabi_token_is(vtabi_next_token(&text), "create") && vtabi_next_token(&text).len &&
-            vtabi_next_token(&text).len && vtabi_token_is(vtabi_next_token(&text), "if"))
-            return true;
-    }
-    return false;
-}
-
-bool vtabi_is_creating_virtual_table(sqlite3 *db)
-{
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
-        struct base_slice text = text_of(s);
-        if (vtabi_token_is(vtabi_next_token(&text), "create") &&
-            vtabi_token_is(vtabi_next_token(&text), "virtual"))
-            return true;
+        struct base_slice text = text_of(s), rest = base_slice_str(words);
+        while (base_slice_equal_nocase(vtabi_next_token(&text), vtabi_next_token(&rest)))
+            if (!rest.len)
+                return true;
     }
     return false;
 }
@@ -131,16 +120,6 @@ bool vtabi_may_use_unqualified(sqlite3 *db, const char *name)
                 return true;
     }
     return !sqlite3_get_autocommit(db);
-}
-
-bool vtabi_is_deleting(sqlite3 *db)
-{
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
-        struct base_slice text = text_of(s);
-        if (vtabi_token_is(vtabi_next_token(&text), "delete"))
-            return true;
-    }
-    return false;
 }
 
 /* A single aggregate. Each accept function advances *text past what it finds. */

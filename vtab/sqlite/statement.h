@@ -36,18 +36,12 @@ bool vtabi_is_simple_write(sqlite3 *db, const char *table);
 /* Returns true if a running statement has the clause OR ABORT, which SQLite reports like none. */
 bool vtabi_says_or_abort(sqlite3 *db);
 
-/* Returns true if a running statement begins with CREATE VIRTUAL TABLE IF. */
-bool vtabi_says_if_not_exists(sqlite3 *db);
-
-/* Returns true if a running statement begins with CREATE VIRTUAL. It runs no SQL. */
-bool vtabi_is_creating_virtual_table(sqlite3 *db);
+/* Returns true if a running statement begins with these words, in any case. It runs no SQL. */
+bool vtabi_is_running(sqlite3 *db, const char *words);
 
 /* Returns true if a running statement has `name` without a preceding dot, or if an explicit
  * transaction, whose later statements may have it, is open or beginning. It runs no SQL. */
 bool vtabi_may_use_unqualified(sqlite3 *db, const char *name);
-
-/* Returns true if a running statement begins with DELETE. */
-bool vtabi_is_deleting(sqlite3 *db);
 
 /* Returns true if a running statement contains the word MAX or LIMIT. Sets *may_filter if one has
  * LIMIT, or WHERE after MAX. */

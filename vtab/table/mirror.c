@@ -5,11 +5,8 @@
  * database. A refresh replaces them all, and never calls xDestroy. */
 #include "vtab/table/mirror.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
-#include "admin/admin.h"
-#include "auth/auth.h"
 #include "backup/backup.h"
 #include "base/checksum.h"
 #include "model/row/write_fence.h"
@@ -392,9 +389,4 @@ int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *e
                               "cannot change the tables of keyspace %s while a member of the "
                               "cluster runs release 0.4.0; upgrade it",
                               host->keyspace);
-}
-
-int vtabi_mirror_create_keyspace(const struct vtabi_host *host, struct base_err *err)
-{
-    return admin_create_keyspace(host->default_link->session, host->keyspace, err);
 }

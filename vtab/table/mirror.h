@@ -46,8 +46,5 @@ BASE_MUST int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_defin
 struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, const char *sql_name);
 /* Returns INVALID if a member of the cluster cannot create, drop or rename tables for a mirror. */
 BASE_MUST int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *err);
-/* Creates the keyspace with the default replication, unless it exists. Fails like a schema
- * change. */
-BASE_MUST int vtabi_mirror_create_keyspace(const struct vtabi_host *host, struct base_err *err);
 
 #endif

@@ -7,14 +7,14 @@
 
 #define BOTH_KINDS "a transaction that writes both ordinary and partitioned tables is not atomic"
 
-/* Returns the next replicated database after number *at, which starts at -1, whose transaction has
- * at least the state SQLITE_TXN_*. Returns NULL at the end. */
-static struct vtabi_file *next_file(sqlite3 *db, int state, int *at)
+/* Returns the next replicated database after number *at, which starts at -1, that has a write
+ * transaction. Returns NULL at the end. */
+static struct vtabi_file *next_file(sqlite3 *db, int *at)
 {
     const char *schema;
     struct vtabi_file *file = NULL;
     while (!file && vtabi_may_have_databases() && (schema = vtabi_get_schema_name(db, ++*at)))
-        if (sqlite3_txn_state(db, schema) >= state)
+        if (sqlite3_txn_state(db, schema) == SQLITE_TXN_WRITE)
             file = vtabi_file_find(db, schema);
     return file;
 }
@@ -23,7 +23,7 @@ static struct vtabi_file *next_file(sqlite3 *db, int state, int *at)
 static struct vtabi_file *find_changed_file(sqlite3 *db)
 {
     struct vtabi_file *file;
-    for (int at = -1, cookie; (file = next_file(db, SQLITE_TXN_WRITE, &at));)
+    for (int at = -1, cookie; (file = next_file(db, &at));)
         if (vtabi_get_schema_cookie(db, vtabi_get_schema_name(db, at), &cookie, NULL) != BASE_OK ||
             vtabi_file_has_changes(file, (uint32_t)cookie))
             break;
@@ -33,7 +33,7 @@ static struct vtabi_file *find_changed_file(sqlite3 *db)
 bool vtabi_writes_database(const struct vtabi_host *host)
 {
     if (sqlite3_get_autocommit(host->db))
-        return next_file(host->db, SQLITE_TXN_WRITE, &(int){-1}) != NULL;
+        return next_file(host->db, &(int){-1}) != NULL;
     return find_changed_file(host->db) != NULL;
 }
 
@@ -50,21 +50,9 @@ int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct 
     return BASE_OK;
 }
 
-int vtabi_mixed_prepare_erasure(struct vtabi_link *link, struct base_err *err)
-{
-    sqlite3 *db = link->host->db;
-    BASE_TRY(vtabi_mixed_check_write(link, true, err));
-    if (sqlite3_get_autocommit(db) || !next_file(db, SQLITE_TXN_NONE, &(int){-1}))
-        return BASE_OK;
-
-    BASE_TRY(vtabi_txn_enlist(link, err));
-    link->has_erased = true;
-    return BASE_OK;
-}
-
 static int check_link(const struct vtabi_link *link, bool checks_servers, struct base_err *err)
 {
-    if (link->has_erased || vtabi_migration_drops_rows(link))
+    if (vtabi_migration_drops_rows(link))
         return refuse(true, err);
     if (link->host->unlogged && (link->has_updated || link->has_cql_write))
         return refuse(false, err);
@@ -75,28 +63,19 @@ static int check_link(const struct vtabi_link *link, bool checks_servers, struct
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, BOTH_KINDS);
 }
 
-int vtabi_mixed_begin_commit(struct vtabi_link *link, bool *is_mixed, struct base_err *err)
+int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct base_err *err)
 {
-    const struct vtabi_file *file = find_changed_file(link->host->db);
-    if (!(*is_mixed = file != NULL))
-        return BASE_OK;
-
-    for (const struct vtabi_link *each = link->host->links; each; each = each->next)
+    sqlite3 *db = link->host->db;
+    struct vtabi_file *changed = find_changed_file(db), *file;
+    for (const struct vtabi_link *each = link->host->links; changed && each; each = each->next)
         if (each->joined_count && !each->temporary)
-            BASE_TRY(check_link(each, vtabi_file_checks_durability(file), err));
-    node_session_set_synced(link->session, true);
-    return BASE_OK;
-}
+            BASE_TRY(check_link(each, vtabi_file_checks_durability(changed), err));
 
-int vtabi_mixed_end_commit(struct vtabi_link *link, bool is_mixed, int rc, struct base_err *err)
-{
-    struct vtabi_file *file;
-    for (int at = -1;
-         link->has_stored && (file = next_file(link->host->db, SQLITE_TXN_WRITE, &at));)
-        vtabi_file_note_committed_rows(file);
-    if (!is_mixed)
-        return rc;
-
+    node_session_set_synced(link->session, changed != NULL);
+    const int rc = link->migration ? vtabi_migration_commit(link, apply, err) : apply(link, err);
     node_session_set_synced(link->session, false);
-    return rc == BASE_OK ? node_sync(link->session, err) : rc;
+
+    for (int at = -1; link->has_stored && (file = next_file(db, &at));)
+        vtabi_file_note_committed_rows(file);
+    return rc == BASE_OK && changed ? node_sync(link->session, err) : rc;
 }

@@ -16,16 +16,11 @@ bool vtabi_writes_database(const struct vtabi_host *host);
 /* Refuses a deletion, or any write in unlogged mode, if vtabi_writes_database() is true. */
 BASE_MUST int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes,
                                       struct base_err *err);
-/* Does the same for a CQL statement that may delete rows without waiting for COMMIT, and also keeps
- * the transaction from becoming mixed later. */
-BASE_MUST int vtabi_mixed_prepare_erasure(struct vtabi_link *link, struct base_err *err);
 
-/* Precedes the commit of a link, and sets *is_mixed. A mixed transaction is refused if any link
- * breaks a rule, with CONFIG if its writes cannot be made durable. */
-BASE_MUST int vtabi_mixed_begin_commit(struct vtabi_link *link, bool *is_mixed,
-                                       struct base_err *err);
-/* Follows that commit, and returns its result `rc` or the error of syncing a local store. */
-BASE_MUST int vtabi_mixed_end_commit(struct vtabi_link *link, bool is_mixed, int rc,
-                                     struct base_err *err);
+/* Commits the link's migration, and its other changes with `apply`. A mixed transaction is synced,
+ * or is refused if any link breaks a rule; with CONFIG if its writes cannot be made durable. */
+typedef int vtabi_apply_fn(struct vtabi_link *link, struct base_err *err);
+BASE_MUST int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply,
+                                 struct base_err *err);
 
 #endif

@@ -322,7 +322,7 @@ static int move_definition(struct vtabi_table *table, const struct vtabi_definit
                            struct base_err *err)
 {
     sqlite3 *db = table->host->db;
-    const bool may_exist = definition->attach || vtabi_says_if_not_exists(db);
+    const bool may_exist = definition->attach || vtabi_is_running(db, "CREATE VIRTUAL TABLE IF");
     int cookie;
     if (!sqlite3_get_autocommit(db)) /* the placeholder gets no xRelease */
         BASE_TRY(vtabi_txn_enlist(table->host->default_link, err));

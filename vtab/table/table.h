@@ -98,7 +98,6 @@ struct vtabi_link {
     bool has_guarded_insert; /* it is explicit, and COMMIT must test an inserted key again */
     /* In the transaction, a copy has failed; a table has been dropped after that. */
     bool has_failed_copy, must_roll_back;
-    bool has_erased; /* ringlet_cql has deleted rows in it, without waiting for COMMIT */
     bool has_stored; /* its COMMIT has stored rows */
     /* The IDs of the tables of a cluster that the transaction has read without a fence. */
     struct base_buf unfenced_reads;

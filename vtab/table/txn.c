@@ -193,7 +193,7 @@ void vtabi_txn_leave(struct vtabi_table *table)
         node_txn_end(link->session);
         vtabi_migration_end(link);
         base_buf_reset(&link->unfenced_reads);
-        link->has_failed_copy = link->must_roll_back = link->has_stored = link->has_erased = false;
+        link->has_failed_copy = link->must_roll_back = link->has_stored = false;
         link->recorded_scope = NODE_READS_SEPARATE;
     }
 }
@@ -708,11 +708,7 @@ static int commit_link(struct vtabi_link *link, struct base_err *err)
     BASE_TRY(vtabi_owned_prepare_commit(link, err));
     BASE_TRY(vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, err));
 
-    bool is_mixed;
-    BASE_TRY(vtabi_mixed_begin_commit(link, &is_mixed, err));
-    const int rc =
-        link->migration ? vtabi_migration_commit(link, apply_writes, err) : apply_writes(link, err);
-    BASE_TRY(vtabi_mixed_end_commit(link, is_mixed, rc, err));
+    BASE_TRY(vtabi_mixed_commit(link, apply_writes, err));
 
     BASE_TRY(vtabi_owned_mark_drops(link, err));
     return order_commits(link, err);
