@@ -62,8 +62,8 @@ vtabi_resolve_fn *vtabi_vfs_get_resolver(void);
 /* file.c */
 
 int vtabi_file_open(const char *name, int flags, struct vtabi_file_handle *handle);
-/* Records why a URI that selects this VFS needs a URL, and returns SQLITE_CANTOPEN. */
-int vtabi_refuse_local_name(void);
+/* Records why xOpen fails, and returns SQLITE_CANTOPEN. */
+int vtabi_refuse_open(const char *reason);
 /* Connects an attached file at its first use. */
 BASE_MUST int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err);
 /* Serves a sleep of SQLite's busy handler if that is for the turn in a replicated database. */

@@ -102,10 +102,9 @@ int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *er
     return last_code = get_io_code(rc);
 }
 
-int vtabi_refuse_local_name(void)
+int vtabi_refuse_open(const char *reason)
 {
-    strcpy(last_error, "vfs=ringlet needs a keyspace's URL, as in "
-                       "file:http://10.0.0.1:7000/shop?vfs=ringlet");
+    snprintf(last_error, sizeof last_error, "%s", reason);
     sqlite3_log(SQLITE_CANTOPEN, "ringlet: %s", last_error);
     return last_code = SQLITE_CANTOPEN;
 }
@@ -125,11 +124,6 @@ int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struc
     struct db_store_config config = {0};
     if (file->client)
         return BASE_OK;
-    if (sqlite3_uri_boolean(file->name, "nolock", 0) ||
-        sqlite3_uri_boolean(file->name, "immutable", 0))
-        return base_err_set(err, BASE_E_INVALID,
-                            "a replicated database cannot be opened with nolock or immutable, "
-                            "which would hide other clients' commits; use mode=ro instead");
     BASE_TRY(resolve(*file->db, file->name, &config, err));
 
     const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
@@ -189,8 +183,8 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
-    const int rc = file->db ? vtabi_file_ensure_connected(file, &err) : BASE_OK;
-    *size = file->client ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
+    const int rc = vtabi_file_ensure_connected(file, &err);
+    *size = rc == BASE_OK ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
     return vtabi_file_report(file, rc, &err);
 }
 
@@ -454,6 +448,9 @@ static const sqlite3_io_methods methods = {
 
 int vtabi_file_open(const char *name, int flags, struct vtabi_file_handle *handle)
 {
+    if (sqlite3_uri_boolean(name, "nolock", 0) || sqlite3_uri_boolean(name, "immutable", 0))
+        return vtabi_refuse_open("a replicated database cannot be opened with nolock or immutable, "
+                                 "which would hide other clients' commits; use mode=ro instead");
     if (!(handle->file = sqlite3_malloc64(sizeof *handle->file)))
         return SQLITE_NOMEM;
 

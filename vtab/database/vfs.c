@@ -106,7 +106,8 @@ static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *handle, in
         /* A URI such as file:shop?vfs=ringlet must not quietly create a local database. */
         if (name && (flags & SQLITE_OPEN_MAIN_DB) &&
             sqlite3_stricmp(sqlite3_uri_parameter(name, "vfs"), "ringlet") == 0)
-            return vtabi_refuse_local_name();
+            return vtabi_refuse_open("vfs=ringlet needs a keyspace's URL, as in "
+                                     "file:http://10.0.0.1:7000/shop?vfs=ringlet");
         return local_vfs->xOpen(local_vfs, name, handle, flags, out_flags);
     }
 

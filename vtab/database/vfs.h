@@ -35,8 +35,7 @@ int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached);
 
 /* Returns the file of the database `schema`, or NULL if that is not a replicated database. */
 struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
-/* Connects a file before its first use. Returns INVALID if it was opened with an unsafe option, or
- * the error of `resolve`. */
+/* Connects a file before its first use. Fails like `resolve` or db_client_open(). */
 BASE_MUST int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve,
                                  struct base_err *err);
 
