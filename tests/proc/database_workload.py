@@ -95,7 +95,7 @@ def write(db, id, rng):
         return dict(outcome="vacuumed")
     else:
         db.execute("BEGIN IMMEDIATE")
-        change_blobs(db, id, rng, *((2, 200) if kind == "small" else (20, 30000)))
+        change_blobs(db, id, rng, *((2, 200) if kind == "small" else (8, 24000)))
         if kind == "rollback":
             db.execute("ROLLBACK")
             return dict(outcome="rolled back")
