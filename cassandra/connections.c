@@ -212,7 +212,9 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
     struct cassi_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
 
-    const struct node_request_policy policy = node_session_get_policy(wanted->session);
+    struct node_session *session = (void *)(uintptr_t)wanted->session;
+    const struct node_request_policy policy =
+        session ? *node_session_policy(session) : (struct node_request_policy){0};
     wanted->route.replica = policy.replica;
     if (!wanted->timeout_ms)
         wanted->timeout_ms = (int)policy.timeout_ms;
@@ -236,7 +238,7 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
     } while (!cassi_is_final_connect_result(rc) && !wanted->only_first);
 
     if (rc == BASE_OK) {
-        conn->c.config.interrupted_ctx = (void *)(uintptr_t)wanted->session;
+        conn->c.config.interrupted_ctx = session;
         conn->c.config.request_timeout_ms =
             wanted->timeout_ms ? wanted->timeout_ms : get_default_timeout_ms(f);
         conn->c.requests_sync = policy.is_synced;

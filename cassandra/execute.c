@@ -260,6 +260,7 @@ static int await_response(struct cassi_client *f, struct cassi_pooled **conn,
     size_t first = 0;
 
     if (is_read && f->location->speculative_ms &&
+        (int)f->location->speculative_ms <= both[0]->c.config.request_timeout_ms &&
         cass_wait((struct cass_connection *[]){&both[0]->c}, 1, (int)f->location->speculative_ms,
                   &first, NULL) == BASE_E_TIMEOUT &&
         (both[1] = send_to_next_host(f, s, options, wanted)) != NULL) {
@@ -365,6 +366,32 @@ int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena
                                                  "the condition was not met; nothing was written");
 }
 
+/* Sends each group of statements as a batch of its own, without waiting between them. Sets *reply to
+ * the first error, or else to the last result. */
+static int send_groups(struct cassi_pooled *conn, struct base_arena *arena,
+                       const struct cassi_statement *statements,
+                       const struct cql_batch_request *all, struct cass_reply *reply,
+                       struct base_err *err)
+{
+    size_t count = statements[all->statement_count - 1].group - statements->group + 1;
+    struct cql_batch_request *batches = base_arena_alloc(arena, count * sizeof *batches);
+    struct cass_reply *replies = base_arena_alloc(arena, count * sizeof *replies);
+    if (!batches || !replies)
+        return base_err_no_memory(err, "batch");
+
+    for (size_t i = count = 0; i < all->statement_count; i++) {
+        if (i == 0 || statements[i].group != statements[i - 1].group)
+            batches[count++] = (struct cql_batch_request){
+                .kind = all->kind, .statements = all->statements + i, .options = all->options};
+        batches[count - 1].statement_count++;
+    }
+
+    BASE_TRY(cass_batches(&conn->c, arena, batches, count, replies, err));
+    for (size_t i = 0; i < count && !reply->is_error; i++)
+        *reply = replies[i];
+    return BASE_OK;
+}
+
 /* The outcome of one attempt to send a batch. */
 struct batch_attempt {
     enum cass_retry next; /* Whether and where to retry after a server error. */
@@ -398,7 +425,11 @@ static int send_batch(struct cassi_client *f, struct cassi_connection_spec *want
                             options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
         };
         end->was_sent = true;
-        rc = mark_broken_on_error(conn, cass_batch(&conn->c, &arena, &batch, &reply, err));
+        if (logged)
+            rc = cass_batch(&conn->c, &arena, &batch, &reply, err);
+        else
+            rc = send_groups(conn, &arena, statements, &batch, &reply, err);
+        mark_broken_on_error(conn, rc);
     }
 
     if (rc == BASE_OK && reply.is_error) {

@@ -1,12 +1,11 @@
 /* Questions that one node cannot answer for the cluster: whether writes are durable, whether a table
- * exists, and what time it is (node/session/sync.h). */
+ * exists, and what time it is (node/session/backend.h). */
 #include <stdio.h>
 
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/session/sync.h"
 
 enum { CLOCKS_MAX = 3 };
 
@@ -59,13 +58,7 @@ static bool get_host(struct cassi_client *f, size_t index, struct cass_host *out
     return exists;
 }
 
-/* Returns true for a member that is up or has never been tried. */
-static bool may_respond(const struct cass_host *host)
-{
-    return host->is_member && (host->is_up || !host->next_ms);
-}
-
-/* Asks the members that may respond and then, while fewer than a majority have, the others. Returns
+/* Asks the members that are up or have never been tried and then, while fewer than a majority have, the others. Returns
  * UNAVAILABLE if none responds. */
 static int run_survey(struct survey *survey, struct base_err *err)
 {
@@ -76,7 +69,7 @@ static int run_survey(struct survey *survey, struct base_err *err)
     for (int pass = 0; pass < 2 && survey->response_count <= survey->member_count / 2; pass++)
         for (size_t i = 0; !survey->is_done && get_host(f, i, &host); i++) {
             survey->member_count += pass == 0 && host.is_member;
-            if (is_asked[i] || !(pass == 0 ? may_respond(&host) : host.is_member))
+            if (is_asked[i] || !host.is_member || (pass == 0 && !host.is_up && host.next_ms))
                 continue;
 
             is_asked[survey->host = i] = true;
@@ -115,6 +108,9 @@ int cassi_read_time(struct node_session *session, int64_t *now_us, struct base_e
 {
     struct survey survey = {.session = session, .text = SELECT_TIME, .on_row = record_time};
     BASE_TRY(run_survey(&survey, err));
+    if (!survey.row_count)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "no node reported the time");
+
     *now_us = 1000 * survey.times_ms[survey.row_count == CLOCKS_MAX];
     return BASE_OK;
 }
@@ -152,7 +148,7 @@ int cassi_discover_table(struct node_session *session, const char *keyspace, con
     if (is_known || (!survey.row_count && survey.response_count > survey.member_count / 2))
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE, "%s",
-                        survey.row_count ? "its definition could not be loaded"
+                        survey.row_count ? "a table's definition could not be loaded"
                                          : "no majority of the nodes responded");
 }
 

@@ -309,8 +309,9 @@ static int read_version(struct cassi_client *f, const struct node_session *sessi
     struct cql_value cells[2] = {0};
     const struct cql_query query =
         make_query("SELECT schema_version, truncated_at FROM system.local");
-    int rc =
-        run_with_failover(f, &query, (int)f->location->speculative_ms, session, arena, &reply, err);
+    /* Other threads may be waiting for this check, among them a writer that must renew its turn. */
+    const int failover_ms = (int)(f->location->speculative_ms + 1) / 2;
+    int rc = run_with_failover(f, &query, failover_ms, session, arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
     if (rc == BASE_OK && !(reply.result.column_count == 2 && cql_next_row(&rows, cells, 2)))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");

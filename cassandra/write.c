@@ -19,14 +19,16 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/schema/constraint.h"
+#include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/session/backend.h"
 #include "node/session/outcome.h"
 
-#define IN_FLIGHT_MAX 16 /* maximum number of requests in flight */
-#define GROUP_BYTES 4096 /* per single-partition batch; Cassandra warns from 5 KiB */
+#define IN_FLIGHT_MAX 16   /* maximum number of requests in flight */
+#define PIPELINED_MAX 1024 /* statements on one connection */
+#define GROUP_BYTES 4096   /* per single-partition batch; Cassandra warns from 5 KiB */
 
 /* The statements of one write while they are built and sent. */
 struct write_state {
@@ -825,7 +827,7 @@ int cassi_write(struct node_session *session, const struct model_table *table,
                             .err = &local_err};
 
     struct base_reader in = base_reader(spec->mutations);
-    (void)table, (void)durable, (void)current;
+    (void)durable, (void)current;
     base_arena_init(&w.arena);
     int rc = BASE_OK;
     if (spec->condition.len)
@@ -842,10 +844,16 @@ int cassi_write(struct node_session *session, const struct model_table *table,
         rc = translate_mutation(&w, &m);
     }
 
+    /* The batches of a replicated database travel together, so that they share the replicas' syncs.
+     * It repeats a write that has failed, and need not learn which part was stored. */
+    const bool is_pipelined =
+        table && model_is_database_table(table->name) && w.count <= PIPELINED_MAX;
     if (rc == BASE_OK && w.conditions)
         rc = send_conditional(&w);
-    else if (rc == BASE_OK && w.count)
-        rc = spec->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
+    else if (rc == BASE_OK && w.count && (spec->logged || is_pipelined))
+        rc = send_batch(&w, 0, w.count, spec->logged);
+    else if (rc == BASE_OK)
+        rc = send_by_partition(&w);
 
     free_write_state(&w);
     if (rc != BASE_OK)

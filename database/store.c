@@ -20,6 +20,7 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
+#include "node/session/backend.h"
 #include "node/session/sync.h"
 
 enum {
@@ -31,15 +32,7 @@ enum {
     KEY_LEN_MAX = 32,
 };
 
-enum call {
-    CALL_PREPARE,
-    CALL_READ_HEAD,
-    CALL_SWAP,
-    CALL_FETCH,
-    CALL_WRITE,
-    CALL_TIME,
-    CALL_COUNT
-};
+enum call { CALL_READ_HEAD, CALL_SWAP, CALL_FETCH, CALL_WRITE, CALL_OTHER, CALL_COUNT };
 
 struct store {
     struct db_store port;
@@ -60,54 +53,38 @@ struct store {
 
 /* Calls. */
 
-static uint64_t get_monotonic_ms(void)
-{
-    return node_get_monotonic_ns(true) / 1000000;
-}
-
 static struct store *begin_call(struct db_store *port, enum call call)
 {
     struct store *s = BASE_CONTAINER(port, struct store, port);
     const uint64_t timeout_ms = (call == CALL_WRITE ? 2000 : 500) + 2 * s->durations_ms[call];
 
     s->call = call;
-    s->began_ms = get_monotonic_ms();
-    node_session_set_timeout(s->session,
-                             timeout_ms < TIMEOUT_MS_MAX ? (unsigned)timeout_ms : TIMEOUT_MS_MAX);
+    s->began_ms = node_get_monotonic_ns(true) / 1000000;
+    *node_session_policy(s->session) = (struct node_request_policy){
+        .is_synced = true,
+        .timeout_ms = timeout_ms < TIMEOUT_MS_MAX ? (unsigned)timeout_ms : TIMEOUT_MS_MAX};
     return s;
 }
 
 /* Translates the node's result into one of the port. */
 static int end_call(struct store *s, int rc, struct base_err *err)
 {
-    s->durations_ms[s->call] = get_monotonic_ms() - s->began_ms;
-    node_session_select_replica(s->session, 0);
+    s->durations_ms[s->call] = node_get_monotonic_ns(true) / 1000000 - s->began_ms;
     base_arena_reset(&s->arena);
 
-    switch (rc) {
-    case BASE_E_INVALID: /* This also stands for an internal error of a CQL server. */
-    case BASE_E_NOTFOUND:
-    case BASE_E_STALE:
-        /* This client or a server may have missed a schema change. */
-        if (node_refresh_schema(s->session, true, NULL) == BASE_E_NOMEM)
-            base_err_no_memory(err, NULL);
-        break;
+    /* This client or a server may have missed a schema change. INVALID also stands for an internal
+     * error of a CQL server. */
+    const bool is_outdated = rc == BASE_E_INVALID || rc == BASE_E_NOTFOUND || rc == BASE_E_STALE;
+    if (is_outdated && node_refresh_schema(s->session, true, NULL) == BASE_E_NOMEM)
+        base_err_no_memory(err, NULL);
 
-    case BASE_E_BUSY:
-    case BASE_E_CLOSED:
-    case BASE_E_CONFLICT:
-    case BASE_E_CORRUPT:
-    case BASE_E_STOPPED:
-        break;
-
-    case BASE_E_NOMEM: /* The request may have been sent. */
-        if (s->call == CALL_SWAP)
-            break;
+    /* Apache Cassandra can refuse to commit a value that Paxos has already chosen. */
+    const bool is_refusal =
+        rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED || rc == BASE_E_NOMEM;
+    const bool is_in_doubt = is_refusal && s->call == CALL_SWAP && node_is_foreign(s->config.node);
+    if (!is_outdated && !is_in_doubt && rc != BASE_E_BUSY && rc != BASE_E_CLOSED &&
+        rc != BASE_E_CONFLICT && rc != BASE_E_CORRUPT && rc != BASE_E_STOPPED)
         return rc;
-
-    default:
-        return rc;
-    }
 
     return base_err_set(err, s->call == CALL_SWAP ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE, "%s",
                         base_err_message(err, rc));
@@ -124,7 +101,8 @@ static int find_tables(struct store *s, struct base_err *err)
 
     BASE_TRY(node_wait_ready(s->session, err));
     if (db_tables_find(s->session, keyspace, &s->tables, NULL) != BASE_OK || !s->tables.head)
-        BASE_TRY(node_discover_table(s->session, keyspace, MODEL_DATABASE_HEAD, err));
+        BASE_TRY(s->config.node->backend->discover_table(s->session, keyspace, MODEL_DATABASE_HEAD,
+                                                         err));
     return db_tables_find(s->session, keyspace, &s->tables, err);
 }
 
@@ -156,14 +134,13 @@ static int prepare_tables(struct store *s, struct base_err *err)
 
     /* If two nodes of Apache Cassandra 5 create a table at once, they give it different IDs, and
      * the writes to one of the two are lost. All clients therefore ask the same node. */
-    node_session_select_replica(s->session, 1);
-    node_session_set_timeout(s->session, 0);
+    *node_session_policy(s->session) = (struct node_request_policy){.replica = 1};
     return db_tables_create(s->session, s->config.keyspace, err);
 }
 
 static int prepare_write(struct db_store *port, struct base_err *err)
 {
-    struct store *s = begin_call(port, CALL_PREPARE);
+    struct store *s = begin_call(port, CALL_OTHER);
     return end_call(s, prepare_tables(s, err), err);
 }
 
@@ -342,14 +319,12 @@ static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at
     node_read_group_end(s->session);
 
     /* The n-th replicas of the chunks are different nodes, so one that is down must not keep the
-     * others from delivering. Only the first read keeps its memory. */
-    bool proceeds = rc == BASE_OK;
+     * others from delivering. Over cassandra:// their timeouts would add up. Only the first read keeps its memory. */
+    const bool is_open = rc == BASE_OK;
     for (size_t i = 0; i < count; i++) {
-        if (proceeds) {
-            const int read_rc = deliver_rows(s->tables.objects, s->reads[i], chunks[i], fetch,
-                                             rc == BASE_OK ? err : NULL);
-            rc = rc == BASE_OK ? read_rc : rc;
-            proceeds = read_rc != BASE_E_TIMEOUT || !node_is_foreign(s->config.node);
+        if (is_open && (rc == BASE_OK || !node_is_foreign(s->config.node))) {
+            const int read_rc = deliver_rows(s->tables.objects, s->reads[i], chunks[i], fetch, err);
+            rc = read_rc == BASE_OK ? rc : read_rc;
         }
 
         node_read_close(s->reads[i]);
@@ -367,7 +342,7 @@ static int fetch_objects(struct db_store *port, const struct db_fetch *fetch, st
     int rc = find_tables(s, err);
 
     if (fetch->replica != DB_FETCH_QUORUM)
-        node_session_select_replica(s->session, fetch->replica);
+        node_session_policy(s->session)->replica = fetch->replica;
     for (size_t at = 0; rc == BASE_OK && s->tables.head && at < fetch->count;)
         rc = fetch_group(s, fetch, &at, err);
     return end_call(s, rc, err);
@@ -458,13 +433,14 @@ static int swap_register(struct db_store *port, const struct db_swap *swap, stru
 
 static int read_time(struct store *s, struct base_err *err)
 {
-    s->server_read_ms = get_monotonic_ms();
-    return node_read_server_time(s->session, &s->server_us, err);
+    s->server_read_ms = s->began_ms;
+    BASE_TRY(node_wait_ready(s->session, err));
+    return s->config.node->backend->read_time(s->session, &s->server_us, err);
 }
 
 static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *err)
 {
-    struct store *s = begin_call(port, CALL_TIME);
+    struct store *s = begin_call(port, CALL_OTHER);
     const int rc = read_time(s, err);
     *now_ms = (uint64_t)s->server_us / 1000;
     return end_call(s, rc, err);
@@ -481,8 +457,7 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
         BASE_TRY(read_time(s, err));
 
     /* CQL addresses a table by name, so only the client can tell that it has been replaced. */
-    if (node_is_foreign(s->config.node))
-        BASE_TRY(node_refresh_schema(s->session, true, err));
+    BASE_TRY(node_refresh_schema(s->session, node_is_foreign(s->config.node), err));
     BASE_TRY(find_same_tables(s, err));
 
     struct base_buf mutations;
@@ -551,6 +526,7 @@ static const struct db_store_ops store_ops = {prepare_write,  read_head,     swa
 int db_store_open(const struct db_store_config *config, struct db_store **out, struct base_err *err)
 {
     *out = NULL;
+    BASE_ASSERT(config->node->location);
     const size_t len =
         strspn(config->keyspace, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_");
     if (len == 0 || len > 48 || config->keyspace[len])
@@ -570,7 +546,6 @@ int db_store_open(const struct db_store_config *config, struct db_store **out, s
     s->port.ops = &store_ops;
     s->config = *config;
     base_arena_init(&s->arena);
-    node_session_set_synced(s->session, true);
     *out = &s->port;
     return BASE_OK;
 }

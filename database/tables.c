@@ -11,27 +11,29 @@
 #include "model/type/type.h"
 #include "node/client.h"
 
-/* Leveled compaction bounds both the files that a read consults and the share of dead data. With
- * size tiers, the small tombstones would rarely meet the large files whose objects they delete. The
- * upper limit on speculation keeps a silent replica from delaying a read. */
-#define COMMON_OPTIONS                                                                             \
-    "speculative_retry = 'MIN(99p,50ms)' AND bloom_filter_fp_chance = 0.01 AND compaction = "      \
-    "{'class': 'LeveledCompactionStrategy', 'unchecked_tombstone_compaction': 'true'} AND "        \
-    "compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 4}"
+/* Leveled compaction bounds the files that a read consults. Tombstones are much smaller than the
+ * objects that they delete, so only the timed flush and the tombstone options make the two meet in
+ * an idle table. A deleted object that reappears is only garbage, so tombstones need not outlast
+ * hints. The upper limit on speculation keeps a silent replica from delaying a read. */
+static const char options[] =
+    "speculative_retry = 'MIN(99p,50ms)' AND bloom_filter_fp_chance = 0.01 AND "
+    "gc_grace_seconds = 10800 AND memtable_flush_period_in_ms = 3600000 AND "
+    "compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 4} AND "
+    "compaction = {'class': 'LeveledCompactionStrategy', 'provide_overlapping_tombstones': 'ROW', "
+    "'unchecked_tombstone_compaction': 'true', 'tombstone_compaction_interval': 3600}";
 
 /* The head is created last, so a database that has a head has both tables. */
 enum { OBJECTS, HEAD, TABLE_COUNT };
 
 static const struct definition {
-    const char *name, *columns, *options;
+    const char *name, *columns;
     enum model_type_kind key_kind;
 } definitions[TABLE_COUNT] = {
-    /* A deleted object that reappears is only garbage, so tombstones need not outlast hints. */
     [OBJECTS] = {MODEL_DATABASE_OBJECTS,
                  "chunk bigint, checksum bigint, data blob, PRIMARY KEY (chunk, checksum)",
-                 COMMON_OPTIONS " AND gc_grace_seconds = 10800", MODEL_TYPE_BIGINT},
+                 MODEL_TYPE_BIGINT},
     [HEAD] = {MODEL_DATABASE_HEAD, "id int, slot int, data blob, PRIMARY KEY (id, slot)",
-              COMMON_OPTIONS, MODEL_TYPE_INT},
+              MODEL_TYPE_INT},
 };
 
 static bool has_shape(const struct model_table *table, const struct definition *definition)
@@ -122,7 +124,7 @@ int db_tables_create(struct node_session *session, const char *keyspace, struct 
         char text[1024], summary[4096];
         struct base_buf result = base_buf_fixed(summary, sizeof summary);
         snprintf(text, sizeof text, "CREATE TABLE IF NOT EXISTS \"%s\".%s (%s) WITH %s", keyspace,
-                 d->name, d->columns, d->options);
+                 d->name, d->columns, options);
         BASE_TRY(node_cql(session, base_slice_str(text), &result, err));
     }
 

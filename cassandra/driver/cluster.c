@@ -245,7 +245,8 @@ static size_t next_replica(const struct cass_cluster *cluster, const struct cass
                 [replicas[((route->replica ? route->replica - 1 : cluster->round_robin) + i) %
                           count]];
         const struct cass_host *host = &cluster->hosts[at];
-        if (host->is_up && host->is_local_dc && !has_tried(route, at))
+        const bool is_chosen = route->replica && !host->next_ms; /* even before its first probe */
+        if ((host->is_up || is_chosen) && host->is_local_dc && !has_tried(route, at))
             return at;
     }
     return CASS_NO_HOST;

@@ -470,6 +470,18 @@ static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
 
     c->kind = LSM_TASK_TOMBSTONE_COMPACTION;
     plan_single(p, tombstones);
+
+    /* With these options, the table wants the space of deleted data back at any cost. That data is
+     * in other SSTables, which no strategy would choose for the sake of some small tombstones. */
+    if (p->plan.input_count && c->shadowed != MODEL_OVERLAPPING_NONE &&
+        p->options->unchecked_tombstone_compaction &&
+        lsmi_sum_sizes(p->plan.files, p->plan.count) <= get_usable_space(c)) {
+        size_t at = 0;
+        while (p->version->sstables[at] != tombstones)
+            at++;
+        p->plan = new_plan(p, p->groups[at], 0, UINT64_MAX);
+        lsmi_plan_major(&p->plan, UINT64_MAX);
+    }
 }
 
 /* Takes the `count` expired SSTables in c->inputs as the inputs of a compaction without a merge. */

@@ -281,8 +281,7 @@ struct node_session {
     _Atomic uint64_t client_requests;
     bool unlogged;    /* commits are unlogged batches (node_session_set_batch()) */
     bool needs_flush; /* a write since `txn` began may have bypassed the commit log */
-    bool is_synced;   /* node/session/sync.h describes these three */
-    unsigned timeout_ms, replica;
+    struct node_request_policy policy;
     struct nodei_txn txn;
     bool is_timestamp_given;  /* the write that nodei_write() is accepting keeps its timestamps */
     struct nodei_order order; /* describes the write that the backend is executing */

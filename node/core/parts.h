@@ -87,6 +87,18 @@ static inline bool node_auth_has_permissions(const struct node *node)
  * fail like node_backend.wait. Every request of a session must begin with it. */
 BASE_MUST int node_begin_request(const struct node_session *session, struct base_err *err);
 
+/* How a session sends its requests. Zeros select the defaults. */
+struct node_request_policy {
+    bool is_synced;
+    /* The timeout of each read and write. Over cassandra://, a coordinator that exceeds it is
+     * avoided until it responds to a probe. */
+    unsigned timeout_ms;
+    /* n directs reads of a partition, which must be at level ONE, to its n-th replica. Over
+     * cassandra:// it selects only the coordinator, and only if that is up. A schema change then
+     * goes to the first live node of the ring, on which all clients agree. */
+    unsigned replica;
+};
+
 /* A session's cached reference to a table in the store. It is valid for one schema epoch. */
 struct node_table_ref {
     struct base_uuid id;

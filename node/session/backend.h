@@ -147,11 +147,15 @@ struct node_backend {
     /* Passes a line of the slow-query log to the node that serves this client. Returns false if it
      * has not done so, as when it would have to wait and `may_wait` is false. NULL for a store. */
     bool (*relay_statement)(struct node_session *session, struct base_slice line, bool may_wait);
-    /* These serve the functions of node/session/sync.h in a client of a cluster. The first is NULL
-     * if synced writes are always durable. The last yields 0 if no member knows the time. */
+    /* Checks the servers for node_check_durability(). NULL if synced writes are always durable. */
     int (*check_durability)(struct node_session *session, struct base_err *err);
+    /* The next two are only for a client of a cluster that is ready. The first refreshes the schema.
+     * If that then lacks the table, so did a majority of the members during the call, or else the
+     * result is UNAVAILABLE. The names must not contain quotes. */
     int (*discover_table)(struct node_session *session, const char *keyspace, const char *name,
                           struct base_err *err);
+    /* Reads the median of the members' clocks, in microseconds since 1970. Over cassandra:// at most
+     * three are asked, and the earlier of two counts. */
     int (*read_time)(struct node_session *session, int64_t *now_us, struct base_err *err);
 };
 

@@ -292,7 +292,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
     call->write = (struct repl_write){
         .admission.epoch = session->admitted_epoch, .timeout_ns = timeout_ns, .done = write_done};
     BASE_TRY(retain_write_bytes(&call->write, spec, err));
-    call->write.spec.is_synced |= session->is_synced;
+    call->write.spec.is_synced |= session->policy.is_synced;
 
     /* The loop holds its own reference, so that an interrupted caller can abandon the call. */
     discard_signals(&call->done);
@@ -350,7 +350,7 @@ static int write_with_retry(struct node_session *session, const struct model_tab
     (void)durable;
     BASE_TRY(nodei_cluster_wait(node, session, err));
     const uint64_t began_ns = node->coordinator_only ? base_clock_mono(node->clock).ns : 0;
-    const uint64_t timeout_ns = session->timeout_ms * UINT64_C(1000000);
+    const uint64_t timeout_ns = session->policy.timeout_ms * UINT64_C(1000000);
     int rc = write_once(session, table, spec, timeout_ns, current, err);
     if (rc == BASE_E_UNAVAILABLE && nodei_prepare_write_retry(session, rc))
         rc = write_once(session, table, spec, timeout_ns, current, err);
@@ -713,8 +713,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
 
     bool filtered = cmd->filter_count > 0;
     p->read.table = table;
-    p->read.timeout_ns = session->timeout_ms * UINT64_C(1000000);
-    p->read.replica = session->replica;
+    p->read.timeout_ns = session->policy.timeout_ms * UINT64_C(1000000);
+    p->read.replica = session->policy.replica;
     p->read.skipped_tombstones = 0;
     p->read.consistency = nodei_get_read_consistency(table, cmd, consistency);
     p->read.page_rows_max = !filtered && cmd->row_limit < PAGE_ROWS ? cmd->row_limit : PAGE_ROWS;
@@ -938,9 +938,8 @@ static int discover_table(struct node_session *session, const char *keyspace, co
 
 static int read_time(struct node_session *session, int64_t *now_us, struct base_err *err)
 {
-    BASE_TRY(nodei_cluster_wait(session->node, session, err));
     *now_us = poll_members(session).time_us;
-    return BASE_OK;
+    return *now_us ? BASE_OK : base_err_set(err, BASE_E_UNAVAILABLE, "no node reported the time");
 }
 
 const struct node_backend nodei_backend_cluster = {

@@ -116,24 +116,12 @@ int node_sync_path(const char *path, struct base_err *err)
 
 void node_session_set_synced(struct node_session *session, bool is_synced)
 {
-    session->is_synced = is_synced;
+    session->policy.is_synced = is_synced;
 }
 
-void node_session_set_timeout(struct node_session *session, unsigned timeout_ms)
+struct node_request_policy *node_session_policy(struct node_session *session)
 {
-    session->timeout_ms = timeout_ms;
-}
-
-void node_session_select_replica(struct node_session *session, unsigned n)
-{
-    session->replica = n;
-}
-
-struct node_request_policy node_session_get_policy(const struct node_session *session)
-{
-    if (!session)
-        return (struct node_request_policy){0};
-    return (struct node_request_policy){session->is_synced, session->timeout_ms, session->replica};
+    return &session->policy;
 }
 
 int node_check_durability(struct node_session *session, const char *keyspace, struct base_err *err)
@@ -156,27 +144,4 @@ int node_check_durability(struct node_session *session, const char *keyspace, st
         return rc;
     return base_err_set(err, rc, "%s, or accept the risk with the URI option durability=unchecked",
                         base_err_text(err));
-}
-
-int node_discover_table(struct node_session *session, const char *keyspace, const char *name,
-                        struct base_err *err)
-{
-    BASE_TRY(node_begin_request(session, err));
-    if (!session->node->location)
-        return node_refresh_schema(session, true, err);
-
-    const int rc = session->node->backend->discover_table(session, keyspace, name, err);
-    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "look up %s.%s", keyspace, name);
-}
-
-int node_read_server_time(struct node_session *session, int64_t *now_us, struct base_err *err)
-{
-    *now_us = 0;
-    BASE_TRY(node_begin_request(session, err));
-    if (session->node->location)
-        BASE_TRY(session->node->backend->read_time(session, now_us, err));
-    else
-        *now_us = node_cluster_timestamp(session->node);
-
-    return *now_us ? BASE_OK : base_err_set(err, BASE_E_UNAVAILABLE, "no node reported the time");
 }

@@ -4,7 +4,6 @@
 #define NODE_SESSION_SYNC_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "base/err.h"
 
@@ -38,31 +37,8 @@ void node_session_set_synced(struct node_session *session, bool is_synced);
 BASE_MUST int node_check_durability(struct node_session *session, const char *keyspace,
                                     struct base_err *err);
 
-/* Replaces the configured timeout of each read and write, unless `timeout_ms` is 0. Over
- * cassandra://, a coordinator that exceeds it is avoided until it responds to a probe. */
-void node_session_set_timeout(struct node_session *session, unsigned timeout_ms);
-
-/* Directs reads of a partition, which must be at level ONE, to its n-th replica. 0 restores the
- * default. Over cassandra:// this selects only the coordinator, and only if that is up. A schema
- * change then goes to the first live node of the ring, on which all clients agree. */
-void node_session_select_replica(struct node_session *session, unsigned n);
-
-struct node_request_policy {
-    bool is_synced;
-    unsigned timeout_ms, replica;
-};
-/* Returns what the functions above have set, or zeros if `session` is NULL. */
-struct node_request_policy node_session_get_policy(const struct node_session *session);
-
-/* Refreshes the node's schema. If that then lacks the table, so did a majority of the members
- * during the call. Otherwise returns UNAVAILABLE. The names must not contain quotes. */
-BASE_MUST int node_discover_table(struct node_session *session, const char *keyspace,
-                                  const char *name, struct base_err *err);
-
-/* Reads the median of the members' clocks, in microseconds since 1970. Over cassandra:// at most
- * three are asked, and the earlier of two counts. On failure *now_us is 0. */
-BASE_MUST int node_read_server_time(struct node_session *session, int64_t *now_us,
-                                    struct base_err *err);
+/* Returns the session's policy (node/core/parts.h), which its owner may change between requests. */
+struct node_request_policy *node_session_policy(struct node_session *session);
 
 /* Syncs a file or directory outside the store, if it exists. Returns IO on failure. Closing a file
  * releases the process's POSIX locks on it, so `path` must not be an SQLite database. */

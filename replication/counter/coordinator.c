@@ -366,7 +366,9 @@ static void send_to_leader(struct repl *repl, struct repli_counter_task *task, i
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
     base_buf_add_varint(&body, get_cached_generation(repl, task->leader));
-    base_buf_add_u8(&body, (uint8_t)task->request->consistency);
+    base_buf_add_u8(&body,
+                    (uint8_t)(task->request->consistency |
+                              (task->request->write->spec.is_synced ? REPLI_COUNTER_SYNCED : 0)));
     base_buf_add_slice(&body, task->mutation);
     int rc = base_buf_end(&body);
     if (rc == BASE_OK) {
@@ -389,6 +391,7 @@ static void lead_locally(struct repl *repl, struct repli_counter_task *task)
     }
     update->task = task;
     update->consistency = task->request->consistency;
+    update->is_synced = task->request->write->spec.is_synced;
     update->deadline_ns = task->deadline_ns;
     update->mutation = task->mutation;
     update->bytes = base_shared_acquire(task->request->bytes);

@@ -33,6 +33,7 @@ struct repli_counter_update {
     struct base_slice pkey;
     bool has_only_increments; /* the mutation has no deletions, so it can be merged with others */
     int consistency;
+    bool is_synced; /* model_write.is_synced */
     uint64_t epoch; /* of its coordinator */
     uint64_t deadline_ns;
     size_t admitted; /* bytes charged to admission control */
@@ -47,6 +48,10 @@ struct repli_failed_leaders {
     size_t count;
     struct base_uuid host_ids[4];
 };
+
+/* This bit of a COUNTER message's level asks for a synced write. A leader of release 0.5.0 refuses
+ * the update without applying it, and the coordinator then tries another. */
+enum { REPLI_COUNTER_SYNCED = 0x80 };
 
 /* Validates `mutation`, decodes it into *m, checks that the consistency level can be met, and sets
  * *leader to the member index of its leader.

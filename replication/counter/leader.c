@@ -212,7 +212,8 @@ static void replicate(struct repl *repl, struct round *r)
     r->write = (struct repl_write){
         .spec = {.mutations = base_buf_view(&r->shards),
                  .mutation_count = 1,
-                 .consistency = r->updates->consistency},
+                 .consistency = r->updates->consistency,
+                 .is_synced = r->updates->is_synced},
         .timeout_ns = get_time_left_ns(repl, r),
         .done = replication_done,
     };
@@ -379,7 +380,7 @@ static bool can_merge(const struct repli_counter_update *update,
                       const struct repli_counter_update *first)
 {
     return update->has_only_increments && first->has_only_increments &&
-           update->consistency == first->consistency &&
+           update->consistency == first->consistency && update->is_synced == first->is_synced &&
            base_uuid_equal(update->table_id, first->table_id) &&
            base_slice_equal(update->pkey, first->pkey);
 }
@@ -554,7 +555,7 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
     uint8_t level;
 
     if (!base_get_varint(&body, &generation) || !base_get_u8(&body, &level) ||
-        !base_consistency_name(level)) {
+        !base_consistency_name(level & ~REPLI_COUNTER_SYNCED)) {
         result.rc = BASE_E_CORRUPT;
     } else if (generation == repl->config.generation) {
         if (check_duplicate(repl->counter_leader, &in->message)) {
@@ -564,7 +565,8 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
         struct repli_counter_update *update = calloc(1, sizeof *update);
         if (update) {
             update->in = in;
-            update->consistency = level;
+            update->consistency = level & ~REPLI_COUNTER_SYNCED;
+            update->is_synced = level & REPLI_COUNTER_SYNCED;
             update->deadline_ns = in->deadline_ns;
             update->mutation = base_slice(body.next, base_reader_left(&body));
             repli_counter_lead(repl, update);

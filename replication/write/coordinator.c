@@ -723,7 +723,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         op->deliver_or_hint = origin == ORIGIN_INTERNAL;
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
         op->is_committed = origin == ORIGIN_COMMITTED;
-        op->is_synced = origin == ORIGIN_CLIENT && write->spec.is_synced;
+        op->is_synced = (origin == ORIGIN_CLIENT || op->is_counter_leader) && write->spec.is_synced;
         op->deferred_us = deferred_us;
         op->sync = sync;
         op->is_replanned = deadline_ns > 0;
