@@ -27,7 +27,10 @@ enum {
     TIMEOUT_MS_MAX = 10000,
     LISTED_SLOTS_MAX = 64, /* as many rows as one SELECT lists over cassandra:// */
     READS_MAX = 256,       /* in flight */
-    WRITE_BYTES = 4 << 20, /* objects are sent when they reach this size */
+    /* The limits of store.window_bytes, and what each row counts besides its data. */
+    WINDOW_MIN = 64 << 10,
+    WINDOW_MAX = 4 << 20,
+    ROW_COST = 4096,
     UPLOAD_TIME_AGE_MS = 10000,
     KEY_LEN_MAX = 32,
 };
@@ -46,6 +49,7 @@ struct store {
     uint64_t began_ms, durations_ms[CALL_COUNT];
     struct base_arena arena; /* reset after each call */
     struct node_read *reads[READS_MAX];
+    size_t window_bytes; /* objects are sent when they reach this size */
 
     int64_t server_us;       /* the latest reading of the servers' clock, or 0 */
     uint64_t server_read_ms; /* when it was taken, on the monotonic clock */
@@ -456,19 +460,21 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
         s->began_ms - s->server_read_ms > UPLOAD_TIME_AGE_MS)
         BASE_TRY(read_time(s, err));
 
-    /* CQL addresses a table by name, so only the client can tell that it has been replaced. */
-    BASE_TRY(node_refresh_schema(s->session, node_is_foreign(s->config.node), err));
-    BASE_TRY(find_same_tables(s, err));
-
-    struct base_buf mutations;
     int rc = BASE_OK;
-    base_buf_init(&mutations, SIZE_MAX / 2);
-    for (size_t at = 0; rc == BASE_OK && at < count; base_buf_reset(&mutations)) {
+    for (size_t at = 0; rc == BASE_OK && at < count; base_arena_reset(&s->arena)) {
+        /* CQL addresses a table by name, so only the client can tell that it has been replaced. */
+        BASE_TRY(node_refresh_schema(s->session, node_is_foreign(s->config.node), err));
+        BASE_TRY(find_same_tables(s, err));
+
+        struct base_buf mutations;
+        base_buf_init(&mutations, SIZE_MAX / 2);
         struct model_write write = {.consistency = BASE_CL_QUORUM};
-        for (size_t size = 0; at < count && size < WRITE_BYTES; write.mutation_count++) {
+        const size_t from = at;
+        for (size_t size = 0; at < count && size < s->window_bytes; write.mutation_count++) {
             const struct db_object *first = &objects[at];
-            while (at < count && size < WRITE_BYTES && objects[at].ref.chunk == first->ref.chunk)
-                size += objects[at++].data.len;
+            while (at < count && size < s->window_bytes &&
+                   objects[at].ref.chunk == first->ref.chunk)
+                size += ROW_COST + objects[at++].data.len;
 
             const size_t row_count = action == DELETE_CHUNKS ? 0 : (size_t)(objects + at - first);
             base_buf_record(&mutations, put_mutation(s, s->tables.objects, first, row_count,
@@ -479,9 +485,18 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
         write.mutations = base_buf_view(&mutations);
         if (rc == BASE_OK)
             rc = node_write(s->session, s->tables.objects, &write, NULL, err);
+        base_buf_fini(&mutations);
+
+        /* A slow server might never complete a large window within its own timeout. */
+        if (rc == BASE_OK && s->window_bytes < WINDOW_MAX) {
+            s->window_bytes += s->window_bytes / 16;
+        } else if ((rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN) && s->window_bytes > WINDOW_MIN) {
+            s->window_bytes /= 4;
+            at = from;
+            rc = BASE_OK;
+        }
     }
 
-    base_buf_fini(&mutations);
     return rc;
 }
 
@@ -545,6 +560,7 @@ int db_store_open(const struct db_store_config *config, struct db_store **out, s
 
     s->port.ops = &store_ops;
     s->config = *config;
+    s->window_bytes = WINDOW_MAX;
     base_arena_init(&s->arena);
     *out = &s->port;
     return BASE_OK;

@@ -155,6 +155,8 @@ static void await_sync(struct repl *repl, const struct repli_write_op *op, struc
 
     unsynced->write = write;
     repli_write_add_receipts(repl, op, &unsynced->sync);
+    if (op->is_counter_leader) /* It has written its own copy before the op began. */
+        repli_sync_add(repl, &unsynced->sync, repli_own_receipt(repl));
     repli_sync_wait(repl, &unsynced->sync, REPLI_SYNC_URGENT, on_write_synced);
 }
 
