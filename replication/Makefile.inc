@@ -50,7 +50,6 @@ libreplication_la_SOURCES = \
 	replication/gossip/gossip_private.h \
 	replication/gossip/info.c \
 	replication/gossip/pick.c \
-	replication/gossip/poll.c \
 	replication/gossip/snitch.c \
 	replication/lwt/evaluate.c \
 	replication/lwt/evaluate.h \
@@ -133,6 +132,7 @@ libreplication_la_SOURCES = \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \
 	replication/repair/view_check.c \
+	replication/poll.c \
 	replication/replication.c \
 	replication/replication.h \
 	replication/streaming/blocks_format.c \
