@@ -132,7 +132,7 @@ libvtab_la_SOURCES = \
 	vtab/write/update.c \
 	vtab/write/write.h \
 	vtab/write/write_times.c
-EXTRA_DIST += vtab/README.md vtab/definition/README.md vtab/owned/README.md vtab/sqlite/README.md
+EXTRA_DIST += vtab/README.md vtab/database/README.md vtab/definition/README.md vtab/owned/README.md vtab/sqlite/README.md
 
 pkglib_LTLIBRARIES = ringlet.la
 ringlet_la_SOURCES =

@@ -144,6 +144,7 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
     struct vtabi_file *file = get_file(handle);
     const uint64_t offset = (uint64_t)position;
     struct base_err err;
+    base_err_clear(&err);
 
     /* While it opens the file, SQLite reads the header without a lock to guess the page size. */
     const uint64_t size = file->lock ? db_get_size(get_connection(file)) : 0;
@@ -167,6 +168,7 @@ static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
+    base_err_clear(&err);
     const int rc = db_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
     return vtabi_file_report(file, rc, &err);
 }
@@ -175,6 +177,7 @@ static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
+    base_err_clear(&err);
     return vtabi_file_report(file, db_truncate(get_connection(file), (uint64_t)size, &err), &err);
 }
 
@@ -183,6 +186,7 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
+    base_err_clear(&err);
     const int rc = vtabi_file_ensure_connected(file, &err);
     *size = rc == BASE_OK ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
     return vtabi_file_report(file, rc, &err);

@@ -7,6 +7,7 @@ static int journal_read(sqlite3_file *handle, void *out, int len, sqlite3_int64 
 {
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     struct base_err err;
+    base_err_clear(&err);
     if ((uint64_t)(offset + len) > journal->size) {
         memset(out, 0, (size_t)len);
         return SQLITE_IOERR_SHORT_READ;
@@ -29,6 +30,7 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
 {
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     struct base_err err;
+    base_err_clear(&err);
     if (journal->file && (journal->size == 0 || journal->file->is_only_creating))
         journal->file->is_only_creating = vtabi_is_running(*journal->file->db, "CREATE VIRTUAL");
 
