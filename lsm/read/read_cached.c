@@ -190,12 +190,15 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
     return sst->root->keys.count == 0 || !is_path_cached(sst, pkey) || !is_path_cached(sst, key);
 }
 
-bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
+#define INLINE_ROWS_MAX 20
+
+/* `cmd` has one slice. */
+static bool slice_may_wait(struct lsm_table *table, const struct model_read *cmd)
 {
     uint8_t key[LSM_READ_INLINE_KEY_MAX];
     const struct model_range *row = cmd->slices.ranges;
-    if (!cmd->pkey.len || cmd->slices.count != 1 || !row->lo.len ||
-        !base_slice_equal(row->lo, row->hi) || cmd->pkey.len + row->lo.len > sizeof key)
+    if (!cmd->pkey.len || !row->lo.len || !base_slice_equal(row->lo, row->hi) ||
+        cmd->pkey.len + row->lo.len > sizeof key)
         return true;
 
     memcpy(key, cmd->pkey.data, cmd->pkey.len);
@@ -212,5 +215,16 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
                                  base_slice(key, cmd->pkey.len + row->lo.len));
 
     lsmi_version_release(version);
+    return waits;
+}
+
+bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
+{
+    struct model_read one = *cmd;
+    bool waits = cmd->slices.count == 0 || cmd->slices.count > INLINE_ROWS_MAX;
+    for (size_t i = 0; i < cmd->slices.count && !waits; i++) {
+        one.slices = (struct model_slices){&cmd->slices.ranges[i], 1};
+        waits = slice_may_wait(table, &one);
+    }
     return waits;
 }

@@ -345,7 +345,8 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
     if (request->promise.done < request->stored_done_ballot)
         request->promise.done = request->stored_done_ballot;
 
-    if (request->promise.accepted && request->promise.written) /* invariant 7 */
+    if (request->promise.accepted && request->promise.written &&
+        request->instance->synced != request->promise.accepted) /* invariant 7 */
         repli_sync_local(repl, &request->sync, send_durable_promise);
     else
         send_promise(repl, request);
@@ -963,6 +964,37 @@ void repli_paxos_release_claim(struct repl *repl, const struct model_read *cmd)
 
 /* Local writes and shutdown. */
 
+struct early_sync {
+    struct repli_sync sync;
+    struct repli_instance *instance;
+    uint64_t ballot;
+};
+
+static void finish_early_sync(struct repl *repl, struct repli_sync *sync, int rc)
+{
+    struct early_sync *early = BASE_CONTAINER(sync, struct early_sync, sync);
+    struct repli_instance *i = early->instance;
+    if (rc == BASE_OK)
+        i->synced = early->ballot;
+    free(early);
+
+    i->busy--;
+    if (!repl->closing)
+        repli_instance_free_if_idle(repl, i);
+}
+
+/* Starts the sync of invariant 7 while the next proposer of a busy partition is still reading. */
+static void start_early_sync(struct repl *repl, struct repli_instance *i)
+{
+    struct early_sync *early = malloc(sizeof *early);
+    if (!early)
+        return;
+
+    *early = (struct early_sync){.instance = i, .ballot = i->accepted};
+    i->busy++;
+    repli_sync_local(repl, &early->sync, finish_early_sync);
+}
+
 void repli_paxos_on_written(struct repl *repl, struct base_slice group)
 {
     struct base_reader in = base_reader(group);
@@ -988,6 +1020,8 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         i->recover_at_ns += i->allowance_ns;
 
         i->busy++;
+        if (i->is_in_series)
+            start_early_sync(repl, i);
         repli_instance_mark_decided(repl, i);
         i->busy--;
         repli_instance_grant_next_lease(repl, i, true);

@@ -172,6 +172,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     i->value = value_buffer;
     i->value_bytes = bytes;
     i->mutation_len = value->mutation.len;
+    i->is_in_series = i->accepted != 0;
     i->accepted = ballot;
     if (i->promised < ballot)
         i->promised = ballot;

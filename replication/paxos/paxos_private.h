@@ -140,8 +140,10 @@ struct repli_instance {
     uint64_t first_accepted_ns;
     /* The last done ballot. It and the abandoned ones are kept until that monotonic time. */
     uint64_t done, done_until_ns;
-    bool written;  /* the value is in the local store or changes nothing */
-    unsigned busy; /* references held by operations in progress */
+    bool written;      /* the value is in the local store or changes nothing */
+    bool is_in_series; /* it has replaced a value whose DONE had not arrived yet */
+    uint64_t synced;   /* a ballot whose value is known to be written durably */
+    unsigned busy;     /* references held by operations in progress */
     /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
     uint64_t recover_at_ns, recovery_delay_ns;
     /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and

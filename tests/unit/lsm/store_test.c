@@ -447,7 +447,7 @@ TEST(test_large_rows_are_estimated)
     store_tables_fini(&w);
 }
 
-/* lsm_read_may_wait() returns false only for a single-row read that can be served from memory, that
+/* lsm_read_may_wait() returns false only for a few named rows that can be served from memory, that
  * is, from the memtable or from cached blocks. */
 TEST(test_may_wait)
 {
