@@ -11,7 +11,7 @@
 #include "model/type/type.h"
 #include "node/client.h"
 
-/* Leveled compaction bounds the files that a read consults. Tombstones are much smaller than the
+/* Tombstones are much smaller than the
  * objects that they delete, so only the timed flush and the tombstone options make the two meet in
  * an idle table. A deleted object that reappears is only garbage, so tombstones need not outlast
  * hints. The upper limit on speculation keeps a silent replica from delaying a read. */
@@ -19,8 +19,9 @@ static const char options[] =
     "speculative_retry = 'MIN(99p,50ms)' AND bloom_filter_fp_chance = 0.01 AND "
     "gc_grace_seconds = 10800 AND memtable_flush_period_in_ms = 3600000 AND "
     "compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 4} AND "
-    "compaction = {'class': 'LeveledCompactionStrategy', 'provide_overlapping_tombstones': 'ROW', "
-    "'unchecked_tombstone_compaction': 'true', 'tombstone_compaction_interval': 3600}";
+    "compaction = {'class': 'SizeTieredCompactionStrategy', 'provide_overlapping_tombstones': "
+    "'ROW', "
+    "'unchecked_tombstone_compaction': 'true'}";
 
 /* The head is created last, so a database that has a head has both tables. */
 enum { OBJECTS, HEAD, TABLE_COUNT };

@@ -3,7 +3,8 @@
 #include "database/protocol/protocol_private.h"
 
 enum {
-    LOGGED_BLOCKS_MAX = 256,         /* of one commit */
+    SMALL_COMMIT_BYTES = 64 << 10,
+    LOGGED_BLOCKS_MAX = 1024,        /* of one commit */
     UNRECLAIMED_BYTES_MAX = 1 << 20, /* by which the log may shrink the file */
 };
 
@@ -95,7 +96,7 @@ static int add_commit(struct db_connection *db, struct base_buf *out, struct bas
     const size_t count = db->changes.in_memory.count;
     db_scratch_list_in_memory(&db->changes, blocks);
     qsort(blocks, count, sizeof *blocks, compare_blocks);
-    db_announce_reads(db, blocks, count);
+    db_announce_reads(db, blocks, dbi_min(count, DB_PREFETCH_MAX));
 
     for (size_t i = 0; i < count && blocks[i] < dbi_count_blocks(db->size) && !out->failure; i++)
         BASE_TRY(add_patch(db, blocks[i], out, err));
@@ -112,8 +113,10 @@ static int encode_commit(struct db_connection *db, struct dbi_entry **out, struc
         db->size + UNRECLAIMED_BYTES_MAX < dbi_get_record(snapshot->record)->size)
         return BASE_OK;
 
+    /* A logged commit is stored twice, so a large one must be much smaller than its blocks. */
+    const size_t worthwhile = db->changes.in_memory.count * DB_BLOCK_SIZE / 3;
     struct base_buf bytes;
-    base_buf_init(&bytes, DBI_COMMIT_BYTES_MAX);
+    base_buf_init(&bytes, dbi_min(dbi_max(worthwhile, SMALL_COMMIT_BYTES), DBI_COMMIT_BYTES_MAX));
     const int rc = add_commit(db, &bytes, err);
     if (base_buf_end(&bytes) == BASE_OK && rc == BASE_OK)
         *out = dbi_entry_new(bytes.data, bytes.len);

@@ -13,7 +13,7 @@ enum {
     DBI_SKIP_LEVELS = 16,
 
     /* The limits of the log. A commit that would exceed one is a checkpoint. */
-    DBI_COMMIT_BYTES_MAX = 64 << 10,
+    DBI_COMMIT_BYTES_MAX = 512 << 10,
     DBI_LOG_BYTES_MAX = 2 << 20,
     DBI_LOG_PATCHES_MAX = 16384,
     DBI_LOG_BLOCKS_MAX = 2048,

@@ -44,7 +44,7 @@ struct db_swap {
     struct base_slice expected; /* empty if the register must not exist */
     struct base_slice data;
     unsigned log_slot;
-    struct base_slice log_data; /* at most 64 KiB; empty if the log does not change */
+    struct base_slice log_data; /* at most 512 KiB; empty if the log does not change */
 };
 
 /* A read of objects. */

@@ -64,7 +64,9 @@ struct dbi_read_pattern {
     size_t announced_count;
     uint32_t miss_count;
     struct dbi_leaf_misses {
-        uint32_t leaf, count, latest; /* `latest` is a value of miss_count */
+        uint32_t block, latest; /* of the latest miss; `latest` is a value of miss_count */
+        uint32_t count;         /* the misses since the whole leaf was fetched */
+        uint32_t run;           /* how many in a row were close to their predecessor */
     } leaves[256];
 };
 

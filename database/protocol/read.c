@@ -2,25 +2,47 @@
  * patches of the log applied. The result of patching is verified and cached like an object. */
 #include "database/protocol/protocol_private.h"
 
+/* Loads node `index` of a level into the path. If it has to be fetched, some of its siblings come
+ * with it. `refs` holds the `count` references of its parent, of which number `own` is the node's. */
+static int load_node(struct db_connection *db, unsigned level, uint32_t index,
+                     const struct db_ref *refs, size_t count, size_t own, struct base_err *err)
+{
+    enum { GROUP = 16 };
+    struct dbi_wanted wanted[GROUP];
+    struct dbi_entry **node = &db->snapshot.path[level];
+    if (*node && (*node)->key.checksum == refs[own].checksum)
+        return BASE_OK;
+
+    /* The nodes of a large map might be evicted before they are used. */
+    const uint32_t group = db->snapshot.size <= DBI_FANOUT * DBI_FANOUT * DB_BLOCK_SIZE ? GROUP : 1;
+    size_t wanted_count = 0;
+    for (uint32_t i = 0; i < group; i++)
+        if ((own ^ i) < count)
+            wanted[wanted_count++] =
+                (struct dbi_wanted){refs[own ^ i], dbi_position(level, index ^ i)};
+
+    dbi_cache_release(db->config.cache, *node);
+    return dbi_load(&db->head, db->snapshot.tip.base.sequence, wanted, wanted_count, node, err);
+}
+
 int dbi_find_ref(struct db_connection *db, unsigned level, uint32_t block, struct db_ref *out,
                  struct base_err *err)
 {
     struct dbi_snapshot *snapshot = &db->snapshot;
-    *out = dbi_get_record(snapshot->record)->root;
+    const struct db_ref *refs = &dbi_get_record(snapshot->record)->root;
+    size_t count = 1, child = 0;
 
     for (unsigned at = DBI_ROOT; at > level; at--) {
-        struct dbi_entry **node = &snapshot->path[at];
-        if (!*node || (*node)->key.checksum != out->checksum) {
-            struct dbi_wanted wanted = {*out, dbi_position(at, block / dbi_get_span(at))};
-            dbi_cache_release(db->config.cache, *node);
-            BASE_TRY(dbi_load(&db->head, snapshot->tip.base.sequence, &wanted, 1, node, err));
-        }
+        BASE_TRY(load_node(db, at, block / dbi_get_span(at), refs, count, child, err));
 
-        const size_t child = block % dbi_get_span(at) / dbi_get_span(at - 1);
-        if (child >= (*node)->len / sizeof *out)
+        refs = (const void *)snapshot->path[at]->data;
+        count = snapshot->path[at]->len / sizeof *refs;
+        child = block % dbi_get_span(at) / dbi_get_span(at - 1);
+        if (child >= count)
             return dbi_report_damage("the map of pages", err);
-        memcpy(out, (*node)->data + child * sizeof *out, sizeof *out);
     }
+
+    *out = refs[child];
     return BASE_OK;
 }
 
@@ -74,24 +96,35 @@ void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t 
 }
 
 /* Records a miss, and returns the size of the aligned window of blocks that is worth fetching. A
- * request costs as much as about 16 more blocks, so the window grows once the misses below a leaf
- * of the map have cost a good part of it. */
+ * request costs as much as about 16 more blocks. The window grows while consecutive misses are
+ * close together, or once scattered ones have cost as much as all blocks below their leaf. */
 static uint32_t choose_window(struct db_connection *db, uint32_t block, size_t cache_bytes)
 {
-    enum { RECENT_MISSES = 8 };
-    static const uint32_t windows[] = {1, 1, 16, 16, DBI_FANOUT};
+    enum { REQUEST_COST = 16, RECENT_MISSES = 4 };
+    static const uint32_t windows[] = {1, 8, 16, 16, 32, 64, DBI_FANOUT};
 
     struct dbi_read_pattern *pattern = &db->pattern;
     const uint32_t leaf = block / DBI_FANOUT, now = ++pattern->miss_count;
     struct dbi_leaf_misses *misses = &pattern->leaves[leaf % BASE_COUNT(pattern->leaves)];
+    if (misses->block / DBI_FANOUT != leaf)
+        misses->count = 0;
+
+    const uint64_t distance = dbi_max(block, misses->block) - dbi_min(block, misses->block);
+    const bool continues = misses->count > 0 && now - misses->latest <= RECENT_MISSES &&
+                           distance <= windows[misses->run] + REQUEST_COST / 2;
+    *misses = (struct dbi_leaf_misses){.block = block,
+                                       .latest = now,
+                                       .count = misses->count + 1,
+                                       .run = continues ? misses->run + 1 : 0};
 
     /* If the database exceeds the cache, a block is only useful if it is read soon. */
-    if (misses->leaf != leaf || misses->count == BASE_COUNT(windows) ||
-        (db->snapshot.size > cache_bytes && now - misses->latest > RECENT_MISSES))
-        *misses = (struct dbi_leaf_misses){.leaf = leaf};
+    const bool is_paid =
+        misses->count >= DBI_FANOUT / REQUEST_COST && db->snapshot.size <= cache_bytes;
+    if (!is_paid && windows[misses->run] < DBI_FANOUT)
+        return windows[misses->run];
 
-    misses->latest = now;
-    return windows[misses->count++];
+    misses->count = 0;
+    return DBI_FANOUT;
 }
 
 /* Lists the blocks that are to be fetched together with `block`, and returns their number. */

@@ -86,7 +86,8 @@ static void assess_queue(struct db_connection *db)
     watch_holder(db);
 
     const uint64_t ahead = waiter->position < 0 ? DBI_QUEUE_MAX : (unsigned)waiter->position;
-    uint64_t delay_ns = ahead > 1 ? (ahead - 1) * db->turn.typical_ns : db->turn.typical_ns / 4;
+    const uint64_t turn_ns = db->turn.typical_ns;
+    uint64_t delay_ns = ahead > 1 ? ahead * turn_ns - turn_ns / 2 : turn_ns / 3;
     delay_ns = dbi_max(dbi_max(delay_ns, POLL_MIN_NS), ahead * db->turn.stalled_ns / 8);
     if (db->head.state.renewed_ms || delay_ns > POLL_MAX_NS + ahead * DBI_MS)
         delay_ns = POLL_MAX_NS + ahead * DBI_MS;

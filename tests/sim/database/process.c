@@ -154,7 +154,7 @@ static int read_head(struct db_store *store, const struct db_head_read *read, st
 
 static int swap(struct db_store *store, const struct db_swap *request, struct base_err *err)
 {
-    BASE_ASSERT(request->slot < DB_SLOT_LOG && request->log_data.len <= 64 << 10);
+    BASE_ASSERT(request->slot < DB_SLOT_LOG && request->log_data.len <= 512 << 10);
     BASE_ASSERT(!request->log_data.len || request->log_slot - DB_SLOT_LOG < DB_LOG_COMMITS_MAX);
     struct db_store *target = get_target(store);
     struct dbs_connection *connection = get_port(store)->connection;
