@@ -7,14 +7,15 @@
 static int load_node(struct db_connection *db, unsigned level, uint32_t index,
                      const struct db_ref *refs, size_t count, size_t own, struct base_err *err)
 {
-    enum { GROUP = 16 };
+    enum { GROUP = 16, MISSES_MIN = 4 };
     struct dbi_wanted wanted[GROUP];
     struct dbi_entry **node = &db->snapshot.path[level];
     if (*node && (*node)->key.checksum == refs[own].checksum)
         return BASE_OK;
 
-    /* The nodes of a large map might be evicted before they are used. */
-    const uint32_t group = db->snapshot.size <= DBI_FANOUT * DBI_FANOUT * DB_BLOCK_SIZE ? GROUP : 1;
+    /* A short program needs few nodes, and those of a large map might be evicted unused. */
+    const bool is_small = dbi_count_blocks(db->snapshot.size) <= dbi_get_span(DBI_BRANCH);
+    const uint32_t group = is_small && db->pattern.miss_count >= MISSES_MIN ? GROUP : 1;
     size_t wanted_count = 0;
     for (uint32_t i = 0; i < group; i++)
         if ((own ^ i) < count)

@@ -27,10 +27,10 @@ struct vtabi_file {
     struct db_client *client; /* NULL until the file is connected */
 
     int lock;                /* SQLITE_LOCK_* */
+    bool is_timing;          /* the busy handler has been called in this wait for the turn */
     bool has_committed;      /* since SQLite took the RESERVED lock */
     bool has_committed_rows; /* see vtabi_file_note_committed_rows() */
     vtabi_check_fn *check;   /* may be NULL */
-    void *check_arg;
     /* When the turn began, the file had this schema cookie, or was empty. */
     uint8_t first_cookie[4];
     bool was_empty;

@@ -111,30 +111,31 @@ int vtabi_refuse_open(const char *reason)
 
 /* Connecting. */
 
-/* The parser notices an interrupt even in an empty statement, which runs nothing. */
+/* The parser notices an interrupt even in an empty statement, which runs nothing. But it also
+ * restarts the busy timeout, so a wait under the busy handler cannot be interrupted, as on a file. */
 static bool is_interrupted(void *ctx)
 {
     const struct vtabi_file *file = ctx;
     sqlite3_stmt *none;
-    return sqlite3_prepare_v2(*file->db, " ", -1, &none, NULL) == SQLITE_INTERRUPT;
+    return !file->is_timing &&
+           sqlite3_prepare_v2(*file->db, " ", -1, &none, NULL) == SQLITE_INTERRUPT;
 }
 
 int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struct base_err *err)
 {
     struct db_store_config config = {0};
-    if (file->client)
-        return BASE_OK;
     BASE_TRY(resolve(*file->db, file->name, &config, err));
 
+    /* In shared-cache mode, another connection may have connected the file. */
     const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
-    const int rc = db_client_open(&config, callbacks, &file->client, err);
+    const int rc = file->client ? BASE_OK : db_client_open(&config, callbacks, &file->client, err);
     node_release(config.node);
     return rc;
 }
 
 int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err)
 {
-    return vtabi_file_connect(file, vtabi_vfs_get_resolver(), err);
+    return file->client ? BASE_OK : vtabi_file_connect(file, vtabi_vfs_get_resolver(), err);
 }
 
 /* Reading and writing. */
@@ -194,10 +195,9 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
 
 /* Locking. */
 
-void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check, void *arg)
+void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check)
 {
     file->check = check;
-    file->check_arg = arg;
 }
 
 /* Completes the SHARED lock of a file that has a new snapshot. */
@@ -205,7 +205,7 @@ static int check_snapshot(sqlite3_file *handle, struct base_err *err)
 {
     struct vtabi_file *file = get_file(handle);
     file->lock = SQLITE_LOCK_SHARED;
-    const int rc = file->check ? file->check(file->check_arg, handle, false, err) : BASE_OK;
+    const int rc = file->check ? file->check(*file->db, handle, false, err) : BASE_OK;
     file->lock = SQLITE_LOCK_NONE;
     return rc;
 }
@@ -228,6 +228,7 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
 static bool call_busy_handler(void *ctx)
 {
     struct vtabi_file *file = ctx;
+    file->is_timing = true;
     busy.waiting = file;
     const bool continues = file->busy_handler.invoke(file->busy_handler.arg);
     busy.waiting = NULL;
@@ -260,6 +261,7 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
         BASE_TRY(db_read(get_connection(file), SCHEMA_COOKIE_AT, file->first_cookie, 4, err));
 
     const int rc = db_lock(get_connection(file), has_read ? NULL : call_busy_handler, file, err);
+    file->is_timing = false;
     busy.granted = rc == BASE_E_CONFLICT && !has_read ? file : NULL;
     busy.has_slept = false;
     return rc;
@@ -350,7 +352,7 @@ static int commit(sqlite3_file *handle, bool truncates)
 
     int rc = finish_file(get_connection(file), truncates, &err);
     if (rc == BASE_OK && file->check)
-        rc = file->check(file->check_arg, handle, true, &err);
+        rc = file->check(*file->db, handle, true, &err);
     if (rc == BASE_OK)
         rc = db_commit(get_connection(file), &err);
     db_unlock(get_connection(file));
@@ -377,6 +379,9 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
         return SQLITE_OK;
     case SQLITE_FCNTL_VFSNAME:
         *(char **)arg = sqlite3_mprintf("ringlet");
+        return SQLITE_OK;
+    case SQLITE_FCNTL_MMAP_SIZE:
+        *(sqlite3_int64 *)arg = 0;
         return SQLITE_OK;
     case SQLITE_FCNTL_PRAGMA:
         return vtabi_file_run_pragma(file, arg);

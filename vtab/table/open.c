@@ -6,7 +6,7 @@
 #include "node/query/keyspace.h"
 #include "vtab/table/partitioned.h"
 
-enum { BUSY_TIMEOUT_MS = 5000, KEPT_CLIENTS_MAX = 4 };
+enum { BUSY_TIMEOUT_MS = 5000, PAGE_CACHE_KIB = 8192, KEPT_CLIENTS_MAX = 4 };
 
 /* The first parameters are in the order of VTABI_CONNECT_*, and those after `durability` are
  * SQLite's. All that are not listed belong to the cluster's URL. */
@@ -93,7 +93,11 @@ int vtabi_open_main(struct vtabi_host *host, struct base_err *err)
 {
     sqlite3_busy_timeout(host->db, BUSY_TIMEOUT_MS);
     BASE_TRY(vtabi_file_connect(vtabi_file_find(host->db, "main"), resolve_main, err));
-    return vtabi_partitioned_attach(host, err);
+    BASE_TRY(vtabi_partitioned_attach(host, err));
+
+    /* SQLite's default of 2 MB holds hardly any index. This fails if the database is malformed. */
+    (void)!vtabi_exec(host->db, NULL, "PRAGMA main.cache_size = -%d", PAGE_CACHE_KIB);
+    return vtabi_exec(host->db, err, ""); /* clears the connection's error */
 }
 
 int vtabi_resolve_attached(sqlite3 *db, const char *name, struct db_store_config *out,

@@ -175,9 +175,14 @@ static int check_commit(const struct vtabi_partitioned *p, sqlite3_file *file, s
 /* Implements vtabi_check_fn. CQL can give a partitioned table the name of an ordinary one, which
  * SQLite would then prefer. A VFS is called only for the first statement of a transaction, so
  * explicit transactions are refused too. */
-static int check_names(void *arg, sqlite3_file *file, bool is_commit, struct base_err *err)
+static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct base_err *err)
 {
-    struct vtabi_partitioned *p = arg;
+    /* In shared-cache mode, the file may be another connection's main database. */
+    const struct vtabi_host *host = vtabi_host_find(db);
+    if (!host || !host->partitioned || find_file(db, "main") != file)
+        return BASE_OK;
+
+    struct vtabi_partitioned *p = host->partitioned;
     const uint32_t cookie = read_field(file, COOKIE_AT);
     p->encoding = read_field(file, ENCODING_AT);
     if (is_commit && cookie == p->checked_cookie)
@@ -250,7 +255,7 @@ int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
         return base_err_no_memory(err, NULL);
     *p = (struct vtabi_partitioned){
         .host = host, .definitions.len_max = VTABI_BUF_MAX, .collisions.len_max = VTABI_BUF_MAX};
-    vtabi_file_set_check(vtabi_file_find(db, "main"), check_names, p);
+    vtabi_file_set_check(vtabi_file_find(db, "main"), check_names);
 
     /* A malformed database must open, as a local one does, so that it can be replaced. */
     const int code =
