@@ -13,18 +13,18 @@ def cpu_clock(pid):
 
 class Cluster(contextlib.ExitStack):
     """Starts the nodes with the `ringlet` program at the path `program`. Closing it stops them and removes their data.
-    In an option, {host} stands for the node's address."""
+    `advertised` lists the hosts at which the nodes are reached, if these differ."""
 
-    def __init__(self, program, hosts=HOSTS, options=()):
+    def __init__(self, program, hosts=HOSTS, options=(), advertised=None):
         super().__init__()
-        seeds = ','.join(f'{host}:7000' for host in hosts)
+        seeds = ','.join(f'{host}:7000' for host in advertised or hosts)
         self.hosts, self.url = hosts, f'http://{seeds}'
         self.program, self.clocks = program, [time.CLOCK_PROCESS_CPUTIME_ID]
         with contextlib.ExitStack() as stack:
             folder = self.folder = stack.enter_context(tempfile.TemporaryDirectory())
             for host in hosts:
-                command = [program, 'node', '--data', f'{folder}/{host}', '--listen', f'{host}:7000', '--seeds', seeds]
-                command += [option.format(host=host) for option in options]
+                command = [program, 'node', '--data', f'{folder}/{host}', '--listen', f'{host}:7000', '--seeds', seeds, *options]
+                command += [f'--broadcast_address={advertised[hosts.index(host)]}'] if advertised else []
                 node = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
                 stack.callback(node.terminate)
                 self.clocks.append(cpu_clock(node.pid))

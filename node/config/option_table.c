@@ -145,7 +145,7 @@ const struct nodei_option nodei_options[] = {
     {"batch_size_warn_threshold", NULL, NODEI_KIND_SIZE, FIELD(batch_size_warn), 1, 1 * GIB, "5KiB",
      NULL, "Batch size above which the client receives a warning."},
     {"broadcast_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(broadcast_address), 0, 0, "", NULL,
-     "HOST or HOST:PORT at which other nodes reach this node, if it differs from the listen "
+     "HOST, without a port, at which peers reach this node, if it differs from the listen "
      "address."},
     {"broadcast_rpc_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(broadcast_rpc_address), 0, 0, "",
      NULL, "Address of this node that is advertised to clients, if it differs from `rpc_address`."},

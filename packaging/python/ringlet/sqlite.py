@@ -171,7 +171,7 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
     query = urllib.parse.urlencode({**url.options, "vfs": "ringlet"}, quote_via=urllib.parse.quote)
     path = urllib.parse.quote(f"{url.address}/{url.keyspace}", safe=":/,@")
     options.update(uri=True, factory=_explaining(options.get("factory", dbapi.Connection)))
-    return dbapi.connect(f"file:{path}?{query}", **options)  # type: ignore[no-any-return]
+    return _explained(dbapi.connect)(f"file:{path}?{query}", **options)  # type: ignore[no-any-return]
 
 
 def connect_mirror(database: Union[str, "os.PathLike[str]"], **options: Any) -> sqlite3.Connection:
