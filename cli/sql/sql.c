@@ -1,6 +1,5 @@
 /* Entry point of `ringlet sql`. Opens a database file or a replicated database with the Ringlet
- * extension, or an in-memory
- * database that it connects to one cluster or data directory.
+ * extension, or an in-memory database that it connects to one cluster or data directory.
  *
  * 1. A keyspace is imported when a statement fails to compile without it. Tables therefore have
  *    their CQL names, and unused keyspaces cost nothing.
@@ -26,6 +25,9 @@
 #include "vtab/extension.h"
 
 enum { BUSY_TIMEOUT_MS = 5000 };
+
+#define ORDINARY_TABLES                                                                            \
+    "for an ordinary table, run `ringlet sql URL/KEYSPACE` and use its plain name"
 
 static sqlite3 *volatile interrupted_db;
 
@@ -115,11 +117,43 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
         const char *message = vtab_describe_error(sql->db);
         bool no_table = strncmp(message, "no such table: ", 15) == 0,
              is_unqualified = no_table && !sql->keyspace && !strchr(message, '.');
-        rc = base_err_set(err, BASE_E_INVALID, "%s%s", message,
-                          is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "");
+        rc = base_err_set(err, BASE_E_INVALID, "%s%s%s", message,
+                          is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "",
+                          no_table && sql->is_cluster ? "; " ORDINARY_TABLES : "");
         if (!no_table)
             base_redact_error(err, base_slice_str(text));
     }
+    return rc;
+}
+
+/* Returns INVALID if a database in memory has an ordinary table. Such a database stands for the
+ * cluster or a keyspace, so the user would expect the table to last. */
+static int refuse_transient_tables(struct cli_sql *sql, struct base_err *err)
+{
+    sqlite3_stmt *list = NULL;
+    int rc = BASE_OK;
+    sqlite3_prepare_v2(sql->db, "PRAGMA database_list", -1, &list, NULL);
+
+    while (rc == BASE_OK && list && sqlite3_step(list) == SQLITE_ROW) {
+        const char *schema = (const char *)sqlite3_column_text(list, 1);
+        if (sqlite3_column_bytes(list, 2) > 0 || sqlite3_stricmp(schema, "temp") == 0)
+            continue;
+
+        struct base_buf name = {.len_max = 1 << 20};
+        char *query = sqlite3_mprintf("SELECT name FROM \"%w\".sqlite_schema WHERE rootpage AND "
+                                      "name NOT GLOB 'ringlet_*' AND name NOT GLOB 'sqlite_*'",
+                                      schema);
+        rc = run_internal_query(sql, query, NULL, 0, &name, err);
+        if (rc == BASE_OK && name.len)
+            rc = base_err_set(err, BASE_E_INVALID,
+                              "table %s would vanish at the end of this command; " ORDINARY_TABLES
+                              ", or use CREATE TEMP TABLE",
+                              (const char *)name.data);
+        sqlite3_free(query);
+        base_buf_fini(&name);
+    }
+
+    sqlite3_finalize(list);
     return rc;
 }
 
@@ -136,6 +170,9 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
             cli_sql_progress_end();
             fflush(stdout); /* --timeout may end the process during the next statement */
         }
+        if (rc == BASE_OK && statement && sql->is_cluster && !sqlite3_stmt_readonly(statement) &&
+            sqlite3_strlike("%create%table%", sqlite3_sql(statement), 0) == 0)
+            rc = refuse_transient_tables(sql, err);
         sqlite3_finalize(statement);
     }
     return rc;
@@ -269,6 +306,7 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
     if (target && !strstr(target, "://"))
         return open_directory(sql, target, err);
 
+    sql->is_cluster = true;
     struct base_buf url;
     base_buf_init(&url, 4096);
     int rc = target ? base_buf_put_str(&url, target) : cli_put_client_url(options, &url);

@@ -164,10 +164,11 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
     The options are those of sqlite3.connect.
     """
     url = split_url(database)
+    if url or "vfs=ringlet" in str(database):
+        _register_vfs()
     if not url:
         return connect_mirror(database, **options)
 
-    _register_vfs()
     query = urllib.parse.urlencode({**url.options, "vfs": "ringlet"}, quote_via=urllib.parse.quote)
     path = urllib.parse.quote(f"{url.address}/{url.keyspace}", safe=":/,@")
     options.update(uri=True, factory=_explaining(options.get("factory", dbapi.Connection)))
