@@ -300,6 +300,13 @@ static int read_head(struct db_store *port, const struct db_head_read *read, str
     return s->is_replaced ? report_replaced(s, BASE_E_CLOSED, err) : BASE_OK;
 }
 
+/* Returns true if a replica has found its copy corrupt, which counts as a missing one. The native
+ * protocol has no code for that. */
+static bool reports_lost_rows(const struct base_err *err)
+{
+    return strstr(err->text, "fenced because of corrupt") != NULL;
+}
+
 /* Reads as many chunks from fetch->refs[*at] on as may be in flight, and advances *at. */
 static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at,
                        struct base_err *err)
@@ -327,8 +334,12 @@ static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at
     const bool is_open = rc == BASE_OK;
     for (size_t i = 0; i < count; i++) {
         if (is_open && (rc == BASE_OK || !node_is_foreign(s->config.node))) {
-            const int read_rc = deliver_rows(s->tables.objects, s->reads[i], chunks[i], fetch, err);
-            rc = read_rc == BASE_OK ? rc : read_rc;
+            struct base_err own;
+            base_err_clear(&own);
+            const int read_rc =
+                deliver_rows(s->tables.objects, s->reads[i], chunks[i], fetch, &own);
+            if (read_rc != BASE_OK && !reports_lost_rows(&own))
+                rc = base_err_set(err, read_rc, "%s", base_err_message(&own, read_rc));
         }
 
         node_read_close(s->reads[i]);

@@ -47,8 +47,8 @@ bool dbi_should_retry(struct dbi_head *head, struct dbi_retry *retry, int *rc, s
         retry->deadline_ns = dbi_now_ns(config) + config->limits->retry_ns;
     if (!head->retries || dbi_now_ns(config) > retry->deadline_ns) {
         *rc = base_err_set(err, BASE_E_UNAVAILABLE,
-                           "the cluster is unavailable; check its nodes and try again (the last "
-                           "request reported: %s)",
+                           "requests to the cluster keep failing; check its nodes and their disks, "
+                           "and try again (the last request reported: %s)",
                            base_err_message(err, *rc));
         return false;
     }

@@ -188,7 +188,10 @@ static int wait_for_turn(struct db_connection *db, bool (*on_busy)(void *ctx), v
                          struct base_err *err)
 {
     struct dbi_waiter *waiter = db->turn.waiter;
-    if (!db->head.is_complete || dbi_now_ns(&db->config) - db->head.read_ns > FRESH_NS)
+
+    /* BUSY must rest on a read during this call, because the holder may just have finished. */
+    if (!db->head.is_complete || db->head.state.renewed_ms ||
+        dbi_now_ns(&db->config) - db->head.read_ns > FRESH_NS)
         BASE_TRY(dbi_read_registers(&db->head, err));
     assess_queue(db);
 

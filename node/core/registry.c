@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/checksum.h"
 #include "base/fs.h"
 #include "net/fork.h"
 #include "node/client.h"
@@ -90,8 +91,28 @@ struct identity {
     struct base_buf client_key;  /* of a client of a cluster */
 };
 
+/* Adds a digest of the current password or secret. A pipe is skipped, because it can be read only
+ * once. */
+static int put_secret_digest(struct base_buf *key, const char *path, bool uses_environment)
+{
+    char secret[1024] = "";
+    struct stat st;
+    FILE *file = path && stat(path, &st) == 0 && S_ISREG(st.st_mode) ? fopen(path, "re") : NULL;
+    const char *variable = uses_environment ? getenv("RINGLET_PASSWORD") : NULL;
+    struct base_slice text = base_slice_str(variable ? variable : "");
+    if (file) {
+        text = base_slice(secret, fread(secret, 1, sizeof secret, file));
+        fclose(file);
+    }
+
+    uint8_t digest[BASE_DIGEST_NAMED_LEN_MAX];
+    const size_t len = base_digest_named(BASE_SLICE_LIT("SHA-256"), text, digest);
+    explicit_bzero(secret, sizeof secret);
+    return base_buf_put(key, digest, len);
+}
+
 /* Builds the key of a client from its URL and its credentials, so that a caller never gets a
- * client that logged in with another caller's credentials. */
+ * client that logged in with another caller's credentials, or with former ones. */
 static int identify_client(const struct node_config *config, struct base_buf *key,
                            struct base_err *err)
 {
@@ -102,6 +123,8 @@ static int identify_client(const struct node_config *config, struct base_buf *ke
     int rc = base_buf_put_u8(key, uses_environment);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(parts); i++)
         rc = parts[i] ? base_buf_put(key, parts[i], strlen(parts[i]) + 1) : base_buf_put_u8(key, 0);
+    if (rc == BASE_OK)
+        rc = put_secret_digest(key, c->secret_file, uses_environment);
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "credentials for %s: %s", config->location->url,
                                         base_err_describe(rc));

@@ -121,7 +121,8 @@ static uint64_t get_replica_timeout_ns(const struct repl *repl, const struct rep
 /* A write with spec.is_synced that has met its consistency level. */
 struct unsynced_write {
     struct repli_sync sync;
-    struct repl_write *write;
+    struct repli_timer timer; /* the client's own timeout, if it has set one */
+    struct repl_write *write; /* NULL once that has expired */
 };
 
 static void complete_synced(struct repl *repl, struct repl_write *write, int rc)
@@ -139,8 +140,20 @@ static void on_write_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
     struct unsynced_write *unsynced = BASE_CONTAINER(sync, struct unsynced_write, sync);
     struct repl_write *write = unsynced->write;
+    repli_timer_disarm(repl, &unsynced->timer);
     free(unsynced);
-    complete_synced(repl, write, rc);
+    if (write)
+        complete_synced(repl, write, rc);
+}
+
+/* A replica that stops after its acknowledgment holds the barrier for a long time, whereas a
+ * repeated write would succeed on the others. */
+static void on_sync_timeout(struct repl *repl, struct repli_timer *timer)
+{
+    struct unsynced_write *unsynced = BASE_CONTAINER(timer, struct unsynced_write, timer);
+    struct repl_write *write = unsynced->write;
+    unsynced->write = NULL;
+    complete_synced(repl, write, BASE_E_TIMEOUT);
 }
 
 /* Completes a successful write once the replicas that have acknowledged it have synced. */
@@ -154,6 +167,10 @@ static void await_sync(struct repl *repl, const struct repli_write_op *op, struc
     }
 
     unsynced->write = write;
+    unsynced->timer.fired = on_sync_timeout;
+    if (write->timeout_ns)
+        repli_timer_arm_after(repl, &unsynced->timer, write->timeout_ns);
+
     repli_write_add_receipts(repl, op, &unsynced->sync);
     if (op->is_counter_leader) /* It has written its own copy before the op began. */
         repli_sync_add(repl, &unsynced->sync, repli_own_receipt(repl));
