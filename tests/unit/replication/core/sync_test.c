@@ -330,3 +330,30 @@ TEST(node_can_stop_during_a_series_of_transactions)
     cluster_node_kill(&w.nodes[3], false);
     wt_end();
 }
+
+static bool has_sent_sync(struct cluster_world *world, void *before)
+{
+    return world->net.by_verb[REPL_VERB_SYNC] > *(uint64_t *)before;
+}
+
+TEST(synced_write_keeps_its_timeout_if_a_replica_stops_before_the_sync)
+{
+    struct wt_write write;
+    begin(3, 3, 0);
+    uint64_t before = w.net.by_verb[REPL_VERB_SYNC];
+
+    wt_write_init(&write, BASE_CL_ALL);
+    write.write.spec.is_synced = true;
+    write.write.timeout_ns = 200 * CLUSTER_MS;
+    wt_add(&write, 0, 1, 1, "x", 0);
+    wt_begin(&write, 0);
+    ck_assert(cluster_run_until(&w, has_sent_sync, &before, CLUSTER_S));
+    wt_isolate(2, true);
+
+    cluster_run(&w, 300 * CLUSTER_MS);
+    ck_assert(write.done);
+    ck_assert_int_eq(write.write.outcome.rc, BASE_E_TIMEOUT);
+    wt_write_fini(&write);
+    cluster_run(&w, 30 * CLUSTER_S);
+    wt_end();
+}
