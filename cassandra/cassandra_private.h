@@ -304,9 +304,10 @@ struct cql_value *cassi_convert_values(const struct cassi_statement *s,
                                        struct cql_value *inline_values, size_t inline_capacity);
 /* Returns true if any of the statements is not idempotent. */
 bool cassi_has_non_idempotent(const struct cassi_statement *statements, size_t count);
-/* Executes the statements as one batch or, unless `logged` is set, as one for each group. Resends it after a broken connection unless a statement has
- * is_non_idempotent set or options->once marks it as conditional. Returns UNKNOWN if the batch may
- * or may not have been applied, and CONDITION if its conditions did not hold. */
+/* Executes the statements as one batch or, unless `logged` is set, as one for each group. Resends
+ * it after a broken connection unless a statement has is_non_idempotent set or options->once marks
+ * it as conditional. Returns UNKNOWN if the batch may or may not have been applied, and CONDITION
+ * if its conditions did not hold. */
 BASE_MUST int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *statements,
                                   size_t count, bool logged,
                                   const struct cassi_request_options *options,

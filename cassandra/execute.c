@@ -366,8 +366,8 @@ int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena
                                                  "the condition was not met; nothing was written");
 }
 
-/* Sends each group of statements as a batch of its own, without waiting between them. Sets *reply to
- * the first error, or else to the last result. */
+/* Sends each group of statements as a batch of its own, without waiting between them. Sets *reply
+ * to the first error, or else to the last result. */
 static int send_groups(struct cassi_pooled *conn, struct base_arena *arena,
                        const struct cassi_statement *statements,
                        const struct cql_batch_request *all, struct cass_reply *reply,

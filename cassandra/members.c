@@ -1,5 +1,5 @@
-/* Questions that one node cannot answer for the cluster: whether writes are durable, whether a table
- * exists, and what time it is (node/session/backend.h). */
+/* Questions that one node cannot answer for the cluster: whether writes are durable, whether a
+ * table exists, and what time it is (node/session/backend.h). */
 #include <stdio.h>
 
 #include "base/consistency.h"
@@ -58,8 +58,8 @@ static bool get_host(struct cassi_client *f, size_t index, struct cass_host *out
     return exists;
 }
 
-/* Asks the members that are up or have never been tried and then, while fewer than a majority have, the others. Returns
- * UNAVAILABLE if none responds. */
+/* Asks the members that are up or have never been tried and then, while fewer than a majority have,
+ * the others. Returns UNAVAILABLE if none responds. */
 static int run_survey(struct survey *survey, struct base_err *err)
 {
     struct cassi_client *f = node_session_node(survey->session)->foreign;

@@ -330,7 +330,8 @@ static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at
     node_read_group_end(s->session);
 
     /* The n-th replicas of the chunks are different nodes, so one that is down must not keep the
-     * others from delivering. Over cassandra:// their timeouts would add up. Only the first read keeps its memory. */
+     * others from delivering. Over cassandra:// their timeouts would add up. Only the first read
+     * keeps its memory. */
     const bool is_open = rc == BASE_OK;
     for (size_t i = 0; i < count; i++) {
         if (is_open && (rc == BASE_OK || !node_is_foreign(s->config.node))) {

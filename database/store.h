@@ -10,7 +10,8 @@ struct node;
 struct db_store_config {
     struct node *node; /* a client of a cluster, which was opened with a URL */
     char keyspace[64];
-    /* The user accepts servers whose commit log is not known to be synced (durability=unchecked). */
+    /* The user accepts servers whose commit log is not known to be synced
+     * (durability=unchecked). */
     bool skips_durability_check;
 };
 

@@ -7,9 +7,10 @@ struct sqlite3;
 struct sqlite3_api_routines;
 
 /* Registers the module, functions and tables in `db`, and the VFS "ringlet" in the process. Every
- * connection to a replicated database then loads the extension by itself. It may be called from any thread, and a
- * second call for the same connection changes nothing. Returns SQLITE_ERROR and sets *message
- * (allocated with sqlite3_malloc) if another copy of SQLite has already loaded the extension. */
+ * connection to a replicated database then loads the extension by itself. It may be called from any
+ * thread, and a second call for the same connection changes nothing. Returns SQLITE_ERROR and sets
+ * *message (allocated with sqlite3_malloc) if another copy of SQLite has already loaded the
+ * extension. */
 __attribute__((visibility("default"))) int
 sqlite3_ringlet_init(struct sqlite3 *db, char **message, const struct sqlite3_api_routines *api);
 

@@ -146,7 +146,8 @@ int dbi_report_replaced(struct dbi_head *head, struct base_err *err);
 
 BASE_MUST int dbi_prepare_write(struct dbi_head *head, struct base_err *err);
 BASE_MUST int dbi_get_server_time(struct dbi_head *head, uint64_t *now_ms, struct base_err *err);
-/* Updates the registers that `read` selects, and passes only the rows of the log to its callback. */
+/* Updates the registers that `read` selects, and passes only the rows of the log to its
+ * callback. */
 BASE_MUST int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err);
 BASE_MUST int dbi_read_registers(struct dbi_head *head, struct base_err *err);
 /* Makes one attempt to replace a register with `value`, whose version it sets. `commit` is empty,

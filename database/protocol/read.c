@@ -3,7 +3,8 @@
 #include "database/protocol/protocol_private.h"
 
 /* Loads node `index` of a level into the path. If it has to be fetched, some of its siblings come
- * with it. `refs` holds the `count` references of its parent, of which number `own` is the node's. */
+ * with it. `refs` holds the `count` references of its parent, of which number `own` is the
+ * node's. */
 static int load_node(struct db_connection *db, unsigned level, uint32_t index,
                      const struct db_ref *refs, size_t count, size_t own, struct base_err *err)
 {

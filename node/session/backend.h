@@ -149,13 +149,13 @@ struct node_backend {
     bool (*relay_statement)(struct node_session *session, struct base_slice line, bool may_wait);
     /* Checks the servers for node_check_durability(). NULL if synced writes are always durable. */
     int (*check_durability)(struct node_session *session, struct base_err *err);
-    /* The next two are only for a client of a cluster that is ready. The first refreshes the schema.
-     * If that then lacks the table, so did a majority of the members during the call, or else the
-     * result is UNAVAILABLE. The names must not contain quotes. */
+    /* The next two are only for a client of a cluster that is ready. The first refreshes the
+     * schema. If that then lacks the table, so did a majority of the members during the call, or
+     * else the result is UNAVAILABLE. The names must not contain quotes. */
     int (*discover_table)(struct node_session *session, const char *keyspace, const char *name,
                           struct base_err *err);
-    /* Reads the median of the members' clocks, in microseconds since 1970. Over cassandra:// at most
-     * three are asked, and the earlier of two counts. */
+    /* Reads the median of the members' clocks, in microseconds since 1970. Over cassandra:// at
+     * most three are asked, and the earlier of two counts. */
     int (*read_time)(struct node_session *session, int64_t *now_us, struct base_err *err);
 };
 

@@ -112,7 +112,8 @@ int vtabi_refuse_open(const char *reason)
 /* Connecting. */
 
 /* The parser notices an interrupt even in an empty statement, which runs nothing. But it also
- * restarts the busy timeout, so a wait under the busy handler cannot be interrupted, as on a file. */
+ * restarts the busy timeout, so a wait under the busy handler cannot be interrupted, as on a
+ * file. */
 static bool is_interrupted(void *ctx)
 {
     const struct vtabi_file *file = ctx;

@@ -89,7 +89,8 @@ static bool is_replicated(const char *name)
 /* A super-journal is named after the main database, so it cannot be a file. SQLite would still put
  * that name into the journals of attached files, and after a crash would take its absence as proof
  * that their half-written transaction was complete. An empty name makes each file recover by
- * itself, as in WAL mode. The name is in a heap buffer that SQLite has allocated for this commit. */
+ * itself, as in WAL mode. The name is in a heap buffer that SQLite has allocated for this
+ * commit. */
 static void open_super_journal(const char *name, sqlite3_file *handle)
 {
     *(char *)(uintptr_t)name = '\0';

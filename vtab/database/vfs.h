@@ -9,8 +9,8 @@
 #include "database/store.h"
 #include "vtab/sqlite/value.h"
 
-/* Extended result codes (docs/ordinary-tables.md). SQLite discards the pages of a failed commit only
- * after SQLITE_IOERR or SQLITE_FULL. */
+/* Extended result codes (docs/ordinary-tables.md). SQLite discards the pages of a failed commit
+ * only after SQLITE_IOERR or SQLITE_FULL. */
 enum {
     VTABI_IOERR_UNAVAILABLE = SQLITE_IOERR | 100 << 8,
     VTABI_IOERR_UNKNOWN_OUTCOME = SQLITE_IOERR | 101 << 8,
@@ -59,7 +59,8 @@ void vtabi_file_note_committed_rows(struct vtabi_file *file);
 const char *vtabi_vfs_get_last_error(void);
 /* Returns the extended result code of that failure, or 0. */
 int vtabi_vfs_get_last_code(void);
-/* Returns that message if the connection's current error has that code, or else sqlite3_errmsg(). */
+/* Returns that message if the connection's current error has that code, or else
+ * sqlite3_errmsg(). */
 const char *vtabi_describe_error(sqlite3 *db);
 
 #endif

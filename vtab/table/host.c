@@ -27,7 +27,8 @@
 
 #define INTERRUPT_CHECK_US 20000
 
-/* All hosts of the process, newest first, and the mutex that SQLite reserves for an extension's VFS. */
+/* All hosts of the process, newest first, and the mutex that SQLite reserves for an extension's
+ * VFS. */
 static struct vtabi_host *hosts;
 #define HOSTS_MUTEX sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2)
 
