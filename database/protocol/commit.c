@@ -35,7 +35,8 @@ int db_write(struct db_connection *db, uint64_t offset, const void *data, size_t
 {
     static const uint8_t zeros[DB_BLOCK_SIZE];
     if (!db->turn.is_locked)
-        return base_err_set(err, BASE_E_INVALID, "cannot write outside a write transaction");
+        return base_err_set(err, BASE_E_INVALID,
+                            "the writer has no turn, as after fork(); run the transaction again");
     if (offset > DB_SIZE_MAX || len > DB_SIZE_MAX - offset)
         return base_err_set(err, BASE_E_LIMIT,
                             "the database cannot exceed 1 TiB; use partitioned tables for more");

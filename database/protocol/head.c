@@ -18,7 +18,8 @@ int dbi_report_lost_turn(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CONFLICT,
                         "the writer has lost its turn, because it was paused or cut off from the "
-                        "cluster; nothing was committed, so run the transaction again");
+                        "cluster; nothing was committed to this database, so run the "
+                        "transaction again");
 }
 
 int dbi_report_replaced(struct dbi_head *head, struct base_err *err)

@@ -29,10 +29,11 @@ struct vtabi_file {
     int lock;                /* SQLITE_LOCK_* */
     bool is_timing;          /* the busy handler has been called in this wait for the turn */
     bool has_committed;      /* since SQLite took the RESERVED lock */
+    bool has_failed;         /* its turn has ended with an error since then */
     bool has_committed_rows; /* see vtabi_file_note_committed_rows() */
     vtabi_check_fn *check;   /* may be NULL */
-    /* When the turn began, the file had this schema cookie, or was empty. */
-    uint8_t first_cookie[4];
+    /* When the turn began, the file had this header, or was empty. */
+    uint8_t first_header[100];
     bool was_empty;
     bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
     struct vtabi_scan scan;

@@ -166,13 +166,33 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
     return len == (size_t)amount ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
 }
 
+/* Reports a failure of a write or a commit. The rollback that follows must not hide its cause. */
+static int report_write(struct vtabi_file *file, int rc, struct base_err *err)
+{
+    if (rc == BASE_OK)
+        return SQLITE_OK;
+    if (file->has_failed)
+        return get_io_code(rc);
+
+    file->has_failed = !db_is_locked(get_connection(file));
+    if (!file->has_committed_rows)
+        return vtabi_file_report(file, rc, err);
+
+    base_err_wrap(
+        err, rc,
+        "partial commit: the changes of partitioned tables are stored, but for the ordinary "
+        "tables");
+    vtabi_file_report(file, rc, err);
+    return last_code = VTABI_IOERR_PARTIAL_COMMIT;
+}
+
 static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite3_int64 offset)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
     base_err_clear(&err);
     const int rc = db_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
-    return vtabi_file_report(file, rc, &err);
+    return report_write(file, rc, &err);
 }
 
 static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
@@ -180,7 +200,7 @@ static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
     base_err_clear(&err);
-    return vtabi_file_report(file, db_truncate(get_connection(file), (uint64_t)size, &err), &err);
+    return report_write(file, db_truncate(get_connection(file), (uint64_t)size, &err), &err);
 }
 
 /* Without a lock, this is the size in the latest snapshot. VACUUM INTO relies on that. */
@@ -255,11 +275,13 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
 {
     const char *schema = find_schema(file);
     const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
-    file->has_committed = file->has_committed_rows = file->is_only_creating = false;
+    file->has_committed = file->has_failed = false;
+    file->has_committed_rows = file->is_only_creating = false;
 
-    memset(file->first_cookie, 0, sizeof file->first_cookie);
+    memset(file->first_header, 0, sizeof file->first_header);
     if (!(file->was_empty = db_get_size(get_connection(file)) < HEADER_SIZE))
-        BASE_TRY(db_read(get_connection(file), SCHEMA_COOKIE_AT, file->first_cookie, 4, err));
+        BASE_TRY(
+            db_read(get_connection(file), 0, file->first_header, sizeof file->first_header, err));
 
     const int rc = db_lock(get_connection(file), has_read ? NULL : call_busy_handler, file, err);
     file->is_timing = false;
@@ -358,14 +380,24 @@ static int commit(sqlite3_file *handle, bool truncates)
         rc = db_commit(get_connection(file), &err);
     db_unlock(get_connection(file));
     file->has_committed = rc == BASE_OK;
-    if (rc == BASE_OK || !file->has_committed_rows)
-        return vtabi_file_report(file, rc, &err);
+    return report_write(file, rc, &err);
+}
 
-    base_err_wrap(&err, rc,
-                  "partial commit: the rows of partitioned tables are stored, but for the ordinary "
-                  "tables");
-    vtabi_file_report(file, rc, &err);
-    return last_code = VTABI_IOERR_PARTIAL_COMMIT;
+/* Returns true if a sync is the first phase of a commit that also has a local file. In WAL mode
+ * that file would commit before our second phase. A rollback syncs too, but with the old
+ * counter. */
+static bool precedes_local_commit(struct vtabi_file *file)
+{
+    const char *schema;
+    bool has_local_write = false;
+    for (int i = 0; (schema = vtabi_get_schema_name(*file->db, i)); i++)
+        has_local_write |= sqlite3_txn_state(*file->db, schema) == SQLITE_TXN_WRITE &&
+                           vtabi_get_path(*file->db, schema)[0];
+
+    uint8_t counter[4];
+    return has_local_write && db_get_size(get_connection(file)) >= HEADER_SIZE &&
+           db_read(get_connection(file), CHANGE_COUNTER_AT, counter, 4, NULL) == BASE_OK &&
+           memcmp(counter, file->first_header + CHANGE_COUNTER_AT, 4) != 0;
 }
 
 static int file_control(sqlite3_file *handle, int operation, void *arg)
@@ -387,7 +419,7 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
     case SQLITE_FCNTL_PRAGMA:
         return vtabi_file_run_pragma(file, arg);
     case SQLITE_FCNTL_SYNC: /* with a super-journal, SQLite ignores errors of the second phase */
-        return arg ? commit(handle, true) : SQLITE_OK;
+        return arg || precedes_local_commit(file) ? commit(handle, true) : SQLITE_OK;
     case SQLITE_FCNTL_COMMIT_PHASETWO:
         return commit(handle, false);
     default:
@@ -399,7 +431,7 @@ bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cooki
 {
     sqlite3_file *journal = NULL;
     sqlite3_file_control(*file->db, find_schema(file), SQLITE_FCNTL_JOURNAL_POINTER, &journal);
-    return schema_cookie != base_get_be32(file->first_cookie) ||
+    return schema_cookie != base_get_be32(file->first_header + SCHEMA_COOKIE_AT) ||
            (journal && journal->pMethods && !file->was_empty && !file->is_only_creating);
 }
 

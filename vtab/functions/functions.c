@@ -545,7 +545,14 @@ static int attach_memory_database(const struct vtabi_host *host, const char *nam
     const char *file = sqlite3_db_filename(db, name);
     if (!file && sqlite3_stricmp(name, "temp") != 0)
         return vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name);
-    if ((file && file[0]) || sqlite3_stricmp(name, "main") == 0 ||
+
+    /* SQLite ignores the case of a schema's name, but two keyspaces may differ only in case. */
+    const char *schema;
+    bool is_other = false;
+    for (int i = 0; (schema = vtabi_get_schema_name(db, i)); i++)
+        is_other |= sqlite3_stricmp(schema, name) == 0 && strcmp(schema, name) != 0;
+
+    if (is_other || (file && file[0]) || sqlite3_stricmp(name, "main") == 0 ||
         sqlite3_stricmp(name, "temp") == 0 || vtabi_is_partitioned_schema(host, name))
         return base_err_set(
             err, BASE_E_EXISTS,

@@ -163,8 +163,10 @@ static int run_query(struct vtabi_link *link, struct node_query *query, const st
     vtabi_txn_discard_ended_reads(host);
     BASE_TRY(refuse_truncate_in_transaction(link, query, err));
     const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
-    if (kind == CQL_DROP_TABLE || kind == CQL_DROP_KEYSPACE || kind == CQL_TRUNCATE ||
-        kind == CQL_TRANSACTION)
+    const bool drops_column =
+        kind == CQL_ALTER_TABLE && node_query_prepared(query)->statement->alter == CQL_ALTER_DROP;
+    if (drops_column || kind == CQL_DROP_TABLE || kind == CQL_DROP_KEYSPACE ||
+        kind == CQL_TRUNCATE || kind == CQL_TRANSACTION)
         BASE_TRY(vtabi_mixed_check_write(link, true, err));
     if (writes_rows(query))
         BASE_TRY(vtabi_txn_prepare_cql_write(link, err));

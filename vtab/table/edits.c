@@ -92,6 +92,16 @@ bool vtabi_edits_include(const struct vtabi_link *link, enum node_edit_kind kind
     return false;
 }
 
+bool vtabi_edits_drop_column(const struct vtabi_link *link)
+{
+    for (size_t i = 0; link->edits && i < link->edits->count; i++) {
+        const struct record *r = &link->edits->records[i];
+        if (r->state == STATE_PENDING && r->edit.kind == NODE_EDIT_HIDE_COLUMN)
+            return true;
+    }
+    return false;
+}
+
 bool vtabi_edits_list_index(const struct vtabi_link *link, struct base_slice name)
 {
     for (size_t i = 0; link->edits && i < link->edits->count; i++)

@@ -24,6 +24,8 @@ BASE_MUST int vtabi_edits_raise_fence(struct vtabi_table *table, struct base_err
 /* Returns true if the transaction has such an edit of the table. */
 bool vtabi_edits_include(const struct vtabi_link *link, enum node_edit_kind kind,
                          struct base_uuid table_id);
+/* Returns true if the transaction has dropped a column of any table. */
+bool vtabi_edits_drop_column(const struct vtabi_link *link);
 /* Returns false if no edit of the transaction gives a table an SQL index of this name. */
 bool vtabi_edits_list_index(const struct vtabi_link *link, struct base_slice name);
 

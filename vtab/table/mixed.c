@@ -2,6 +2,7 @@
 #include "vtab/table/mixed.h"
 
 #include "node/session/sync.h"
+#include "vtab/table/edits.h"
 #include "vtab/table/migration.h"
 #include "vtab/table/open.h"
 
@@ -40,7 +41,7 @@ bool vtabi_writes_database(const struct vtabi_host *host)
 static int refuse(bool deletes, struct base_err *err)
 {
     return base_err_set(err, BASE_E_INVALID, BOTH_KINDS ", so it cannot %s; use two transactions",
-                        deletes ? "delete partitioned rows" : "be in unlogged mode");
+                        deletes ? "delete partitioned rows or columns" : "be in unlogged mode");
 }
 
 int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct base_err *err)
@@ -52,7 +53,7 @@ int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct 
 
 static int check_link(const struct vtabi_link *link, bool checks_servers, struct base_err *err)
 {
-    if (vtabi_migration_drops_rows(link))
+    if (vtabi_migration_drops_rows(link) || vtabi_edits_drop_column(link))
         return refuse(true, err);
     if (link->host->unlogged && (link->has_updated || link->has_cql_write))
         return refuse(false, err);
@@ -75,7 +76,8 @@ int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct ba
     const int rc = link->migration ? vtabi_migration_commit(link, apply, err) : apply(link, err);
     node_session_set_synced(link->session, false);
 
-    for (int at = -1; link->has_stored && (file = next_file(db, &at));)
+    const bool has_altered = rc == BASE_OK && changed && (link->edits || link->migration);
+    for (int at = -1; (link->has_stored || has_altered) && (file = next_file(db, &at));)
         vtabi_file_note_committed_rows(file);
     return rc == BASE_OK && changed ? node_sync(link->session, err) : rc;
 }
