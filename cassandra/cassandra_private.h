@@ -436,6 +436,10 @@ BASE_MUST int cassi_page_encode_key(struct cassi_page *rows, const struct cql_va
 BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *result,
                                  struct base_err *err);
 
+/* Returns the session's keyspace, or "" while that does not exist, because a server would then
+ * refuse the USE that precedes each statement. */
+const char *cassi_get_keyspace(const struct node_session *session);
+
 /* Operations of struct node_backend (read.c, write.c, query.c, change_logs.c, members.c). */
 extern const struct node_backend cassi_backend;
 BASE_MUST int cassi_check_durability(struct node_session *session, struct base_err *err);

@@ -560,11 +560,11 @@ int cassi_describe(struct cassi_client *f, struct base_slice text, struct node_s
                    struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {
     struct cassi_connection_spec wanted = {.session = session,
-                                           .without_keyspace = !node_session_keyspace(session)[0]};
+                                           .without_keyspace = !cassi_get_keyspace(session)[0]};
     struct cassi_pooled *conn;
     *reply = (struct cass_reply){0};
     BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
-    int rc = use_keyspace(conn, node_session_keyspace(session), err);
+    int rc = use_keyspace(conn, cassi_get_keyspace(session), err);
     if (rc == BASE_OK)
         rc = mark_broken_on_error(conn, cass_prepare(&conn->c, arena, text, reply, err));
     return end_request(f, conn, rc, reply, err);

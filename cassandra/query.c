@@ -3,7 +3,20 @@
 #include "base/redact/redact.h"
 #include "cassandra/cassandra_private.h"
 #include "cql/exec.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
+
+const char *cassi_get_keyspace(const struct node_session *session)
+{
+    const char *name = node_session_keyspace(session);
+    if (!name[0] || strncmp(name, "system", strlen("system")) == 0)
+        return name;
+
+    struct model_schema *schema = node_schema(node_session_node(session));
+    const bool exists = model_schema_keyspace(schema, base_slice_str(name)) != NULL;
+    model_schema_release(schema);
+    return exists ? name : "";
+}
 
 /* Copies the server's result to exec->result. */
 static int copy_result(const struct cass_reply *reply, struct cql_exec *exec)
@@ -71,7 +84,7 @@ static int run_statement(struct node_session *session, struct base_slice text,
     };
 
     if (exec->prepared->kind <= CQL_SECURITY_LABEL) /* a schema change, TRUNCATE or USE */
-        return cassi_run_ddl(node->foreign, session, &query, node_session_keyspace(session),
+        return cassi_run_ddl(node->foreign, session, &query, cassi_get_keyspace(session),
                              exec->arena, reply, &exec->err);
 
     for (int tries = 1;; tries++) {
@@ -79,7 +92,7 @@ static int run_statement(struct node_session *session, struct base_slice text,
             query.options.page_size = (int32_t)limits.page_rows;
         struct cassi_connection_spec wanted = {.session = session};
         const int rc =
-            cassi_run_unprepared(node->foreign, &wanted, &query, node_session_keyspace(session),
+            cassi_run_unprepared(node->foreign, &wanted, &query, cassi_get_keyspace(session),
                                  exec->arena, reply, &exec->err);
         if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < CASS_TRIES_MAX) {
             base_err_clear(&exec->err);

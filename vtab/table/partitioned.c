@@ -228,7 +228,16 @@ int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *na
 {
     if (!table->is_mirrored || !table->host->partitioned)
         return BASE_OK;
+
+    /* An earlier snapshot may lack the name. Only the turn proves that it is still the latest. */
     sqlite3 *db = table->host->db;
+    if (sqlite3_txn_state(db, "main") == SQLITE_TXN_READ) {
+        const struct vtabi_protection protection = vtabi_unprotect_schema(db);
+        const int locked = vtabi_exec(db, err, "DELETE FROM main.sqlite_schema WHERE 0");
+        vtabi_protect_schema(db, protection);
+        BASE_TRY(locked);
+    }
+
     int rc = check_unused(db, "main", name, err);
     if (rc != BASE_E_STALE)
         return rc;
