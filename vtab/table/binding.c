@@ -66,6 +66,15 @@ bool vtabi_table_is_found_by_id(const struct vtabi_table *table, const struct mo
     return table->is_owned && base_uuid_equal(found->id, table->id);
 }
 
+/* Returns the remedy for a declaration that remains wrong. In a mirror, DROP deletes the rows. */
+static const char *get_last_remedy(const struct vtabi_table *table)
+{
+    if (table->is_mirrored)
+        return "; if the error remains, make the application's CREATE statement match the table";
+    return "; if the error remains, DROP the virtual table, which keeps its data, and create it "
+           "again";
+}
+
 /* Returns STALE if the column was declared to SQLite with another type or collation than its CQL
  * type needs. */
 static int check_declaration(const struct vtabi_table *table, const struct model_table *found,
@@ -82,10 +91,7 @@ static int check_declaration(const struct vtabi_table *table, const struct model
                         table->name, BASE_SLICE_ARG(column->name), declared->sql_type,
                         declared->collation, BASE_SLICE_ARG(table->keyspace),
                         BASE_SLICE_ARG(table->cql_name), sql_type, collation,
-                        vtabi_table_is_found_by_id(table, found)
-                            ? ""
-                            : "; if the error remains, DROP the virtual table, which "
-                              "keeps its data, and create it again");
+                        vtabi_table_is_found_by_id(table, found) ? "" : get_last_remedy(table));
 }
 
 /* Returns a fingerprint of the primary key. The high half is a hash of the key columns. The low
@@ -114,10 +120,9 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
     if (table->has_other_key)
         return base_err_set(err, BASE_E_STALE,
                             "table %s is declared with another primary key than %.*s.%.*s has: "
-                            "open the database again; if the error remains, DROP the virtual "
-                            "table, which keeps its data, and create it again",
+                            "open the database again%s",
                             table->name, BASE_SLICE_ARG(table->keyspace),
-                            BASE_SLICE_ARG(table->cql_name));
+                            BASE_SLICE_ARG(table->cql_name), get_last_remedy(table));
 
     b->is_strict = vtabi_is_strict(b->schema, b->table);
     for (int i = 0; i < table->column_count; i++) {

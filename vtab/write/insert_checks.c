@@ -65,8 +65,27 @@ static bool is_from_changeset(struct vtabi_table *table)
     return insert && sqlite3_stmt_busy(insert);
 }
 
+/* Over cassandra://, a mirror shows a table without a stored definition in CQL's order of columns,
+ * which need not be that of its CREATE statement. */
+static int check_order_is_known(const struct vtabi_write *w)
+{
+    const struct vtabi_table *table = w->table;
+    if (!table->is_mirrored || !table->attached || table->column_count == 1 ||
+        !node_is_foreign(table->link->node) ||
+        vtabi_find_source(table->host->db, table->name,
+                          vtabi_column_name(table, table->first_user_column)) !=
+            VTABI_SOURCE_POSITION)
+        return BASE_OK;
+
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "the cluster does not store the order of the columns of %s; list them in "
+                        "the INSERT",
+                        table->name);
+}
+
 int vtabi_check_insert(struct vtabi_write *w)
 {
+    BASE_TRY(check_order_is_known(w));
     w->is_from_changeset = is_from_changeset(w->table);
     return check_no_returned_default(w);
 }
