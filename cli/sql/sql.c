@@ -115,11 +115,13 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
     int rc = import_referenced_keyspaces(sql, text, err);
     if (rc == BASE_OK && sqlite3_prepare_v2(sql->db, text, -1, out, rest) != SQLITE_OK) {
         const char *message = vtab_describe_error(sql->db);
+        const bool is_replicated = strstr(sqlite3_db_filename(sql->db, "main"), "://") != NULL;
         bool no_table = strncmp(message, "no such table: ", 15) == 0,
-             is_unqualified = no_table && !sql->keyspace && !strchr(message, '.');
-        rc = base_err_set(err, BASE_E_INVALID, "%s%s%s", message,
-                          is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "",
-                          no_table && sql->is_cluster ? "; " ORDINARY_TABLES : "");
+             is_unqualified = no_table && !is_replicated && !sql->keyspace && !strchr(message, '.');
+        rc =
+            base_err_set(err, BASE_E_INVALID, "%s%s%s", message,
+                         is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "",
+                         no_table && sql->is_cluster && !is_replicated ? "; " ORDINARY_TABLES : "");
         if (!no_table)
             base_redact_error(err, base_slice_str(text));
     }

@@ -2,10 +2,11 @@
  * turn, and the stronger locks do nothing. README.md explains the traps that this code avoids. */
 #include "node/client.h"
 #include "vtab/database/database_private.h"
+#include "vtab/sqlite/peek.h"
 
 /* Fields of the database header ("Database File Format", section 1.3). */
 enum { PAGE_SIZE_AT = 16, FORMAT_VERSIONS_AT = 18, PAGE_COUNT_AT = 28, HEADER_SIZE = 100 };
-enum { CHANGE_COUNTER_AT = 24, SCHEMA_COOKIE_AT = 40, VALID_FOR_AT = 92 };
+enum { CHANGE_COUNTER_AT = 24, SCHEMA_COOKIE_AT = 40, USER_VERSION_AT = 60, VALID_FOR_AT = 92 };
 enum { PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 65536 };
 
 /* xSleep has no file argument, so the thread remembers why the busy handler is called. */
@@ -178,10 +179,11 @@ static int report_write(struct vtabi_file *file, int rc, struct base_err *err)
     if (!file->has_committed_rows)
         return vtabi_file_report(file, rc, err);
 
-    base_err_wrap(
-        err, rc,
-        "partial commit: the changes of partitioned tables are stored, but for the ordinary "
-        "tables");
+    /* The remedy after the semicolon would apply the partitioned writes twice. */
+    base_err_set(err, rc,
+                 "partial commit: the changes of partitioned tables are stored, so do not repeat "
+                 "them; check the ordinary tables, whose commit has failed: %.*s",
+                 (int)strcspn(err->text, ";"), err->text);
     vtabi_file_report(file, rc, err);
     return last_code = VTABI_IOERR_PARTIAL_COMMIT;
 }
@@ -431,8 +433,16 @@ bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cooki
 {
     sqlite3_file *journal = NULL;
     sqlite3_file_control(*file->db, find_schema(file), SQLITE_FCNTL_JOURNAL_POINTER, &journal);
-    return schema_cookie != base_get_be32(file->first_header + SCHEMA_COOKIE_AT) ||
-           (journal && journal->pMethods && !file->was_empty && !file->is_only_creating);
+    if (schema_cookie != base_get_be32(file->first_header + SCHEMA_COOKIE_AT))
+        return true;
+    if (!file->was_empty && !file->is_only_creating)
+        return journal && journal->pMethods;
+
+    /* The first page is in the journal already, so a change of it has left no trace there. */
+    char version[16];
+    snprintf(version, sizeof version, "%d",
+             (int)base_get_be32(file->first_header + USER_VERSION_AT));
+    return !vtabi_pragma_contains(*file->db, find_schema(file), "user_version", 0, version);
 }
 
 bool vtabi_file_checks_durability(const struct vtabi_file *file)

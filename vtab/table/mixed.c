@@ -76,7 +76,7 @@ int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct ba
     const int rc = link->migration ? vtabi_migration_commit(link, apply, err) : apply(link, err);
     node_session_set_synced(link->session, false);
 
-    const bool has_altered = rc == BASE_OK && changed && (link->edits || link->migration);
+    const bool has_altered = rc == BASE_OK && (link->edits || link->migration);
     for (int at = -1; (link->has_stored || has_altered) && (file = next_file(db, &at));)
         vtabi_file_note_committed_rows(file);
     return rc == BASE_OK && changed ? node_sync(link->session, err) : rc;
