@@ -349,6 +349,10 @@ static int move_definition(struct vtabi_table *table, const struct vtabi_definit
         db, err, "CREATE VIRTUAL TABLE %s " VTABI_PARTITIONED ".\"%w\" USING ringlet(%.*s)",
         may_exist ? "IF NOT EXISTS" : "", table->name, BASE_SLICE_ARG(definition->arguments)));
 
+    /* Outside BEGIN the table exists now, whatever becomes of the main database's commit. */
+    if (sqlite3_get_autocommit(db))
+        vtabi_file_note_committed_rows(vtabi_file_find(db, "main"));
+
     BASE_TRY(vtabi_get_schema_cookie(db, "main", &cookie, err));
     return vtabi_exec(db, err, "PRAGMA main.schema_version = %lld", cookie - 1LL);
 }
