@@ -304,7 +304,7 @@ static int read_head(struct db_store *port, const struct db_head_read *read, str
  * protocol has no code for that. */
 static bool reports_lost_rows(const struct base_err *err)
 {
-    return strstr(err->text, "fenced because of corrupt") != NULL;
+    return strstr(base_err_text(err), "fenced because of corrupt") != NULL;
 }
 
 /* Reads as many chunks from fetch->refs[*at] on as may be in flight, and advances *at. */

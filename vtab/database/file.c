@@ -183,7 +183,7 @@ static int report_write(struct vtabi_file *file, int rc, struct base_err *err)
     base_err_set(err, rc,
                  "partial commit: the changes of partitioned tables are stored, so do not repeat "
                  "them; check the ordinary tables, whose commit has failed: %.*s",
-                 (int)strcspn(err->text, ";"), err->text);
+                 (int)strcspn(base_err_text(err), ";"), base_err_text(err));
     vtabi_file_report(file, rc, err);
     return last_code = VTABI_IOERR_PARTIAL_COMMIT;
 }
