@@ -107,6 +107,9 @@ void db_wait(struct db_connection *db, uint64_t ns);
 /* Returns true between a successful db_lock() and db_commit() or db_unlock(). */
 bool db_is_locked(const struct db_connection *db);
 
+/* Reads the head, and returns CONFLICT if the writer has lost its turn. */
+BASE_MUST int db_confirm_turn(struct db_connection *db, struct base_err *err);
+
 /* These change the transaction's private copy of the file. A gap reads as zeros. They return LIMIT
  * beyond DB_SIZE_MAX, and INVALID unless the connection is locked. After any other error, the
  * bytes that were to change are undefined. */

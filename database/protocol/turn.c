@@ -167,6 +167,12 @@ int dbi_check_turn(const struct db_connection *db, struct base_err *err)
     return dbi_report_lost_turn(err);
 }
 
+int db_confirm_turn(struct db_connection *db, struct base_err *err)
+{
+    BASE_TRY(dbi_read_registers(&db->head, err));
+    return db->turn.is_locked ? dbi_check_turn(db, err) : dbi_report_lost_turn(err);
+}
+
 /* Takes the holder off the front of the queue. In a series it goes to the end, unless the turn was
  * so long that it might overtake writers whose arrival it has not seen. */
 static void pass_turn(const struct db_connection *db, struct dbi_state *next)

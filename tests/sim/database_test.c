@@ -332,11 +332,12 @@ TEST(forged_database_id_does_not_cross_cache_scopes)
 
 /* Errors. */
 
-static int refuse_fetch(struct db_store *port, const struct db_fetch *fetch, struct base_err *out)
+static int refuse_fetch(struct db_store *port, const struct db_fetch *fetch,
+                        struct base_err *failure)
 {
     (void)port;
     (void)fetch;
-    return base_err_set(out, BASE_E_UNAUTHORIZED, "no permission");
+    return base_err_set(failure, BASE_E_UNAUTHORIZED, "no permission");
 }
 
 TEST(failed_fetch_keeps_its_message_while_the_horizon_is_checked)

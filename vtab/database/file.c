@@ -450,6 +450,11 @@ bool vtabi_file_checks_durability(const struct vtabi_file *file)
     return !sqlite3_uri_parameter(file->name, "durability");
 }
 
+int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err)
+{
+    return db_confirm_turn(get_connection(file), err);
+}
+
 void vtabi_file_note_committed_rows(struct vtabi_file *file)
 {
     file->has_committed_rows = true;

@@ -50,6 +50,8 @@ void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check);
 bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cookie);
 /* Returns false if the file's URI has durability=unchecked. */
 bool vtabi_file_checks_durability(const struct vtabi_file *file);
+/* Calls db_confirm_turn() for a file in a write transaction. */
+BASE_MUST int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err);
 /* Records that the current transaction has committed rows of partitioned tables. If the file's own
  * commit then fails, the result is VTABI_IOERR_PARTIAL_COMMIT. */
 void vtabi_file_note_committed_rows(struct vtabi_file *file);

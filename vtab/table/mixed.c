@@ -72,6 +72,10 @@ int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct ba
         if (each->joined_count && !each->temporary)
             BASE_TRY(check_link(each, vtabi_file_checks_durability(changed), err));
 
+    /* The next writer may have reused the rowids from which these rows have their keys. */
+    if (changed)
+        BASE_TRY(vtabi_file_confirm_turn(changed, err));
+
     node_session_set_synced(link->session, changed != NULL);
     const int rc = link->migration ? vtabi_migration_commit(link, apply, err) : apply(link, err);
     node_session_set_synced(link->session, false);
