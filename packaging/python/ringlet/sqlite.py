@@ -107,7 +107,8 @@ def _refuse_ordinary_tables(action: int, name: Optional[str], _: Any, schema: Op
 
 def _explain(error: Any) -> None:
     """Add the cause to an error of a replicated database, for which SQLite has only a text such as "disk I/O error"."""
-    if str(error).startswith(("disk I/O", "database disk", "database or", "unable to open", "attempt to", "authoriz", "access")):
+    vague = ("disk I/O", "database disk", "database or", "unable to open", "attempt to", "authoriz", "access", "file is not")
+    if str(error).startswith(vague):
         with contextlib.closing(connect()) as other:
             cause, code = other.execute("SELECT ringlet_last_error(), ringlet_errcode(ringlet_last_error())").fetchone()
         if cause and cause not in str(error) and getattr(error, "sqlite_errorcode", code) in (code, code & 0xFF):
@@ -151,28 +152,55 @@ def _explaining(base: Any) -> Any:
 
 @functools.lru_cache(maxsize=None)
 def _register_vfs() -> None:
-    connect().close()
+    with contextlib.closing(dbapi.connect(":memory:")) as connection:
+        load(connection)
+
+
+def _may_be_link(name: str) -> bool:
+    """Return True for a file that is too small to be a typical database with a table.
+
+    The file must not be read here, because closing it would release the locks that SQLite holds on it in this process.
+    """
+    path = urllib.parse.unquote(urllib.parse.urlsplit(name).path) if name.startswith("file:") else name
+    try:
+        return 0 < os.path.getsize(path) < 8192
+    except OSError:
+        return False
 
 
 def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: Any) -> sqlite3.Connection:
     """Open a database file with Ringlet loaded. Ringlet stores its data next to the file, in `DATABASE-ringlet/`.
 
     A URL such as `http://10.0.0.1:7000,10.0.0.2:7000/shop?secret_file=PATH` or `cassandra://USER@HOST/shop` opens the
-    replicated database of that keyspace instead, together with its partitioned tables. The query may also have `cacert`,
-    `cert`, `key`, `durability`, `mode=ro`, and the options of any cluster's URL.
+    replicated database of that keyspace instead, together with its partitioned tables. The query may also have `password`,
+    `admin`, `cacert`, `cert`, `key`, `durability`, `mode=ro`, and the options of any cluster's URL.
 
-    The options are those of sqlite3.connect.
+    The path of a link opens the database that the link names. `connect("file:app.db?admin=1", uri=True)` adds an option.
+
+    The keyword arguments are those of sqlite3.connect.
     """
-    url = split_url(database)
-    if url or "vfs=ringlet" in str(database):
-        _register_vfs()
-    if not url:
-        return connect_mirror(database, **options)
+    name, url = os.fsdecode(database), split_url(database)
+    if url:
+        query = urllib.parse.urlencode({**url.options, "vfs": "ringlet"}, quote_via=urllib.parse.quote)
+        path = urllib.parse.quote(f"{url.address}/{url.keyspace}", safe=":/,@")
+        name, options["uri"] = f"file:{path}?{query}", True
 
-    query = urllib.parse.urlencode({**url.options, "vfs": "ringlet"}, quote_via=urllib.parse.quote)
-    path = urllib.parse.quote(f"{url.address}/{url.keyspace}", safe=":/,@")
-    options.update(uri=True, factory=_explaining(options.get("factory", dbapi.Connection)))
-    return _explained(dbapi.connect)(f"file:{path}?{query}", **options)  # type: ignore[no-any-return]
+    # A local file needs the VFS too, so that it can attach a link.
+    _register_vfs()
+
+    # Explanations cost time in every call, and the errors of a local file need none.
+    if "vfs=ringlet" in name or _may_be_link(name):
+        options["factory"] = _explaining(options.get("factory", dbapi.Connection))
+        connection = _explained(dbapi.connect)(name, **options)
+    else:
+        connection = dbapi.connect(name, **options)
+
+    try:
+        load(connection)
+    except BaseException:
+        connection.close()
+        raise
+    return connection  # type: ignore[no-any-return]
 
 
 def connect_mirror(database: Union[str, "os.PathLike[str]"], **options: Any) -> sqlite3.Connection:
