@@ -218,12 +218,12 @@ struct cassi_connection_spec { /* requirements for a connection */
     bool only_first;                    /* only the node route.first, even if it seems to be down */
     int timeout_ms; /* replaces the timeout of the session or the location, unless 0 */
 };
-/* Sets `password` to the first line of the file `path` or, if that is NULL or empty and
- * `uses_environment` is set, to $RINGLET_PASSWORD. Does nothing if the location has no user.
+/* Sets `password` to the first line of the credentials' file, or else to their password, or else if
+ * they allow it to $RINGLET_PASSWORD. Does nothing if the location has no user.
  * Returns UNAUTHORIZED, CONFIG, or the error of opening the file. */
-BASE_MUST int cassi_read_password(const struct node_location *location, const char *path,
-                                  bool uses_environment, char password[CASSI_PASSWORD_SIZE],
-                                  struct base_err *err);
+BASE_MUST int cassi_read_password(const struct node_location *location,
+                                  const struct node_credentials *credentials,
+                                  char password[CASSI_PASSWORD_SIZE], struct base_err *err);
 /* Calls cass_open() with the protocol version, the user and the TLS mode of `location` added to
  * `config`, and appends a remedy to a TLS or authentication error. */
 BASE_MUST int cassi_connect(struct cass_connection *c, const struct node_location *location,

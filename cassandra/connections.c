@@ -283,16 +283,17 @@ static void handle_fork(struct node *node, enum node_fork_phase phase)
         f->cluster.hosts[i].connections = 0;
 }
 
-int cassi_read_password(const struct node_location *location, const char *path,
-                        bool uses_environment, char password[CASSI_PASSWORD_SIZE],
-                        struct base_err *err)
+int cassi_read_password(const struct node_location *location,
+                        const struct node_credentials *credentials,
+                        char password[CASSI_PASSWORD_SIZE], struct base_err *err)
 {
-    const char *given = getenv("RINGLET_PASSWORD");
+    const char *given = credentials->password ? credentials->password : getenv("RINGLET_PASSWORD");
+    const char *path = credentials->secret_file;
     const bool has_file = path && path[0];
     if (!location->user[0])
         return BASE_OK;
 
-    if (!has_file && !uses_environment)
+    if (!has_file && !credentials->password && !credentials->uses_environment)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "no password was given for this destination, and RINGLET_PASSWORD is "
                             "not used for a stored table definition; call ringlet_connect('%s') "
@@ -310,7 +311,7 @@ int cassi_read_password(const struct node_location *location, const char *path,
 
     if (!has_file && given &&
         snprintf(password, CASSI_PASSWORD_SIZE, "%s", given) >= CASSI_PASSWORD_SIZE)
-        return base_err_set(err, BASE_E_CONFIG, "RINGLET_PASSWORD is too long");
+        return base_err_set(err, BASE_E_CONFIG, "the password is too long");
     password[strcspn(password, "\r\n")] = 0;
     return BASE_OK;
 }
@@ -352,8 +353,10 @@ static int open_backend(struct node *node, struct base_err *err)
     cass_cluster_init(&f->cluster);
     init_process_state(f);
 
-    BASE_TRY(cassi_read_password(f->location, node->settings.cluster_secret_file,
-                                 node->uses_environment, f->password, err));
+    const struct node_credentials credentials = {.secret_file = node->settings.cluster_secret_file,
+                                                 .uses_environment = node->uses_environment,
+                                                 .password = node->password};
+    BASE_TRY(cassi_read_password(f->location, &credentials, f->password, err));
     BASE_TRY(add_contact_points(f, err));
 
     if (f->location->dc[0]) /* a contact point may be in another data center */

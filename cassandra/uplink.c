@@ -74,8 +74,7 @@ static int open_connection(struct cass_uplink *u, struct base_err *err)
         .interrupted_ctx = u->ctx,
     };
     cass_uplink_close(u);
-    BASE_TRY(cassi_read_password(location, u->credentials.secret_file,
-                                 u->credentials.uses_environment, password, err));
+    BASE_TRY(cassi_read_password(location, &u->credentials, password, err));
 
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < location->endpoint_count && !cassi_is_final_connect_result(rc); i++) {

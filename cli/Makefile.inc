@@ -26,6 +26,11 @@ ringlet_SOURCES = \
 	cli/core/files.c \
 	cli/core/wait.c \
 	cli/core/wait.h \
+	cli/core/database.c \
+	cli/core/database.h \
+	cli/db/db.c \
+	cli/db/db_private.h \
+	cli/db/link.c \
 	cli/help.c \
 	cli/log.c \
 	cli/log.h \

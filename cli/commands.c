@@ -455,6 +455,29 @@ static const struct {
                   "ringlet restore s3://backups/lab http://10.0.0.1:7000 lab.readings --as "
                   "readings_old"},
      cli_restore},
+    {{.name = "db",
+      .arguments = "move|link|history|export|restore|status [OPTIONS] FILE …",
+      .group = NODE_GROUP_START,
+      .summary = "Put an SQLite database on a cluster, and use its history",
+      .description =
+          "A link is a small file that stands for the replicated database of a keyspace. "
+          "See docs/applications.md and docs/history.md.",
+      .examples = "ringlet db link app.db http://10.0.0.1:7000/shop"},
+     cli_db},
+    {{.name = "db link",
+      .arguments = "[OPTIONS] FILE [URL]",
+      .summary = "Write a link to a new or existing database",
+      .description =
+          "Writes FILE as a link to the keyspace at URL, and adds that to your allow-list. Without "
+          "URL, it allows the destination of an existing link, as on another machine.\n"
+          "The link holds no credentials. The allow-list records the paths that you give with "
+          "--secret-file (the role's password, or the cluster's secret), --cacert, --cert and "
+          "--key.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--admin", "Give the link's connections the administrative functions"}, JSON_FLAG),
+      .examples = "ringlet db link app.db cassandra://shop@10.0.0.1/shop\n"
+                  "ringlet db link app.db --secret-file /etc/shop/password"},
+     cli_db},
     {{.name = "cdc",
       .arguments = "tail|trim [OPTIONS] KEYSPACE.TABLE …",
       .group = NODE_GROUP_QUERY,

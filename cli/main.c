@@ -245,7 +245,7 @@ static const char *explain_refusal_of_role(const struct cli_command *command)
     if (command->run == cli_copy)
         return "name the role in a URL, cassandra://ROLE@HOST, and its password file with "
                "--from-secret or --to-secret";
-    if (command->run == cli_push)
+    if (command->run == cli_push || command->run == cli_db)
         return "name the role in the URL, cassandra://ROLE@HOST";
     return command->run == cli_shell ? "put the option after the word shell" : "omit the option";
 }

@@ -2,6 +2,7 @@
 noinst_LTLIBRARIES += libnode.la
 libnode_la_SOURCES = \
 	node/allow_list.c \
+	node/allow_list.h \
 	node/client.h \
 	node/daemon.c \
 	node/fork.c \

@@ -10,7 +10,11 @@ libvtab_la_SOURCES = \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
 	vtab/database/database_private.h \
+	vtab/database/dispatch.c \
+	vtab/database/dispatch.h \
 	vtab/database/file.c \
+	vtab/database/link.c \
+	vtab/database/link.h \
 	vtab/database/journal.c \
 	vtab/database/pragmas.c \
 	vtab/database/scan.c \

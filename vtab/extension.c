@@ -12,6 +12,7 @@
 
 SQLITE_EXTENSION_INIT1
 
+#include "vtab/database/link.h"
 #include "vtab/extension.h"
 #include "vtab/functions/functions.h"
 #include "vtab/module.h"
@@ -82,6 +83,18 @@ static int register_all(struct vtabi_host *host)
     return vtabi_txn_register_enlist_table(host);
 }
 
+/* Returns true if SQLite has opened a link as a local file. */
+static bool has_unresolved_link(sqlite3 *db)
+{
+    char text[sizeof VTAB_LINK_MAGIC] = "";
+    sqlite3_file *file = NULL;
+    if (vtabi_get_path(db, "main")[0] &&
+        sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, &file) == SQLITE_OK &&
+        file->pMethods)
+        (void)file->pMethods->xRead(file, text, sizeof text - 1, 0);
+    return vtab_link_has_magic(text);
+}
+
 /* SQLite calls this for every new connection of the process. */
 static int open_replicated(sqlite3 *db, char **message, const sqlite3_api_routines *api)
 {
@@ -121,6 +134,11 @@ int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines
 
     BASE_TRY(vtabi_vfs_register(vtabi_resolve_attached));
     BASE_TRY(sqlite3_auto_extension((void (*)(void))open_replicated));
+    if (has_unresolved_link(db)) {
+        *message = sqlite3_mprintf("the database is a link, which was opened before Ringlet was "
+                                   "loaded; open it again, or use `ringlet run`");
+        return SQLITE_ERROR;
+    }
 
     disable_exists_to_join(db);
     struct vtabi_host *host = vtabi_host_new(db);

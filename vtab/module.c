@@ -405,6 +405,11 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
                           !definition.attach && !is_replicated;
     table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
 
+    const struct base_slice own_keyspace = base_slice_str(table->host->keyspace);
+    if (own_keyspace.len && !base_slice_equal(table->keyspace, own_keyspace) &&
+        !table->is_temporary)
+        BASE_TRY(vtabi_check_admin(table->host, "a table of another keyspace", err));
+
     if (!create && table->is_anonymous && !table->is_mirrored) {
         sqlite3 *reader = vtabi_peek_begin(table->host->db, table->schema);
         const int rc = vtabi_registry_find(reader, table->schema, table->name, &table->is_owned,

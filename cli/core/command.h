@@ -53,6 +53,7 @@ extern cli_command_fn cli_copy;    /* returns CLI_FAILED if the two sides still 
 extern cli_command_fn cli_push;    /* sends the changes of an embedded store to a cluster */
 extern cli_command_fn cli_cdc;     /* follows and trims the change feed of a table (docs/cdc.md) */
 extern cli_command_fn cli_cluster; /* manages a development cluster on loopback addresses */
+extern cli_command_fn cli_db;      /* moves, links and restores replicated databases */
 extern cli_command_fn cli_shell;   /* returns 2 if a statement failed in a non-interactive run */
 extern cli_command_fn cli_sql;     /* runs SQL with the SQLite library that the program links */
 extern cli_command_fn cli_stress;  /* generates load as cassandra-stress does */

@@ -17,11 +17,12 @@
 #include <unistd.h>
 
 #include "base/redact/redact.h"
-#include "cli/core/command.h"
+#include "cli/core/database.h"
 #include "cli/core/wait.h"
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
+#include "vtab/database/link.h"
 #include "vtab/extension.h"
 
 enum { BUSY_TIMEOUT_MS = 5000 };
@@ -115,7 +116,7 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
     int rc = import_referenced_keyspaces(sql, text, err);
     if (rc == BASE_OK && sqlite3_prepare_v2(sql->db, text, -1, out, rest) != SQLITE_OK) {
         const char *message = vtab_describe_error(sql->db);
-        const bool is_replicated = strstr(sqlite3_db_filename(sql->db, "main"), "://") != NULL;
+        const bool is_replicated = sql->is_replicated;
         bool no_table = strncmp(message, "no such table: ", 15) == 0,
              is_unqualified = no_table && !is_replicated && !sql->keyspace && !strchr(message, '.');
         rc =
@@ -215,35 +216,16 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
 
 /* Opening the cluster or data directory. */
 
-/* Replaces the empty database with the replicated one at `url`. `given` has the names and values of
- * `count` options, whose values may be NULL. */
-static int open_replicated(struct cli_sql *sql, const char *url, const char *const given[][2],
-                           size_t count, struct base_err *err)
+/* Replaces the empty database with the replicated one of a link or a URL. */
+static int open_replicated(struct cli_sql *sql, const struct cli_options *options,
+                           const char *target, struct base_err *err)
 {
-    struct base_buf uri = {.len_max = 1 << 20};
-    base_buf_addf(&uri, "file:%s%cvfs=ringlet", url, strchr(url, '?') ? '&' : '?');
-    for (size_t i = 0; i < count; i++) {
-        if (given[i][1])
-            base_buf_addf(&uri, "&%s=", given[i][0]);
-        for (const char *c = given[i][1]; c && *c; c++)
-            base_buf_addf(&uri, "%%%02x", (unsigned char)*c);
-    }
-    base_buf_add_u8(&uri, 0);
-
     sqlite3 *empty = sql->db;
-    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI;
-    const int code =
-        uri.failure ? SQLITE_NOMEM : sqlite3_open_v2((const char *)uri.data, &sql->db, flags, NULL);
-    base_buf_fini(&uri);
-    if (code == SQLITE_NOMEM)
-        return base_err_no_memory(err, NULL);
-
+    const int rc = cli_open_database(options, target, NULL, &sql->db, err);
+    sql->is_replicated = sql->is_cluster = true;
     interrupted_db = sql->db;
     sqlite3_close(empty);
-    if (code == SQLITE_OK)
-        return BASE_OK;
-    const char *message = sqlite3_errmsg(sql->db), *cause = strstr(message, "cannot open");
-    return base_err_set(err, BASE_E_INVALID, "%s", cause ? cause : message);
+    return rc;
 }
 
 /* Opens the URL `target` with the secret and TLS options. Unless it names a keyspace, this calls
@@ -266,7 +248,7 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
         {"cert", options->cert},
         {"key", options->key}};
     if (is_valid && keyspace[0])
-        return open_replicated(sql, target, given, BASE_COUNT(given), err);
+        return open_replicated(sql, options, target, err);
 
     char text[160] = "SELECT ringlet_connect(?";
     const char *values[1 + BASE_COUNT(given)] = {target};
@@ -305,6 +287,8 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
 
     if (sql->database_file) /* its definitions say where the tables are */
         return BASE_OK;
+    if (sql->is_replicated)
+        return open_replicated(sql, options, target, err);
     if (target && !strstr(target, "://"))
         return open_directory(sql, target, err);
 
@@ -402,6 +386,13 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
     if (sql->safe && sql->database_file)
         return cli_usage(command, "--safe opens no files; specify the data directory, %s-ringlet",
                          a->target);
+
+    struct vtab_link_file link;
+    if (sql->database_file && vtab_link_read(a->target, &link, NULL) != BASE_E_NOTFOUND) {
+        sql->database_file = NULL;
+        sql->is_replicated = true;
+    }
+
     if (sql->csv && sql->json)
         return cli_usage(command, "--csv and --json cannot be used together");
     if (a->execute && a->file)

@@ -11,6 +11,7 @@
 
 struct cli_sql {
     sqlite3 *db;
+    bool is_replicated;        /* the target is a link or the URL of a keyspace */
     bool is_cluster;           /* the location is a URL or a node */
     const char *database_file; /* NULL if the database is in memory */
     const char *keyspace; /* keyspace of unqualified table names; NULL for public, if it exists */

@@ -21,6 +21,7 @@ struct node_credentials {
     const char *certificate, *key; /* PEM, for mutual TLS */
     /* Whether $RINGLET_PASSWORD may be sent if there is no secret_file. */
     bool uses_environment;
+    const char *password; /* not a path, but a value that replaces that variable; may be NULL */
 };
 
 struct node_config {

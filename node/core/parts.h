@@ -5,7 +5,7 @@
  * this list, and refuses the others.
  *
  *   configuration  node->dir, node->location, node->settings, node->uses_environment,
- *                  node->features
+ *                  node->password, node->features
  *   ports          node->log, node->fs, node->guard, node->clock, node->store_clock, node->random,
  *                  node->executor
  *   role           node->coordinator_only, node->is_secondary, node->is_stopping,

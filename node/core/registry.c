@@ -93,13 +93,12 @@ struct identity {
 
 /* Adds a digest of the current password or secret. A pipe is skipped, because it can be read only
  * once. */
-static int put_secret_digest(struct base_buf *key, const char *path, bool uses_environment)
+static int put_secret_digest(struct base_buf *key, const char *path, const char *password)
 {
     char secret[1024] = "";
     struct stat st;
     FILE *file = path && stat(path, &st) == 0 && S_ISREG(st.st_mode) ? fopen(path, "re") : NULL;
-    const char *variable = uses_environment ? getenv("RINGLET_PASSWORD") : NULL;
-    struct base_slice text = base_slice_str(variable ? variable : "");
+    struct base_slice text = base_slice_str(password ? password : "");
     if (file) {
         text = base_slice(secret, fread(secret, 1, sizeof secret, file));
         fclose(file);
@@ -120,11 +119,12 @@ static int identify_client(const struct node_config *config, struct base_buf *ke
     const char *const parts[] = {config->location->url, c->secret_file, c->ca, c->certificate,
                                  c->key};
     const bool uses_environment = c->uses_environment && config->location->user[0];
+    const char *variable = uses_environment ? getenv("RINGLET_PASSWORD") : NULL;
     int rc = base_buf_put_u8(key, uses_environment);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(parts); i++)
         rc = parts[i] ? base_buf_put(key, parts[i], strlen(parts[i]) + 1) : base_buf_put_u8(key, 0);
     if (rc == BASE_OK)
-        rc = put_secret_digest(key, c->secret_file, uses_environment);
+        rc = put_secret_digest(key, c->secret_file, c->password ? c->password : variable);
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "credentials for %s: %s", config->location->url,
                                         base_err_describe(rc));
@@ -192,6 +192,7 @@ static void free_node(struct node *node)
 {
     free(node->dir);
     free(node->location);
+    free(node->password);
     base_buf_fini(&node->client_key);
     base_buf_fini(&node->options_given);
     free(node);
@@ -208,7 +209,9 @@ static struct node *new_node(const struct node_config *config, const struct iden
     base_buf_init(&node->client_key, CLIENT_KEY_SIZE_MAX);
     node->dir = strdup(location ? location->url : id->dir);
     node->location = location ? malloc(sizeof *location) : NULL;
-    if (!node->dir || (location && !node->location) ||
+    const char *password = config->credentials.password;
+    node->password = password ? strdup(password) : NULL;
+    if (!node->dir || (password && !node->password) || (location && !node->location) ||
         base_buf_put_slice(&node->client_key, base_buf_view(&id->client_key)) != BASE_OK) {
         free_node(node);
         return NULL;

@@ -170,6 +170,7 @@ struct node {
     char *dir;                       /* the canonical path, or the URL of `location` */
     struct node_location *location;  /* owned; NULL unless the node is a client of a cluster */
     struct base_buf client_key;      /* identifies a client in the registry */
+    char *password;                  /* owned; see struct node_credentials */
     bool uses_environment;           /* see struct node_credentials */
     atomic_bool is_cluster_replaced; /* see node_is_cluster_replaced() */
     /* The options passed by the caller, excluding defaults and files, as NUL-terminated name=value

@@ -17,13 +17,17 @@ struct vtabi_scan {
 };
 
 struct vtabi_file {
-    const char *name; /* SQLite's own string, which the parameters of the URI follow */
-    sqlite3 **db;     /* the connection that is using the file; NULL while SQLite opens it */
+    const char *path; /* SQLite's own string, which the parameters of the URI follow */
+    const char *name; /* the same, or for a link its URL with the parameters of both */
+    struct vtabi_file *_Atomic next_link; /* in the list of vfs.c */
+    struct base_err link_error;           /* why the link cannot be used, which xOpen cannot say */
+    sqlite3 **db; /* the connection that is using the file; NULL while SQLite opens it */
     struct {
         int (*invoke)(void *arg);
         void *arg;
     } busy_handler;
     bool is_read_only;
+    bool is_restricted;       /* see vtabi_file_restrict() */
     struct db_client *client; /* NULL until the file is connected */
 
     int lock;                /* SQLITE_LOCK_* */
@@ -59,10 +63,19 @@ struct vtabi_journal {
 /* Implements db_callbacks.open_temporary with SQLite's temporary files. */
 BASE_MUST int vtabi_vfs_open_temporary(struct base_file **out, struct base_err *err);
 vtabi_resolve_fn *vtabi_vfs_get_resolver(void);
+/* Writes to SQLite's log. Under `ringlet run` it also writes to stderr, because an unmodified
+ * application reports only SQLite's text for the code. */
+void vtabi_vfs_log(int code, const char *message);
+/* Sets file->name from the text of a link, and hides the journals of file->path from SQLite until
+ * the second function is called. */
+int vtabi_vfs_add_link(struct vtabi_file *file, const char *text);
+void vtabi_vfs_remove_link(struct vtabi_file *file);
 
 /* file.c */
 
-int vtabi_file_open(const char *name, int flags, struct vtabi_file_handle *handle);
+/* `link` is the text of the file if it is a link, or else NULL. */
+int vtabi_file_open(const char *name, const char *link, int flags,
+                    struct vtabi_file_handle *handle);
 /* Records why xOpen fails, and returns SQLITE_CANTOPEN. */
 int vtabi_refuse_open(const char *reason);
 /* Connects an attached file at its first use. */

@@ -35,7 +35,7 @@ static const char *find_schema(const struct vtabi_file *file)
 {
     const char *schema;
     for (int i = 0; (schema = vtabi_get_schema_name(*file->db, i)); i++)
-        if (sqlite3_db_filename(*file->db, schema) == file->name)
+        if (sqlite3_db_filename(*file->db, schema) == file->path)
             break;
     return schema;
 }
@@ -98,15 +98,15 @@ int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *er
 
     base_err_set(&file->error, rc, "%s", base_err_message(err, rc));
     memcpy(last_error, file->error.text, sizeof last_error);
-    if (rc != BASE_E_BUSY)
-        sqlite3_log(get_io_code(rc), "ringlet: %s", last_error);
+    if (rc != BASE_E_BUSY && rc != BASE_E_INTERRUPTED)
+        vtabi_vfs_log(get_io_code(rc), last_error);
     return last_code = get_io_code(rc);
 }
 
 int vtabi_refuse_open(const char *reason)
 {
     snprintf(last_error, sizeof last_error, "%s", reason);
-    sqlite3_log(SQLITE_CANTOPEN, "ringlet: %s", last_error);
+    vtabi_vfs_log(SQLITE_CANTOPEN, last_error);
     return last_code = SQLITE_CANTOPEN;
 }
 
@@ -125,14 +125,24 @@ static bool is_interrupted(void *ctx)
 
 int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struct base_err *err)
 {
+    if (file->link_error.code)
+        return base_err_set(err, BASE_E_INVALID, "%s: %s", file->path, file->link_error.text);
+
     struct db_store_config config = {0};
-    BASE_TRY(resolve(*file->db, file->name, &config, err));
+    const struct vtabi_file_request request = {file, *file->db, file->name,
+                                               file->name != file->path ? file->path : NULL};
+    BASE_TRY(resolve(&request, &config, err));
 
     /* In shared-cache mode, another connection may have connected the file. */
     const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
     const int rc = file->client ? BASE_OK : db_client_open(&config, callbacks, &file->client, err);
     node_release(config.node);
     return rc;
+}
+
+void vtabi_file_restrict(struct vtabi_file *file)
+{
+    file->is_restricted = true;
 }
 
 int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err)
@@ -241,7 +251,7 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
         return db_begin_again(get_connection(file), err);
 
     /* An unqualified pragma applies to all files, but is offered only to the main database. */
-    if (sqlite3_db_filename(*file->db, "main") != file->name)
+    if (sqlite3_db_filename(*file->db, "main") != file->path)
         BASE_TRY(vtabi_check_default_locking_mode(*file->db, err));
 
     BASE_TRY(vtabi_file_ensure_connected(file, err));
@@ -406,6 +416,8 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
 {
     struct vtabi_file *file = get_file(handle);
     switch (operation) {
+    case VTABI_FCNTL_IS_REPLICATED:
+        return SQLITE_OK;
     case SQLITE_FCNTL_PDB:
         file->db = arg;
         return SQLITE_OK;
@@ -482,8 +494,11 @@ int vtabi_file_get_characteristics(sqlite3_file *handle)
 
 static int file_close(sqlite3_file *handle)
 {
-    db_client_close(get_file(handle)->client);
-    sqlite3_free(get_file(handle));
+    struct vtabi_file *file = get_file(handle);
+    db_client_close(file->client);
+    if (file->name && file->name != file->path)
+        vtabi_vfs_remove_link(file);
+    sqlite3_free(file);
     return SQLITE_OK;
 }
 
@@ -503,17 +518,21 @@ static const sqlite3_io_methods methods = {
     .xDeviceCharacteristics = vtabi_file_get_characteristics,
 };
 
-int vtabi_file_open(const char *name, int flags, struct vtabi_file_handle *handle)
+int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_file_handle *handle)
 {
+    if (!link && !node_is_url(base_slice_str(name)))
+        return vtabi_refuse_open("vfs=ringlet needs a link or a keyspace's URL, as in "
+                                 "file:http://10.0.0.1:7000/shop?vfs=ringlet");
     if (sqlite3_uri_boolean(name, "nolock", 0) || sqlite3_uri_boolean(name, "immutable", 0))
         return vtabi_refuse_open("a replicated database cannot be opened with nolock or immutable, "
                                  "which would hide other clients' commits; use mode=ro instead");
     if (!(handle->file = sqlite3_malloc64(sizeof *handle->file)))
         return SQLITE_NOMEM;
 
-    *handle->file = (struct vtabi_file){.name = name, .is_read_only = flags & SQLITE_OPEN_READONLY};
-    handle->base.pMethods = &methods;
-    return SQLITE_OK;
+    *handle->file = (struct vtabi_file){
+        .path = name, .name = name, .is_read_only = flags & SQLITE_OPEN_READONLY};
+    handle->base.pMethods = &methods; /* SQLite now calls xClose even after a failure */
+    return link ? vtabi_vfs_add_link(handle->file, link) : SQLITE_OK;
 }
 
 struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema)

@@ -89,6 +89,9 @@ static int run_history(struct pragma *pragma)
     struct db_connection *connection = db_client_get_connection(file->client);
 
     if (pragma->value) {
+        if (file->is_restricted)
+            return base_err_set(&pragma->err, BASE_E_UNAUTHORIZED,
+                                "cannot change the history" VTABI_NEEDS_ADMIN);
         if (file->is_read_only || vtabi_pragma_contains(*file->db, "main", "query_only", 0, "1"))
             return base_err_set(&pragma->err, BASE_E_READONLY,
                                 "cannot change the history of a read-only database");

@@ -1,10 +1,26 @@
-/* The VFS (vfs.h). It is a copy of the default VFS that intercepts the names which are URLs. */
-#include "node/client.h"
-#include "vtab/database/database_private.h"
+/* The VFS (vfs.h). dispatch.c sends it the files of replicated databases. */
+#include <stdatomic.h>
 
-/* These are set once, before the VFS is registered. */
-static sqlite3_vfs *local_vfs;
-static vtabi_resolve_fn *resolver;
+#include "vtab/database/database_private.h"
+#include "vtab/database/dispatch.h"
+#include "vtab/database/link.h"
+
+_Static_assert(sizeof(struct vtabi_journal) <= VTABI_DISPATCH_FILE_SIZE, "a journal is too large");
+
+/* These are set before the first file is opened. */
+static struct vtabi_dispatch *_Atomic dispatch;
+static vtabi_resolve_fn *_Atomic resolver;
+
+/* The files that have been opened through links, and the mutex that protects the list. */
+static struct vtabi_file *_Atomic open_links;
+#define LINKS_MUTEX sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2)
+
+void vtabi_vfs_log(int code, const char *message)
+{
+    sqlite3_log(code, "ringlet: %s", message);
+    if (dispatch->load)
+        fprintf(stderr, "ringlet: %s\n", message);
+}
 
 vtabi_resolve_fn *vtabi_vfs_get_resolver(void)
 {
@@ -65,6 +81,7 @@ int vtabi_vfs_open_temporary(struct base_file **out, struct base_err *err)
     const int flags = SQLITE_OPEN_TEMP_JOURNAL | SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE |
                       SQLITE_OPEN_EXCLUSIVE | SQLITE_OPEN_DELETEONCLOSE;
 
+    sqlite3_vfs *local_vfs = dispatch->local;
     struct temporary *temporary = calloc(1, sizeof *temporary + (size_t)local_vfs->szOsFile);
     if (!temporary)
         return base_err_no_memory(err, NULL);
@@ -78,13 +95,78 @@ int vtabi_vfs_open_temporary(struct base_file **out, struct base_err *err)
     return check_temporary(code, err);
 }
 
-/* The methods. */
+/* Links. */
 
-/* Returns true for the name of a replicated database, or of one of its journals. */
-static bool is_replicated(const char *name)
+/* Another connection may have a local file of the same path open, so addresses are compared. */
+static bool is_journal_of_link(const char *name)
 {
-    return name && node_is_url(base_slice_str(name));
+    if (!open_links)
+        return false;
+
+    sqlite3_mutex_enter(LINKS_MUTEX);
+    const struct vtabi_file *file = open_links;
+    while (file && name != sqlite3_filename_journal(file->path) &&
+           name != sqlite3_filename_wal(file->path))
+        file = file->next_link;
+    sqlite3_mutex_leave(LINKS_MUTEX);
+    return file != NULL;
 }
+
+/* Returns the name by which the rest of the extension knows a link: its URL, with its own options
+ * and those of the URI `path`. Returns NULL if there is no memory. */
+static const char *create_name(const char *path, const struct vtab_link_file *link)
+{
+    struct vtab_link_options options;
+    const char *key;
+    int count = 0;
+    vtab_link_split(link, &options);
+    while (sqlite3_uri_key(path, count))
+        count++;
+
+    const char **pairs = calloc((size_t)count + 2, 2 * sizeof *pairs), **end = pairs;
+    if (!pairs)
+        return NULL;
+    for (int i = 0; (key = sqlite3_uri_key(path, i)); i++)
+        *end++ = key, *end++ = sqlite3_uri_parameter(path, key);
+    if (options.skips_durability_check)
+        *end++ = "durability", *end++ = "unchecked";
+    if (options.commit[0])
+        *end++ = "commit", *end++ = options.commit;
+
+    const char *name = sqlite3_create_filename(options.url, "", "", (int)(end - pairs) / 2, pairs);
+    free(pairs);
+    return name;
+}
+
+int vtabi_vfs_add_link(struct vtabi_file *file, const char *text)
+{
+    struct vtab_link_file link = {0};
+    if (vtab_link_parse(text, &link, &file->link_error) == BASE_OK && link.is_moving)
+        base_err_set(&file->link_error, BASE_E_INVALID,
+                     "the move to %s has not finished; repeat `ringlet db move`", link.url);
+    if (!(file->name = create_name(file->path, &link)))
+        return SQLITE_NOMEM;
+
+    sqlite3_mutex_enter(LINKS_MUTEX);
+    file->next_link = open_links;
+    open_links = file;
+    sqlite3_mutex_leave(LINKS_MUTEX);
+    return SQLITE_OK;
+}
+
+void vtabi_vfs_remove_link(struct vtabi_file *file)
+{
+    sqlite3_mutex_enter(LINKS_MUTEX);
+    struct vtabi_file *_Atomic *at = &open_links;
+    while (*at != file)
+        at = &(*at)->next_link;
+    *at = file->next_link;
+    sqlite3_mutex_leave(LINKS_MUTEX);
+
+    sqlite3_free_filename((char *)(uintptr_t)file->name);
+}
+
+/* Opening. */
 
 /* A super-journal is named after the main database, so it cannot be a file. SQLite would still put
  * that name into the journals of attached files, and after a crash would take its absence as proof
@@ -97,25 +179,13 @@ static void open_super_journal(const char *name, sqlite3_file *handle)
     vtabi_journal_open(NULL, (struct vtabi_journal *)handle);
 }
 
-static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *handle, int flags,
-                    int *out_flags)
+static int open_file(const char *name, const char *link, sqlite3_file *handle, int flags,
+                     int *out_flags)
 {
-    (void)vfs;
-    handle->pMethods = NULL;
-
-    if (!is_replicated(name)) {
-        /* A URI such as file:shop?vfs=ringlet must not quietly create a local database. */
-        if (name && (flags & SQLITE_OPEN_MAIN_DB) &&
-            sqlite3_stricmp(sqlite3_uri_parameter(name, "vfs"), "ringlet") == 0)
-            return vtabi_refuse_open("vfs=ringlet needs a keyspace's URL, as in "
-                                     "file:http://10.0.0.1:7000/shop?vfs=ringlet");
-        return local_vfs->xOpen(local_vfs, name, handle, flags, out_flags);
-    }
-
     if (out_flags)
         *out_flags = flags;
     if (flags & SQLITE_OPEN_MAIN_DB)
-        return vtabi_file_open(name, flags, (struct vtabi_file_handle *)handle);
+        return vtabi_file_open(name, link, flags, (struct vtabi_file_handle *)handle);
 
     if (flags & SQLITE_OPEN_MAIN_JOURNAL) {
         const struct vtabi_file_handle *database = (void *)sqlite3_database_file_object(name);
@@ -126,61 +196,17 @@ static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *handle, in
     return handle->pMethods ? SQLITE_OK : SQLITE_CANTOPEN;
 }
 
-static int vfs_delete(sqlite3_vfs *vfs, const char *name, int syncs_directory)
-{
-    (void)vfs;
-    if (!name[0] || is_replicated(name))
-        return SQLITE_OK;
-    return local_vfs->xDelete(local_vfs, name, syncs_directory);
-}
-
-/* No journal of a replicated database outlives its transaction. */
-static int vfs_access(sqlite3_vfs *vfs, const char *name, int flags, int *result)
-{
-    (void)vfs;
-    *result = 0;
-    if (is_replicated(name))
-        return SQLITE_OK;
-    return local_vfs->xAccess(local_vfs, name, flags, result);
-}
-
-static int vfs_get_full_name(sqlite3_vfs *vfs, const char *name, int size, char *out)
-{
-    (void)vfs;
-    if (!is_replicated(name))
-        return local_vfs->xFullPathname(local_vfs, name, local_vfs->mxPathname + 1, out);
-    return snprintf(out, (size_t)size, "%s", name) < size ? SQLITE_OK : SQLITE_CANTOPEN;
-}
-
-static int vfs_sleep(sqlite3_vfs *vfs, int microseconds)
-{
-    (void)vfs;
-    if (vtabi_file_sleep(microseconds))
-        return microseconds;
-    return local_vfs->xSleep(local_vfs, microseconds);
-}
-
 int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached)
 {
-    static sqlite3_vfs vfs;
-    sqlite3_mutex *mutex = sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2);
-    sqlite3_mutex_enter(mutex);
+    static const struct vtabi_replicated_ops ops = {open_file, is_journal_of_link,
+                                                    vtabi_file_sleep};
+    struct vtabi_dispatch *registered;
+    BASE_TRY(vtabi_dispatch_register(sqlite3_api, NULL, &registered));
+    dispatch = registered;
+    resolver = resolve_attached;
 
-    if (!local_vfs) {
-        resolver = resolve_attached;
-        local_vfs = sqlite3_vfs_find(NULL);
-        vfs = *local_vfs;
-        vfs.zName = "ringlet";
-        vfs.szOsFile += (int)sizeof(struct vtabi_journal);
-        vfs.mxPathname += NODE_LOCATION_URL_SIZE;
-        vfs.xOpen = vfs_open;
-        vfs.xDelete = vfs_delete;
-        vfs.xAccess = vfs_access;
-        vfs.xFullPathname = vfs_get_full_name;
-        vfs.xSleep = vfs_sleep;
-    }
-
-    const int code = sqlite3_vfs_find(vfs.zName) ? SQLITE_OK : sqlite3_vfs_register(&vfs, 0);
-    sqlite3_mutex_leave(mutex);
-    return code;
+    /* Another copy of this library may serve the VFS already. */
+    const struct vtabi_replicated_ops *none = NULL;
+    atomic_compare_exchange_strong(&registered->replicated, &none, &ops);
+    return SQLITE_OK;
 }

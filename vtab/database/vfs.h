@@ -1,5 +1,5 @@
 /* The VFS "ringlet". A file whose name is a URL, as in file:http://HOST:PORT/KEYSPACE?vfs=ringlet,
- * is the replicated database of that keyspace. The default VFS handles all other files.
+ * is the replicated database of that keyspace, and so is a link (link.h) that holds the URL.
  *
  * SQLite does not say whether it opens a main database or attaches one, and a VFS cannot return a
  * message. xOpen therefore contacts nothing, and the file is connected later. */
@@ -21,12 +21,25 @@ enum {
     VTABI_IOERR_NAME_COLLISION = SQLITE_IOERR | 106 << 8,
 };
 
+/* This ends the message of an operation that a restricted connection refuses. */
+#define VTABI_NEEDS_ADMIN                                                                          \
+    ": this connection lacks the administrative functions; use `ringlet sql`, or open it with "    \
+    "the option admin=1"
+
 /* An open replicated database. It belongs to one connection, whose mutex protects it. */
 struct vtabi_file;
 
-/* Checks that `db` may use the file `name`, from which sqlite3_uri_parameter() can read, and fills
- * *out. The caller releases out->node. It may be called inside xLock. */
-typedef int vtabi_resolve_fn(sqlite3 *db, const char *name, struct db_store_config *out,
+/* A file that is to be connected. */
+struct vtabi_file_request {
+    struct vtabi_file *file;
+    sqlite3 *db;
+    const char *name; /* the URL, from which sqlite3_uri_parameter() can read */
+    const char *link; /* the path of the link that holds it, or NULL */
+};
+
+/* Checks that the connection may use the file, and fills *out. The caller releases out->node. It
+ * may be called inside xLock. */
+typedef int vtabi_resolve_fn(const struct vtabi_file_request *request, struct db_store_config *out,
                              struct base_err *err);
 
 /* Registers the VFS for the process, unless that has been done. `resolve_attached` serves the files
@@ -38,6 +51,9 @@ struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
 /* Connects a file before its first use. Fails like `resolve` or db_client_open(). */
 BASE_MUST int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve,
                                  struct base_err *err);
+
+/* Makes the file refuse the administrative pragmas from now on. */
+void vtabi_file_restrict(struct vtabi_file *file);
 
 /* Examines the file through `handle`, after it has taken a snapshot or before it commits. It must
  * not use the connection. An error fails that operation; EXISTS is a collision of names. */

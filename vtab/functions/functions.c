@@ -238,7 +238,7 @@ static int parse_connect_options(int argc, sqlite3_value **argv,
                                  const char *options[VTABI_CONNECT_OPTIONS], struct base_err *err)
 {
     static const char *const names[VTABI_CONNECT_OPTIONS] = {
-        "secret_file=", "cacert=", "cert=", "key="};
+        "secret_file=", "cacert=", "cert=", "key=", "password="};
 
     for (int i = 1; i < argc; i++) {
         const char *text = (const char *)sqlite3_value_text(argv[i]);
@@ -250,7 +250,7 @@ static int parse_connect_options(int argc, sqlite3_value **argv,
         if (at == VTABI_CONNECT_OPTIONS)
             return base_err_set(err, BASE_E_INVALID,
                                 "argument %d of ringlet_connect is not a valid option; expected "
-                                "secret_file=, cacert=, cert= or key=",
+                                "secret_file=, cacert=, cert=, key= or password=",
                                 /* The message omits the argument's text, which may be a
                                  * password. */
                                 i + 1);
@@ -913,11 +913,19 @@ static int last_error_function(struct call *call, struct base_err *err)
     return message[0] ? return_text(call, message) : BASE_OK;
 }
 
-/* Which SQL may call a function. A connection that vtab_confine() has restricted to one directory
- * or cluster has only the functions marked ANY_SQL. */
+static int restrict_function(struct call *call, struct base_err *err)
+{
+    (void)err;
+    vtabi_restrict(call->host);
+    return BASE_OK;
+}
+
+/* The kinds of untrusted SQL that may call a function. */
 enum trust_level {
-    TRUSTED_SQL, /* the default: it may take a path or an address, or administer the node */
-    ANY_SQL,     /* it reaches only the default link's tables and the connection's settings */
+    TRUSTED_SQL = 0,     /* none: it may take a path or an address, or administer the node */
+    CONSOLE_SQL = 1,     /* after vtab_confine(): it reaches only the default link */
+    APPLICATION_SQL = 2, /* after vtabi_restrict(): it reaches only the connection's own tables */
+    ANY_SQL = CONSOLE_SQL | APPLICATION_SQL,
 };
 
 /* The SQL functions. Their flags have these meanings:
@@ -939,10 +947,10 @@ static const struct function {
     /** `ringlet_cql(text [, value…])`: Runs a CQL statement with one value for each `?`. Rows are
      * returned as a JSON array. */
     {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE, cql_function,
-     ANY_SQL},
+     CONSOLE_SQL},
     /** `ringlet_alter(statement)`: Runs SQLite's `ALTER TABLE`, `CREATE INDEX`, `DROP INDEX` or
      * `REINDEX` on a Ringlet table or an ordinary one, and returns NULL. */
-    {"ringlet_alter", 1, SQLITE_DIRECTONLY, alter_function, TRUSTED_SQL},
+    {"ringlet_alter", 1, SQLITE_DIRECTONLY, alter_function, APPLICATION_SQL},
     /** `ringlet_source(file)`: Runs a file of CQL statements. */
     {"ringlet_source", 1, SQLITE_DIRECTONLY, source_function, TRUSTED_SQL},
     /** `ringlet_backup(file)`: Copies the database and its store to `file` and `file-ringlet/`, and
@@ -955,16 +963,19 @@ static const struct function {
     /** `ringlet_connect(url [, 'option=PATH' …])`: Connects to a Ringlet cluster as a coordinator
      * (`http://`) or to Apache Cassandra (`cassandra://`), and waits until the cluster responds.
      * `secret_file` holds the cluster secret (not a node's token) or, for `cassandra://`, the
-     * password. With `https://`, `cacert` is the certificate authority that verifies the nodes (by
+     * password, which `password` gives directly. With `https://`, `cacert` is the certificate authority that verifies the nodes (by
      * default, those of the system). `cert` and `key` are the client's certificate and key for
      * mutual TLS. If the URL ends in `/KEYSPACE`, that becomes the main database. */
     {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function, TRUSTED_SQL},
+    /** `ringlet_restrict()`: Takes the administrative functions from the connection for good, as
+     * the option `admin=0` of a replicated database does. */
+    {"ringlet_restrict", 0, SQLITE_DIRECTONLY, restrict_function, ANY_SQL},
     /** `ringlet_refresh()`: Updates a main database that is a keyspace, except in a transaction.
      * Returns 1 if its tables may have changed. */
-    {"ringlet_refresh", 0, SQLITE_DIRECTONLY, refresh_function, TRUSTED_SQL},
+    {"ringlet_refresh", 0, SQLITE_DIRECTONLY, refresh_function, APPLICATION_SQL},
     /** `ringlet_location()`: Returns the directory or URL that `ringlet_open` or `ringlet_connect`
      * has selected, or NULL. */
-    {"ringlet_location", 0, SQLITE_DIRECTONLY, location_function, TRUSTED_SQL},
+    {"ringlet_location", 0, SQLITE_DIRECTONLY, location_function, APPLICATION_SQL},
     /** `ringlet_consistency([level])`: Returns or sets the session's consistency level. The default
      * is LOCAL_QUORUM. */
     {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function, ANY_SQL},
@@ -993,22 +1004,22 @@ static const struct function {
     {"ringlet_lock", 2, SQLITE_DIRECTONLY, lock_function, ANY_SQL},
     /** `ringlet_errcode(message)`: Returns the extended result code of a recent error of this
      * process, or NULL. It is for hosts that report only the message. */
-    {"ringlet_errcode", 1, SQLITE_DIRECTONLY, errcode_function, TRUSTED_SQL},
+    {"ringlet_errcode", 1, SQLITE_DIRECTONLY, errcode_function, APPLICATION_SQL},
     /** `ringlet_last_error()`: Returns the message of this thread's latest failure in a replicated
      * database, or NULL. SQLite itself reports only a text such as "disk I/O error". */
-    {"ringlet_last_error", 0, SQLITE_DIRECTONLY, last_error_function, TRUSTED_SQL},
+    {"ringlet_last_error", 0, SQLITE_DIRECTONLY, last_error_function, APPLICATION_SQL},
     /** `ringlet_token('ks.table', key…)`: Returns the Murmur3 token of a partition key. */
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},
     /** `ringlet_endpoints('ks.table', key…)`: Returns the addresses of a partition's replicas as a
      * JSON array. */
     {"ringlet_endpoints", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
-     endpoints_function, ANY_SQL},
+     endpoints_function, CONSOLE_SQL},
     /** `ringlet_changes_cursor('ks.table' [, cursor])`: Returns a cursor for the present end of the
      * table's change feed, or renews a cursor. */
-    {"ringlet_changes_cursor", 1, SQLITE_DIRECTONLY, changes_cursor_function, ANY_SQL},
-    {"ringlet_changes_cursor", 2, SQLITE_DIRECTONLY, changes_cursor_function, ANY_SQL},
+    {"ringlet_changes_cursor", 1, SQLITE_DIRECTONLY, changes_cursor_function, CONSOLE_SQL},
+    {"ringlet_changes_cursor", 2, SQLITE_DIRECTONLY, changes_cursor_function, CONSOLE_SQL},
     /** `ringlet_changes_trim('ks.table', cursor)`: Releases the changes up to a cursor. */
-    {"ringlet_changes_trim", 2, SQLITE_DIRECTONLY, changes_trim_function, ANY_SQL},
+    {"ringlet_changes_trim", 2, SQLITE_DIRECTONLY, changes_trim_function, CONSOLE_SQL},
     /** `ringlet_push(url, table [, option…])`: Sends the table's unsent changes to a cluster, and
      * returns the number of rows sent. The options are `keep=7d`, `consistency=ONE`,
      * `backlog_limit=1GiB`, `retry_rejected`, `discard_rejected`, `resend`, `adopt`, `yes`, and
@@ -1022,7 +1033,7 @@ static const struct function {
     {"ringlet_nodetool", -1, SQLITE_DIRECTONLY | SQLITE_RESULT_SUBTYPE, nodetool_function,
      TRUSTED_SQL},
     /** `ringlet_import(keyspace)`: Attaches all tables of the keyspace. */
-    {"ringlet_import", 1, SQLITE_DIRECTONLY, import_function, ANY_SQL},
+    {"ringlet_import", 1, SQLITE_DIRECTONLY, import_function, CONSOLE_SQL},
 };
 
 /* Checks that the function is not being called from SQL that is stored in a database
@@ -1059,6 +1070,8 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
 
     int rc = function->flags & SQLITE_DIRECTONLY ? check_caller_once(context, registration, &err)
                                                  : BASE_OK;
+    if (rc == BASE_OK && !(function->trust_level & APPLICATION_SQL))
+        rc = vtabi_check_admin(call.host, call.name, &err);
     if (rc == BASE_OK)
         rc = function->run(&call, &err);
     if (rc != BASE_OK)
@@ -1088,7 +1101,7 @@ int vtabi_functions_register(struct vtabi_host *host)
 int vtabi_functions_confine(struct vtabi_host *host)
 {
     for (size_t i = 0; i < BASE_COUNT(functions); i++)
-        if (functions[i].trust_level != ANY_SQL)
+        if (!(functions[i].trust_level & CONSOLE_SQL))
             BASE_TRY(sqlite3_create_function(host->db, functions[i].name, functions[i].argc,
                                              SQLITE_UTF8, NULL, NULL, NULL, NULL));
     return SQLITE_OK;

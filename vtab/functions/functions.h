@@ -44,6 +44,7 @@ struct vtabi_table_function {
     int result_count, argument_count;
     int numbered_count; /* the last arguments, which are named v1, v2, … and cannot be skipped */
     bool allows_stored_sql; /* views and triggers may use the function */
+    bool allows_restricted; /* a connection keeps it after vtabi_restrict() */
     bool holds_snapshot;    /* `start` calls vtabi_function_cursor_hold_snapshot() */
     double estimated_cost;
     sqlite3_int64 estimated_rows;

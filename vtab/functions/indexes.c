@@ -435,6 +435,7 @@ static int get_listing_column(void *cursor, sqlite3_context *context, int column
  * INDEX, `u` for a UNIQUE of the definition, which has no name, and `cql` for an index of CQL. */
 const struct vtabi_table_function vtabi_indexes_function = {
     .name = "ringlet_indexes",
+    .allows_restricted = true,
     .columns = "name TEXT, \"unique\" INTEGER, origin TEXT, columns TEXT, sql TEXT, "
                "\"table\" HIDDEN, schema HIDDEN",
     .result_count = RESULT_COUNT,

@@ -117,6 +117,7 @@ static int get_element_property(void *cursor, sqlite3_context *context, int inde
  * in the `partition` key or `descending`. */
 const struct vtabi_table_function vtabi_columns_function = {
     .name = "ringlet_columns",
+    .allows_restricted = true,
     .columns =
         "name TEXT, type TEXT, \"default\" TEXT, generated TEXT, sql TEXT, not_null INTEGER, "
         "key INTEGER, \"partition\" INTEGER, descending INTEGER" ARGUMENTS,
@@ -130,6 +131,7 @@ const struct vtabi_table_function vtabi_columns_function = {
  * (`column`, `constraint` or `option`) and `sql`. */
 const struct vtabi_table_function vtabi_definition_function = {
     .name = "ringlet_definition",
+    .allows_restricted = true,
     .columns = "kind TEXT, sql TEXT" ARGUMENTS,
     .result_count = 2,
     .get_column = get_element_property,

@@ -230,6 +230,8 @@ static int start_scan(sqlite3_vtab_cursor *cursor, int skipped, const char *idx_
             rc = base_err_no_memory(&err, NULL);
         skipped >>= 1;
     }
+    if (rc == BASE_OK && !c->function->allows_restricted)
+        rc = vtabi_check_admin(c->host, c->function->name, &err);
     if (rc == BASE_OK)
         rc = c->function->start(c, argc, argv, &err);
     release_hold(previous);

@@ -424,11 +424,12 @@ const char *vtabi_get_path(sqlite3 *db, const char *schema)
     if (!path || !path[0])
         return path;
 
-    /* Older versions of SQLite report a path for a deserialized database. The VFS "ringlet" makes
-     * the path of every local file absolute. */
+    /* Older versions of SQLite report a path for a deserialized database. */
     (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_VFS_POINTER, &vfs);
-    const char *kind = vfs ? vfs->zName : "";
-    return !strcmp(kind, "memdb") || (path[0] != '/' && !strcmp(kind, "ringlet")) ? "" : path;
+    if ((vfs && strcmp(vfs->zName, "memdb") == 0) ||
+        sqlite3_file_control(db, schema, VTABI_FCNTL_IS_REPLICATED, NULL) == SQLITE_OK)
+        return "";
+    return path;
 }
 
 int vtabi_get_schema_cookie(sqlite3 *db, const char *schema, int *out, struct base_err *err)

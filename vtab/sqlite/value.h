@@ -84,6 +84,8 @@ const char *vtabi_get_schema_name(sqlite3 *db, int i);
 
 /* Works like sqlite3_db_filename(), but returns "" for every database that is not a local file. */
 const char *vtabi_get_path(sqlite3 *db, const char *schema);
+/* Only a replicated database returns SQLITE_OK for this file control. The number is arbitrary. */
+enum { VTABI_FCNTL_IS_REPLICATED = 0x52696e67 };
 /* Reads PRAGMA schema_version, which locks the database. */
 BASE_MUST int vtabi_get_schema_cookie(sqlite3 *db, const char *schema, int *out,
                                       struct base_err *err);

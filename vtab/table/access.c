@@ -9,6 +9,7 @@
  * that the application executes are trusted, and what they name is recorded on the link (see enum
  * vtabi_origin). Access only grows during the life of a connection, so callers may cache a positive
  * result. */
+#include "vtab/database/vfs.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/partitioned.h"
@@ -202,6 +203,22 @@ int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err)
     return BASE_OK;
 }
 
+void vtabi_restrict(struct vtabi_host *host)
+{
+    const char *schema;
+    host->is_restricted = true;
+    for (int i = 0; (schema = vtabi_get_schema_name(host->db, i)); i++)
+        if (vtabi_file_find(host->db, schema))
+            vtabi_file_restrict(vtabi_file_find(host->db, schema));
+}
+
+int vtabi_check_admin(const struct vtabi_host *host, const char *what, struct base_err *err)
+{
+    if (host->is_restricted)
+        return base_err_set(err, BASE_E_UNAUTHORIZED, "cannot use %s" VTABI_NEEDS_ADMIN, what);
+    return BASE_OK;
+}
+
 struct node_credentials vtabi_get_credentials(const struct vtabi_link *link)
 {
     const struct vtabi_link *grant = find_grant(link);
@@ -210,6 +227,7 @@ struct node_credentials vtabi_get_credentials(const struct vtabi_link *link)
                                          .ca = grant->options[VTABI_CONNECT_CA],
                                          .certificate = grant->options[VTABI_CONNECT_CERTIFICATE],
                                          .key = grant->options[VTABI_CONNECT_KEY],
+                                         .password = grant->options[VTABI_CONNECT_PASSWORD],
                                          .uses_environment = true};
     /* The application has not connected as this user, so it passes on no secrets. The CA
      * certificate is not secret, and other users of the same server need it too. */

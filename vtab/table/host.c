@@ -320,6 +320,8 @@ static int resolve_link(struct vtabi_host *host, const char *schema, struct base
     const char *file = vtabi_host_get_database_file(host, schema);
     *out = NULL;
 
+    if (node_spec.len)
+        BASE_TRY(vtabi_check_admin(host, "node=", err));
     if (host->confined && node_spec.len)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot use node=: this connection is confined to one data directory "
@@ -680,6 +682,10 @@ static int check_connect_options(const struct node_location *location,
             location->url);
     if (options[VTABI_CONNECT_KEY] && !options[VTABI_CONNECT_CERTIFICATE])
         return base_err_set(err, BASE_E_INVALID, "key= requires cert=");
+    if (options[VTABI_CONNECT_PASSWORD] && (!location->user[0] || options[VTABI_CONNECT_SECRET]))
+        return base_err_set(err, BASE_E_INVALID,
+                            "a password requires a role, as in cassandra://ROLE@HOST, and cannot "
+                            "be combined with secret_file=");
     return BASE_OK;
 }
 

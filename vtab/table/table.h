@@ -49,12 +49,13 @@ SQLITE_EXTENSION_INIT3
     "if this database is a copy, make it with ringlet_backup(), because SQLite's own commands "    \
     "omit the rows"
 
-/* The options of ringlet_connect: secret_file=, cacert=, cert= and key=. */
+/* The options of ringlet_connect: secret_file=, cacert=, cert=, key= and password=. */
 enum {
     VTABI_CONNECT_SECRET,
     VTABI_CONNECT_CA,
     VTABI_CONNECT_CERTIFICATE,
     VTABI_CONNECT_KEY,
+    VTABI_CONNECT_PASSWORD,
     VTABI_CONNECT_OPTIONS
 };
 
@@ -145,6 +146,7 @@ struct vtabi_host {
     struct vtabi_partitioned *partitioned; /* NULL unless the main database is replicated */
     bool is_in_vfs;         /* a method of a file is running, so the connection must run no SQL */
     bool confined;          /* by vtab_confine: SQL can reach only the default link */
+    bool is_restricted;     /* see vtabi_restrict() */
     bool is_listing_tables; /* prevents recursion in access.c */
     bool has_stale_plans;   /* a prepared statement may have a plan that cannot run */
     bool is_in_expression;  /* an expression of a definition is calling a function of the host */
@@ -416,6 +418,12 @@ BASE_MUST int vtabi_check_access(const struct vtabi_table *table, const struct v
 /* Returns UNAUTHORIZED if the current call of the SQL function `name` may come from something that
  * is stored in a database instead of from the application. */
 BASE_MUST int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err);
+/* Takes the administrative functions from the connection for good. Its SQL then reaches only the
+ * default link, and in a cluster only the main database's keyspace. */
+void vtabi_restrict(struct vtabi_host *host);
+/* Returns UNAUTHORIZED if the connection is restricted. `what` is the feature that it tries. */
+BASE_MUST int vtabi_check_admin(const struct vtabi_host *host, const char *what,
+                                struct base_err *err);
 /* Returns the credentials that were given for the link's cluster. The strings are borrowed. */
 struct node_credentials vtabi_get_credentials(const struct vtabi_link *link);
 /* Makes SQLite connect the tables again if one of them should lose SQLITE_VTAB_DIRECTONLY or gain

@@ -1,0 +1,44 @@
+/* The VFS "ringlet", which sends links (link.h) and URLs to the extension, and all other files to
+ * SQLite's own VFS. This file depends only on the C library, so that `ringlet run` can register the
+ * VFS in every process and load the extension only when it is needed. */
+#ifndef VTAB_DATABASE_DISPATCH_H
+#define VTAB_DATABASE_DISPATCH_H
+
+#include <sqlite3ext.h>
+#include <stdbool.h>
+
+/* The bytes that the extension may use in an sqlite3_file. */
+enum { VTABI_DISPATCH_FILE_SIZE = 256 };
+
+/* The extension's part of the VFS. Any thread may call these functions. */
+struct vtabi_replicated_ops {
+    /* Implements xOpen. `link` is the text of the file `name` if that is a link, or else NULL. */
+    int (*open)(const char *name, const char *link, sqlite3_file *handle, int flags,
+                int *out_flags);
+    /* Returns true if `name` is SQLite's own string for the journal or the WAL of an open link. */
+    bool (*is_journal_of_link)(const char *name);
+    /* Serves xSleep, and returns false if the sleep has nothing to do with a replicated file. */
+    bool (*sleep)(int microseconds);
+};
+
+/* Loads the extension into the copy of SQLite that has the routines `api`, or reports why it
+ * cannot. Several threads may call it at once. */
+typedef void vtabi_load_fn(const sqlite3_api_routines *api);
+
+/* The VFS of one copy of SQLite. It is never freed. Libraries of different releases can share it,
+ * so this layout and that of the operations must not change. */
+struct vtabi_dispatch {
+    sqlite3_vfs base;
+    sqlite3_vfs *local;
+    const sqlite3_api_routines *api;
+    vtabi_load_fn *load;                                   /* NULL except under `ringlet run` */
+    const struct vtabi_replicated_ops *_Atomic replicated; /* set once, by the extension */
+};
+
+/* Registers the VFS in a copy of SQLite, unless it is there already, and sets *out to it if `out`
+ * is not NULL. It becomes the default, unless the application has installed a default of its own.
+ * Any thread may call it. Returns an SQLite result code. */
+int vtabi_dispatch_register(const sqlite3_api_routines *api, vtabi_load_fn *load,
+                            struct vtabi_dispatch **out);
+
+#endif

@@ -1,0 +1,49 @@
+/* A link is a text file that stands for a replicated database (docs/formats/link.md). Its first
+ * line names its state and version, its second is the URL, and the rest is for people. It is
+ * untrusted input. Any thread may call these functions. */
+#ifndef VTAB_DATABASE_LINK_H
+#define VTAB_DATABASE_LINK_H
+
+#include <stdbool.h>
+#include <string.h>
+
+#include "base/err.h"
+
+/* These have the same length. The second marks a link whose `ringlet db move` has not finished. */
+#define VTAB_LINK_MAGIC "Ringlet link "
+#define VTAB_LINK_MOVING_MAGIC "Ringlet move "
+
+enum { VTAB_LINK_URL_SIZE = 4096, VTAB_LINK_TEXT_SIZE = VTAB_LINK_URL_SIZE + 1024 };
+
+struct vtab_link_file {
+    bool is_moving;               /* the database must not be opened yet */
+    char url[VTAB_LINK_URL_SIZE]; /* has no control characters, but may be malformed */
+};
+
+/* The URL of a link, without the options that concern the database instead of the cluster. */
+struct vtab_link_options {
+    char url[VTAB_LINK_URL_SIZE];
+    bool skips_durability_check; /* durability=unchecked */
+    char commit[24];             /* the value of commit=, or empty */
+};
+
+/* Returns true if `text` begins as a link of any version does. */
+static inline bool vtab_link_has_magic(const char *text)
+{
+    return strstr(text, VTAB_LINK_MAGIC) == text || strstr(text, VTAB_LINK_MOVING_MAGIC) == text;
+}
+
+/* Parses the start of a file. Returns NOTFOUND if it is not a link, and CORRUPT if it is one that
+ * this release cannot read. */
+BASE_MUST int vtab_link_parse(const char *text, struct vtab_link_file *out, struct base_err *err);
+/* Reads and parses a file. A missing one is NOTFOUND too. This closes a descriptor, so the process
+ * loses any lock that SQLite holds on the file. */
+BASE_MUST int vtab_link_read(const char *path, struct vtab_link_file *out, struct base_err *err);
+/* Separates those options. All others stay in the URL, whose parser refuses the unknown ones, so a
+ * link can set neither credentials nor rights. */
+void vtab_link_split(const struct vtab_link_file *link, struct vtab_link_options *out);
+/* Writes the contents of the file as a string, and returns its length, which is odd. The size of a
+ * database is never odd. */
+size_t vtab_link_format(const struct vtab_link_file *link, char text[VTAB_LINK_TEXT_SIZE]);
+
+#endif
