@@ -13,6 +13,7 @@
 #include "backup/backup.h"
 #include "base/consistency.h"
 #include "server/server.h"
+#include "vtab/database/link.h"
 
 #define STORE_SUFFIX "-ringlet"
 
@@ -234,6 +235,7 @@ static int open_node(struct ringlet_store *store, const char *location,
     if (node_is_url(base_slice_str(location))) {
         BASE_TRY(open_url(location, options, &store->node, err));
     } else {
+        BASE_TRY(vtab_link_refuse(location, err));
         store->is_read_only |=
             stat(location, &st) == 0 && S_ISREG(st.st_mode) && eaccess(location, W_OK) != 0;
         BASE_TRY(open_path(location, store->is_read_only, &store->node, err));

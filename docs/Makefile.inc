@@ -10,6 +10,7 @@ dist_doc_DATA = \
 	CHANGELOG.md \
 	README.md \
 	docs/access.md \
+	docs/applications.md \
 	docs/architecture.md \
 	docs/backup.md \
 	docs/cdc.md \

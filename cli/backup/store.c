@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "cli/backup/backup_private.h"
+#include "vtab/database/link.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 
@@ -51,6 +52,7 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
         return BASE_OK;
     }
 
+    BASE_TRY(vtab_link_refuse(name, err));
     out->is_database = cli_is_database_file(name);
     if (!out->is_database && stat(name, &st) == 0 && !S_ISDIR(st.st_mode))
         return base_err_set(err, BASE_E_INVALID,

@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "cli/core/command.h"
+#include "vtab/database/link.h"
 
 int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_err *err)
 {
@@ -74,6 +75,7 @@ int cli_check_not_file(const char *path, struct base_err *err)
     const char *dot = strrchr(path, '.');
     struct stat st;
 
+    BASE_TRY(vtab_link_refuse(path, err));
     bool is_file = strcmp(path, "-") == 0;
     for (size_t i = 0; dot && i < BASE_COUNT(extensions); i++)
         is_file |= strcasecmp(dot + 1, extensions[i]) == 0;

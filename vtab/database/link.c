@@ -2,6 +2,7 @@
 #include "vtab/database/link.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/bytes.h"
 
@@ -51,6 +52,20 @@ int vtab_link_read(const char *path, struct vtab_link_file *out, struct base_err
 
     const int rc = vtab_link_parse(text, out, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", path);
+}
+
+int vtab_link_refuse(const char *path, struct base_err *err)
+{
+    struct vtab_link_file link;
+    struct stat st;
+    if (stat(path, &st) != 0 || st.st_size % 512 == 0 ||
+        vtab_link_read(path, &link, NULL) != BASE_OK)
+        return BASE_OK;
+
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s is a link to %s, and has no data directory; name that cluster and "
+                        "keyspace instead",
+                        path, link.url);
 }
 
 void vtab_link_split(const struct vtab_link_file *link, struct vtab_link_options *out)

@@ -39,6 +39,9 @@ BASE_MUST int vtab_link_parse(const char *text, struct vtab_link_file *out, stru
 /* Reads and parses a file. A missing one is NOTFOUND too. This closes a descriptor, so the process
  * loses any lock that SQLite holds on the file. */
 BASE_MUST int vtab_link_read(const char *path, struct vtab_link_file *out, struct base_err *err);
+/* Returns INVALID, with the URL to use instead, if `path` is a link. It opens no database, so the
+ * process keeps its locks. */
+BASE_MUST int vtab_link_refuse(const char *path, struct base_err *err);
 /* Separates those options. All others stay in the URL, whose parser refuses the unknown ones, so a
  * link can set neither credentials nor rights. */
 void vtab_link_split(const struct vtab_link_file *link, struct vtab_link_options *out);
