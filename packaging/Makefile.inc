@@ -88,13 +88,11 @@ EXTRA_DIST += \
 	packaging/python/ringlet/py.typed \
 	packaging/python/ringlet/pytest_plugin.py \
 	packaging/python/ringlet/sqlalchemy/__init__.py \
+	packaging/python/ringlet/sqlalchemy/autogenerate.py \
 	packaging/python/ringlet/sqlalchemy/base.py \
-	packaging/python/ringlet/sqlalchemy/compiler.py \
 	packaging/python/ringlet/sqlalchemy/ddl.py \
-	packaging/python/ringlet/sqlalchemy/migration.py \
 	packaging/python/ringlet/sqlalchemy/reflection.py \
-	packaging/python/ringlet/sqlalchemy/tokens.py \
-	packaging/python/ringlet/sqlalchemy/types.py \
+	packaging/python/ringlet/sqlalchemy/upgrade.py \
 	packaging/python/ringlet/sqlite.py \
 	packaging/python/ringlet/store.py \
 	packaging/python/ringlet/transfer.py

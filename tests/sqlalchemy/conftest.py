@@ -1,4 +1,4 @@
-"""The fixture `engine` runs a test on an embedded store and on three nodes."""
+"""The fixture `engine` runs a test on an embedded store and in a cluster."""
 import itertools
 
 import pytest
@@ -6,28 +6,34 @@ import ringlet
 from sqlalchemy import create_engine
 
 KEYSPACES = itertools.count()
+ROLES = {"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"}
 
 
 @pytest.fixture(scope="session")
 def cluster():
     timeouts = {name + "_timeout": "60s" for name in ("read_request", "range_request", "write_request", "request")}
-    with ringlet.Cluster(3, options=timeouts) as nodes:
+    with ringlet.Cluster(1, options=timeouts | ROLES) as nodes:
         yield nodes
 
 
 def create_keyspace(cluster):
     """Returns the URL of a new keyspace."""
     name = f"shop{next(KEYSPACES)}"
-    cluster.execute(f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 3}}")
-    first, *others = cluster.url.removeprefix("http://").split(",")
-    return f"ringlet://{first}/{name}?" + "&".join("host=" + host for host in others)
+    cluster.execute(f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}")
+    return f"{cluster.url.replace('http', 'ringlet')}/{name}"
 
 
 @pytest.fixture(params=["embedded", "cluster"])
-def engine(request, tmp_path):
-    is_embedded = request.param == "embedded"
-    url = f"ringlet:///{tmp_path}/app.db" if is_embedded else create_keyspace(request.getfixturevalue("cluster"))
-    engine = create_engine(url, connect_args={"timeout": 300})
+def make_url(request, tmp_path):
+    """Returns a function that gives the URL of a new database."""
+    if request.param == "embedded":
+        return lambda: f"ringlet:///{tmp_path}/app{next(KEYSPACES)}.db"
+    return lambda: create_keyspace(request.getfixturevalue("cluster"))
+
+
+@pytest.fixture
+def engine(make_url):
+    engine = create_engine(make_url())
     yield engine
     engine.dispose()
 
@@ -41,7 +47,7 @@ def run(engine, *statements):
     return rows
 
 
-def is_stored(engine, table):
-    """Returns true if a new connection finds the table in the store."""
+def is_partitioned(engine, table):
+    """Returns true if a new connection finds a partitioned table of this name."""
     engine.dispose()
     return bool(run(engine, f"SELECT 1 FROM ringlet_columns('{table}')"))

@@ -1,7 +1,8 @@
-"""Tests what the compliance suite does not: where rows are stored, the ORM, transactions, options and pandas."""
+"""Tests URLs, rights, the two kinds of table, and pandas."""
 import enum
 import os
 import re
+import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date, datetime, time, timedelta
@@ -12,11 +13,11 @@ import pandas
 import pytest
 import ringlet
 import sqlalchemy as sa
-from conftest import create_keyspace, is_stored, run
+from conftest import create_keyspace, is_partitioned, run
 from sqlalchemy import Column, Integer, String, func, insert, select
 from sqlalchemy.dialects import sqlite
 from sqlalchemy.ext.automap import automap_base
-from sqlalchemy.orm import DeclarativeBase, Session, joinedload, relationship
+from sqlalchemy.orm import DeclarativeBase, Session
 
 Size = enum.Enum("Size", "small large")
 
@@ -31,13 +32,18 @@ class User(Base):
     name = Column(String(20), unique=True)
     visits = Column(Integer, sa.CheckConstraint("visits >= 0"), server_default="3")
     double = Column(Integer, sa.Computed("visits * 2"))
-    posts = relationship("Post", cascade="all, delete-orphan")
+    seen = Column(sa.DateTime)
 
 
-class Post(Base):
-    __tablename__ = "posts"
-    id = Column(String, primary_key=True, server_default=sa.text("(lower(hex(randomblob(8))))"))
-    user_id = Column(sa.ForeignKey("users.id"), index=True)
+class Visit(Base):
+    __tablename__ = "visits"
+    __table_args__ = {"ringlet_clustering": ["-at"]}
+    user = Column(Integer, primary_key=True)
+    at = Column(sa.DateTime, primary_key=True)
+    page = Column(String, server_default="/", index=True)
+
+
+NOON = datetime(2026, 1, 2, 12)
 
 
 @pytest.fixture
@@ -49,7 +55,7 @@ def shop(engine):
 
 @pytest.fixture
 def embedded(tmp_path):
-    engine = sa.create_engine(f"ringlet:///{tmp_path}/app.db?timeout=300")
+    engine = sa.create_engine(f"ringlet:///{tmp_path}/app.db?admin=1")
     yield engine
     engine.dispose()
 
@@ -76,15 +82,15 @@ VALUES = {
 @pytest.mark.parametrize("kind", VALUES, ids=lambda kind: type(kind).__name__)
 def test_values_behave_as_in_sqlite(kind):
     def observe(url):
-        t = sa.Table("t", sa.MetaData(), Column("id", Integer, primary_key=True), Column("x", kind))
+        t = sa.Table("t", sa.MetaData(), Column("id", Integer, primary_key=True, autoincrement=False), Column("x", kind),
+                     ringlet_partition_key=["id"])
         engine = sa.create_engine(url)
         t.create(engine)
-        seen = [run(engine, insert(t).values([{"x": value} for value in VALUES[kind]]).returning(t))]
+        seen = [run(engine, insert(t).values([{"id": i, "x": x} for i, x in enumerate(VALUES[kind])]).returning(t))]
         seen.append(run(engine, select(t).order_by(t.c.x)))
 
         grouped = select(func.max(t.c.x).label("x")).group_by(t.c.id).subquery()
         for value in (sa.literal(value, kind) for value in VALUES[kind]):
-            seen.append(len(run(engine, sa.union(select(t.c.x), select(value)))))
             for x in t.c.x, func.coalesce(t.c.x, t.c.x), grouped.c.x:
                 tests = x == value, x != value, x > value, x <= value, x.in_([value]), x.between(value, value)
                 seen.append([len(run(engine, select(x).where(test))) for test in tests])
@@ -94,131 +100,98 @@ def test_values_behave_as_in_sqlite(kind):
     assert observe("ringlet://") == observe("sqlite://")
 
 
-def test_orm(shop):
-    with Session(shop) as session:
-        users = [User(name=f"user{i}", posts=[Post(), Post()]) for i in range(3)]
-        session.add_all(users)
-        session.flush()
-        assert [(user.visits, user.double) for user in users] == [(3, 6)] * 3
-        session.delete(users[0])
-        users[1].visits = User.visits + 1
-        session.commit()
+def test_ordinary_models_are_those_of_sqlite(shop):
+    control = sa.create_engine("sqlite://")
+    Base.metadata.create_all(control)
+    definition = "SELECT sql FROM sqlite_master WHERE name = 'users'"
+    assert run(shop, definition) == run(control, definition)
+    control.dispose()
 
-        found = session.scalars(select(User).options(joinedload(User.posts)).order_by(User.id).offset(2).limit(5)).unique()
-        assert [(user.name, user.double, len(user.posts)) for user in found] == [("user1", 8, 2), ("user2", 6, 2)]
-        assert session.execute(sa.update(User).where(func.abs(User.visits) == 3).values(visits=5)).rowcount == 3
-        assert users[2].visits == 5
-        taken = users[1].id
-
-    for wrong in dict(id=taken), dict(name="ann"), dict(visits=-1):
-        with pytest.raises(sa.exc.IntegrityError):
-            run(shop, insert(User).values(wrong))
-    assert is_stored(shop, "users") and is_stored(shop, "posts")
+    upsert = sqlite.insert(User).values(name="bob").on_conflict_do_update(set_={"visits": 4})
+    assert run(shop, upsert.returning(User.id, User.double)) == [(2, 8)]
 
 
-def test_returning_shows_the_stored_rows(shop):
-    t = User.__table__
-    with Session(shop) as session:
-        rows = [{"name": str(i)} for i in range(20)]
-        assert [user.name for user in session.scalars(insert(User).returning(User), rows)] == [row["name"] for row in rows]
-        assert len(session.scalars(insert(User).values([{"name": "c"}, {"name": "d"}]).returning(User.id)).all()) == 2
+def test_reflection_is_that_of_sqlite(engine):
+    def observe(engine):
+        with engine.connect() as connection:
+            connection.connection.executescript("""
+                CREATE TABLE a(id INTEGER PRIMARY KEY AUTOINCREMENT, n INT CHECK (n > 0), m INT AS (n + 1), UNIQUE (n));
+                CREATE TABLE "B b"(k TEXT PRIMARY KEY, a INT REFERENCES a ON DELETE CASCADE) WITHOUT ROWID;
+                CREATE INDEX i ON "B b"(a) ; CREATE VIEW v AS SELECT n FROM a; CREATE TEMP TABLE t(x);
+                CREATE VIRTUAL TABLE words USING fts5(x)""")
+            inspector, everything = sa.inspect(connection), dict(kind=sa.engine.ObjectKind.ANY, scope=sa.engine.ObjectScope.ANY)
+            parts = "columns pk_constraint foreign_keys indexes unique_constraints check_constraints table_options".split()
+            found = [getattr(inspector, "get_multi_" + part)(**everything) for part in parts]
+            with pytest.raises(sa.exc.NoSuchTableError):
+                inspector.get_columns("missing")
+            return re.sub(r" at 0x\w+", "", repr(found)), inspector.get_schema_names(), inspector.has_table("a", "missing")
 
-        execute = session.connection().execute
-        assert execute(insert(t).returning(t.c.visits, t.c.id > 2), {"id": None, "visits": "8"}).all() == [(8, True)]
-        assert execute(insert(t).values(id=sa.literal(40) + 40).returning(t.c.id, t.c.double + 1)).all() == [(80, 7)]
-        assert execute(insert(t).values(name="ann").prefix_with("OR IGNORE").returning(t)).all() == []
-        assert execute(insert(t).from_select(["id"], select(sa.literal(90))).returning(t.c.visits)).all() == [(3,)]
-        assert execute(insert(t).values(visits=None).returning(t.c.visits)).all() == [(None,)]
-        assert execute(insert(t).values(id=sa.bindparam("n")).returning(t.c.id), [{"n": 500}, {"n": 501}]).all() == [(500,), (501,)]
-
-
-def test_keys_that_the_database_supplies():
-    engine = sa.create_engine("ringlet://", use_insertmanyvalues=True)
-    given = sa.Table("given", sa.MetaData(), Column("k", Integer, primary_key=True, server_default="5"))
-    counted = sa.Table("counted", given.metadata, Column("k", Integer, sa.Sequence("s"), primary_key=True, autoincrement=False))
-    with engine.begin() as connection:
-        given.metadata.create_all(connection)
-        assert connection.execute(insert(given)).inserted_primary_key == (5,)
-        assert connection.execute(insert(counted)).inserted_primary_key == (1,)
-        assert connection.scalars(insert(counted).returning(counted), [{"k": 7}, {"k": None}]).all() == [7, 8]
-        assert sa.Table("given", sa.MetaData(), autoload_with=connection).autoincrement_column is None
-    engine.dispose()
+    assert observe(engine) == observe(sa.create_engine("sqlite://", poolclass=sa.NullPool))
 
 
-def test_unsupported_statements_fail(embedded):
-    Base.metadata.create_all(embedded)
-    for statement in (sqlite.insert(User).values(id=1).on_conflict_do_update(set_={"name": "x"}),
-                      sqlite.insert(User).values(id=1).on_conflict_do_nothing(), select(User).with_for_update(nowait=True)):
-        with pytest.raises(sa.exc.CompileError, match="Ringlet does not support"):
-            run(embedded, statement)
-    for statement in sa.update(User).values(name="x"), sa.delete(User):
-        with pytest.raises(sa.exc.OperationalError, match="RETURNING"):
-            run(embedded, statement.returning(User.id))
-
-
-def test_rollback_undoes_schema_changes_and_savepoints(shop):
-    t = sa.Table("t", sa.MetaData(), Column("x", Integer, index=True))
-    with shop.connect() as connection:
-        with connection.begin_nested():
-            connection.execute(insert(User).values(name="cat"))
-        with pytest.raises(sa.exc.IntegrityError), connection.begin_nested():
-            connection.execute(insert(User), [{"name": "dog"}, {"name": "ann"}])
-        assert connection.scalar(select(func.count(User.id))) == 3
-        connection.rollback()
-
-        t.create(connection)
-        Post.__table__.drop(connection)
-        connection.exec_driver_sql("ALTER TABLE users ADD COLUMN extra TEXT")
-        connection.rollback()
-
-    assert sa.inspect(shop).get_table_names() == ["posts", "users"]
-    assert [len(row) for row in run(shop, "SELECT * FROM users")] == [4, 4]
-
-
-def test_open_reader_does_not_block_a_writer(shop):
-    with Session(shop) as reader:
-        ann = reader.scalars(select(User).filter_by(name="ann")).one()
-        run(shop, insert(User).values(name="cat"))
-        ann.visits = 9
-        reader.commit()
-
-
-@pytest.mark.parametrize("protection", ["with_for_update", "SERIALIZABLE"])
-def test_embedded_writers_wait(embedded, protection):
-    Base.metadata.create_all(embedded)
-    run(embedded, insert(User).values(id=1, visits=0))
-    engine = embedded.execution_options(isolation_level=protection) if protection == "SERIALIZABLE" else embedded
-
-    def increment(_):
-        with Session(engine) as session, session.begin():
-            session.scalars(select(User)).all()
-            user = session.get(User, 1, with_for_update=protection == "with_for_update" or None, populate_existing=True)
-            user.visits += 1
+def test_concurrent_sessions(shop):
+    def visit(n):
+        with Session(shop) as session, session.begin():
+            session.add_all([User(name=str(n)), Visit(user=n, at=NOON)])
+        run(shop, insert(Visit).values(user=n, at=datetime.min), sa.update(User).filter_by(id=1).values(visits=User.visits + 1))
 
     with ThreadPoolExecutor(4) as threads:
-        list(threads.map(increment, range(60)))
-    assert run(embedded, select(User.visits)) == [(60,)]
+        list(threads.map(visit, range(20)))
+    assert run(shop, select(func.max(User.visits), select(func.count(Visit.at)).scalar_subquery())) == [(23, 40)]
 
 
-def test_cluster_checks_written_and_locked_rows(cluster):
-    engine = sa.create_engine(create_keyspace(cluster))
+def test_partitioned_model(shop):
+    Base.metadata.create_all(shop)
+    with Session(shop) as session:
+        visits = [Visit(user=1, at=NOON + timedelta(microseconds=i)) for i in range(3)]
+        session.add_all(visits)
+        session.flush()
+        assert visits[0].page == "/"
+        session.commit()
+
+        visits[0].page = "/tea"
+        session.delete(visits[1])
+        session.commit()
+
+    run(shop, sa.update(User).values(seen=NOON))
+    for same_time in User.seen == Visit.at, Visit.at == User.seen, User.seen.in_(select(func.min(Visit.at))) & (Visit.page > "/"):
+        assert run(shop, select(User.name, Visit.page).where(User.id == Visit.user, same_time)) == [("ann", "/tea")]
+    with pytest.raises(sa.exc.IntegrityError):
+        run(shop, insert(Visit).values(user=1, at=NOON))
+    with pytest.raises(sa.exc.CompileError, match="cannot lock"):
+        run(shop, select(Visit).with_for_update())
+
+    assert is_partitioned(shop, "visits") and sa.inspect(shop).get_table_names() == ["users", "visits"]
+    Base.metadata.drop_all(shop)
+    assert sa.inspect(shop).get_table_names() == []
+
+
+def test_partitioned_writes_do_not_wait_for_the_lock(cluster):
+    engine = sa.create_engine(create_keyspace(cluster) + "?timeout=0")
     Base.metadata.create_all(engine)
-    run(engine, insert(User).values(id=1, visits=0))
-
-    for locks in False, True:
-        with Session(engine) as session, pytest.raises(sa.exc.OperationalError) as failure:
-            query = select(User).options(joinedload(User.posts))
-            user = session.scalars(query.with_for_update() if locks else query).unique().one()
-            run(engine, sa.update(User).values(visits=User.visits + 1))
-            session.add(Post(user_id=1)) if locks else setattr(user, "visits", 77)
-            session.commit()
-        assert ringlet.sqlite.is_conflict(failure.value)
-
-    alias = User.__table__.alias()
-    assert run(engine, select(alias.c.visits).with_for_update(of=alias.c.id)) == [(2,)]
-    with pytest.raises(sa.exc.CompileError, match="with_for_update"):
-        run(engine, select(User.name).distinct().with_for_update())
+    with engine.connect() as holder:
+        holder.exec_driver_sql("BEGIN IMMEDIATE")
+        run(engine, insert(Visit).values(user=1, at=NOON))
+        with pytest.raises(sa.exc.OperationalError, match="locked"):
+            run(engine, insert(User))
     engine.dispose()
+
+
+def test_refused_definitions(embedded):
+    def key():
+        return Column("k", String, primary_key=True)
+
+    for items in ([], [Column("k", Integer, primary_key=True)], [key(), sa.UniqueConstraint("x")],
+                  [key(), Column("y", Integer, sa.Computed("x"))], [key(), sa.ForeignKeyConstraint(["x"], ["t.k"])],
+                  [key(), sa.Index("i", "x", unique=True)], [key(), sa.Index("i", "x", "k")], [key(), sa.Index("i", sa.text("-x"))],
+                  [key(), sa.Index("i", "x", sqlite_where=sa.text("x"))]):
+        with pytest.raises(sa.exc.CompileError, match="partitioned table t cannot have"):
+            sa.Table("t", sa.MetaData(), Column("x", Integer), *items, ringlet_ttl=5).create(embedded)
+
+    for column in Column("x", sa.ForeignKey(Visit.user)), Column("x", sa.JSON, ringlet_type="SET<INT>"):
+        with pytest.raises(sa.exc.CompileError, match="partitioned table"):
+            sa.Table("t", sa.MetaData(), column).create(embedded)
+    assert sa.inspect(embedded).get_table_names() == []
 
 
 def test_options_survive_reflection(engine):
@@ -236,14 +209,13 @@ def test_options_survive_reflection(engine):
     assert reflected.primary_key.columns.keys() == ["sensor", "day", "at"]
     assert run(engine, select(reflected.c.tags, sa.text("ringlet_ttl > 0"))) == [(["d"], 1), (["a", "b"], 1)]
 
-    wrong = sa.Table("u", sa.MetaData(), Column("a", Integer, primary_key=True), ringlet_partition_key=["b"])
+    wrong = sa.Table("u", sa.MetaData(), Column("a", String, primary_key=True), ringlet_partition_key=["b"])
     with pytest.raises(sa.exc.CompileError, match="columns of the primary key"):
         wrong.create(engine)
 
 
 def test_tables_of_sql_and_cql(embedded):
-    """Their values have other spellings than those of the dialect's own tables."""
-    run(embedded, "CREATE VIRTUAL TABLE items USING ringlet(id INT PRIMARY KEY, price DECIMAL(10,2), n INT UNIQUE DEFAULT 7)",
+    run(embedded, "CREATE VIRTUAL TABLE items USING ringlet(id INT PRIMARY KEY, price DECIMAL(10,2), n INT DEFAULT 7)",
         "CREATE TABLE plain(id INTEGER PRIMARY KEY, x TEXT NOT NULL)")
     run(embedded, "SELECT ringlet_cql('CREATE TABLE public.v (id uuid PRIMARY KEY, at timestamp, opens time, big varint)')")
     run(embedded, "CREATE VIRTUAL TABLE visits USING ringlet(public.v)")
@@ -251,7 +223,6 @@ def test_tables_of_sql_and_cql(embedded):
     base = automap_base()
     base.prepare(autoload_with=embedded)
     assert sorted(base.metadata.tables) == ["items", "plain", "visits"]
-    assert sa.inspect(embedded).get_unique_constraints("items") == [{"name": None, "column_names": ["n"]}]
     Visit, Item = base.classes.visits, base.classes["items"]
 
     with Session(embedded) as session:
@@ -259,7 +230,7 @@ def test_tables_of_sql_and_cql(embedded):
         others = [Item(id=1, price=Decimal("2.55")), base.classes.plain(x="x")]
         session.add_all(visits + others)
         session.commit()
-        assert (visits[1].at, others[0].price, others[0].n, others[1].id) == (datetime(2026, 12, 1, 1), Decimal("2.55"), 7, 1)
+        assert (visits[1].at.replace(tzinfo=None), others[0].price, others[0].n, others[1].id) == (datetime(2026, 12, 1, 1), Decimal("2.55"), 7, 1)
 
         for column in Visit.id, Visit.at, Visit.opens:
             value = getattr(visits[1], column.key)
@@ -268,9 +239,6 @@ def test_tables_of_sql_and_cql(embedded):
                 tests = x == value, x != value, x > value, x >= value, x.in_([value]), x.between(value, value)
                 assert [len(session.execute(select(x).where(test)).all()) for test in tests] == [1, 3, 2, 3, 1, 1], x
 
-    given = sa.Table("visits", sa.MetaData(), Column("id", sa.Uuid))
-    assert len(run(embedded, select(given).where(func.coalesce(given.c.id, None) == uuid.UUID(int=1, version=4)))) == 1
-
 
 def test_pandas(engine):
     frame = pandas.DataFrame({
@@ -278,14 +246,14 @@ def test_pandas(engine):
         "at": pandas.date_range("2026-01-01", periods=3000, freq="500ms", unit="us")})
     for if_exists in "fail", "replace":
         assert frame.to_sql("My Frame", engine, if_exists=if_exists) == 3000
-    assert is_stored(engine, "My Frame")
+    assert not is_partitioned(engine, "My Frame")
     pandas.testing.assert_frame_equal(pandas.read_sql("My Frame", engine, index_col="index").rename_axis(None), frame)
 
-    frame.to_sql("My Frame", engine, if_exists="append", method="multi", chunksize=500)
-    run(engine, """INSERT INTO "My Frame" VALUES (0, -1, 0, '', 0, NULL)""")
-    found = pandas.read_sql('SELECT * FROM "My Frame"', engine)
-    assert list(found.columns) == ["index", *frame.columns]
-    assert list(found.n) == [*frame.n, *frame.n, -1]
+    Base.metadata.create_all(engine)
+    visits = pandas.DataFrame({"user": 1, "at": frame["at"][9::-1].values, "page": "/"})
+    assert visits.to_sql("visits", engine, if_exists="append", index=False) == 10
+    pandas.testing.assert_frame_equal(pandas.read_sql("visits", engine), visits)
+    assert is_partitioned(engine, "visits")
 
 
 def test_urls():
@@ -295,10 +263,57 @@ def test_urls():
         return target, options["timeout"]
 
     assert get_target("ringlet:////tmp/app.db?timeout=2") == ("/tmp/app.db", 2)
-    assert get_target("ringlet://a,b:7000/shop?timeout=2&secret_file=/a+b") == ("http://a:7000,b:7000/shop?secret_file=%2Fa%20b", 2)
-    assert get_target("ringlet+https://[::1]:1/shop?host=b:2&host=c:3") == ("https://[::1]:1,b:2,c:3/shop?", 30)
-    with pytest.raises(sa.exc.ArgumentError):
-        get_target("ringlet://ann:secret@a/shop")
+    assert get_target("ringlet://a,b:7000/shop?timeout=2&secret_file=/a+b") == ("http://a:7000,b:7000/shop?secret_file=%2Fa%20b&admin=0", 2)
+    assert get_target("ringlet+https://[::1]:1/shop?host=b:2&host=c:3") == ("https://[::1]:1,b:2,c:3/shop?admin=0", 30)
+    for url in "ringlet://ann:secret@a/shop", "ringlet://ann@/app.db", "ringlet+cassandra://:secret@a/shop":
+        with pytest.raises(sa.exc.ArgumentError, match="USER:PASSWORD"):
+            get_target(url)
+
+
+def test_role(cluster):
+    own, other = (sa.create_engine(create_keyspace(cluster), poolclass=sa.NullPool) for _ in range(2))
+    run(other, "CREATE TABLE secrets(x)")
+    cluster.execute("CREATE ROLE shop WITH PASSWORD = 'a &%41+?#' AND LOGIN = true")
+    cluster.execute(f"GRANT ALL ON KEYSPACE {own.url.database} TO shop")
+    url = sa.URL.create("ringlet+cassandra", "shop", "a &%41+?#", cluster.contact_points[0], cluster.port, own.url.database)
+
+    engine = sa.create_engine(url, poolclass=sa.NullPool)
+    events = sa.Table("events", sa.MetaData(), Column("at", sa.DateTime, primary_key=True), ringlet_ttl="1h")
+    for table in events, User.__table__:
+        table.create(engine)
+    run(engine, insert(events).values(at=NOON), insert(User))
+    assert run(own, select(events)) == [(NOON,)] and is_partitioned(engine, "events")
+
+    for wrong, cause in (url.set(password="wrong"), "password"), (url.set(database=other.url.database), "permission"):
+        with pytest.raises(sa.exc.DBAPIError, match=cause):
+            run(sa.create_engine(wrong), "SELECT * FROM secrets")
+
+
+@pytest.mark.parametrize("kind", ["memory", "file", "link", "url"])
+def test_administrative_functions_need_an_option(kind, cluster, tmp_path):
+    url = {"memory": "ringlet://", "url": create_keyspace(cluster)}.get(kind, f"ringlet:///{tmp_path}/a #.db")
+    if kind == "link":
+        subprocess.run([ringlet.PROGRAM, "db", "link", tmp_path / "a #.db", f"{cluster.url}/linked"], check=True)
+
+    query = "SELECT ringlet_cql('SELECT key FROM system.local')"
+    assert "local" in run(sa.create_engine(url + "?admin=1", poolclass=sa.NullPool), query)[0][0]
+    with pytest.raises(sa.exc.DBAPIError, match="ringlet_cql"):
+        run(sa.create_engine(url, poolclass=sa.NullPool), query)
+
+
+def test_link(cluster, tmp_path):
+    url, link = create_keyspace(cluster), tmp_path / "app.db"
+    subprocess.run([ringlet.PROGRAM, "db", "link", link, url.replace("ringlet", "http")], check=True)
+    engine = sa.create_engine(f"ringlet:///{link}", poolclass=sa.NullPool)
+    Base.metadata.create_all(engine)
+    assert sa.inspect(sa.create_engine(url, poolclass=sa.NullPool)).get_table_names() == ["users", "visits"]
+
+    # SQLite itself would give no cause for these errors.
+    with pytest.raises(sa.exc.OperationalError, match="partitioned table named visits"):
+        run(engine, "CREATE TABLE visits(x)")
+    link.write_text("Ringlet link 1\nhttp://127.0.0.1:1/shop\n")
+    with pytest.raises(sa.exc.DBAPIError, match="ringlet db link"):
+        engine.connect()
 
 
 def test_documentation(cluster, tmp_path, monkeypatch, capsys):
@@ -311,11 +326,3 @@ def test_documentation(cluster, tmp_path, monkeypatch, capsys):
         exec(code.replace("ringlet:///app.db", url), names)
         names["engine"].dispose()
         assert capsys.readouterr().out == "".join(re.findall(r"```text\n(.*?)```", page, re.S))
-
-
-def test_raw_table_is_refused_where_it_would_be_lost(engine):
-    with engine.connect() as connection:
-        if engine.dialect.is_cluster:
-            with pytest.raises(sa.exc.NotSupportedError, match="USING ringlet"):
-                connection.exec_driver_sql("CREATE TABLE raw (id INTEGER PRIMARY KEY)")
-        connection.exec_driver_sql("CREATE TEMP TABLE raw (id INTEGER PRIMARY KEY)")

@@ -99,7 +99,7 @@ def test_apsw():
 
 @pytest.fixture
 def engine(tmp_path):
-    engine = create_engine(f"ringlet:///{tmp_path}/app.db")
+    engine = create_engine(f"ringlet:///{tmp_path}/app.db?admin=1")
     with engine.begin() as connection:
         connection.exec_driver_sql(KEYSPACE)
         connection.exec_driver_sql(TABLE)

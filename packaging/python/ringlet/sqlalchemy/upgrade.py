@@ -1,0 +1,107 @@
+"""Recognizes and converts the databases of release 0.5.0, whose dialect made every table a partitioned one."""
+
+import contextlib
+from typing import Any, Collection
+
+import sqlalchemy as sa
+
+from ringlet.sqlalchemy import ddl
+from ringlet.sqlalchemy.reflection import NOT_INTERNAL, list_default_schemas
+
+_HIDDEN_KEY = {"ringlet_partition", "ringlet_order"}  # the key of a table that had declared none
+_BATCH_ROWS = 200
+
+
+def refuse_old_database(connection: Any) -> None:
+    """Raise InvalidRequestError if the dialect of release 0.5.0 has created the database."""
+
+    def has_table(schema: str, pattern: str) -> bool:
+        query = f"SELECT 1 FROM {schema}.sqlite_master WHERE sql GLOB ? AND {NOT_INTERNAL}"
+        return bool(connection.exec_driver_sql(query, (pattern,)).all())
+
+    # That dialect gave every table these two options. A file keeps its spelling of them. A cluster does not, but there
+    # the release had no ordinary tables.
+    is_old = has_table("main", "CREATE VIRTUAL*allow_filtering='1', short_names='no'*")
+    if not is_old and not has_table("main", "CREATE TABLE*"):
+        is_old = has_table(list_default_schemas(connection)[-1], "CREATE VIRTUAL*allow_filtering=1, short_names='no'*")
+
+    if is_old:
+        raise sa.exc.InvalidRequestError(
+            "this database is from Ringlet 0.5.0, which stored every model in a partitioned table. Its rows are intact. "
+            "Stop its writers, and copy it with ringlet.sqlalchemy.convert(metadata, OLD_URL, NEW_URL), as described "
+            "under Upgrade from 0.5.0 in docs/sqlalchemy.md"
+        )
+
+
+def _choose_model(old: Any, metadata: sa.MetaData) -> sa.Table:
+    """Return the table that receives the rows of `old`. Raises ValueError if some of its data would be lost."""
+    names = [column.name for column in old.c if column.name not in _HIDDEN_KEY]
+    model = metadata.tables.get(old.name)
+
+    # The tables of Alembic and of pandas have no models.
+    if model is None and (old.name == "alembic_version" or len(names) < len(old.c)):
+        columns = [sa.Column(c.name, c.type, primary_key=c.primary_key, nullable=c.nullable) for c in old.c[tuple(names)]]
+        indexes = [sa.Index(index.name, *index.columns.keys(), unique=index.unique) for index in old.indexes]
+        model = sa.Table(old.name, sa.MetaData(), *columns, *indexes)
+
+    if model is None:
+        raise ValueError(f"{old.name} has no model; add one to the metadata, or list the name in skip=")
+    if missing := set(names) - {column.name for column in model.c}:
+        raise ValueError(f"the model of {old.name} lacks the column {min(missing)}; drop it after the conversion")
+    if ddl.is_partitioned(model) and {c.name for c in old.primary_key} - {c.name for c in model.primary_key}:
+        raise ValueError(f"the partitioned model of {old.name} has another primary key, which could merge rows")
+    return model
+
+
+def _respell(column: Any) -> Any:
+    """Return an expression for the text that SQLAlchemy stores in an ordinary table, which compares it as text."""
+    text = sa.type_coerce(column, sa.Text)
+    if isinstance(column.type, (sa.DateTime, sa.Time)):
+        return sa.case((text.contains("."), text), else_=text + ".000000")
+    if isinstance(column.type, sa.Uuid):
+        return sa.func.replace(text, "-", "")
+    return column
+
+
+def _copy_rows(reader: Any, old: Any, writer: Any, model: sa.Table) -> int:
+    values = {c.name: old.c[c.name] for c in model.c if c.name in old.c and c.computed is None}
+    if ddl.is_partitioned(old) and ddl.is_partitioned(model):
+        values["ringlet_ttl"] = sa.literal_column("coalesce(ringlet_ttl, 0)")
+    elif ddl.is_partitioned(old):
+        values = {name: _respell(column) for name, column in values.items()}
+
+    # The values bypass SQLAlchemy's types, which could round them.
+    rows = reader.execute(sa.select(*(sa.type_coerce(value, sa.types.NULLTYPE) for value in values.values())))
+    insert, count = sa.table(model.name, *map(sa.column, values)).insert(), 0
+    for batch in rows.partitions(_BATCH_ROWS):
+        writer.execute(insert, [dict(zip(values, row)) for row in batch])
+        writer.commit()
+        count += len(batch)
+    return count
+
+
+def convert(metadata: sa.MetaData, old_url: Any, new_url: Any, skip: Collection[str] = ()) -> dict[str, int]:
+    """Copy a database of release 0.5.0 to an empty one, and return the number of rows of each table.
+
+    `metadata` defines the new tables. The tables and views in `skip` are left behind. The old database is only read, and
+    must have no writers. After an error or a crash, delete the new database and call the function again.
+
+    Raises ValueError, before it writes anything, if the new database has tables or if the models cannot hold all data.
+    """
+    with contextlib.ExitStack() as stack:
+        source, target = (sa.create_engine(url, poolclass=sa.NullPool) for url in (old_url, new_url))
+        source.dialect.is_converting = True  # type: ignore[attr-defined]
+        reader, writer = stack.enter_context(source.connect()), stack.enter_context(target.connect())
+
+        found = sa.MetaData()
+        found.reflect(reader, views=True, resolve_fks=False, only=lambda name, _: name not in skip)
+        if not found.tables or sa.inspect(writer).get_table_names():
+            raise ValueError("the old database must have tables, and the new one must have none")
+        models = {old: _choose_model(old, metadata) for old in found.tables.values()}
+
+        for model in models.values():
+            sa.schema.CreateTable(model).compile(writer)  # a refusal must leave the new database empty
+        for model in models.values():
+            model.create(writer)
+            writer.commit()
+        return {old.name: _copy_rows(reader, old, writer, model) for old, model in models.items()}
