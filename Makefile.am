@@ -52,6 +52,7 @@ include admin/Makefile.inc
 include server/Makefile.inc
 include arrow/Makefile.inc
 include vtab/Makefile.inc
+include run/Makefile.inc
 include cli/Makefile.inc
 
 include tests/Makefile.inc
@@ -65,7 +66,7 @@ TESTS += $(slow_tests) $(extended_tests)
 endif
 
 # `./runtests` runs the scripts that start real processes beside the other tests.
-process_tests = $(filter tests/authorization/% tests/proc/% tests/transactions/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
+process_tests = $(filter tests/authorization/% tests/proc/% tests/run/% tests/transactions/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
 unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
 long_process_tests = $(filter tests/proc/%,$(extended_tests))
 simulation_tests = $(filter-out $(long_process_tests),$(extended_tests))

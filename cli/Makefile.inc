@@ -41,6 +41,7 @@ ringlet_SOURCES = \
 	cli/nodetool_arguments.c \
 	cli/push/push.c \
 	cli/recover.c \
+	cli/run.c \
 	cli/shell/command.c \
 	cli/shell/complete.c \
 	cli/shell/copy.c \

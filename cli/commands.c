@@ -328,6 +328,18 @@ static const struct {
                   "ringlet copy --delete --jobs 8 app.db-ringlet http://127.0.0.1:7000 "
                   "lab.readings"},
      cli_copy},
+    {{.name = "run",
+      .arguments = "COMMAND…",
+      .group = NODE_GROUP_QUERY,
+      .summary = "Run a program so that its SQLite can open links",
+      .description =
+          "Executes COMMAND with its arguments. In that program and its children, SQLite opens a "
+          "link as the replicated database that it names, and other files as before.\n"
+          "The process ID, the signals and the exit status are those of COMMAND. The status is 127 "
+          "if it is not found, 126 if it cannot be executed, and 125 if Ringlet's library is "
+          "unusable.",
+      .examples = "ringlet run gunicorn shop.wsgi\nringlet run sqlite3 app.db .tables"},
+     cli_run},
     {{.name = "push",
       .arguments = "[OPTIONS] SOURCE URL TABLE…",
       .group = NODE_GROUP_QUERY,

@@ -195,6 +195,8 @@ static int extract_global_options(struct cli_options *options, struct cli_comman
             return CLI_USAGE;
         if (left == 0 || strcmp(*rest, "--") == 0)
             break;
+        if (command->run == cli_run && **rest != '-')
+            break; /* the remaining options belong to another program */
 
         char *word = take_word(&rest, &left), *value = strchr(word, '=');
         if (command->run == cli_nodetool && strncmp(word, "-D", 2) == 0)

@@ -33,6 +33,7 @@ include tests/unit/cli/Makefile.inc
 include tests/sim/Makefile.inc
 include tests/sql/Makefile.inc
 include tests/proc/Makefile.inc
+include tests/run/Makefile.inc
 include tests/authorization/Makefile.inc
 include tests/upgrade/Makefile.inc
 include tests/drivers/Makefile.inc

@@ -7,6 +7,11 @@ export interface ExtensibleDatabase {
  * disabled. */
 export function load<Database extends ExtensibleDatabase>(db: Database): Database;
 
+/** Open a database file or a link to a replicated database, with Ringlet loaded. `driver` is better-sqlite3's Database or
+ * node:sqlite's DatabaseSync, and receives `options`. */
+export function open<Database extends ExtensibleDatabase, Options>(
+    driver: new (path: string, options?: Options) => Database, path: string, options?: Options): Database;
+
 /** The path of the extension, for other hosts such as `.load PATH` in SQLite's shell. */
 export const extension: string;
 /** The path of the `ringlet` program. */

@@ -29,4 +29,10 @@ function load(db) {
     return db;
 }
 
-module.exports = { Cluster, extension, load, program };
+function open(Database, path, options = {}) {
+    // SQLite recognizes a link only if it has loaded the extension before it opens the file.
+    load(new Database(':memory:', { allowExtension: true, nativeBinding: options.nativeBinding })).close();
+    return load(new Database(path, { ...options, allowExtension: true }));
+}
+
+module.exports = { Cluster, extension, load, open, program };

@@ -20,6 +20,7 @@ class NativeHook(BuildHookInterface):
             {
                 str(native / "ringlet"): "ringlet/native/bin/ringlet",
                 str(native / "ringlet.so"): "ringlet/native/lib/ringlet/ringlet.so",
+                str(native / "ringlet-run.so"): "ringlet/native/lib/ringlet/ringlet-run.so",
                 str(native / "licenses"): "ringlet/native/licenses",
                 str(root / "../../LICENSE"): "ringlet/native/licenses/ringlet/LICENSE",
             }

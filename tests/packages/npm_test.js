@@ -1,7 +1,7 @@
 // Tests the package's own functions. With the argument node:sqlite, runs only the tests for that module.
 'use strict';
 const assert = require('assert');
-const { spawn } = require('child_process');
+const { execFileSync, spawn } = require('child_process');
 const fs = require('fs');
 const ringlet = require('ringlet');
 
@@ -15,7 +15,7 @@ const runs = (processId) => {
 
 function nodeSqlite() {
     const { DatabaseSync } = require('node:sqlite');
-    const db = ringlet.load(new DatabaseSync('own.db', { allowExtension: true }));
+    const db = ringlet.open(DatabaseSync, 'own.db');
     db.exec("SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}')");
     db.exec("CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', a INT, b TEXT, PRIMARY KEY (a))");
     db.prepare('INSERT INTO t VALUES (?, ?)').run(1, 'x');
@@ -24,6 +24,19 @@ function nodeSqlite() {
     assert.throws(() => ringlet.load(new DatabaseSync(':memory:')), /allowExtension: true/);
     db.close();
     console.log(`node:sqlite of Node.js ${process.version}: passed`);
+}
+
+// A link must open under the package's `ringlet run`, and as the first connection of a process that calls `open`.
+function links(cluster) {
+    process.env.XDG_CONFIG_HOME = `${process.cwd()}/config`;
+    const command = (...words) => execFileSync('node_modules/.bin/ringlet', words, { encoding: 'utf8' });
+    command('db', 'link', 'link.db', `${cluster.url}/shop`);
+    const code = "require('better-sqlite3')('link.db').exec('CREATE TABLE t AS SELECT 7 AS a'); process.ppid";
+    assert.strictEqual(Number(command('run', process.execPath, '-p', code)), process.pid);
+
+    const db = ringlet.open(require('better-sqlite3'), 'link.db', { readonly: true });
+    assert.deepStrictEqual(db.prepare('SELECT a FROM t').all(), [{ a: 7 }]);
+    db.close();
 }
 
 async function clusters() {
@@ -42,6 +55,7 @@ async function clusters() {
     await one.resume(1);
     await assert.rejects(one.kill(9), /node "9" does not exist/);
     await assert.rejects(two.execute('SELEKT'), /SELEKT|expected/);
+    links(two);
     const taken = Number(new URL(two.url).port);
     await assert.rejects(ringlet.Cluster.start(1, { port: taken }), /is in use by the ringlet node/);
     await Promise.all([one.close(), two.close()]);

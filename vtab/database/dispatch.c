@@ -125,7 +125,10 @@ static struct vtabi_dispatch *add_vfs(const sqlite3_api_routines *api, vtabi_loa
     d->base.xAccess = vfs_access;
     d->base.xFullPathname = vfs_get_full_name;
     d->base.xSleep = vfs_sleep;
-    api->vfs_register(&d->base, is_builtin);
+
+    /* `ringlet run` has wrapped the default instead. To replace it would separate the shared caches
+     * of earlier and later connections. */
+    api->vfs_register(&d->base, is_builtin && !load);
     return d;
 }
 

@@ -36,7 +36,7 @@ struct vtabi_dispatch {
 };
 
 /* Registers the VFS in a copy of SQLite, unless it is there already, and sets *out to it if `out`
- * is not NULL. It becomes the default, unless the application has installed a default of its own.
+ * is not NULL. It becomes the default, unless `load` is given or the application has its own.
  * Any thread may call it. Returns an SQLite result code. */
 int vtabi_dispatch_register(const sqlite3_api_routines *api, vtabi_load_fn *load,
                             struct vtabi_dispatch **out);

@@ -1,6 +1,7 @@
 """The `ringlet` command, also available as `python -m ringlet`."""
 
 import os
+import signal
 import sys
 from typing import NoReturn
 
@@ -26,8 +27,14 @@ def main() -> NoReturn:
         files.check()
     except RingletError as error:
         sys.exit(f"ringlet: {error}")
+
     # Debian and Red Hat install terminfo, which the shell's line editor needs, in different directories.
-    os.environ.setdefault("TERMINFO_DIRS", "/etc/terminfo:/lib/terminfo:/usr/share/terminfo")
+    if sys.argv[1:2] != ["run"]:
+        os.environ.setdefault("TERMINFO_DIRS", "/etc/terminfo:/lib/terminfo:/usr/share/terminfo")
+    # Python ignores these signals, and the command of `ringlet run` would inherit that.
+    for number in signal.SIGPIPE, signal.SIGXFSZ:
+        signal.signal(number, signal.SIG_DFL)
+
     try:
         os.execv(files.PROGRAM, ["ringlet", *sys.argv[1:]])
     except OSError as error:

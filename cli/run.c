@@ -1,0 +1,73 @@
+/* `ringlet run`, which executes a command with the library of run/ preloaded. */
+#include <dlfcn.h>
+#include <errno.h>
+#include <limits.h>
+#include <link.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/command_table.h"
+
+/* These exit codes are those of env(1). */
+enum { RUN_FAILED = 125, RUN_NOT_EXECUTABLE = 126, RUN_NOT_FOUND = 127 };
+
+static int report(int code, const char *subject, const char *reason)
+{
+    fprintf(stderr, "ringlet: %s: %s\n", subject, reason);
+    return code;
+}
+
+/* Stores the absolute path of the library. Returns false if it cannot be loaded. */
+static bool find_library(char path[PATH_MAX])
+{
+    char name[PATH_MAX + sizeof "-run.so"];
+    snprintf(name, sizeof name, "%s-run.so", cli_find_extension(path));
+    void *library = dlopen(name, RTLD_NOW);
+    if (!library)
+        library = dlopen(CLI_LIBRARY_DIRECTORY "/ringlet-run.so", RTLD_NOW);
+
+    struct link_map *map;
+    return library && dlinfo(library, RTLD_DI_LINKMAP, &map) == 0 && realpath(map->l_name, path);
+}
+
+/* Appends `item` to the list in an environment variable. The dynamic linker ignores the duplicates
+ * that nested commands add. Returns false if there is no memory. */
+static bool append(const char *variable, const char *item)
+{
+    const char *old = getenv(variable);
+    char *entry;
+    return asprintf(&entry, "%s=%s%s%s", variable, old ? old : "", old && *old ? ":" : "", item) >
+               0 &&
+           putenv(entry) == 0;
+}
+
+int cli_run(const struct cli_options *options, const struct cli_command *command, int argc,
+            char **argv)
+{
+    if (argc > 0 && strcmp(argv[0], "--") == 0)
+        argv++;
+    else if (argc > 0 && argv[0][0] == '-')
+        return cli_unknown_option(command, argv[0]);
+    if (!argv[0])
+        return cli_usage(command, "run requires a command");
+    if (options->has_secret_file_argument || options->ssl)
+        return cli_usage(command, "run takes credentials only from the environment");
+
+    char path[PATH_MAX], *preloaded = path;
+    if (!find_library(path))
+        return report(RUN_FAILED, "cannot load ringlet-run.so", "install it beside ringlet.so");
+    if (strpbrk(path, ":;"))
+        return report(RUN_FAILED, path, "install Ringlet in a path without ':' and ';'");
+
+    /* A space separates the items of LD_PRELOAD, but not those of the search path. */
+    if (strchr(path, ' ')) {
+        preloaded = basename(path);
+        preloaded[-1] = '\0';
+    }
+    if (!append("LD_PRELOAD", preloaded) || (preloaded != path && !append("LD_LIBRARY_PATH", path)))
+        return report(RUN_FAILED, "cannot set the environment", strerror(errno));
+
+    execvp(argv[0], argv);
+    return report(errno == ENOENT ? RUN_NOT_FOUND : RUN_NOT_EXECUTABLE, argv[0], strerror(errno));
+}
