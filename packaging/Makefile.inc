@@ -71,18 +71,12 @@ EXTRA_DIST += \
 	packaging/python/ringlet/declarations.py \
 	packaging/python/ringlet/django/__init__.py \
 	packaging/python/ringlet/django/base.py \
-	packaging/python/ringlet/django/client.py \
-	packaging/python/ringlet/django/compiler.py \
+	packaging/python/ringlet/django/convert.py \
 	packaging/python/ringlet/django/creation.py \
-	packaging/python/ringlet/django/ddl.py \
-	packaging/python/ringlet/django/features.py \
-	packaging/python/ringlet/django/introspection.py \
-	packaging/python/ringlet/django/operations.py \
+	packaging/python/ringlet/django/names.py \
 	packaging/python/ringlet/django/options.py \
-	packaging/python/ringlet/django/pool.py \
 	packaging/python/ringlet/django/schema.py \
-	packaging/python/ringlet/django/skips.py \
-	packaging/python/ringlet/django/transaction.py \
+	packaging/python/ringlet/django/tables.py \
 	packaging/python/ringlet/errors.py \
 	packaging/python/ringlet/files.py \
 	packaging/python/ringlet/py.typed \

@@ -1,224 +1,381 @@
-"""Uses a project as its developer does, through manage.py. The model Reading is the example of docs/django.md."""
+"""Uses a project as its developer does, through manage.py. Its first two models are the example of docs/django.md."""
 
-import itertools
-import json
 import os
 import re
+import runpy
 import shutil
 import subprocess
 import sys
 import tempfile
 import textwrap
+import traceback
 import unittest
-from contextlib import closing
 from pathlib import Path
+
+import django.db.migrations.executor  # each command is a fork of this process, so it need not import these again
+import django.test
 
 import ringlet
 
-sys.path.append(str(Path(__file__).parents[1] / "proc"))
-from fixture import build_killer
-
 PAGE = (Path(__file__).parents[2] / "docs/django.md").read_text()
-READING = next(code for code in re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL) if "class Reading" in code)
+MODELS = next(code for code in re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL) if "class Reading" in code)
+CELSIUS = "    celsius = models.FloatField()\n"
 
 SETTINGS = """
-DATABASES = {"default": {"ENGINE": "ringlet.django", "NAME": %r}}
-INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "app"]
-CACHES = {"default": {"BACKEND": "django.core.cache.backends.db.DatabaseCache", "LOCATION": "cache"}}
+DATABASES = {"default": {"ENGINE": "ringlet.django", **%r}}
+INSTALLED_APPS = ["django.contrib.contenttypes", "app"]
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 SECRET_KEY = "for tests"
 """
 
-MODELS = READING + """
-class Lap(models.Model):
-    name = models.TextField(unique=True)
-    time = models.DurationField()
-    double = models.GeneratedField(expression=models.F("time") * 2, output_field=models.DurationField(), db_persist=True)
-
-class Item(models.Model):
-    name = models.CharField(max_length=20, unique=True)
-    stock = models.IntegerField(null=True, db_default=10)
-    parent = models.ForeignKey("self", models.CASCADE, null=True)
+PRELUDE = """
+from datetime import *
+from django.db import connection, transaction
+from app.models import *
+at = datetime(2026, 1, 2, 3, 4, 5, 678901, timezone.utc)
+def reading(n):
+    return dict(sensor_id=1, day=at.date(), at=at + timedelta(seconds=n), celsius=n)
 """
 
-TESTS = """
+TESTS = PRELUDE + """
 from django.test import TestCase, TransactionTestCase
-from app.models import Item
 
-class First(TestCase):
-    def test_sees_no_live_rows(self):
-        self.assertEqual(Item.objects.count(), 0)
+class Tests:
+    def test_sees_no_other_rows(self):
+        self.assertEqual((Sensor.objects.count(), Reading.objects.count()), (0, 0))
+        Sensor.objects.create(name="of a test")
+        Reading.objects.create(**reading(9))
+    test_again = test_sees_no_other_rows
 
-class Second(TransactionTestCase):
-    def test_commits(self):
-        Item.objects.all().delete()
-        Item.objects.create(name="of a test")
+class First(Tests, TestCase): pass
+class Second(Tests, TransactionTestCase): pass
 """
 
-MIXED_MIGRATION = """
-from django.db import migrations, models
+# The backend of release 0.5.0 wrote these definitions.
+OLD_SITE = """
+CREATE VIRTUAL TABLE django_migrations USING ringlet({id}, app varchar(255), name varchar(255), applied datetime(6), {options});
+CREATE VIRTUAL TABLE app_sensor USING ringlet({id}, name varchar(20) NOT NULL UNIQUE, {options});
+CREATE VIRTUAL TABLE removed_app USING ringlet({id}, {options});
+CREATE VIRTUAL TABLE app_reading USING ringlet(sensor_id bigint, day date, at datetime(6), celsius real,
+    PRIMARY KEY ((sensor_id, day), at DESC), last_write_wins=1, ttl=2592000, {options});
+INSERT INTO django_migrations (app, name, applied) SELECT *, datetime() FROM (VALUES ('app', '0001_initial'),
+    ('contenttypes', '0001_initial'), ('contenttypes', '0002_remove_content_type_name'));
+INSERT INTO app_sensor (name) VALUES ('roof'), ('hidden'), ('deleted');
+DELETE FROM app_sensor WHERE id = 3;
+INSERT INTO removed_app VALUES (7);
+INSERT INTO app_reading (sensor_id, day, at, ringlet_ttl) VALUES (1, '2026-01-02', '2026-01-02 03:04:05.678901', 86400);
+""".format(id="id integer NOT NULL PRIMARY KEY ON CONFLICT ABORT AUTOINCREMENT", options="allow_filtering=1, short_names='no'")
 
-class Migration(migrations.Migration):
-    dependencies = [("app", "0001_initial")]
-    operations = [migrations.RunSQL("UPDATE app_item SET stock = stock + 1"),
-                  migrations.AddField("Lap", "extra", models.IntegerField(null=True))]
+HIDING_MANAGER = """
+class Visible(models.Manager):
+    def get_queryset(self):
+        return super().get_queryset().exclude(name="hidden")
+
+class Sensor(models.Model):
+    objects = Visible()
 """
 
 
-class Commands:
+def setUpModule():
+    global cluster
+    options = {"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"}
+    cluster = unittest.enterModuleContext(ringlet.Cluster(1, options=options))
+
+
+class Project(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.name = self.choose_name()
-        (self.directory / "tmp").mkdir()
+        self.keyspace = self.directory.name
         (self.directory / "app").mkdir()
         self.write("app/__init__.py", "")
-        self.write("settings.py", SETTINGS % self.name)
         self.write("app/models.py", MODELS)
-        self.migrate()
+        self.write("app/tests.py", TESTS)
+        self.database = self.choose_database()
+        self.configure()
+        self.manage("makemigrations", "app")
 
     def write(self, path, text):
         (self.directory / path).write_text(text)
 
-    def run_command(self, arguments, stdin="", **variables):
-        variables.update(DJANGO_SETTINGS_MODULE="settings", TMPDIR=str(self.directory / "tmp"))
-        return subprocess.run([sys.executable, "-m", "django", *arguments], cwd=self.directory,
-                              env={**os.environ, **variables}, input=stdin, capture_output=True, text=True)
+    def configure(self, **changes):
+        self.write("settings.py", SETTINGS % {**self.database, **changes})
 
-    def manage(self, *arguments, fails=False, stdin=""):
-        done = self.run_command(arguments, stdin)
-        self.assertEqual(done.returncode != 0, fails, done.stdout + done.stderr)
-        return done.stderr if fails else done.stdout
+    def in_child(self, function, error=None):
+        """Returns the output of the function. It must succeed, or else fail with the text `error`."""
+        with tempfile.TemporaryFile("w+") as output:
+            if not (child := os.fork()):
+                self.become_child(function, output)
+            status = os.waitpid(child, 0)[1]
+            output.seek(0)
+            text = output.read()
 
-    def migrate(self, fails=False):
+        self.assertEqual(status != 0, error is not None, text)
+        self.assertIn(error or "", text)
+        return text.strip()
+
+    def become_child(self, function, output):
+        for descriptor in 1, 2:
+            os.dup2(output.fileno(), descriptor)
+        os.chdir(self.directory)
+        os.environ.update(DJANGO_SETTINGS_MODULE="settings", XDG_CONFIG_HOME=str(self.directory))
+        sys.path.insert(0, str(self.directory))
+        sys.dont_write_bytecode, tempfile.tempdir, status = True, str(self.directory), 0
+
+        try:
+            function()
+        except BaseException:
+            traceback.print_exc()
+            status = 1
+        sys.stdout.flush()
+        os._exit(status)
+
+    def manage(self, *arguments, module="django", error=None):
+        def run():
+            sys.argv[1:] = arguments
+            runpy.run_module(module, run_name="__main__")
+        return self.in_child(run, error)
+
+    def python(self, code, error=None):
+        return self.in_child(lambda: (django.setup(), exec(PRELUDE + textwrap.dedent(code), {})), error)
+
+    def sql(self, statement, error=None):
+        output = self.python(f"print(connection.cursor().execute({statement!r}).fetchall())", error)
+        return error or eval(output)
+
+    def script(self, name, statements):
+        self.in_child(lambda: ringlet.connect(name, isolation_level=None).executescript(statements).connection.close())
+
+    def fill(self):
+        self.manage("migrate")
+        self.python("Sensor.objects.create(name='roof'); Reading.objects.create(**reading(0))")
+
+    def check_rows(self):
+        self.assertEqual(self.python("print(*Reading.objects.values_list('sensor__name', 'at').get())"),
+                         "roof 2026-01-02 03:04:05.678901+00:00")
+
+    def migrate_to(self, models, error=None):
+        """A migration that fails is removed again."""
+        before = (self.directory / "app/models.py").read_text()
+        self.write("app/models.py", models)
         self.manage("makemigrations", "app", "--noinput")
-        return self.manage("migrate", fails=fails)
-
-    def python(self, code):
-        return self.manage("shell", "-v0", "-c", "from app.models import *\n" + textwrap.dedent(code)).strip()
-
-    def sql(self, statement):
-        with closing(ringlet.sqlite.connect_mirror(self.name)) as connection:
-            return connection.execute(statement).fetchall()
+        self.manage("migrate", error=error)
+        if error:
+            max(self.directory.glob("app/migrations/0*.py")).unlink()
+            self.write("app/models.py", before)
 
     def check_migrations(self):
-        self.python("""
-            from django.utils.timezone import now
-            Item.objects.bulk_create([Item(name="a"), Item(name="b", stock=None)])
-            at = now()
-            for celsius in 1, None:
-                Reading.objects.create(sensor="s1", day=at.date(), at=at, celsius=celsius)
-        """)
-        self.assertEqual(self.sql('SELECT name, "partition", descending FROM ringlet_columns(\'app_reading\') WHERE "key"'),
-                         [("sensor", 1, 0), ("day", 1, 0), ("at", 0, 1)])
+        self.assertEqual(self.sql("SELECT name, partition, descending FROM ringlet_columns('app_reading') WHERE key ORDER BY key"),
+                         [("sensor_id", 1, 0), ("day", 1, 0), ("at", 0, 1)])
 
-        # Both tables are rebuilt. A NULL does not become the default, and an old row keeps its expiry.
-        changed = MODELS.replace("days=30", "days=1") + "    size = models.IntegerField(default=3)\n"
-        self.write("app/models.py", changed)
-        self.migrate()
-        self.assertEqual(self.sql("SELECT name, stock, size FROM app_item ORDER BY id"), [("a", 10, 3), ("b", None, 3)])
-        self.assertEqual(self.sql("SELECT celsius, round(ringlet_ttl / 86400.0) FROM app_reading"), [(None, 30)])
-        self.assertEqual(self.sql("SELECT sql FROM ringlet_definition('app_reading') WHERE sql LIKE 'ttl%'"), [("ttl=86400",)])
-        self.manage("makemigrations", "--check")
+        added = "    seen = models.DateTimeField(null=True, db_index=True)\n    tags = models.JSONField(null=True)\n"
+        self.migrate_to(MODELS.replace("days=30", "days=1").replace(CELSIUS, CELSIUS + added))
+        self.assertEqual(self.sql("SELECT columns FROM ringlet_indexes('app_reading')"), [('["seen"]',)])
+        self.python("Reading.objects.create(**reading(1), seen=at, tags=[1]); assert Reading.objects.get(seen=at).seen == at")
+        self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading ORDER BY at"), [(30,), (1,)])
 
-        # A constraint that the rows violate, or that cannot be enforced, fails its migration.
-        for arguments, error in ("", "IntegrityError"), (", nulls_distinct=False", "NotSupportedError"):
-            self.write("app/models.py", changed + "    class Meta:\n        constraints = "
-                       f"[models.UniqueConstraint(name='u', fields=['size']{arguments})]\n")
-            self.assertIn(error, self.migrate(fails=True))
-            next(self.directory.glob("app/migrations/0003_*.py")).unlink()
-        self.write("app/models.py", changed)
+        # The changes can be repeated, as after a crash that precedes the record.
+        self.manage("migrate", "app", "0001", "--fake")
+        self.manage("migrate")
+        self.python("Reading.objects.get(tags=[1]).delete()")
+        self.migrate_to(MODELS)
+        self.sql("SELECT seen FROM app_reading", error="no such column")
+        self.check_rows()
 
-    def check_introspection(self):
-        self.manage("createcachetable")
-        self.assertEqual(self.python("from django.core.cache import cache; cache.set('k', 1); print(cache.get('k'))"), "1")
-        self.assertEqual(self.sql("SELECT name FROM sqlite_master WHERE rootpage AND name NOT LIKE 'ringlet%'"), [])
+    def check_conversion(self, old):
+        self.write("app/models.py", MODELS.replace("class Sensor(models.Model):\n", HIDING_MANAGER))
+        self.script(old, OLD_SITE)
+        self.configure(NAME=old)
+        self.manage("migrate", error="python -m ringlet.django.convert")
+        self.manage("settings", old, module="ringlet.django.convert", error="has tables")
 
-        models = self.manage("inspectdb")
-        self.assertIn("name = models.CharField(unique=True, max_length=20)", models)
-        self.assertIn("pk = models.CompositePrimaryKey('sensor', 'day', 'at')", models)
-        self.assertNotIn("ringlet", models.lower())
+        # A row that cannot be copied interrupts the conversion.
+        self.configure()
+        self.manage("settings", old, module="ringlet.django.convert", error="NOT NULL")
+        self.sql("SELECT 1", error="incomplete")
+        self.script(old, "UPDATE app_reading SET celsius = 1, ringlet_ttl = 86400")
+        self.manage("settings", old, module="ringlet.django.convert")
+
+        self.check_rows()
+        self.manage("migrate", "--check")
+        self.assertEqual(self.sql("SELECT * FROM main.app_sensor, main.removed_app ORDER BY 1"), [(1, "roof", 7), (2, "hidden", 7)])
+        self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading"), [(1,)])
+        self.assertGreater(int(self.python("print(Sensor.objects.create(name='new').pk)")), 3)
+
+    def check_rights(self):
+        statement = "SELECT ringlet_cql('SELECT key FROM system.local')"
+        self.sql(statement, error="admin")
+        self.configure(OPTIONS={"admin": True})
+        self.sql(statement)
+        self.configure()
+
+    def check_commands(self):
+        self.assertIn("pk = models.CompositePrimaryKey('sensor_id', 'day', 'at')", self.manage("inspectdb"))
         if shutil.which("sqlite3"):
-            self.assertEqual(self.manage("dbshell", stdin="SELECT max(name) FROM app_item;"), "b\n")
+            self.assertEqual(self.manage("dbshell", "--", "SELECT name FROM app_sensor, app_reading"), "roof")
+        self.manage("test", "--parallel=2", "--keepdb")
+        self.check_rows()
 
-    def check_tests(self):
-        self.write("app/tests.py", TESTS)
-        self.manage("test", "--parallel=2", "--noinput")
-        self.assertEqual(self.sql("SELECT name FROM app_item ORDER BY id"), [("a",), ("b",)])
-        self.assertEqual(self.sql("SELECT DISTINCT keyspace FROM ringlet_tables WHERE keyspace LIKE 'test%'"), [])
-        self.assertEqual(os.listdir(self.directory / "tmp"), [])
-
-    def check_fixtures(self):
-        dump = self.manage("dumpdata", "app")
-        self.write("dump.json", dump)
         self.manage("flush", "--noinput")
-        self.assertEqual(self.sql("SELECT count(*) FROM app_item"), [(0,)])
-        self.assertEqual(self.sql("SELECT min(id) FROM django_content_type"), [(1,)])
-        self.manage("loaddata", "dump.json")
-        self.assertEqual(self.manage("dumpdata", "app"), dump)
+        self.assertEqual(self.sql("SELECT 1 FROM app_sensor UNION SELECT 1 FROM app_reading"), [])
+        self.manage("migrate", "app", "zero")
+        self.sql("SELECT 1 FROM app_reading", error="no such table")
 
-        self.write("orphan.json", json.dumps([{"model": "app.item", "pk": 7, "fields": {"name": "c", "parent": 99}}]))
-        self.assertIn("invalid foreign key", self.manage("loaddata", "orphan.json", fails=True))
-        self.assertEqual(self.python("Item.objects.create(name='c'); print(Item.objects.count())"), "3")
 
-    def test_commands(self):
-        """Each part continues with the database of the one before, because creating it takes longest."""
+class Embedded(Project):
+    def choose_database(self):
+        return {"NAME": "app.db"}
+
+    def test_site(self):
+        self.fill()
         self.check_migrations()
-        self.check_introspection()
-        self.check_tests()
-        self.check_fixtures()
+        self.check_commands()
 
+    def test_rights(self):
+        self.check_rights()
+        for setting in "USER", "PASSWORD", "HOST", "PORT":
+            self.configure(**{setting: "1"})
+            self.sql("SELECT 1", error="ImproperlyConfigured")
 
-class Embedded(Commands, unittest.TestCase):
-    def choose_name(self):
-        return str(self.directory / "app.db")
+    def test_conversion(self):
+        self.check_conversion("old.db")
+
+    def test_refused_migrations_change_nothing(self):
+        ordinary = MODELS[:MODELS.index("    class Meta")]
+        self.fill()
+        self.migrate_to(ordinary.replace(CELSIUS, ""), error="become an ordinary table")
+        self.migrate_to(MODELS.replace('"-at"', '"at"'), error="other than ttl")
+        self.migrate_to(MODELS.replace("FloatField", "TextField"), error="the type of celsius")
+        self.migrate_to(MODELS.replace(CELSIUS, "    other = models.IntegerField(default=1)\n"), error="null=True")
+        self.assertEqual(self.sql("SELECT celsius FROM app_reading"), [(0,)])
+
+        tag = MODELS + "class Tag(models.Model):\n    name = models.TextField(primary_key=True)\n"
+        self.migrate_to(tag)
+        self.sql("INSERT INTO app_tag VALUES ('a')")
+        tag += "    class Meta:\n        constraints = [TableOptions(name='t')]\n"
+        self.migrate_to(tag, error="replace an ordinary")
+        self.sql("DELETE FROM app_tag")
+        self.migrate_to(tag)
+        self.assertEqual(self.sql("SELECT name FROM ringlet_columns('app_tag')"), [("name",)])
+
+        self.configure(ENGINE="django.db.backends.sqlite3", NAME="plain.db")
+        self.manage("migrate", error="ringlet.django")
+
+    def test_checks(self):
+        self.write("app/models.py", MODELS + textwrap.dedent("""
+            class Wrong(models.Model):
+                name = models.TextField(unique=True, db_default="")
+                sensor = models.ForeignKey(Sensor, models.CASCADE, db_constraint=False)
+                class Meta:
+                    indexes = [models.Index(name="two", fields=["name", "sensor"])]
+                    constraints = [TableOptions(name="t", clustering=["name"]), models.UniqueConstraint("name", name="u")]
+            class Child(models.Model):
+                parent = models.ForeignKey(Wrong, models.DO_NOTHING)
+        """))
+        output = self.manage("check", error="ringlet.E001")
+        for words in "key id", "field name", "db_default", "Wrong.sensor", "Child.parent", "index two", "clustering", "other than":
+            self.assertIn(words, output)
+
+    def test_removed_names(self):
+        self.python("from ringlet.django import retry", error="transaction.atomic")
+        self.python("from django.utils.module_loading import *; import_string('ringlet.django.RetryMiddleware')", error="MIDDLEWARE")
 
     def test_tests_refuse_the_live_file(self):
-        self.write("app/tests.py", TESTS)
-        self.write("settings.py", SETTINGS % self.name + f"DATABASES['default']['TEST'] = {{'NAME': 'file:{self.name}?x=1'}}")
-        self.assertIn("Tests would delete", self.manage("test", "--noinput", fails=True))
+        self.configure(TEST={"NAME": f"file:{self.directory}/app.db?x=1"})
+        self.manage("test", "--noinput", error="Tests would delete")
+        self.configure(NAME="db_1", TEST={"NAME": "db"})
+        self.manage("test", "--noinput", "--parallel=2", error="Tests would delete db_1")
 
-        # The first worker's copy would have the name of the live file.
-        self.write("settings.py", SETTINGS % "db_1" + "DATABASES['default']['TEST'] = {'NAME': 'db'}")
-        self.assertIn("Tests would delete db_1", self.manage("test", "--noinput", "--parallel=2", fails=True))
 
-    def test_crash_in_a_migration(self):
-        """After a kill, `migrate` completes the migration, until the kill follows the rows. It must then stop."""
-        self.python("Item.objects.create(name='a')")
-        self.write("app/migrations/0002_mixed.py", MIXED_MIGRATION)
-        template, killer = self.directory, build_killer(str(self.directory))
+class WithSecret(Project):
+    def choose_database(self):
+        return {"NAME": f"{cluster.url}/{self.keyspace}"}
 
-        for step in itertools.count(1, 2):
-            self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-            shutil.copytree(template, self.directory, dirs_exist_ok=True, ignore=shutil.ignore_patterns("socket"))
-            self.name = self.choose_name()
-            self.write("settings.py", SETTINGS % self.name)
-            self.assertNotEqual(self.run_command(["migrate"], **killer, KILL_AT=str(step)).returncode, 0)
+    def test_conversion(self):
+        self.check_conversion(self.database["NAME"] + "_old")
 
-            again = self.run_command(["migrate"])
-            self.assertEqual(self.sql("SELECT stock FROM app_item"), [(11,)], step)
-            if again.returncode:
-                return self.assertIn("interrupted in COMMIT", again.stderr)
-            self.assertEqual(self.sql("SELECT count(extra) FROM app_lap"), [(0,)])
+    def test_only_ordinary_writes_take_the_lock(self):
+        self.fill()
+        self.configure(OPTIONS={"timeout": 0.1})
+        self.python("""
+            holder = connection.copy()
+            holder.cursor().execute("BEGIN IMMEDIATE")
+            Reading(**reading(1)).save()
+            Reading.objects.create(**reading(2)).delete()
+            Reading.objects.get_or_create(**reading(3))
+            rows = Reading.objects.bulk_create(Reading(**reading(n)) for n in range(4, 300))
+            Reading.objects.bulk_update(rows[:2], ["celsius"])
+            assert Reading.objects.filter(celsius__gt=0).update(celsius=5) == 298
+            Reading.objects.filter(celsius=5).delete()
 
-    def test_computed_values(self):
-        self.assertEqual(self.python("""
-            rows = [Lap(name="a", time=timedelta(seconds=n)) for n in (1, 2)]
-            Lap.objects.bulk_create(rows, update_conflicts=True, unique_fields=["name"], update_fields=["time"])
-            Lap.objects.update(time=models.F("time") / 3)
-            print(*(row.double for row in rows), Lap.objects.get().time)
-        """), "0:00:02 0:00:04 0:00:00.666667")
+            with transaction.atomic():
+                pass
+        """, error="database is locked")
+        self.check_rows()
 
-    def test_a_file_of_the_sqlite_backend_is_refused(self):
-        settings = SETTINGS % "old.db"
-        self.write("settings.py", settings.replace("ringlet.django", "django.db.backends.sqlite3"))
+    def test_a_migration_commits_with_its_record(self):
+        self.write("app/migrations/0002_index.py", textwrap.dedent("""
+            from django.db import migrations, models
+            class Migration(migrations.Migration):
+                dependencies = [("app", "0001_initial")]
+                operations = [migrations.AddField("Sensor", "floor", models.IntegerField(null=True, db_index=True))]
+        """))
+        self.python("""
+            from django.core.management import call_command
+            def crash(execute, sql, params, *rest):
+                assert "0002_index" not in (params or ()), "crashed"
+                return execute(sql, params, *rest)
+            with connection.execute_wrapper(crash):
+                call_command("migrate")
+        """, error="crashed")
         self.manage("migrate")
-        self.write("settings.py", settings)
-        self.assertIn("dumpdata", self.manage("migrate", fails=True))
+
+    def test_tests_in_the_cluster(self):
+        self.fill()
+        self.configure(TEST={"NAME": self.database["NAME"] + "_test"})
+        self.manage("test", "--parallel=2")
+        self.configure(TEST={"NAME": f"test_{self.database['NAME']}_gw0"})  # as pytest-django sets it
+        self.manage("test")
+        self.configure(TEST={"NAME": self.database["NAME"].replace("127.0.0.1", "localhost")})
+        self.manage("test", "--keepdb", error="Tests would delete")
+        self.check_rows()
 
 
-class ThreeNodes(Commands, unittest.TestCase):
-    def choose_name(self):
-        return self.enterContext(ringlet.Cluster(3)).url + "/site"
+class WithRole(Project):
+    def choose_database(self):
+        name = self.keyspace
+        statements = [f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}",
+                      f"CREATE ROLE {name} WITH PASSWORD = 'a&b %41' AND LOGIN = true", f"GRANT ALL ON KEYSPACE {name} TO {name}"]
+
+        def create():
+            os.environ["RINGLET_PASSWORD"] = "cassandra"
+            connection = ringlet.connect(isolation_level=None)
+            connection.execute("SELECT ringlet_connect(?)", [f"cassandra://cassandra@127.0.0.1:{cluster.port}"])
+            for statement in statements:
+                connection.execute("SELECT ringlet_cql(?)", [statement])
+
+        self.in_child(create)
+        return {"NAME": f"cassandra://127.0.0.1:{cluster.port}/{name}", "USER": name, "PASSWORD": "a&b %41"}
+
+    def test_url_and_link(self):
+        self.fill()
+        self.check_rights()
+        self.configure(PASSWORD="wrong")
+        self.sql("SELECT 1", error="password")
+        self.configure(NAME=f"{cluster.url}/{self.keyspace}", PASSWORD="")
+        self.sql("SELECT 1", error="USER and PASSWORD apply only")
+
+        url = self.database["NAME"].replace("//", f"//{self.keyspace}@")
+        self.in_child(lambda: subprocess.check_call([f"{os.environ['RINGLET_BUILD']}/ringlet", "db", "link", "app.db", url]))
+        self.database["NAME"] = "app.db"
+        self.configure(USER="other")
+        self.sql("SELECT 1", error="USER and PASSWORD apply only")
+        self.configure(TEST={"NAME": url})
+        self.manage("test", "--noinput", error="Tests would delete")
+
+        self.configure()
+        self.check_rights()
+        self.check_migrations()
+        self.check_commands()
 
 
 unittest.main()

@@ -1,15 +1,18 @@
-"""Settings for Django's own tests. $RINGLET_DJANGO_NAME is a cluster's URL, "sqlite" for the reference, or empty."""
+"""Settings for Django's own tests. $RINGLET_DJANGO_NAME is a cluster's URL, or a directory for Django's SQLite backend."""
 
 import os
 
 import django
 
-name = os.environ.get("RINGLET_DJANGO_NAME", "")
+location = os.environ["RINGLET_DJANGO_NAME"]
 DATABASES = {
-    alias: {"ENGINE": "django.db.backends.sqlite3"} if name == "sqlite" else
-           {"ENGINE": "ringlet.django", "NAME": f"{name}/{alias}_db" if name else ""}
+    alias: {"ENGINE": "ringlet.django", "NAME": f"{location}/live_{alias}", "TEST": {"NAME": f"{location}/test_{alias}"}}
     for alias in ("default", "other")
 }
+if "://" not in location:
+    for database in DATABASES.values():
+        database.update(ENGINE="django.db.backends.sqlite3", OPTIONS={"transaction_mode": "IMMEDIATE"})
+
 SECRET_KEY = "for tests"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 USE_TZ = False

@@ -1,31 +1,35 @@
-"""Starts Django's test program for `run`, and compares its results with those on SQLite."""
+"""Runs Django's test program on a replicated database and on a SQLite file, and fails if any outcome differs."""
 
 import json
 import os
 import subprocess
 import sys
-from contextlib import nullcontext
+from collections import Counter
 
 import ringlet
 
-program, directory, in_cluster, compares, *labels = sys.argv[1:]
+program, directory, *labels = sys.argv[1:]
 
 
-def run(name):
-    """Returns the exit status and the outcome of each test. The name is as in ringlet_settings.py."""
-    results = os.path.join(directory, "results.json")
-    status = subprocess.call([sys.executable, program, "--settings=ringlet_settings", "--parallel=1", "--noinput", *labels],
-                             env={**os.environ, "RINGLET_DJANGO_NAME": name, "RINGLET_DJANGO_RESULTS": results})
-    with open(results) as file:
-        return status, json.load(file)
+def start(name, location):
+    variables = {"RINGLET_DJANGO_NAME": location, "RINGLET_DJANGO_RESULTS": f"{directory}/{name}.json"}
+    return subprocess.Popen([sys.executable, program, "--settings=ringlet_settings", "--parallel=1", "--noinput", *labels],
+                            env={**os.environ, **variables})
 
 
-with ringlet.Cluster(3) if in_cluster else nullcontext() as cluster:
-    status, outcomes = run(cluster.url if cluster else "")
+def read_outcomes(name):
+    with open(f"{directory}/{name}.json") as file:
+        outcomes = json.load(file)
+    print(f"{name}: {dict(Counter(outcomes.values()))}")
+    return outcomes
 
-if compares:
-    expected = [test for test, outcome in run("sqlite")[1].items() if outcome == "passed"]
-    missed = [test for test in expected if outcomes.get(test) != "passed"]
-    print(*missed, sep="\n")
-    print(f"{len(expected) - len(missed)} of {len(expected)} pass ({1 - len(missed) / len(expected):.1%})")
-sys.exit(status)
+
+with ringlet.Cluster(3) as cluster:
+    for process in start("file", directory), start("replicated", cluster.url):
+        process.wait()
+
+expected, found = read_outcomes("file"), read_outcomes("replicated")
+different = sorted(test for test in {*expected, *found} if expected.get(test) != found.get(test))
+for test in different:
+    print(f"{test}: {expected.get(test)} on a file, but {found.get(test)} on a replicated database")
+sys.exit(bool(different) or "passed" not in found.values())

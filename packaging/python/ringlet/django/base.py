@@ -1,80 +1,132 @@
-"""Connections and cursors."""
+"""Connections, and the few places in which Django's SQLite backend must know about partitioned tables."""
 
 import contextlib
 import datetime
 import decimal
+import inspect
 import os
-import weakref
+import warnings
 from collections.abc import Mapping
-from itertools import chain
 
-from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
-from django.db import IntegrityError, NotSupportedError
+from django.db.backends.base.introspection import TableInfo
 from django.db.backends.sqlite3 import base as sqlite
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Model, QuerySet
+from django.db.models.deletion import Collector
 from django.utils.asyncio import async_unsafe
+from django.utils.functional import cached_property
 
 import ringlet
-from ringlet.django import ddl, pool, transaction
-from ringlet.django.client import DatabaseClient
+from ringlet.django import names, tables
 from ringlet.django.creation import DatabaseCreation
-from ringlet.django.features import DatabaseFeatures
-from ringlet.django.introspection import DatabaseIntrospection
-from ringlet.django.operations import FOR_UPDATE, DatabaseOperations
-from ringlet.django.schema import DatabaseSchemaEditor, check_last_commit
+from ringlet.django.options import TableOptions, partitioned_models
+from ringlet.django.schema import DatabaseSchemaEditor
 
 Database = ringlet.dbapi
 
-#: How long a writer waits for others, in seconds, unless OPTIONS has a "timeout".
-TIMEOUT_S = 30
-
-if Database.Connection is not sqlite.Database.Connection:  # pysqlite3 lacks what Django has registered with sqlite3
+if Database.Connection is sqlite.Database.Connection:
+    Cursor = sqlite.SQLiteCursorWrapper
+else:
+    # This Python cannot load extensions. Its substitute, pysqlite3, lacks what Django has added to the module sqlite3.
     for name in "BOOL", "DATE", "TIME", "DATETIME", "TIMESTAMP":
         Database.register_converter(name, sqlite.Database.converters[name])
     Database.register_adapter(decimal.Decimal, str)
     Database.register_adapter(datetime.date, sqlite.adapt_date)
     Database.register_adapter(datetime.datetime, sqlite.adapt_datetime)
 
+    class Cursor(Database.Cursor):
+        def _convert(self, query, params):
+            keys = list(params) if isinstance(params, Mapping) else None
+            return sqlite.SQLiteCursorWrapper.convert_query(self, query, param_names=keys)
 
-def _decimal_type(field):
-    """Ringlet's DECIMAL is a number only up to 15 digits and outside the partition key. NUMERIC is what SQLite stores."""
-    if field["max_digits"] is None:
-        return "numeric"
-    name = "numeric" if field["max_digits"] > 15 or field["primary_key"] else "decimal"
-    return f"{name}({field['max_digits']},{field['decimal_places']})"
+        def execute(self, query, params=None):
+            if params is None:
+                return super().execute(query)
+            return super().execute(self._convert(query, params), params)
 
-
-def _round_duration(microseconds):
-    """Round a half to the even neighbour, as timedelta does and SQLite's round() does not."""
-    return None if microseconds is None else round(microseconds)
-
-
-class Cursor(transaction.Cursor):
-    """Takes Django's placeholders, and sends schema changes to the store."""
-
-    convert_query = sqlite.SQLiteCursorWrapper.convert_query
-
-    def execute(self, query, params=None):
-        if FOR_UPDATE in query and self.db.in_cluster and "ringlet_key" not in query and not query.startswith("EXPLAIN"):
-            raise NotSupportedError("In a cluster, raw SQL cannot lock rows with FOR UPDATE; use select_for_update().")
-        if params is not None:
-            query = self.convert_query(query, param_names=list(params) if isinstance(params, Mapping) else None)
-        return super().execute(ddl.translate(query, self.db.in_cluster), () if params is None else params)
-
-    def executemany(self, query, param_list):
-        param_list = list(param_list)
-        names = list(param_list[0]) if param_list and isinstance(param_list[0], Mapping) else None
-        return super().executemany(self.convert_query(query, param_names=names), param_list)
+        def executemany(self, query, param_list):
+            param_list = list(param_list)
+            return super().executemany(self._convert(query, param_list and param_list[0]), param_list)
 
 
-class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
-    # The vendor remains "sqlite", which selects the SQL of Django's functions and of other applications'.
-    display_name = "Ringlet"
-    is_ringlet = True
-    # Ringlet's SMALLINT has 16 bits, whereas Django assumes that all integers of SQLite have 64.
-    data_types = {**sqlite.DatabaseWrapper.data_types, "DecimalField": _decimal_type, "SmallIntegerField": "int2"}
+class Connection(Database.Connection):
+    if not hasattr(Database.Connection, "getlimit"):
 
+        def getlimit(self, category):
+            """Django 6 asks for the limits on parameters and columns. This is the lower of SQLite's two defaults."""
+            return 2000
+
+
+class DatabaseFeatures(sqlite.DatabaseFeatures):
+    supports_json_field = True  # Django's probe would take the database's lock
+
+    @cached_property
+    def can_return_rows_from_update(self):
+        """SQLite refuses UPDATE … RETURNING on a virtual table. Without it, Django 6 reads a value at its first use."""
+        return not partitioned_models()
+
+
+class DatabaseIntrospection(sqlite.DatabaseIntrospection):
+    def get_table_list(self, cursor):
+        partitioned = [TableInfo(name, "t") for name in tables.partitioned(self.connection.connection)]
+        return sorted({*super().get_table_list(cursor), *partitioned} - {("ringlet_owned_tables", "t")})
+
+    def get_primary_key_columns(self, cursor, table_name):
+        return tables.key(self.connection.connection, table_name) or super().get_primary_key_columns(cursor, table_name)
+
+    def get_constraints(self, cursor, table_name):
+        if key := tables.key(self.connection.connection, table_name):
+            flags = {"primary_key": True, "unique": False, "foreign_key": None, "check": False, "index": False}
+            return {"__primary__": {"columns": key, **flags}}
+        return super().get_constraints(cursor, table_name)
+
+
+class DatabaseOperations(sqlite.DatabaseOperations):
+    def execute_sql_flush(self, sql_list):
+        """Empty the partitioned tables separately, because a cluster cannot do so in the others' transaction."""
+        self.connection.ensure_connection()
+        raw = self.connection.connection
+        separate = {f"DELETE FROM {self.quote_name(table)};" for table in tables.partitioned(raw)} & set(sql_list)
+
+        super().execute_sql_flush([sql for sql in sql_list if sql not in separate])
+        for sql in separate:
+            with self.connection.wrap_database_errors, tables.unlogged(raw):
+                raw.execute(sql)
+
+
+class DatabaseClient(sqlite.DatabaseClient):
+    @classmethod
+    def settings_to_cmd_args_env(cls, settings_dict, parameters):
+        """The password goes into the environment, because other users can see the arguments."""
+        is_admin, password = settings_dict["OPTIONS"].get("admin", False), settings_dict["PASSWORD"]
+        load = f'.load "{ringlet.EXTENSION}"'
+        commands = [load, f'.open "{names.to_uri({**settings_dict, "PASSWORD": ""}, is_admin)}"', load, ".timeout 5000"]
+        if not is_admin:
+            commands += [f".output {os.devnull}", "SELECT ringlet_restrict()", ".output"]
+
+        options = [argument for command in commands for argument in ("-cmd", command)]
+        return [cls.executable_name, *options, ":memory:", *parameters], {"RINGLET_PASSWORD": password} if password else None
+
+
+def _is_partitioned_write(frame):
+    """Return True if the atomic block that `frame` begins is Django's own, around a write of a partitioned model.
+
+    Methods such as bulk_create and delete do not tell the backend their model, so only the call stack has it
+    (docs/decisions/0120). An unknown caller counts as ordinary, which is always safe.
+    """
+    while frame and frame.f_globals.get("__name__") != "django.db.transaction":
+        frame = frame.f_back
+    if not frame or not frame.f_back.f_globals.get("__name__", "").startswith("django.db.models."):
+        return False
+
+    caller = frame.f_back.f_locals.get("self")
+    if isinstance(caller, Collector):
+        caller = caller.origin
+    return isinstance(caller, (Model, QuerySet)) and bool(TableOptions.of(caller if isinstance(caller, Model) else caller.model))
+
+
+class DatabaseWrapper(sqlite.DatabaseWrapper):
+    # The vendor remains "sqlite", by which Django and other applications choose their SQL.
     Database = Database
     SchemaEditorClass = DatabaseSchemaEditor
     client_class = DatabaseClient
@@ -83,125 +135,95 @@ class DatabaseWrapper(transaction.TransactionMixin, sqlite.DatabaseWrapper):
     introspection_class = DatabaseIntrospection
     ops_class = DatabaseOperations
 
-    def __init__(self, *args, **kwargs):
-        super().__init__(*args, **kwargs)
-        self.unchecked_tables = set()  # those that the transaction has written since its foreign keys were checked
-        self._cursors = weakref.WeakSet()
-
-    @property
-    def in_cluster(self):
-        return str(self.settings_dict["NAME"]).startswith(("http://", "https://", "cassandra://"))
-
-    # Connections.
+    #: The ClusterURL of the open database, or None if it is local.
+    url = None
+    #: convert.py sets this, so that its process can use a database whose conversion is incomplete.
+    is_converting = False
 
     def get_connection_params(self):
-        parameters = {"timeout": TIMEOUT_S, **super().get_connection_params()}
-        if not self.in_cluster:
-            self.transaction_mode = self.transaction_mode or "IMMEDIATE"
+        settings = self.settings_dict
+        if settings["HOST"] or settings["PORT"]:
+            raise ImproperlyConfigured("Remove HOST and PORT, and put them into NAME, as in cassandra://HOST:PORT/KEYSPACE")
+        if "admin=" in str(settings["NAME"]).partition("?")[2]:
+            raise ImproperlyConfigured('Remove the option admin from NAME, and set "OPTIONS": {"admin": True} if you need it')
+
+        parameters = super().get_connection_params()
+        if "transaction_mode" not in settings["OPTIONS"]:
+            self.transaction_mode = "IMMEDIATE"
         return parameters
 
     @async_unsafe
     def get_new_connection(self, conn_params):
-        self._pool_key = (conn_params, self.init_commands, os.getpid())
-        if connection := pool.take(self._pool_key):
-            self._refresh(connection)
-            return connection
+        parameters = {"factory": Connection, **conn_params}
+        is_admin = parameters.pop("admin", False)
+        raw = ringlet.connect(**{**parameters, "database": names.to_uri(self.settings_dict, is_admin)})
 
-        connection = ringlet.sqlite.connect_mirror(**conn_params)
-        sqlite.register_functions(connection)
-        connection.create_function("django_round_duration", 1, _round_duration, deterministic=True)
-        for command in "SELECT ringlet_allow_filtering(1)", "PRAGMA legacy_alter_table = OFF", *self.init_commands:
-            connection.execute(command)
-
-        if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'django_migrations' AND rootpage").fetchall():
-            connection.close()
-            raise ImproperlyConfigured(
-                f"{conn_params['database']} holds the tables of Django's SQLite backend, which are not in Ringlet's store. "
-                "Run `dumpdata --natural-foreign -e contenttypes -e auth.permission` with that backend. "
-                "Then choose a new NAME for Ringlet, and run migrate and loaddata"
-            )
-        return connection
-
-    def _refresh(self, connection):
-        """Follow the migrations of the cluster's other clients, and end an earlier request's unlogged mode.
-
-        After a failure, the next statement reports the cause.
-        """
-        if self.in_cluster and connection:
-            with contextlib.suppress(Database.Error):
-                connection.execute("SELECT ringlet_batch('logged'), ringlet_refresh()").fetchall()
-
-    def close_if_unusable_or_obsolete(self):
-        super().close_if_unusable_or_obsolete()
-        self._refresh(self.connection)
-
-    def _close(self):
-        """Return the connection to the pool. An unfinished query would hold its snapshot in the next request."""
-        cursors, self._cursors = self._cursors, weakref.WeakSet()
-        if self.in_atomic_block or not self.is_usable():  # in a block, Django keeps its reference to the connection
-            return super()._close()
-
-        with self.wrap_database_errors:
-            for cursor in cursors:
-                cursor.close()
-            self.connection.rollback()
-        pool.give(self._pool_key, self.connection)
-
-    def is_usable(self):
-        """Ringlet reconnects to a cluster by itself, so only a closed connection is unusable."""
         try:
-            return self.connection is not None and bool(self.connection.cursor())
-        except Database.Error:
-            return False
+            self.url = names.url_of(self.settings_dict["NAME"]) if tables.schema(raw) == "partitioned" else None
+            self._check_credentials()
+            if not is_admin:
+                raw.execute("SELECT ringlet_restrict()")
+
+            sqlite.register_functions(raw)
+            for command in "PRAGMA foreign_keys = ON", "PRAGMA legacy_alter_table = OFF", *self.init_commands:
+                raw.execute(command)
+            self._prepare_tables(raw)
+        except BaseException:
+            raw.close()
+            raise
+        return raw
+
+    def _check_credentials(self):
+        """Refuse a USER or a PASSWORD that has had no effect. A test database inherits them, and may be local."""
+        name, user, password = (self.settings_dict[key] for key in ("NAME", "USER", "PASSWORD"))
+        if not (user or password) or isinstance(name, names.TestName):
+            return
+
+        address = names.url_of(names.to_uri(self.settings_dict, False)).address if self.url else ""
+        if "@" not in address or not address.startswith(f"cassandra://{user}@" if user else "cassandra://"):
+            raise ImproperlyConfigured(
+                "USER and PASSWORD apply only to the role of a cassandra:// URL. Remove them, or make NAME "
+                f"cassandra://{user or 'USER'}@HOST/KEYSPACE or a link to that URL"
+            )
+
+    def _prepare_tables(self, raw):
+        partitioned = tables.partitioned(raw)
+        if "django_migrations" in partitioned:
+            raise ImproperlyConfigured(
+                "This is a site of Ringlet 0.5.0, whose models are all partitioned. Stop it, set NAME to a new file or "
+                "keyspace, and run `python -m ringlet.django.convert SETTINGS_MODULE OLD_NAME` (see docs/django.md)"
+            )
+        if raw.execute(f"PRAGMA main.table_info({tables.CONVERSION_MARK})").fetchall() and not self.is_converting:
+            raise ImproperlyConfigured("The conversion of this site is incomplete; run ringlet.django.convert again")
+
+        if partitioned:
+            raw.execute("SELECT ringlet_allow_filtering(1)")  # for the tables of unmanaged models
+        if self.url and self.url.address.startswith("cassandra://"):
+            for model in partitioned_models():
+                self._declare(raw, model)
+
+    def _declare(self, raw, model):
+        """Tell the connection a table's types and constraints if the server, like Apache Cassandra, does not store them."""
+        sql = "SELECT 1 FROM partitioned.sqlite_schema WHERE name = lower(?) AND sql NOT LIKE '%short_names%'"
+        if tables.values(raw, sql, model._meta.db_table):
+            try:
+                raw.execute(self.schema_editor().partitioned_table_sql(model, "IF NOT EXISTS "))
+            except Database.OperationalError as error:  # `migrate` must still be able to connect
+                warnings.warn(f"Do not use {model._meta.label} until it agrees with its table: {error}", RuntimeWarning)
+
+    def connect_as_admin(self, name=None):
+        """Return a context manager for a separate DB-API connection in autocommit mode with the administrative functions.
+
+        It uses the same role, and the same database unless `name` is given.
+        """
+        uri = names.to_uri({**self.settings_dict, "NAME": name or self.settings_dict["NAME"]}, True)
+        return contextlib.closing(ringlet.connect(uri, uri=True, isolation_level=None, timeout=60))
 
     def create_cursor(self, name=None):
-        cursor = self.connection.cursor(factory=Cursor)
-        cursor.db = self
-        self._cursors.add(cursor)
-        return cursor
-
-    def query(self, sql, params=()):
-        """Return the rows of a statement that Django's log of queries does not show."""
-        self.ensure_connection()
-        with self.wrap_database_errors:
-            return self.create_cursor().execute(sql, params).fetchall()
-
-    # Transactions.
-
-    def prepare_database(self):
-        """`migrate` calls this first."""
-        check_last_commit(self)
+        return self.connection.cursor(factory=Cursor)
 
     def _start_transaction_under_autocommit(self):
-        self.unchecked_tables.clear()
-        super()._start_transaction_under_autocommit()
-
-    # Foreign keys are not enforced, but loaddata and TestCase can check them by the models.
-
-    def disable_constraint_checking(self):
-        return True
-
-    def enable_constraint_checking(self):
-        pass
-
-    def check_constraints(self, table_names=None):
-        tables = set(self.unchecked_tables if table_names is None else table_names)
-        self.unchecked_tables -= tables
-
-        models = (model for model in apps.get_models(include_auto_created=True) if model._meta.db_table in tables)
-        for field in chain.from_iterable(model._meta.local_concrete_fields for model in models if model._meta.managed):
-            if field.remote_field and field.db_constraint:
-                self._check_foreign_key(field)
-
-    def _check_foreign_key(self, field):
-        table, target = field.model._meta.db_table, field.target_field
-        parents = QuerySet(target.model).filter(**{target.attname: OuterRef(field.attname)})
-        orphans = QuerySet(field.model, using=self.alias).filter(~Exists(parents), **{f"{field.attname}__isnull": False})
-
-        sql, params = orphans.order_by().values_list(field.attname, "pk")[:1].query.get_compiler(connection=self).as_sql()
-        for value, *key in self.query(sql, params):
-            raise IntegrityError(
-                f"The row in table '{table}' with primary key '{', '.join(map(str, key))}' has an invalid foreign key: "
-                f"{table}.{field.column} contains a value '{value}' that does not have a corresponding value in "
-                f"{target.model._meta.db_table}.{target.column}."
-            )
+        if self.url and _is_partitioned_write(inspect.currentframe()):
+            self.cursor().execute("BEGIN")
+        else:
+            super()._start_transaction_under_autocommit()

@@ -1,4 +1,4 @@
-"""Test databases: a temporary store for a file, and the keyspace test_NAME for a cluster."""
+"""Test databases. One is a temporary local file, whatever NAME is, unless TEST NAME chooses a file or a keyspace."""
 
 import atexit
 import os
@@ -6,54 +6,39 @@ import shutil
 import sys
 import tempfile
 from contextlib import closing
-from urllib.parse import unquote, urlsplit
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
-from django.db.backends.base.creation import TEST_DATABASE_PREFIX, BaseDatabaseCreation
+from django.db.backends.base.creation import BaseDatabaseCreation
 from django.db.backends.sqlite3 import creation as sqlite
 from django.utils.functional import cached_property
 
 import ringlet
-from ringlet.django import pool
+from ringlet.django import tables
+from ringlet.django.names import TestName, path_of, url_of
 from ringlet.sqlite import split_url
 
-#: The live databases whose NAME has been replaced by that of a test database.
-_replaced_names = set()
-
-
-def _with_keyspace(url, keyspace):
-    return urlsplit(url)._replace(path=f"/{keyspace}").geturl()
-
-
-def _without_uri(name):
-    """Return the path of a file that is named by a URI, and any other name unchanged."""
-    return unquote(urlsplit(name).path) if name.startswith("file:") else name
+#: The identities of the live databases. The set keeps them when Django replaces their names with those for tests.
+_live = set()
 
 
 def _identify(name):
-    """Return a value that is equal for two names of one database. A cluster has many addresses."""
-    return split_url(name).keyspace.lower() if split_url(name) else os.path.realpath(_without_uri(name))
+    """Return a value that is equal for all names of one database. It omits a cluster's addresses, which can differ."""
+    if url := url_of(name):
+        return url.keyspace.lower()
+    if os.path.exists(path_of(name)):
+        status = os.stat(path_of(name))
+        return status.st_dev, status.st_ino
+    return os.path.realpath(path_of(name))
 
 
-def _exists(name):
-    if not split_url(name):
-        return os.path.exists(name) or os.path.exists(f"{name}-ringlet")
-    with closing(ringlet.sqlite.connect_mirror(name)) as connection:
-        return bool(connection.execute("SELECT 1 FROM sqlite_master").fetchall())
-
-
-def _remove(name):
-    pool.close_all()
-    if url := split_url(name):
-        with closing(ringlet.sqlite.connect_mirror(name, isolation_level=None)) as connection:
-            connection.execute("SELECT ringlet_cql(?)", [f'DROP KEYSPACE IF EXISTS "{url.keyspace}"'])
-        return
-
-    if os.path.exists(f"{name}-ringlet"):
-        shutil.rmtree(f"{name}-ringlet")
-    for path in filter(os.path.exists, [name, f"{name}-wal", f"{name}-shm"]):
-        os.remove(path)
+def _check_not_live(name):
+    configured = [db.settings_dict["NAME"] for db in connections.all()]
+    _live.update(_identify(each) for each in configured if not isinstance(each, TestName))
+    if _identify(name) in _live or (url_of(name) and not split_url(name)):
+        raise ImproperlyConfigured(
+            f"Tests would delete {name.partition('?')[0]}; choose a TEST NAME that is no link and differs from every NAME"
+        )
 
 
 class DatabaseCreation(BaseDatabaseCreation):
@@ -67,69 +52,67 @@ class DatabaseCreation(BaseDatabaseCreation):
         return directory
 
     def _get_test_db_name(self):
-        name, chosen = str(self.connection.settings_dict["NAME"]), self.connection.settings_dict["TEST"]["NAME"]
-        if chosen and not self.is_in_memory_db(chosen):
-            return _without_uri(str(chosen))
-        if self.connection.in_cluster and not chosen:
-            return _with_keyspace(name, TEST_DATABASE_PREFIX + split_url(name).keyspace)
-        return os.path.join(self._directory, "test.db")
+        settings = self.connection.settings_dict
+        name = str(settings["TEST"]["NAME"] or ":memory:")
+
+        # Under xdist and tox, pytest-django invents the name test_NAME_SUFFIX, which is neither a path nor a URL.
+        if self.is_in_memory_db(name) or name.startswith((f"test_{settings['NAME']}_", ":memory:_")):
+            return TestName(os.path.join(self._directory, "test.db"))
+        return TestName(path_of(name))
 
     def test_db_signature(self):
         return self.connection.settings_dict["ENGINE"], self._get_test_db_name()
 
-    @staticmethod
-    def _check_not_live(name):
-        names = [*_replaced_names, *(str(db.settings_dict["NAME"]) for db in connections.all())]
-        if _identify(name) in map(_identify, names):
-            raise ImproperlyConfigured(f"Tests would delete {name}; choose a TEST NAME that differs from every NAME")
+    def _exists(self, name):
+        if not split_url(name):
+            return os.path.exists(name) or os.path.exists(f"{name}-ringlet")
+        with self.connection.connect_as_admin(name) as raw:
+            return bool(tables.values(raw, "SELECT name FROM sqlite_schema") or tables.partitioned(raw))
 
     def _create_test_db(self, verbosity, autoclobber, keepdb=False):
         name = self._get_test_db_name()
-        self._check_not_live(name)
-        _replaced_names.add(str(self.connection.settings_dict["NAME"]))
+        _check_not_live(name)
 
-        if not keepdb and _exists(name):
-            question = f"Type 'yes' if you would like to try deleting the test database '{name}', or 'no' to cancel: "
-            if not autoclobber and input(question) != "yes":
-                self.log("Tests cancelled.")
-                sys.exit(1)
-            _remove(name)
+        if not keepdb and self._exists(name):
+            if not autoclobber and input(f"Type 'yes' to delete the test database '{name}', or 'no' to cancel: ") != "yes":
+                sys.exit("Tests cancelled.")
+            self._destroy_test_db(name, verbosity)
         return name
 
-    def _destroy_test_db(self, test_database_name, verbosity):
-        _remove(test_database_name)
+    def _destroy_test_db(self, name, verbosity):
+        """A keyspace is only emptied, because the role may be unable to create it again."""
+        _check_not_live(name)
+        if split_url(name):
+            with self.connection.connect_as_admin(name) as raw, closing(ringlet.connect()) as empty:
+                for table in tables.partitioned(raw):
+                    raw.execute(f"DROP TABLE {tables.quote(table)}")
+                empty.execute("VACUUM")  # gives it a first page
+                empty.backup(raw)
+            return
+
+        shutil.rmtree(f"{name}-ringlet", ignore_errors=True)
+        for path in filter(os.path.exists, [name, f"{name}-wal", f"{name}-shm"]):
+            os.remove(path)
 
     # Copies for `test --parallel`.
 
     def get_test_db_clone_settings(self, suffix):
-        name = str(self.connection.settings_dict["NAME"])
-        url = split_url(name)
-        clone = _with_keyspace(name, f"{url.keyspace}_{suffix}") if url else f"{name}_{suffix}"
-        return {**self.connection.settings_dict, "NAME": clone}
+        path, mark, query = str(self.connection.settings_dict["NAME"]).partition("?")
+        return {**self.connection.settings_dict, "NAME": TestName(f"{path.rstrip('/')}_{suffix}{mark}{query}")}
 
     def _clone_test_db(self, suffix, verbosity, keepdb=False):
-        settings = self.get_test_db_clone_settings(suffix)
-        self._check_not_live(settings["NAME"])
-        _remove(settings["NAME"])  # even under keepdb, because the original may have been migrated since
-        if not self.connection.in_cluster:
-            self.connection.query("SELECT ringlet_backup(%s)", [settings["NAME"]])
-            return
+        """A copy is made again even with --keepdb, so that it has the latest migrations."""
+        name = self.get_test_db_clone_settings(suffix)["NAME"]
+        self._destroy_test_db(name, verbosity)
+        self.connection.close()  # a forked worker must not inherit the store
 
-        with closing(type(self.connection)(settings, self.connection.alias)) as clone:
-            for table in self.connection.introspection.table_names():
-                self._clone_table(table, clone)
+        with self.connection.connect_as_admin() as source:
+            if not split_url(name):
+                source.execute("SELECT ringlet_backup(?)", [str(name)]).fetchall()
+                return
 
-    def _clone_table(self, table, clone):
-        introspection, quote = self.connection.introspection, self.connection.ops.quote_name
-        create, indexes = introspection.get_schema_sql(table)
-        columns = [*map(quote, introspection.get_stored_columns(table)), "ringlet_ttl"]
-        insert = f"INSERT INTO {quote(table)} ({', '.join(columns)}) SELECT {', '.join(['%s'] * len(columns))}"
-
-        # A table that the transaction creates can have any size. The unary plus bypasses Python's converters.
-        clone.query("BEGIN")
-        clone.query(create % {"table": quote(table)}, None)
-        for row in self.connection.query(f"SELECT +{', +'.join(columns)} FROM {quote(table)}"):
-            clone.query(insert, row)
-        for index in indexes:
-            clone.query(index, None)
-        clone.query("COMMIT")
+            with self.connection.connect_as_admin(name) as target:
+                source.backup(target)
+                for table in tables.partitioned(source):
+                    tables.copy_definition(source, target, table)
+                    tables.copy_rows(source, target, table)

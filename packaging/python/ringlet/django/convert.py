@@ -1,0 +1,104 @@
+"""Copies a stopped site of Ringlet 0.5.0 into the new, empty database that its settings now name.
+
+The old database keeps its rows. If the command fails or is interrupted, run it again.
+"""
+
+import argparse
+import os
+import sys
+from contextlib import closing
+
+import django
+from django.core.management import call_command
+from django.db import connections
+from django.db.migrations.loader import MigrationLoader
+
+import ringlet
+from ringlet.django import tables
+from ringlet.django.tables import CONVERSION_MARK, quote, values
+
+_OBJECTS = "SELECT name FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND name <> 'ringlet_owned_tables'"
+
+
+def _check_source(old):
+    if "django_migrations" not in tables.partitioned(old):
+        sys.exit("OLD_NAME is not a Django site of Ringlet 0.5.0; pass the NAME that its settings had")
+
+    applied = set(old.execute("SELECT app, name FROM django_migrations").fetchall())
+    for name, migration in MigrationLoader(None).graph.nodes.items():
+        if name not in applied and not applied.issuperset(migration.replaces or [name]):
+            sys.exit(f"The old site lacks the migration {'.'.join(name)}; set it aside until the site is converted")
+    if ("ringlet.unconfirmed", "") in applied:
+        sys.exit("A migration of the old site was interrupted; run migrate with Ringlet 0.5.0, and follow its advice")
+
+
+def _list_tables(raw):
+    return {*values(raw, _OBJECTS + " AND type = 'table' AND rootpage"), *tables.partitioned(raw)}
+
+
+def _create_remaining_table(old, new, table):
+    """Create a table that no migration has created, such as that of a cache or of an application that was removed."""
+    options = values(old, "SELECT sql FROM ringlet_definition(?) WHERE kind = 'option'", table)
+    if not tables.key(old, table):
+        new.execute(*values(old, "SELECT sql FROM sqlite_schema WHERE name = ?", table))
+    elif len(tables.key(old, table)) == 1 and options == ["allow_filtering=1", "short_names='no'"]:
+        # The old backend gave these options to the table of a plain CREATE TABLE.
+        definition = "SELECT sql FROM ringlet_definition(?) WHERE kind <> 'option' AND sql NOT LIKE '%ringlet_order%'"
+        with new:
+            new.execute("BEGIN IMMEDIATE")
+            new.execute(f"CREATE TABLE {quote(table)} ({', '.join(values(old, definition, table))})")
+            for index in values(old, "SELECT sql FROM ringlet_indexes(?) WHERE origin = 'c'", table):
+                new.execute(index)
+    else:
+        tables.copy_definition(old, new, table)
+
+
+def _continue_sequence(old, new, table):
+    """Skip all keys that the old table has generated, including those of deleted rows."""
+    if values(old, "SELECT 1 FROM ringlet_columns(?) WHERE \"key\" AND sql LIKE '%AUTOINCREMENT%'", table):
+        (next_key,) = values(old, "SELECT ringlet_next_key(?)", table)
+        new.execute("DELETE FROM sqlite_sequence WHERE name = ? AND seq < ?", [table, next_key])
+        if not values(new, "SELECT seq FROM sqlite_sequence WHERE name = ?", table):
+            new.execute("INSERT INTO sqlite_sequence VALUES (?, ?)", [table, next_key - 1])
+
+
+def convert(old, db):
+    """Copy all tables of the DB-API connection `old` to the database of the DatabaseWrapper `db`."""
+    _check_source(old)
+    with db.connect_as_admin() as new:
+        if (existing := _list_tables(new)) and CONVERSION_MARK not in existing:
+            sys.exit("The database in the settings has tables; set NAME to a new file or keyspace, and do not run migrate")
+        new.execute(f"CREATE TABLE IF NOT EXISTS {CONVERSION_MARK} (unused)")
+
+        # The mark's row says that the schema is complete. From then on, the migration records may be half copied.
+        if not values(new, f"SELECT 1 FROM {CONVERSION_MARK}"):
+            db.is_converting = True
+            call_command("migrate", database=db.alias, run_syncdb=True, interactive=False, skip_checks=False, verbosity=0)
+            new.execute(f"INSERT INTO {CONVERSION_MARK} VALUES (1)")
+
+        for table in sorted(_list_tables(old) - _list_tables(new)):
+            _create_remaining_table(old, new, table)
+        for table in sorted(_list_tables(old)):
+            print(f"{table}: {tables.copy_rows(old, new, table)} rows", flush=True)
+            _continue_sequence(old, new, table)
+
+        for table, rowid, parent, _ in new.execute("PRAGMA foreign_key_check").fetchall():
+            print(f"Row {rowid} of {table} refers to a missing row of {parent}; correct it before the next migration")
+        new.execute(f"DROP TABLE {CONVERSION_MARK}")
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="python -m ringlet.django.convert", description=__doc__)
+    parser.add_argument("settings", metavar="SETTINGS_MODULE", help="the site's settings, such as shop.settings")
+    parser.add_argument("old", metavar="OLD_NAME", help="the file or URL that was the NAME of the database")
+    parser.add_argument("--database", default="default", help="the alias of the database")
+    arguments = parser.parse_args()
+
+    os.environ["DJANGO_SETTINGS_MODULE"] = arguments.settings
+    django.setup()
+    with closing(ringlet.connect(arguments.old, isolation_level=None)) as old:
+        convert(old, connections[arguments.database])
+
+
+if __name__ == "__main__":
+    main()
