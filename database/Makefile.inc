@@ -3,6 +3,8 @@ noinst_LTLIBRARIES += libdatabase.la libdbprotocol.la
 libdatabase_la_SOURCES = \
 	database/client.c \
 	database/client.h \
+	database/point.c \
+	database/point.h \
 	database/store.c \
 	database/store.h \
 	database/tables.c \
@@ -20,6 +22,7 @@ libdbprotocol_la_SOURCES = \
 	database/protocol/head.c \
 	database/protocol/history.c \
 	database/protocol/objects.c \
+	database/protocol/past.c \
 	database/protocol/ports.h \
 	database/protocol/protocol.h \
 	database/protocol/protocol_private.h \

@@ -4,7 +4,9 @@
  * starts new threads when it needs them. */
 #include "database/client.h"
 
+#include <errno.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/checksum.h"
 #include "node/client.h"
@@ -198,6 +200,14 @@ static int host_open_temporary(struct db_host *host, struct base_file **out, str
 
 /* Clients. */
 
+/* Sets the name to PROGRAM[PID]@HOST, which may be cut short. */
+static void name_host(struct db_host *host)
+{
+    const int len = snprintf(memset(host->name, 0, DB_NAME_SIZE), DB_NAME_SIZE, "%.12s[%d]@",
+                             program_invocation_short_name, getpid());
+    (void)gethostname(host->name + len, DB_NAME_SIZE - 1 - (size_t)len);
+}
+
 static int open_connection(struct db_client *client, struct base_err *err)
 {
     BASE_TRY(db_store_open(&client->config, &client->store, err));
@@ -224,10 +234,11 @@ int db_client_open(const struct db_store_config *config, struct db_callbacks cal
     if (!client)
         return base_err_no_memory(err, NULL);
 
-    *client = (struct db_client){.host = {&ops, node_real_clock(), node_real_random()},
+    *client = (struct db_client){.host = {&ops, node_real_clock(), node_real_random(), ""},
                                  .callbacks = callbacks,
                                  .config = *config,
                                  .fork_count = process_fork_count};
+    name_host(&client->host);
     const int rc = open_connection(client, err);
     if (rc == BASE_OK)
         *out = client;
@@ -257,6 +268,7 @@ struct db_connection *db_client_get_connection(struct db_client *client)
     if (BASE_UNLIKELY(client->fork_count != process_fork_count)) {
         client->fork_count = process_fork_count;
         memset(client->workers, 0, sizeof client->workers);
+        name_host(&client->host);
         db_reset_in_child(client->connection);
     }
     return client->connection;

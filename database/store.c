@@ -417,16 +417,21 @@ static int write_register(struct store *s, const struct db_swap *swap, struct ba
 {
     BASE_TRY(find_same_tables(s, err));
     const struct model_table *head = s->tables.head;
-    const struct db_object rows[] = {{{0, swap->slot}, swap->data},
-                                     {{0, swap->log_slot}, swap->log_data}};
     const struct model_condition_operand expected = {!swap->expected.len, swap->expected};
+
+    struct db_object rows[1 + DB_LOG_COMMITS_MAX];
+    const unsigned log_count = swap->fills_log ? DB_LOG_COMMITS_MAX : swap->log_data.len > 0;
+    const unsigned log_slot = swap->fills_log ? DB_SLOT_LOG : swap->log_slot;
+    rows[0] = (struct db_object){{0, swap->slot}, swap->data};
+    for (unsigned i = 0; i < log_count; i++)
+        rows[1 + i] = (struct db_object){{0, log_slot + i}, swap->log_data};
 
     struct key key;
     struct base_buf mutation, condition;
     base_buf_init_in_arena(&mutation, &s->arena, SIZE_MAX / 2);
     base_buf_init_in_arena(&condition, &s->arena, SIZE_MAX / 2);
-    if (put_mutation(s, head, rows, swap->log_data.len ? 2 : 1,
-                     node_cluster_timestamp(s->config.node), &mutation) != BASE_OK ||
+    if (put_mutation(s, head, rows, 1 + log_count, node_cluster_timestamp(s->config.node),
+                     &mutation) != BASE_OK ||
         base_buf_put_varint(&condition, 1) != BASE_OK ||
         model_condition_put_column(&condition, encode_key(head, swap->slot, MODEL_KEY_AT, &key),
                                    head->columns[DB_COLUMN_DATA].id, MODEL_CONDITION_EQ,

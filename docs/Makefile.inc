@@ -33,6 +33,7 @@ dist_doc_DATA = \
 	docs/maintenance.md \
 	docs/migrations.md \
 	docs/operations.md \
+	docs/history.md \
 	docs/ordinary-tables.md \
 	docs/path.svg \
 	docs/performance.md \

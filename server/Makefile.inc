@@ -52,6 +52,7 @@ dashboard_modules = \
 	server/dashboard/page/node.js \
 	server/dashboard/page/statements.js \
 	server/dashboard/page/tables.js \
+	server/dashboard/page/databases.js \
 	server/dashboard/page/drawing.js \
 	server/dashboard/page/results.js \
 	server/dashboard/page/trace.js \

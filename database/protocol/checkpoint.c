@@ -250,14 +250,11 @@ static int archive_log(struct upload *upload, struct dbi_checkpoint *record)
     if (dbi_count_logged(&snapshot->tip) == 0)
         return BASE_OK;
 
-    struct base_buf archive;
-    base_buf_init(&archive, 2 * DBI_LOG_BYTES_MAX);
-    for (unsigned i = 0; i < dbi_count_logged(&snapshot->tip); i++) {
+    for (unsigned i = 0; i < dbi_count_logged(&snapshot->tip); i++)
         record->commit_ids[i] = snapshot->log[i]->key.checksum;
-        base_buf_add_bytes(&archive, base_slice(snapshot->log[i]->data, snapshot->log[i]->len));
-    }
 
-    int rc = base_err_explain(upload->err, base_buf_end(&archive), "archive the log");
+    struct base_buf archive;
+    int rc = dbi_encode_archive(snapshot, &archive, upload->err);
     if (rc == BASE_OK)
         rc = add_object(upload, DBI_ARCHIVE, 0, archive.data, archive.len, &record->archive);
     base_buf_fini(&archive);
@@ -300,6 +297,7 @@ static int upload_all(struct upload *upload, struct dbi_entry *entry, struct dbi
     BASE_TRY(archive_log(upload, record));
     BASE_TRY(finish_garbage_part(upload));
 
+    BASE_TRY(dbi_make_stamp(db, &record->stamp, upload->err));
     record->first_chunk = upload->first_chunk;
     record->garbage = upload->garbage[0];
     link->sequence = record->sequence;

@@ -87,10 +87,11 @@ static int add_patch(struct db_connection *db, uint32_t block, struct base_buf *
 /* Adds the commit to `out`, and stops early if that is full. */
 static int add_commit(struct db_connection *db, struct base_buf *out, struct base_err *err)
 {
-    const struct dbi_commit header = {.sequence = db->snapshot.tip.sequence + 1,
-                                      .nonce = base_random_u64(db->config.host->random),
-                                      .size = db->size,
-                                      .parent_id = db->snapshot.tip.commit_id};
+    struct dbi_commit header = {.sequence = db->snapshot.tip.sequence + 1,
+                                .nonce = base_random_u64(db->config.host->random),
+                                .size = db->size,
+                                .parent_id = db->snapshot.tip.commit_id};
+    BASE_TRY(dbi_make_stamp(db, &header.stamp, err));
     base_buf_add(out, &header, sizeof header);
 
     uint32_t blocks[LOGGED_BLOCKS_MAX];
@@ -176,8 +177,9 @@ static int commit_to_log(struct db_connection *db, struct dbi_entry *commit, str
     return rc;
 }
 
-/* Sets *step_count to the steps of garbage collection that the checkpoint will cause. */
-static int commit_checkpoint(struct db_connection *db, size_t *step_count, struct base_err *err)
+/* Sets *step_count to the steps of garbage collection that the checkpoint will cause. `log_data` is empty or DBI_ERASED. */
+static int commit_checkpoint(struct db_connection *db, struct base_slice log_data,
+                             size_t *step_count, struct base_err *err)
 {
     struct dbi_link link;
     struct dbi_entry *record;
@@ -186,7 +188,7 @@ static int commit_checkpoint(struct db_connection *db, size_t *step_count, struc
     *step_count = garbage_parts + 2;
 
     const struct dbi_tip tip = {link.sequence, link.record.checksum, link};
-    const int rc = publish(db, &tip, BASE_SLICE_LIT(""), err);
+    const int rc = publish(db, &tip, log_data, err);
     if (rc == BASE_OK)
         dbi_reset_snapshot(db, link, record);
     else
@@ -209,7 +211,7 @@ int db_commit(struct db_connection *db, struct base_err *err)
     if (rc == BASE_OK && commit)
         rc = commit_to_log(db, commit, err);
     else if (rc == BASE_OK)
-        rc = commit_checkpoint(db, &step_count, err);
+        rc = commit_checkpoint(db, BASE_SLICE_LIT(""), &step_count, err);
     dbi_finish_turn(db, rc == BASE_OK);
 
     /* Each writer collects more than it adds, so garbage stays bounded even if no process lives
@@ -217,4 +219,13 @@ int db_commit(struct db_connection *db, struct base_err *err)
     if (rc == BASE_OK)
         dbi_continue_collection(db, 2 * step_count);
     return rc;
+}
+
+int db_purge(struct db_connection *db, struct base_err *err)
+{
+    BASE_ASSERT(db->turn.is_locked);
+    const int rc = commit_checkpoint(db, DBI_ERASED, &(size_t){0}, err);
+    dbi_finish_turn(db, rc == BASE_OK);
+    BASE_TRY(rc);
+    return dbi_delete_history(db, err);
 }

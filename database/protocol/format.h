@@ -1,6 +1,6 @@
 /* The stored format of a replicated database (docs/formats/database.md).
  *
- * Every struct here except dbi_patch consists of 64-bit words, and is stored as it lies in the
+ * Every struct here except dbi_patch consists of words and names, and is stored as it lies in the
  * memory of a little-endian machine. Changing one changes the format. */
 #ifndef DATABASE_PROTOCOL_FORMAT_H
 #define DATABASE_PROTOCOL_FORMAT_H
@@ -63,6 +63,7 @@ struct dbi_link {
  * the upload with the list of garbage. */
 struct dbi_checkpoint {
     uint64_t sequence, nonce, size;
+    struct db_stamp stamp;
     uint64_t number;           /* counts the checkpoints from 1 */
     uint64_t first_chunk;      /* of its upload */
     uint64_t previous_seen_ms; /* a time of the servers after the previous checkpoint */
@@ -76,6 +77,7 @@ struct dbi_checkpoint {
  * whole is the commit's ID. */
 struct dbi_commit {
     uint64_t sequence, nonce, size;
+    struct db_stamp stamp;
     uint64_t parent_id;
 };
 
@@ -107,6 +109,7 @@ const struct dbi_checkpoint *dbi_checkpoint_decode(const void *data, size_t len,
 struct dbi_ticket {
     uint64_t connection; /* random */
     uint64_t serial;     /* counts the tickets of that connection */
+    char client[DB_NAME_SIZE];
 };
 
 /* Only the tickets in use are stored. */
@@ -147,6 +150,7 @@ struct dbi_history {
     /* What remains to be deleted before the horizon: a list of objects, and a range of chunks. */
     struct db_ref garbage;
     uint64_t sweep_from, sweep_to;
+    uint64_t purged; /* a checkpoint up to which the horizon advances without delay */
 };
 
 enum { DBI_REGISTER_BYTES_MAX = sizeof(struct dbi_state) + 2 * sizeof(uint64_t) };

@@ -18,8 +18,8 @@ int dbi_report_lost_turn(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CONFLICT,
                         "the writer has lost its turn, because it was paused or cut off from the "
-                        "cluster; nothing was committed to this database, so run the "
-                        "transaction again");
+                        "cluster, or an operator ended it; nothing was committed to this "
+                        "database, so run the transaction again");
 }
 
 int dbi_report_replaced(struct dbi_head *head, struct base_err *err)
@@ -122,6 +122,7 @@ static int check_response(const struct dbi_head *head, const struct response *re
         (arrivals->version - state->admitted > arrivals->queue.count ||
          dbi_count_writers(&response->found) > DBI_QUEUE_MAX ||
          response->found.history.horizon > state->tip.base.sequence ||
+         response->found.history.purged > state->tip.base.sequence ||
          response->found.history.sweep_to > state->tip.base.record.chunk))
         return BASE_E_CORRUPT;
     return BASE_OK;
@@ -196,7 +197,8 @@ int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value, struct base_
                                  .expected = dbi_register_encode(slot, current, expected),
                                  .data = dbi_register_encode(slot, value, data),
                                  .log_slot = DB_SLOT_LOG + dbi_count_logged(&head->state.tip),
-                                 .log_data = commit};
+                                 .log_data = commit,
+                                 .fills_log = base_slice_equal(commit, DBI_ERASED)};
     BASE_TRY(head->store->ops->swap(head->store, &swap, err));
 
     memcpy(current, value, sizes[slot]);

@@ -3,13 +3,15 @@
  * hold the older record and the uploads of failed writers.
  *
  * 1. The horizon reaches a checkpoint only when the retention time has passed on the servers'
- *    clock, counted from a reading that was taken after that checkpoint was committed.
+ *    clock, counted from a reading that was taken after that checkpoint was committed. Only a
+ *    purge overrides this.
  * 2. A collector deletes only what the history register has listed, and records its progress
  *    afterwards. Any number of collectors can therefore run, pause or die. */
 #include "database/protocol/protocol_private.h"
 
-#define RECHECK_MS UINT64_C(60000) /* another client may shorten the retention time */
-#define BACKOFF_NS (2000 * DBI_MS) /* after a failure, or when another collector is at work */
+#define RECHECK_MS UINT64_C(60000)     /* another client may shorten the retention time */
+#define PURGE_GRACE_NS (1000 * DBI_MS) /* lets short transactions finish with their snapshots */
+#define BACKOFF_NS (2000 * DBI_MS)     /* after a failure, or when another collector is at work */
 
 static bool is_deleting(const struct dbi_history *history)
 {
@@ -80,7 +82,7 @@ static int advance_horizon(struct dbi_head *head, uint64_t now_ms, struct dbi_hi
 
     /* The readings are rounded down, hence the additional millisecond. */
     next->due_ms = successor.previous_seen_ms + next->retention_s * 1000 + 1;
-    if (now_ms < next->due_ms)
+    if (now_ms < next->due_ms && record.sequence > next->purged)
         return BASE_OK;
 
     next->due_ms = 0;
@@ -138,6 +140,39 @@ void dbi_continue_collection(struct db_connection *db, size_t step_count)
 
     if (delay_ns != DB_NEVER)
         (void)host->ops->schedule(host, DB_TASK_COLLECT, delay_ns, NULL);
+}
+
+/* Publishes the purge, after which any collector continues it, or else performs its next step. */
+static int run_purge_step(struct dbi_head *head, uint64_t sequence, struct base_err *err)
+{
+    if (head->history.purged >= sequence && !head->history.due_ms)
+        return base_err_explain(err, run_step(head, &(uint64_t){0}), "delete the history");
+
+    BASE_TRY(dbi_read_registers(head, err));
+    struct dbi_history next = head->history;
+    next.purged = dbi_max(next.purged, sequence);
+    next.due_ms = 0;
+    return dbi_swap(head, DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), err);
+}
+
+int dbi_delete_history(struct db_connection *db, struct base_err *err)
+{
+    struct dbi_head *head = &db->head;
+    const uint64_t sequence = db->snapshot.tip.sequence;
+    BASE_TRY(dbi_sleep(&db->config, PURGE_GRACE_NS, err));
+
+    struct dbi_retry retry = {0};
+    while (head->history.horizon < sequence + is_deleting(&head->history)) {
+        const uint64_t version = head->history.version;
+        int rc = run_purge_step(head, sequence, err);
+
+        /* A failure does not count if another collector has made progress. */
+        if (rc == BASE_OK || head->history.version != version)
+            retry = (struct dbi_retry){0};
+        else if (!dbi_should_retry(head, &retry, &rc, err))
+            return rc;
+    }
+    return BASE_OK;
 }
 
 int db_get_retention(struct db_connection *db, uint32_t *seconds, struct base_err *err)

@@ -96,8 +96,8 @@ static int check_horizon(const struct fetch *fetch, struct base_err *err)
         return BASE_OK;
 
     return base_err_set(err, BASE_E_STALE,
-                        "snapshot too old: the transaction has outlasted the history of %u s; run "
-                        "it again, or raise PRAGMA ringlet_history",
+                        "snapshot too old: the transaction has outlasted the history of %u s or a "
+                        "purge; run it again, or raise PRAGMA ringlet_history",
                         (unsigned)fetch->head->history.retention_s);
 }
 

@@ -15,6 +15,7 @@ enum db_slot { DB_SLOT_STATE, DB_SLOT_ARRIVALS, DB_SLOT_HISTORY, DB_SLOT_LOG };
 enum {
     DB_LOG_COMMITS_MAX = 1024, /* the number of slots from DB_SLOT_LOG on */
     DB_BATCH_MAX = 1024,       /* the most objects or chunks in one call of a store */
+    DB_NAME_SIZE = 48,         /* of a client's name, with its NUL */
 };
 
 /* The key of an immutable object. Chunks are numbered from 1, and are below 2^63. */
@@ -38,13 +39,14 @@ struct db_head_read {
     void *ctx;
 };
 
-/* A conditional write of one register, and of at most one row of the log with it. */
+/* A conditional write of one register, and of rows of the log with it. */
 struct db_swap {
     enum db_slot slot;
     struct base_slice expected; /* empty if the register must not exist */
     struct base_slice data;
     unsigned log_slot;
     struct base_slice log_data; /* at most 512 KiB; empty if the log does not change */
+    bool fills_log; /* every slot of the log gets `log_data`, which is then a single byte */
 };
 
 /* A read of objects. */
@@ -106,6 +108,7 @@ struct db_host {
     const struct db_host_ops *ops;
     struct base_clock *clock;
     struct base_random *random;
+    char name[DB_NAME_SIZE]; /* identifies the process to operators; padded with zeros */
 };
 struct db_host_ops {
     /* Sleeps for `ns`, which may be 0. Returns false if the application has cancelled the work. */

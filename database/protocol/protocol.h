@@ -131,4 +131,54 @@ void db_unlock(struct db_connection *db);
 BASE_MUST int db_get_retention(struct db_connection *db, uint32_t *seconds, struct base_err *err);
 BASE_MUST int db_set_retention(struct db_connection *db, uint32_t seconds, struct base_err *err);
 
+/* The past. The connection must not be locked. Commits are numbered from 1, and their times are
+ * microseconds since 1970 on the servers' clock. A client's name is untrusted: it may contain any
+ * bytes, and may lack the NUL. */
+
+/* What a commit records about its origin. This struct is part of the stored format. */
+struct db_stamp {
+    uint64_t time_us; /* when the commit was sent; it is greater than that of the parent */
+    uint64_t written; /* the bytes of the blocks that the transaction wrote */
+    char client[DB_NAME_SIZE];
+};
+
+struct db_commit_info {
+    uint64_t sequence, size;
+    struct db_stamp stamp;
+};
+
+/* Selects a commit by its number or, if that is 0, the one that was the latest at a time. */
+struct db_point {
+    uint64_t sequence, time_us;
+};
+
+/* Takes a snapshot of a retained commit. Returns STALE if that has expired or was purged, and
+ * NOTFOUND if the point is before the first commit or in the future. It costs one request if the
+ * point is the number of the current snapshot. After a failure there is no snapshot. */
+BASE_MUST int db_begin_at(struct db_connection *db, struct db_point point, struct base_err *err);
+/* Describes a commit. It may call db_begin_at() for it, but does so only once for each checkpoint
+ * if the numbers descend, and never for the snapshot's own commit. */
+BASE_MUST int db_describe_commit(struct db_connection *db, uint64_t sequence,
+                                 struct db_commit_info *out, struct base_err *err);
+/* Returns the number of the oldest retained commit, as of the latest db_begin_at() or
+ * db_get_retention(). It is 1 for a database without commits. */
+uint64_t db_get_oldest(const struct db_connection *db);
+/* Looks up the checksum of a block of the snapshot without fetching the block.
+ * Equal checksums in two snapshots of a database mean equal contents. */
+BASE_MUST int db_get_checksum(struct db_connection *db, uint32_t block, uint64_t *out,
+                              struct base_err *err);
+
+/* Administration. */
+
+/* Works like db_commit(), but always adds a commit, and then deletes all earlier ones. Their
+ * snapshots become STALE. After an error the commit may exist, and any part of the history. */
+BASE_MUST int db_purge(struct db_connection *db, struct base_err *err);
+
+/* Returns the name of a writer as of an immediately preceding db_get_retention(), or NULL beyond
+ * the last. The writer at position 0 holds the turn. The name is valid until the next request. */
+const char *db_get_writer_name(const struct db_connection *db, size_t position);
+/* Ends the turn of that holder, which must exist. Returns CONFLICT if the turn is over already. After
+ * a success, its transaction has not committed and never will. */
+BASE_MUST int db_end_turn(struct db_connection *db, struct base_err *err);
+
 #endif

@@ -37,7 +37,7 @@ struct dbi_head {
 /* A commit, as the map of a checkpoint and the patches of the log after it. */
 struct dbi_snapshot {
     struct dbi_tip tip;
-    uint64_t size;
+    uint64_t size, time_us;
     struct dbi_entry *record;             /* of tip.base; NULL before the first checkpoint */
     struct dbi_entry *path[DBI_ROOT + 1]; /* the node that was last used on each level */
 
@@ -150,8 +150,10 @@ BASE_MUST int dbi_get_server_time(struct dbi_head *head, uint64_t *now_ms, struc
  * callback. */
 BASE_MUST int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err);
 BASE_MUST int dbi_read_registers(struct dbi_head *head, struct base_err *err);
+/* The checkpoint of a purge writes this to every row of the log. */
+#define DBI_ERASED BASE_SLICE_LIT("-")
 /* Makes one attempt to replace a register with `value`, whose version it sets. `commit` is empty,
- * or is the newest commit of a new state. Returns the store's result. */
+ * or is the newest commit of a new state, or DBI_ERASED. Returns the store's result. */
 BASE_MUST int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value,
                        struct base_slice commit, struct base_err *err);
 
@@ -195,6 +197,15 @@ void dbi_append_commit(struct dbi_snapshot *snapshot, struct dbi_entry *commit);
 /* Returns the newest patch of the block, or NULL. */
 const struct dbi_patch *dbi_find_patch(struct dbi_snapshot *snapshot, uint32_t block);
 
+/* Initializes `out` with the log in the format of DBI_ARCHIVE. The caller frees it in any case. */
+BASE_MUST int dbi_encode_archive(const struct dbi_snapshot *snapshot, struct base_buf *out,
+                                 struct base_err *err);
+
+/* past.c */
+
+/* Fills in the stamp of the transaction's commit. It rarely needs a request. */
+BASE_MUST int dbi_make_stamp(struct db_connection *db, struct db_stamp *out, struct base_err *err);
+
 /* begin.c */
 
 /* Reads the first `register_count` registers, and the next `commit_count` slots of the log. */
@@ -217,7 +228,7 @@ BASE_MUST int dbi_get_block(struct db_connection *db, uint32_t block, struct dbi
 
 /* Returns the number of writers, and the one at a position. The head must be complete. */
 size_t dbi_count_writers(const struct dbi_head *head);
-struct dbi_ticket dbi_get_writer(const struct dbi_head *head, size_t position);
+const struct dbi_ticket *dbi_get_writer(const struct dbi_head *head, size_t position);
 /* Returns the position of a ticket, which is 0 for the holder, or -1 if it is not in the queue. */
 int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket);
 /* Sets *next to the head's state with all arrivals admitted, and without the tickets that the
@@ -264,5 +275,7 @@ BASE_MUST int dbi_upload_checkpoint(struct db_connection *db, struct dbi_link *l
 uint64_t dbi_collect(struct dbi_head *head);
 /* Performs up to `step_count` steps that are due, and schedules the task for the rest. */
 void dbi_continue_collection(struct db_connection *db, size_t step_count);
+/* Deletes the history before the snapshot, which is a checkpoint. */
+BASE_MUST int dbi_delete_history(struct db_connection *db, struct base_err *err);
 
 #endif

@@ -251,3 +251,14 @@ int db_read(struct db_connection *db, uint64_t offset, void *out, size_t len, st
     }
     return BASE_OK;
 }
+
+int db_get_checksum(struct db_connection *db, uint32_t block, uint64_t *out, struct base_err *err)
+{
+    const struct dbi_patch *patch = dbi_find_patch(&db->snapshot, block);
+    struct db_ref ref = {0};
+    if (!patch)
+        BASE_TRY(dbi_find_ref(db, DBI_BLOCK, block, &ref, err));
+
+    *out = patch ? patch->checksum : ref.checksum;
+    return BASE_OK;
+}

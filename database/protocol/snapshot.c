@@ -24,6 +24,7 @@ void dbi_reset_snapshot(struct db_connection *db, struct dbi_link link, struct d
 
     *snapshot = (struct dbi_snapshot){.tip = {link.sequence, link.record.checksum, link},
                                       .size = dbi_get_record(record)->size,
+                                      .time_us = dbi_get_record(record)->stamp.time_us,
                                       .record = record};
 }
 
@@ -101,4 +102,14 @@ void dbi_append_commit(struct dbi_snapshot *snapshot, struct dbi_entry *commit)
     snapshot->tip.sequence++;
     snapshot->tip.commit_id = commit->key.checksum;
     snapshot->size = header->size;
+    snapshot->time_us = header->stamp.time_us;
+}
+
+int dbi_encode_archive(const struct dbi_snapshot *snapshot, struct base_buf *out,
+                       struct base_err *err)
+{
+    base_buf_init(out, 2 * DBI_LOG_BYTES_MAX);
+    for (unsigned i = 0; i < dbi_count_logged(&snapshot->tip); i++)
+        base_buf_add_bytes(out, base_slice(snapshot->log[i]->data, snapshot->log[i]->len));
+    return base_err_explain(err, base_buf_end(out), "archive the log");
 }

@@ -18,19 +18,19 @@ size_t dbi_count_writers(const struct dbi_head *head)
     return head->state.queue.count + (head->arrivals.version - head->state.admitted);
 }
 
-struct dbi_ticket dbi_get_writer(const struct dbi_head *head, size_t position)
+const struct dbi_ticket *dbi_get_writer(const struct dbi_head *head, size_t position)
 {
     const struct dbi_queue *admitted = &head->state.queue, *arrived = &head->arrivals.queue;
     BASE_ASSERT(head->is_complete && position < dbi_count_writers(head));
     if (position < admitted->count)
-        return admitted->tickets[position];
-    return arrived->tickets[arrived->count - (dbi_count_writers(head) - position)];
+        return &admitted->tickets[position];
+    return &arrived->tickets[arrived->count - (dbi_count_writers(head) - position)];
 }
 
 int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket)
 {
     for (size_t i = 0; i < dbi_count_writers(head); i++) {
-        const struct dbi_ticket other = dbi_get_writer(head, i);
+        const struct dbi_ticket other = *dbi_get_writer(head, i);
         if (other.connection == ticket.connection && other.serial == ticket.serial)
             return (int)i;
     }
@@ -46,7 +46,7 @@ void dbi_draft_state(const struct dbi_head *head, struct dbi_ticket ticket, stru
 
     next->queue.count = 0;
     for (size_t i = 0; i < dbi_count_writers(head); i++) {
-        const struct dbi_ticket other = dbi_get_writer(head, i);
+        const struct dbi_ticket other = *dbi_get_writer(head, i);
         if (other.connection != ticket.connection || other.serial >= ticket.serial)
             next->queue.tickets[next->queue.count++] = other;
         else if (i == 0)
@@ -76,7 +76,7 @@ static struct dbi_ticket lock_turn(struct dbi_turn *turn, uint64_t now_ns)
     pthread_mutex_lock(&turn->mutex);
     if (turn->phase == DBI_IDLE && now_ns >= turn->deadline_ns)
         abandon(turn);
-    return (struct dbi_ticket){turn->connection_id, turn->serial};
+    return (struct dbi_ticket){turn->connection_id, turn->serial, ""};
 }
 
 int dbi_take_ticket(struct db_connection *db, struct base_err *err)
@@ -90,6 +90,7 @@ int dbi_take_ticket(struct db_connection *db, struct base_err *err)
     turn->phase = DBI_WAITING;
     pthread_mutex_unlock(&turn->mutex);
 
+    memcpy(turn->ticket.client, host->name, DB_NAME_SIZE);
     turn->is_in_series = turn->ended_ns && now_ns - turn->ended_ns < get_linger_ns(turn);
     return is_new ? host->ops->schedule(host, DB_TASK_KEEP_TURN, TICK_NS, err) : BASE_OK;
 }
@@ -259,4 +260,33 @@ void db_leave(struct db_connection *db)
     if (db->turn.is_locked)
         dbi_finish_turn(db, false);
     withdraw(db);
+}
+
+/* The operator. */
+
+const char *db_get_writer_name(const struct db_connection *db, size_t position)
+{
+    const struct dbi_head *head = &db->head;
+    return position < dbi_count_writers(head) ? dbi_get_writer(head, position)->client : NULL;
+}
+
+int db_end_turn(struct db_connection *db, struct base_err *err)
+{
+    struct dbi_head *head = &db->head;
+    const struct dbi_ticket holder = *dbi_get_writer(head, 0);
+    const uint64_t sequence = head->state.tip.sequence;
+    BASE_TRY(dbi_prepare_write(head, err));
+
+    /* A holder in a series keeps its ticket, so only the sequence shows that it has moved on. */
+    for (struct dbi_retry retry = {0};;) {
+        BASE_TRY(dbi_read_registers(head, err));
+        if (head->state.tip.sequence != sequence || dbi_find_ticket(head, holder) != 0)
+            return base_err_set(err, BASE_E_CONFLICT, "that turn has already ended");
+
+        struct dbi_state next;
+        dbi_draft_state(head, (struct dbi_ticket){holder.connection, holder.serial + 1, ""}, &next);
+        int rc = dbi_swap(head, DB_SLOT_STATE, &next, BASE_SLICE_LIT(""), err);
+        if (!dbi_should_retry(head, &retry, &rc, err))
+            return rc;
+    }
 }

@@ -35,7 +35,7 @@ static void watch_holder(struct db_connection *db)
     const struct dbi_head *head = &db->head;
     struct dbi_turn *turn = &db->turn;
     const struct dbi_ticket holder =
-        dbi_count_writers(head) ? dbi_get_writer(head, 0) : (struct dbi_ticket){0};
+        dbi_count_writers(head) ? *dbi_get_writer(head, 0) : (struct dbi_ticket){0};
     const uint64_t signs[] = {holder.connection, holder.serial, head->state.tip.sequence,
                               head->state.renewed_ms};
     const uint64_t progress = base_checksum(signs, sizeof signs);
@@ -58,7 +58,7 @@ static bool is_holder_abandoned(const struct db_connection *db)
     if (dbi_count_writers(&db->head) == 0)
         return false;
 
-    const struct dbi_ticket holder = dbi_get_writer(&db->head, 0), own = db->turn.ticket;
+    const struct dbi_ticket holder = *dbi_get_writer(&db->head, 0), own = db->turn.ticket;
     return holder.connection == own.connection && holder.serial < own.serial;
 }
 
@@ -136,7 +136,7 @@ static int arrive(struct db_connection *db, struct base_err *err)
     struct dbi_arrivals next = {0};
 
     for (size_t i = head->state.queue.count; i < dbi_count_writers(head); i++)
-        next.queue.tickets[next.queue.count++] = dbi_get_writer(head, i);
+        next.queue.tickets[next.queue.count++] = *dbi_get_writer(head, i);
     next.queue.tickets[next.queue.count++] = db->turn.ticket;
     return change_queue(db, DB_SLOT_ARRIVALS, &next, err);
 }

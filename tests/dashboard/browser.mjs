@@ -1,5 +1,5 @@
 /* What the tests and the pictures share: the browser, the cluster that tests/dashboard/run has started. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import { createRequire } from 'node:module';
 
@@ -22,6 +22,15 @@ export function recordBackup(number) {
     const node = ['--host', `127.0.0.${number}`, '--port', port];
     execFileSync(RINGLET_PROGRAM, [...node, 'checkpoint', 'end', 'test', '--backed-up']);
 }
+
+/* Starts `ringlet sql` on a replicated database, and returns the process. */
+export function startSql(keyspace, statements) {
+    const child = spawn(RINGLET_PROGRAM, ['sql', `${url}/${keyspace}`], { stdio: ['pipe', 'pipe', 'inherit'] });
+    child.stdin.end(statements);
+    return child;
+}
+
+export const purge = keyspace => execFileSync(RINGLET_PROGRAM, ['db', 'purge', '--yes', `${url}/${keyspace}`]);
 
 /* Without a window and without the network that Chromium looks for. */
 export const launch = () =>

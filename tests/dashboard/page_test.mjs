@@ -1,7 +1,7 @@
 /* Tests the dashboard as a user sees it. The tests share one cluster, so later tests see the changes of
  * earlier ones. */
 import assert from 'node:assert/strict';
-import { axe, cluster, cql, fill, launch, member, port, recordBackup, token, url } from './browser.mjs';
+import { axe, cluster, cql, fill, launch, member, port, purge, recordBackup, startSql, token, url } from './browser.mjs';
 
 /* Timeout of a wait, long enough for a very slow machine. */
 const TIMEOUT_MS = Number(process.env.RINGLET_PATIENCE_MS || 60000);
@@ -266,6 +266,35 @@ const tests = {
         assert.equal(await page.getByText('never').count(), 0);
     },
 
+    async 'a replicated database with its size, history and writers'() {
+        const page = await newPage();
+        await page.goto(`${url}/#/databases`);
+        await sees(page, 'Log in to see the databases');
+
+        /* Commits 2 and 4 are checkpoints. The holder then blocks on output that is never read. */
+        const large = 'INSERT INTO t VALUES (randomblob(100000)); INSERT INTO t VALUES (1);';
+        const stuck = 'BEGIN IMMEDIATE; SELECT hex(zeroblob(1000000));';
+        const holder = startSql('shop', `CREATE TABLE t(v); ${large} ${large} ${stuck}`);
+        const fact = (name, value) => sees(page.locator('dl div', { hasText: name }), value);
+        await asOwner(page);
+        await page.reload();
+        await page.getByRole('row', { name: /^5 / }).waitFor();
+        await fact('Lock held by', `ringlet[${holder.pid}]@`);
+        await fact('Size', '200 KiB');
+        await fact('Retention', '1 d');
+        await fact('Oldest commit', /^1, at 20/);
+        assert.equal(await page.getByRole('cell', { name: `ringlet[${holder.pid}]@` }).count(), 5);
+
+        const waiter = startSql('shop', `PRAGMA busy_timeout = ${TIMEOUT_MS}; INSERT INTO t VALUES (2)`);
+        await fact('Waiting', `ringlet[${waiter.pid}]@`);
+        holder.stdout.resume();
+        await until(() => waiter.exitCode === 0);
+        purge('shop');
+        await fact('Oldest commit', /^7, at 20/);
+        await fact('Lock held by', 'no writer');
+        await cql('DROP KEYSPACE shop');
+    },
+
     async 'long results come page by page'() {
         const page = await newPage();
         await asOwner(page);
@@ -402,7 +431,7 @@ const tests = {
         await page.goto(url);
         await page.keyboard.press('Tab');
         assert.equal(await page.evaluate(() => document.activeElement.textContent), 'Skip to content');
-        for (const view of ['cluster', `node/${member(1)}`, 'tables', 'cql', 'sql', 'operations/repair'])
+        for (const view of ['cluster', `node/${member(1)}`, 'tables', 'databases', 'cql', 'sql', 'operations/repair'])
             for (const colorScheme of ['light', 'dark']) {
                 await page.emulateMedia({ colorScheme });
                 await page.goto(`${url}/#/${view}`);
@@ -433,7 +462,7 @@ const tests = {
     async 'a telephone is wide enough'() {
         const page = await newPage({ viewport: { width: 375, height: 700 }, isMobile: true, hasTouch: true });
         await asOwner(page);
-        for (const view of ['cluster', `node/${member(1)}`, 'tables', 'cql', 'sql', 'operations/repair']) {
+        for (const view of ['cluster', `node/${member(1)}`, 'tables', 'databases', 'cql', 'sql', 'operations/repair']) {
             await page.goto(`${url}/#/${view}`);
             await page.locator('main .card').first().waitFor();
             await page.waitForTimeout(300);

@@ -16,7 +16,7 @@ enum edit { SET_BYTE, ADD_TO_WORD, SET_POWER_OF_TWO, COPY_WORD, RESIZE, EDIT_COU
 struct step {
     uint8_t action;
     uint8_t target; /* the connection, row or object */
-    uint8_t edit;   /* for a write, an odd number makes requests time out */
+    uint8_t edit; /* for a write, an odd number makes requests time out, and a read uses the past */
     uint8_t position, value;
 };
 
@@ -120,10 +120,15 @@ static bool keep_waiting(void *db)
 }
 
 /* A forged file may be huge, so this reads only its first blocks and its last byte. */
-static int read_file(struct db_connection *db)
+static int read_file(struct db_connection *db, struct step step)
 {
     static uint8_t bytes[8 * DB_BLOCK_SIZE];
     BASE_TRY(db_begin(db, NULL));
+    if (step.edit % 2 && db_get_sequence(db) > 0) {
+        struct db_commit_info info;
+        BASE_TRY(db_describe_commit(db, 1 + step.position % db_get_sequence(db), &info, NULL));
+        BASE_TRY(db_begin_at(db, (struct db_point){.time_us = info.stamp.time_us}, NULL));
+    }
 
     const uint64_t size = db_get_size(db);
     require(size <= DB_SIZE_MAX);
@@ -160,7 +165,7 @@ static void run_step(struct dbs_store *store, struct dbs_connection **connection
     struct db_connection *db = (*connection)->db;
     switch (step.action) {
     case READ:
-        require(read_file(db) != BASE_E_CORRUPT || forgery_count > 0);
+        require(read_file(db, step) != BASE_E_CORRUPT || forgery_count > 0);
         break;
     case WRITE:
     case TRUNCATE:

@@ -14,6 +14,7 @@ script_tests += \
 	tests/proc/concurrent_ddl_test \
 	tests/proc/database_store_test \
 	tests/proc/database_link_test \
+	tests/proc/database_past_test \
 	tests/proc/database_mixed_test \
 	tests/proc/degraded_test \
 	tests/proc/deleted_test \

@@ -109,6 +109,12 @@ static void start(struct run *run)
         if (run->faults[i])
             options.allowed_errors |= faults[i].errors;
 
+    options.reads_past = settings.canary == DBS_CANARY_NONE;
+    options.purges = options.reads_past && rng_chance(rng, 25);
+    options.ends_turns = options.reads_past && rng_chance(rng, percent);
+    if (options.ends_turns)
+        options.allowed_errors |= DBS_ERROR(CONFLICT);
+
     run->store = dbs_store_new(&run->w);
     configure_store(run);
     run->clients = dbs_clients_start(&run->w, &run->store->cluster, &options);

@@ -238,7 +238,7 @@ TEST(cost_of_a_cold_read_does_not_grow_with_age)
     for (uint64_t i = 1; i <= 10 * DB_LOG_COMMITS_MAX; i++) {
         commit_value(alice, i % 50, i);
         if (i % 256 == 0)
-            expect_cold_read(i % 50, i, 100 << 10);
+            expect_cold_read(i % 50, i, 150 << 10);
     }
 }
 
@@ -570,4 +570,66 @@ TEST(raising_the_retention_time_protects_open_snapshots)
     ck_ok(db_set_retention(clients[2].db, 1000, &err), err);
     dbs_sleep(&w, 990 * CLUSTER_S);
     ck_assert_uint_eq(get(bob, 0), 1);
+}
+
+/* The past. */
+
+static struct db_point get_present(void)
+{
+    return (struct db_point){.time_us = DBS_TIME_ORIGIN_MS * 1000 + w.now_ns / 1000};
+}
+
+TEST(state_of_an_idle_database_is_retained_although_its_commit_is_old)
+{
+    disable_log(alice);
+    commit_value(alice, 0, 1);
+    const struct db_point expired = get_present();
+    commit_value(alice, 0, 2);
+    dbs_sleep(&w, 3 * 86400 * CLUSTER_S);
+
+    const struct db_point retained = get_present();
+    commit_value(alice, 0, 3);
+    dbs_sleep(&w, 86000 * CLUSTER_S);
+
+    ck_ok(db_begin_at(bob->db, retained, &err), err);
+    ck_assert_uint_eq(get(bob, 0), 2);
+    ck_fails(db_begin_at(bob->db, expired, &err), BASE_E_STALE, err);
+    ck_fails(db_begin_at(alice->db, expired, &err), BASE_E_STALE, err);
+}
+
+TEST(times_select_nothing_after_the_servers_clock_was_set_back)
+{
+    commit_value(alice, 0, 1);
+    dbs_sleep(&w, CLUSTER_S);
+    store->canary = DBS_CANARY_FAST_CLOCK;
+    commit_value(bob, 0, 2);
+    store->canary = DBS_CANARY_NONE;
+    ck_fails(db_begin_at(bob->db, get_present(), &err), BASE_E_NOTFOUND, err);
+}
+
+TEST(new_connection_of_a_process_commits_without_reading_the_clock)
+{
+    static struct db_store_ops ops;
+    commit_value(alice, 0, 1);
+    dbs_disconnect(alice->connection);
+    alice->connection = dbs_connect(&alice->process, "client", &db_default_limits);
+    alice->db = alice->connection->db;
+
+    ops = *store->cluster.store.ops;
+    ops.get_time = NULL;
+    store->cluster.store.ops = &ops;
+    commit_value(alice, 0, 2);
+}
+
+TEST(operator_does_not_end_a_later_turn_of_the_same_writer)
+{
+    commit_value(alice, 0, 1);
+    ck_ok(lock(alice), err);
+    ck_ok(db_get_retention(bob->db, &(uint32_t){0}, &err), err);
+    put(alice, 0, 2);
+    ck_ok(db_commit(alice->db, &err), err);
+
+    ck_ok(lock(alice), err);
+    ck_fails(db_end_turn(bob->db, &err), BASE_E_CONFLICT, err);
+    ck_ok(db_confirm_turn(alice->db, &err), err);
 }

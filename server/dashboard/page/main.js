@@ -2,6 +2,7 @@
 import { duration } from './format.js';
 import * as clusterView from './cluster.js';
 import * as cqlView from './cql.js';
+import * as databasesView from './databases.js';
 import { redrawCharts } from './chart.js';
 import * as login from './login.js';
 import * as nodeView from './node.js';
@@ -15,6 +16,7 @@ const views = {
     cluster: clusterView,
     node: nodeView,
     tables: tablesView,
+    databases: databasesView,
     cql: cqlView,
     sql: sqlView,
     operations: operationsView,

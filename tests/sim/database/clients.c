@@ -38,14 +38,14 @@ static uint64_t draw_magnitude(struct rng *rng, uint64_t max)
 
 /* Checks of errors and turns. */
 
-static bool has_expired(const struct dbs_client *c)
+static bool has_expired(const struct dbs_client *c, uint64_t sequence)
 {
     const struct dbs_clients *all = c->all;
-    const uint64_t sequence = db_get_sequence(c->connection->db);
     const uint64_t age_ns = get_now_ns(c) - dbs_history_get_replaced_ns(&all->history, sequence);
 
     /* The servers' clock counts whole milliseconds. */
-    return age_ns + CLUSTER_MS >= all->options.retention_s * CLUSTER_S;
+    return sequence < all->purge_started ||
+           age_ns + CLUSTER_MS >= all->options.retention_s * CLUSTER_S;
 }
 
 static bool was_another_writer_at_work(const struct dbs_client *c)
@@ -61,7 +61,7 @@ static bool has_cause(const struct dbs_client *c, int rc)
     const unsigned allowed = c->all->options.allowed_errors;
     if (rc == BASE_E_BUSY)
         return get_now_ns(c) >= c->busy_until_ns && (allowed || was_another_writer_at_work(c));
-    if (rc == BASE_E_STALE && has_expired(c))
+    if (rc == BASE_E_STALE && has_expired(c, db_get_sequence(c->connection->db)))
         return true;
     return allowed & (1u << rc);
 }
@@ -201,6 +201,86 @@ static void run_reader(struct dbs_client *c)
     }
 }
 
+/* The past. */
+
+/* Works like check_result() for a call that looks for the commit `sequence`. */
+static bool check_past_result(struct dbs_client *c, uint64_t sequence, int rc)
+{
+    if (rc != BASE_E_STALE || c->process->is_dead || c->all->history.restores)
+        return check_result(c, "db_begin_at", rc);
+    if (!has_expired(c, sequence))
+        cluster_fail(c->all->w, "%s: db_begin_at fails without a cause: %s", c->name, c->err.text);
+    return false;
+}
+
+static void check_stamp(const struct dbs_client *c, const struct dbs_version *version,
+                        const struct db_commit_info *info)
+{
+    /* After a fault that delays a reading of the clock, a stamp can be early. */
+    const uint64_t error_us = 300000, origin_us = DBS_TIME_ORIGIN_MS * 1000;
+    const uint64_t end_ns = version->replaced_ns ? version->replaced_ns : get_now_ns(c);
+    const bool is_early = info->stamp.time_us + error_us < origin_us + version->sent_ns / 1000;
+    if (info->stamp.time_us > origin_us + end_ns / 1000 + error_us ||
+        (is_early && !c->all->options.allowed_errors) || info->size != version->image.size ||
+        strcmp(info->stamp.client, version->client) != 0)
+        cluster_fail(c->all->w, "commit %" PRIu64 " has a wrong stamp", version->sequence);
+}
+
+/* Opens an ancestor of the present by its number, by its time, or by the last instant before its
+ * child. */
+static void run_past_reader(struct dbs_client *c)
+{
+    struct db_connection *db = c->connection->db;
+    struct rng *rng = get_rng(c);
+    const uint64_t purged = c->all->purge_finished;
+    if (!begin(c) || c->snapshot->sequence == 0)
+        return;
+
+    const struct dbs_version *version = c->snapshot;
+    for (uint64_t n = draw_magnitude(rng, version->sequence - 1); n > 0; n--)
+        version = version->parent;
+
+    struct db_commit_info info;
+    if (!check_past_result(c, version->sequence,
+                           db_describe_commit(db, version->sequence, &info, &c->err)))
+        return;
+    check_stamp(c, version, &info);
+
+    struct db_point point = {.sequence = version->sequence};
+    if (rng_one_in(rng, 2) &&
+        info.stamp.time_us / 1000 < DBS_TIME_ORIGIN_MS + get_now_ns(c) / CLUSTER_MS) {
+        point = (struct db_point){.time_us = info.stamp.time_us};
+        if (version->sequence > 1 && rng_one_in(rng, 2)) {
+            point.time_us--;
+            version = version->parent;
+        }
+    }
+    if (!check_past_result(c, version->sequence, db_begin_at(db, point, &c->err)))
+        return;
+
+    if (db_get_sequence(db) != version->sequence)
+        cluster_fail(c->all->w, "%s has opened commit %" PRIu64 " instead of %" PRIu64, c->name,
+                     db_get_sequence(db), version->sequence);
+    if (version->sequence < purged && !c->all->history.restores)
+        cluster_fail(c->all->w, "%s has opened a purged commit", c->name);
+    if (compare(c, &version->image, 0, ID_SIZE))
+        read_randomly(c, &version->image);
+}
+
+/* Ends the current turn. No transaction that had a turn before, and has not begun to commit by the
+ * end of the call, may commit afterwards. */
+static void run_operator(struct dbs_client *c)
+{
+    struct db_connection *db = c->connection->db;
+    const struct dbs_start start = dbs_history_start(&c->all->history);
+    if (!check_result(c, "db_get_retention", db_get_retention(db, &(uint32_t){0}, &c->err)) ||
+        !db_get_writer_name(db, 0) || !check_result(c, "db_end_turn", db_end_turn(db, &c->err)))
+        return;
+
+    for (struct dbs_version *v = c->all->history.newest; v; v = v->older)
+        v->has_lost_turn |= v->id <= start.newest_id && !v->may_commit && !c->all->history.restores;
+}
+
 /* Writing. */
 
 static bool on_busy(void *ctx)
@@ -324,12 +404,23 @@ static bool commit(struct dbs_client *c, struct dbs_version *version)
         return false;
     }
 
+    const bool purges =
+        c->all->options.purges && !c->all->is_stopping && rng_one_in(get_rng(c), 20);
+    if (purges && version->sequence > c->all->purge_started)
+        c->all->purge_started = version->sequence;
+
+    version->client = c->name;
     dbs_history_start_commit(history, version);
-    const int rc = db_commit(c->connection->db, &c->err);
+    const int rc = (purges ? db_purge : db_commit)(c->connection->db, &c->err);
+    if (purges && rc == BASE_OK && version->sequence > c->all->purge_finished)
+        c->all->purge_finished = version->sequence;
+
     BASE_ASSERT(!db_is_locked(c->connection->db));
     if (check_result(c, "db_commit", rc)) {
         c->all->commits++;
         c->snapshot = dbs_history_observe(history, &c->start, version->id);
+    } else if (purges) {
+        c->must_reconnect = true; /* it may have failed before or after its commit */
     } else if (rc != BASE_E_UNKNOWN && !c->process->is_dead) {
         dbs_history_abort(history, &c->start, version);
     }
@@ -437,6 +528,10 @@ static void run_connection(struct dbs_client *c)
     while (!c->all->is_stopping && !c->process->is_dead && !c->must_reconnect) {
         if (c->is_writer && !rng_one_in(rng, 8))
             run_writer(c);
+        else if (c->all->options.reads_past && rng_one_in(rng, 3))
+            run_past_reader(c);
+        else if (c->all->options.ends_turns && rng_one_in(rng, 5))
+            run_operator(c);
         else
             run_reader(c);
 

@@ -32,6 +32,8 @@ struct dbs_options {
     uint64_t think_max_ns;
     unsigned long_percent; /* of transactions, which last for seconds */
     uint32_t retention_s;  /* the least that a client sets */
+    /* These need the store of store.h. */
+    bool reads_past, purges, ends_turns;
     bool faults[DBS_FAULT_COUNT];
     uint64_t fault_interval_ns;
     /* The errors that the store and the caller's own faults may cause. If no fault may cause any,
@@ -70,6 +72,7 @@ struct dbs_clients {
     unsigned holders;              /* the live clients that believe that they have the turn */
     uint64_t dead_writer_until_ns; /* until then, a killed writer may seem to be at work */
     uint64_t progress_ns;          /* when a turn last ended, or a process was killed */
+    uint64_t purge_started, purge_finished; /* the greatest sequence of such a purge */
     uint64_t transactions, commits, bytes_checked, errors[32];
 };
 

@@ -81,6 +81,7 @@ struct dbs_version *dbs_history_add_turn(struct dbs_history *history, const stru
 void dbs_history_start_commit(struct dbs_history *history, struct dbs_version *version)
 {
     version->may_commit = true;
+    version->sent_ns = history->w->now_ns;
     if (!version->parent->replaced_ns)
         version->parent->replaced_ns = history->w->now_ns;
 }

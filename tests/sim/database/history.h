@@ -19,6 +19,8 @@ struct dbs_version {
     struct dbs_version *older; /* the version with the previous ID */
     struct dbs_image image;
     uint64_t replaced_ns; /* when the commit of a child first started, or 0 */
+    uint64_t sent_ns;     /* when its own commit started */
+    const char *client;   /* the name of its writer */
     bool may_commit;      /* its commit has started, and has not been refused */
     bool has_lost_turn;   /* a later writer has had its turn without this version */
 };

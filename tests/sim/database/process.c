@@ -155,7 +155,8 @@ static int read_head(struct db_store *store, const struct db_head_read *read, st
 static int swap(struct db_store *store, const struct db_swap *request, struct base_err *err)
 {
     BASE_ASSERT(request->slot < DB_SLOT_LOG && request->log_data.len <= 512 << 10);
-    BASE_ASSERT(!request->log_data.len || request->log_slot - DB_SLOT_LOG < DB_LOG_COMMITS_MAX);
+    BASE_ASSERT(!request->log_data.len || request->fills_log ||
+                request->log_slot - DB_SLOT_LOG < DB_LOG_COMMITS_MAX);
     struct db_store *target = get_target(store);
     struct dbs_connection *connection = get_port(store)->connection;
     const uint64_t start_ns = connection->process->w->now_ns;
@@ -374,11 +375,13 @@ struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name
     static const struct db_host_ops host_ops = {
         .sleep = sleep_unless_cancelled, .schedule = schedule, .open_temporary = open_temporary};
     struct dbs_connection *connection = dbs_allocate(sizeof *connection);
-    *connection = (struct dbs_connection){.process = process,
-                                          .host = {&host_ops, &process->clock, &process->random},
-                                          .limits = *limits,
-                                          .port = {.store = {&port_ops}, .connection = connection}};
+    *connection =
+        (struct dbs_connection){.process = process,
+                                .host = {&host_ops, &process->clock, &process->random, ""},
+                                .limits = *limits,
+                                .port = {.store = {&port_ops}, .connection = connection}};
     snprintf(connection->name, sizeof connection->name, "%s", name);
+    snprintf(connection->host.name, sizeof connection->host.name, "%s", name);
     for (size_t i = 0; i < DB_TASK_COUNT; i++)
         connection->tasks[i] = (struct dbs_task){.port = connection->port, .due_ns = DB_NEVER};
 

@@ -7,6 +7,9 @@
 #include "database/protocol/protocol.h"
 #include "tests/sim/database/coroutine.h"
 
+/* The time of a correct clock when the world begins. */
+#define DBS_TIME_ORIGIN_MS UINT64_C(1767225600000)
+
 /* What the processes connect to. */
 struct dbs_cluster {
     struct db_store store; /* shared by all threads, so it must be reentrant */

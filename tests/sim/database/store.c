@@ -1,8 +1,6 @@
 /* See store.h. A request travels, takes effect at one instant, and travels back. */
 #include "tests/sim/database/store.h"
 
-#define TIME_ORIGIN_MS UINT64_C(1767225600000)
-
 /* A write, with its own copy of the arguments. */
 struct dbs_write {
     enum { SWAP, PUT, DELETE_OBJECTS, DELETE_CHUNKS } kind;
@@ -97,7 +95,9 @@ static int apply_swap(struct dbs_store *store, const struct db_swap *swap)
     if (swap->slot == DB_SLOT_STATE)
         assign_slice(&store->previous_state, head[DB_SLOT_STATE]);
     assign_slice(&head[swap->slot], swap->data);
-    if (swap->log_data.len)
+    for (unsigned slot = DB_SLOT_LOG; swap->fills_log && slot < DBS_SLOTS; slot++)
+        assign_slice(&head[slot], swap->log_data);
+    if (swap->log_data.len && !swap->fills_log)
         assign_slice(&head[swap->log_slot], swap->log_data);
 
     if (store->canary == DBS_CANARY_FALSE_REFUSAL && swap->log_data.len && draw_permille(store, 50))
@@ -377,7 +377,7 @@ static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *er
     struct dbs_store *store = get_store(port);
     const int rc = deliver(store);
     const uint64_t speed = store->canary == DBS_CANARY_FAST_CLOCK ? 100 : 1;
-    *now_ms = rc == BASE_OK ? TIME_ORIGIN_MS + speed * store->w->now_ns / CLUSTER_MS : 0;
+    *now_ms = rc == BASE_OK ? DBS_TIME_ORIGIN_MS + speed * store->w->now_ns / CLUSTER_MS : 0;
     return respond(store, rc, err);
 }
 

@@ -1,0 +1,204 @@
+/* Point-in-time reads, and the stamps by which they find a commit (docs/decisions/0134).
+ *
+ * A past snapshot is a checkpoint and a prefix of the log that followed it. The next checkpoint has
+ * archived that log. Such a snapshot is an ancestor of the present, so db_begin() can leave it. */
+#include <inttypes.h>
+
+#include "database/protocol/protocol_private.h"
+
+#define READING_PERIOD_US 300000000u /* for which a process uses one reading of the clock */
+#define READING_ERROR_MAX_US 250000u /* a slower reading serves only one commit */
+#define CLOCK_STEP_US 50000u         /* a step of the client's clock that needs a new reading */
+#define CLOCK_SKEW_MAX_US 5000000u   /* between servers */
+
+/* Stamps. */
+
+/* Estimates the servers' time as the client's time plus an offset. The cache holds the offset under
+ * a key that changes with each period, and when the clock is set or the machine is suspended. */
+static int estimate_time(struct db_connection *db, uint64_t *now_us, struct base_err *err)
+{
+    const struct db_config *config = &db->config;
+    const uint64_t wall_us = (uint64_t)base_clock_wall(config->host->clock).us;
+    const uint64_t mono_us = dbi_now_ns(config) / 1000;
+    const struct dbi_key key = {~config->cache_scope, (wall_us - mono_us) / CLOCK_STEP_US,
+                                mono_us / READING_PERIOD_US};
+
+    struct dbi_entry *offset = dbi_cache_find(config->cache, key);
+    if (offset) {
+        *now_us = wall_us + base_get_le64(offset->data);
+    } else {
+        uint64_t server_ms;
+        BASE_TRY(dbi_get_server_time(&db->head, &server_ms, err));
+
+        /* The reading gives only bounds. Within them, the client's clock is the best estimate. */
+        const uint64_t error_us = dbi_now_ns(config) / 1000 - mono_us;
+        *now_us = dbi_min(dbi_max(wall_us, server_ms * 1000 - error_us), server_ms * 1000 + 999);
+        offset = dbi_entry_new(&(uint64_t){*now_us - wall_us}, sizeof(uint64_t));
+        if (offset && error_us < READING_ERROR_MAX_US)
+            dbi_cache_insert(config->cache, key, offset);
+    }
+
+    dbi_cache_release(config->cache, offset);
+    return BASE_OK;
+}
+
+int dbi_make_stamp(struct db_connection *db, struct db_stamp *out, struct base_err *err)
+{
+    BASE_TRY(estimate_time(db, &out->time_us, err));
+    out->time_us = dbi_max(out->time_us, db->snapshot.time_us + 1);
+    memcpy(out->client, db->config.host->name, DB_NAME_SIZE);
+
+    out->written = db->changes.in_memory.count * DB_BLOCK_SIZE;
+    for (size_t i = 0; i < db->changes.spilled.len; i++)
+        out->written += (unsigned)__builtin_popcount(db->changes.spilled.data[i]) * DB_BLOCK_SIZE;
+    return BASE_OK;
+}
+
+/* Moving the snapshot back. */
+
+static bool is_after(uint64_t sequence, uint64_t time_us, struct db_point point)
+{
+    return point.sequence ? sequence > point.sequence : time_us > point.time_us;
+}
+
+/* Moves the snapshot to the checkpoint `base`, and then through its archived log up to `point`. */
+static int replay(struct db_connection *db, struct dbi_link base, struct base_slice archive,
+                  struct db_point point, struct base_err *err)
+{
+    struct dbi_entry *record = NULL;
+    if (base.sequence > 0)
+        BASE_TRY(dbi_load_checkpoint(&db->head, base, &record, err));
+    dbi_reset_snapshot(db, base, record);
+
+    for (struct base_reader in = base_reader(archive); base_reader_left(&in) > 0;) {
+        struct base_slice bytes;
+        struct dbi_commit header;
+        if (!base_get_bytes(&in, &bytes) || bytes.len < sizeof header)
+            return dbi_report_damage("an archived commit", err);
+        memcpy(&header, bytes.data, sizeof header);
+        if (is_after(header.sequence, header.stamp.time_us, point))
+            break;
+
+        struct dbi_entry *commit = dbi_entry_new(bytes.data, bytes.len);
+        const int rc = commit ? dbi_prepare_append(&db->snapshot, commit) : BASE_E_NOMEM;
+        if (rc != BASE_OK) {
+            dbi_cache_release(db->config.cache, commit);
+            return base_err_explain(err, rc, "read an archived commit");
+        }
+        commit->key.checksum =
+            dbi_compute_checksum(&db->head, dbi_position(DBI_COMMIT, 0), bytes.data, bytes.len);
+        dbi_append_commit(&db->snapshot, commit);
+    }
+    return BASE_OK;
+}
+
+/* Follows the skip list from *record, which is after `point`, to the first such checkpoint. It
+ * stops before the oldest commit, whose archive has expired. */
+static int find_next_checkpoint(struct db_connection *db, struct db_point point,
+                                struct dbi_checkpoint *record, struct base_err *err)
+{
+    for (unsigned level = DBI_SKIP_LEVELS; level > 0;) {
+        const struct dbi_link link = record->earlier[level - 1];
+        struct dbi_entry *entry = NULL;
+        if (link.sequence > dbi_max(db_get_oldest(db), point.sequence)) {
+            const int rc = dbi_load_checkpoint(&db->head, link, &entry, err);
+            if (rc != BASE_OK && rc != BASE_E_STALE)
+                return rc;
+        }
+
+        if (entry && is_after(link.sequence, dbi_get_record(entry)->stamp.time_us, point))
+            *record = *dbi_get_record(entry);
+        else
+            level--;
+        dbi_cache_release(db->config.cache, entry);
+    }
+    return BASE_OK;
+}
+
+/* Moves the snapshot back to `point`. If that is not retained, it may stop at another commit. */
+static int rewind_snapshot(struct db_connection *db, struct db_point point, struct base_err *err)
+{
+    struct dbi_checkpoint record = *dbi_get_record(db->snapshot.record);
+    if (!is_after(record.sequence, record.stamp.time_us, point)) {
+        struct base_buf log;
+        int rc = dbi_encode_archive(&db->snapshot, &log, err);
+        if (rc == BASE_OK)
+            rc = replay(db, db->snapshot.tip.base, base_buf_view(&log), point, err);
+        base_buf_fini(&log);
+        return rc;
+    }
+
+    BASE_TRY(find_next_checkpoint(db, point, &record, err));
+    if (!record.archive.chunk)
+        return replay(db, record.earlier[0], BASE_SLICE_LIT(""), point, err);
+
+    struct dbi_wanted wanted = {record.archive, dbi_position(DBI_ARCHIVE, 0)};
+    struct dbi_entry *log;
+    BASE_TRY(dbi_load(&db->head, record.earlier[0].sequence, &wanted, 1, &log, err));
+    const int rc = replay(db, record.earlier[0], base_slice(log->data, log->len), point, err);
+    dbi_cache_discard(db->config.cache, log);
+    return rc;
+}
+
+uint64_t db_get_oldest(const struct db_connection *db)
+{
+    return dbi_max(1, dbi_max(db->head.history.horizon, db->head.history.purged));
+}
+
+/* Takes a snapshot of the present, and checks that `point` is not after it. */
+static int begin_after(struct db_connection *db, struct db_point point, struct base_err *err)
+{
+    uint64_t now_ms;
+    BASE_TRY(db_begin(db, err));
+    BASE_TRY(dbi_get_server_time(&db->head, &now_ms, err));
+
+    if (point.sequence > db_get_sequence(db) || point.time_us / 1000 > now_ms)
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "that %s is in the future; the latest commit is %" PRIu64,
+                            point.sequence ? "commit" : "time", db_get_sequence(db));
+    if (!point.sequence && db->snapshot.time_us > now_ms * 1000 + CLOCK_SKEW_MAX_US)
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "the servers' clock has been set back; choose a commit by its number");
+    return BASE_OK;
+}
+
+int db_begin_at(struct db_connection *db, struct db_point point, struct base_err *err)
+{
+    const struct dbi_snapshot *snapshot = &db->snapshot;
+    BASE_ASSERT(!db->turn.is_locked);
+    if (!point.sequence || point.sequence > snapshot->tip.sequence)
+        BASE_TRY(begin_after(db, point, err));
+
+    int rc = dbi_read_registers(&db->head, err);
+    if (rc == BASE_OK && is_after(snapshot->tip.sequence, snapshot->time_us, point))
+        rc = rewind_snapshot(db, point, err);
+    if (rc != BASE_OK && rc != BASE_E_STALE)
+        return rc;
+
+    /* The cache may still hold what has expired, so the register decides. */
+    if (snapshot->tip.sequence >= dbi_max(db_get_oldest(db), point.sequence) &&
+        !is_after(snapshot->tip.sequence, snapshot->time_us, point))
+        return BASE_OK;
+    if (db_get_oldest(db) == 1)
+        return base_err_set(err, BASE_E_NOTFOUND, "that time is before the first commit");
+    return base_err_set(err, BASE_E_STALE,
+                        "that state is no longer retained: the history begins at commit %" PRIu64
+                        "; choose a later one, or restore a backup",
+                        db_get_oldest(db));
+}
+
+int db_describe_commit(struct db_connection *db, uint64_t sequence, struct db_commit_info *out,
+                       struct base_err *err)
+{
+    const struct dbi_snapshot *snapshot = &db->snapshot;
+    if (sequence < snapshot->tip.base.sequence || sequence > snapshot->tip.sequence)
+        BASE_TRY(db_begin_at(db, (struct db_point){.sequence = sequence}, err));
+
+    const struct dbi_checkpoint *record = dbi_get_record(snapshot->record);
+    *out = (struct db_commit_info){sequence, record->size, record->stamp};
+    if (sequence > record->sequence) {
+        const struct dbi_commit *c = (void *)snapshot->log[sequence - record->sequence - 1]->data;
+        *out = (struct db_commit_info){sequence, c->size, c->stamp};
+    }
+    return BASE_OK;
+}
