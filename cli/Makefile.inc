@@ -7,6 +7,7 @@ ringlet_SOURCES = \
 	cli/backup/backup_private.h \
 	cli/backup/copy.c \
 	cli/backup/progress.c \
+	cli/backup/progress.h \
 	cli/backup/restore.c \
 	cli/backup/store.c \
 	cli/cdc/cdc.c \
@@ -30,6 +31,7 @@ ringlet_SOURCES = \
 	cli/core/database.h \
 	cli/db/db.c \
 	cli/db/db_private.h \
+	cli/db/history.c \
 	cli/db/link.c \
 	cli/help.c \
 	cli/log.c \

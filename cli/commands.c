@@ -26,6 +26,12 @@
     {                                                                                              \
         "--data DIR", "Use this data directory instead of the node at --host and --port"           \
     }
+/* clang-format off */
+#define AT_FLAG {"--at TIME", "Choose the state at TIME, such as 14:02 or 2026-03-01T13:02:30Z"}
+#define COMMIT_FLAG {"--commit N", "Choose the state after commit N"}
+#define LIMIT_FLAG {"--limit N", "List at most N commits (default 20)"}
+#define YES_FLAG {"--yes", "Do not ask for confirmation"}
+/* clang-format on */
 #define JSON_FLAG                                                                                  \
     {                                                                                              \
         "--json", "Print the result as JSON"                                                       \
@@ -468,7 +474,7 @@ static const struct {
                   "readings_old"},
      cli_restore},
     {{.name = "db",
-      .arguments = "move|link|history|export|restore|status [OPTIONS] FILE …",
+      .arguments = "move|link|history|export|restore|status|purge|unlock [OPTIONS] FILE …",
       .group = NODE_GROUP_START,
       .summary = "Put an SQLite database on a cluster, and use its history",
       .description =
@@ -489,6 +495,49 @@ static const struct {
           {"--admin", "Give the link's connections the administrative functions"}, JSON_FLAG),
       .examples = "ringlet db link app.db cassandra://shop@10.0.0.1/shop\n"
                   "ringlet db link app.db --secret-file /etc/shop/password"},
+     cli_db},
+    {{.name = "db history",
+      .arguments = "[OPTIONS] FILE|URL",
+      .summary = "List commits with their time, client and size",
+      .description = "Lists the retained commits from the latest or the chosen one backwards.",
+      .flags = NODE_COMMAND_FLAGS(AT_FLAG, COMMIT_FLAG, LIMIT_FLAG, JSON_FLAG),
+      .examples = "ringlet db history app.db --at 14:05"},
+     cli_db},
+    {{.name = "db export",
+      .arguments = "[OPTIONS] FILE|URL OUTPUT",
+      .summary = "Write the latest or a past commit as a plain SQLite file",
+      .description = "OUTPUT must not exist. Partitioned tables are omitted.",
+      .flags = NODE_COMMAND_FLAGS(AT_FLAG, COMMIT_FLAG, JSON_FLAG),
+      .examples = "ringlet db export app.db copy.db"},
+     cli_db},
+    {{.name = "db restore",
+      .arguments = "--at TIME|--commit N [OPTIONS] FILE|URL",
+      .summary = "Make a past commit the present, under running clients",
+      .description =
+          "Adds one commit that undoes all later ones. Partitioned tables do not change.",
+      .flags = NODE_COMMAND_FLAGS(AT_FLAG, COMMIT_FLAG, LIMIT_FLAG, YES_FLAG, JSON_FLAG),
+      .examples = "ringlet db restore app.db --at 14:02"},
+     cli_db},
+    {{.name = "db status",
+      .arguments = "[OPTIONS] FILE|URL",
+      .summary = "Show the size, the history and the writers",
+      .description = "The first writer holds the lock, and the others wait for it in order.",
+      .flags = NODE_COMMAND_FLAGS(JSON_FLAG),
+      .examples = "ringlet db status app.db"},
+     cli_db},
+    {{.name = "db purge",
+      .arguments = "[OPTIONS] FILE|URL",
+      .summary = "Delete the history permanently",
+      .description = "Keeps only the present state. Long reads that are in progress can fail.",
+      .flags = NODE_COMMAND_FLAGS(YES_FLAG, JSON_FLAG),
+      .examples = "ringlet db purge app.db"},
+     cli_db},
+    {{.name = "db unlock",
+      .arguments = "[OPTIONS] FILE|URL",
+      .summary = "End a stuck writer's turn",
+      .description = "That writer's transaction fails, and the next writer gets the lock.",
+      .flags = NODE_COMMAND_FLAGS(YES_FLAG, JSON_FLAG),
+      .examples = "ringlet db unlock app.db"},
      cli_db},
     {{.name = "cdc",
       .arguments = "tail|trim [OPTIONS] KEYSPACE.TABLE …",

@@ -1,4 +1,4 @@
-/* Cancellation, progress, throttling and output (backup_private.h). */
+/* Cancellation, progress, throttling and output (progress.h). */
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>

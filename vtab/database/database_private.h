@@ -27,6 +27,8 @@ struct vtabi_file {
         void *arg;
     } busy_handler;
     bool is_read_only;
+    bool is_past;             /* the URI has at= or commit= */
+    struct db_point point;    /* the number of that commit, once it has been found */
     bool is_restricted;       /* see vtabi_file_restrict() */
     struct db_client *client; /* NULL until the file is connected */
 

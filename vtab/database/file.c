@@ -1,7 +1,9 @@
 /* A replicated database as an SQLite file. The SHARED lock takes a snapshot, RESERVED waits for the
  * turn, and the stronger locks do nothing. README.md explains the traps that this code avoids. */
+#include "database/point.h"
 #include "node/client.h"
 #include "vtab/database/database_private.h"
+#include "vtab/database/link.h"
 #include "vtab/sqlite/peek.h"
 
 /* Fields of the database header ("Database File Format", section 1.3). */
@@ -243,6 +245,18 @@ static int check_snapshot(sqlite3_file *handle, struct base_err *err)
     return rc;
 }
 
+/* A time is resolved only once, because "today" changes. */
+static int take_past_snapshot(struct vtabi_file *file, struct base_err *err)
+{
+    if (!file->point.sequence)
+        BASE_TRY(db_parse_point(sqlite3_uri_parameter(file->name, "commit"),
+                                sqlite3_uri_parameter(file->name, "at"), &file->point, err));
+
+    BASE_TRY(db_begin_at(get_connection(file), file->point, err));
+    file->point = (struct db_point){.sequence = db_get_sequence(get_connection(file))};
+    return BASE_OK;
+}
+
 static int take_snapshot(struct vtabi_file *file, struct base_err *err)
 {
     const bool is_repeated = busy.granted == file && busy.has_slept;
@@ -255,6 +269,8 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
         BASE_TRY(vtabi_check_default_locking_mode(*file->db, err));
 
     BASE_TRY(vtabi_file_ensure_connected(file, err));
+    if (file->is_past)
+        return take_past_snapshot(file, err);
     return db_begin(get_connection(file), err);
 }
 
@@ -418,6 +434,9 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
     switch (operation) {
     case VTABI_FCNTL_IS_REPLICATED:
         return SQLITE_OK;
+    case VTAB_FCNTL_GET_CONNECTION:
+        *(struct db_connection **)arg = file->client ? get_connection(file) : NULL;
+        return SQLITE_OK;
     case SQLITE_FCNTL_PDB:
         file->db = arg;
         return SQLITE_OK;
@@ -532,7 +551,21 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
     *handle->file = (struct vtabi_file){
         .path = name, .name = name, .is_read_only = flags & SQLITE_OPEN_READONLY};
     handle->base.pMethods = &methods; /* SQLite now calls xClose even after a failure */
-    return link ? vtabi_vfs_add_link(handle->file, link) : SQLITE_OK;
+    if (link)
+        BASE_TRY(vtabi_vfs_add_link(handle->file, link));
+
+    struct vtabi_file *file = handle->file;
+    file->is_past =
+        sqlite3_uri_parameter(file->name, "at") || sqlite3_uri_parameter(file->name, "commit");
+    file->is_read_only |= file->is_past;
+    if (file->is_past && sqlite3_stricmp(sqlite3_uri_parameter(name, "cache"), "shared") == 0)
+        base_err_set(&file->link_error, BASE_E_INVALID, "a past commit needs cache=private");
+    return SQLITE_OK;
+}
+
+bool vtabi_file_is_past(const struct vtabi_file *file)
+{
+    return file->is_past;
 }
 
 struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema)

@@ -184,10 +184,13 @@ static int open_file(const char *name, const char *link, sqlite3_file *handle, i
 {
     if (out_flags)
         *out_flags = flags;
-    if (flags & SQLITE_OPEN_MAIN_DB)
-        return vtabi_file_open(name, link, flags, (struct vtabi_file_handle *)handle);
 
-    if (flags & SQLITE_OPEN_MAIN_JOURNAL) {
+    if (flags & SQLITE_OPEN_MAIN_DB) {
+        struct vtabi_file_handle *database = (void *)handle;
+        BASE_TRY(vtabi_file_open(name, link, flags, database));
+        if (out_flags && database->file->is_past)
+            *out_flags = (flags & ~SQLITE_OPEN_READWRITE) | SQLITE_OPEN_READONLY;
+    } else if (flags & SQLITE_OPEN_MAIN_JOURNAL) {
         const struct vtabi_file_handle *database = (void *)sqlite3_database_file_object(name);
         vtabi_journal_open(database->file, (struct vtabi_journal *)handle);
     } else if ((flags & SQLITE_OPEN_SUPER_JOURNAL) && (flags & SQLITE_OPEN_CREATE)) {

@@ -12,8 +12,8 @@ enum { BUSY_TIMEOUT_MS = 5000, PAGE_CACHE_KIB = 8192, KEPT_CLIENTS_MAX = 4 };
 /* The first parameters are in the order of VTABI_CONNECT_*, and those after `durability` are
  * SQLite's. All that are not listed belong to the cluster's URL. */
 static const char *const parameters[] = {
-    "secret_file", "cacert", "cert",  "key",  "password", "admin",     "durability",
-    "vfs",         "mode",   "cache", "psow", "nolock",   "immutable", "modeof"};
+    "secret_file", "cacert", "cert", "key",   "password", "admin",  "at",        "commit",
+    "durability",  "vfs",    "mode", "cache", "psow",     "nolock", "immutable", "modeof"};
 
 /* The clients of the clusters that were opened last. A web application may close its only
  * connection after each request, and a new client would have to fetch the metadata again. */

@@ -27,6 +27,7 @@ struct vtabi_partitioned {
     uint32_t encoding; /* in the header of the main database */
     bool needs_enlist; /* the file must be built even if the keyspace has no tables */
     bool has_placeholder;
+    bool is_past; /* the main database is a past commit, so the mirror has no tables */
     struct base_buf definitions; /* see vtabi_mirror_fill() */
 
     /* The names that have both kinds of table, each followed by a NUL, at this hash and this schema
@@ -59,7 +60,7 @@ static void follow_keyspace(struct vtabi_partitioned *p)
     p->host->is_in_vfs = false;
 
     const uint64_t epoch = node_schema_epoch(link->node);
-    if (epoch != p->epoch)
+    if (epoch != p->epoch && !p->is_past)
         p->hash = vtabi_mirror_hash(p->host, 0);
     p->epoch = epoch;
 }
@@ -83,7 +84,8 @@ static uint8_t *build_image(const struct vtabi_partitioned *p, sqlite3_int64 *si
             "TABLE ' || n || ' USING ' || n FROM (SELECT 'ringlet_' || column1 AS n FROM "
             "(VALUES ('enlist'), ('changes'), ('query'), ('scan')))",
             encodings[p->encoding % BASE_COUNT(encodings)]) == BASE_OK &&
-        vtabi_mirror_fill(db, p->host, base_buf_view(&p->definitions), NULL) == BASE_OK)
+        (p->is_past ||
+         vtabi_mirror_fill(db, p->host, base_buf_view(&p->definitions), NULL) == BASE_OK))
         image = sqlite3_serialize(db, "main", size, 0);
 
     sqlite3_close(db);
@@ -264,6 +266,7 @@ int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
         return base_err_no_memory(err, NULL);
     *p = (struct vtabi_partitioned){
         .host = host, .definitions.len_max = VTABI_BUF_MAX, .collisions.len_max = VTABI_BUF_MAX};
+    p->is_past = vtabi_file_is_past(vtabi_file_find(db, "main"));
     vtabi_file_set_check(vtabi_file_find(db, "main"), check_names);
 
     /* A malformed database must open, as a local one does, so that it can be replaced. */
