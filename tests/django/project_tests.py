@@ -1,5 +1,6 @@
 """Uses a project as its developer does, through manage.py. Its first two models are the example of docs/django.md."""
 
+import gc
 import os
 import re
 import runpy
@@ -12,10 +13,12 @@ import traceback
 import unittest
 from pathlib import Path
 
-import django.db.migrations.executor  # each command is a fork of this process, so it need not import these again
-import django.test
+# Each command is a fork of this process, so it need not import these modules again.
+import django.core.management.commands.makemigrations
+import django.core.management.commands.migrate
+import django.test.runner
 
-import ringlet
+import ringlet.django.base
 
 PAGE = (Path(__file__).parents[2] / "docs/django.md").read_text()
 MODELS = next(code for code in re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL) if "class Reading" in code)
@@ -378,4 +381,5 @@ class WithRole(Project):
         self.check_commands()
 
 
+gc.freeze()  # a collection in a child would copy the pages of all those modules
 unittest.main()

@@ -10,8 +10,7 @@ import os
 import re
 import sqlite3
 import urllib.parse
-import warnings
-from typing import Any, Dict, Iterator, List, NamedTuple, Optional, Union
+from typing import Any, Dict, Iterator, NamedTuple, Optional, Union
 
 from ringlet import files
 from ringlet.errors import ExtensionError
@@ -75,34 +74,6 @@ def split_url(database: Union[str, "os.PathLike[str]"]) -> Optional[ClusterURL]:
 
     pairs = (item.partition("=") for item in (match[3] or "").split("&") if item)
     return ClusterURL(match[1], match[2], {name: urllib.parse.unquote(value) for name, _, value in pairs})
-
-
-def connect_arguments(url: ClusterURL) -> List[str]:
-    """Return the arguments of the SQL function ringlet_connect."""
-    if not url.keyspace:
-        raise dbapi.OperationalError("the cluster's URL must name a keyspace, as in http://10.0.0.1:7000/shop")
-
-    # The extension takes paths as separate arguments, and checks the other options.
-    paths = ("secret_file", "cacert", "cert", "key")
-    query = "&".join(f"{name}={value}" for name, value in url.options.items() if name not in paths)
-    options = [f"{name}={value}" for name, value in url.options.items() if name in paths]
-    return [f"{url.address}/{url.keyspace}?{query}", *options]
-
-
-def _refuse_ordinary_tables(action: int, name: Optional[str], _: Any, schema: Optional[str], *__: Any) -> int:
-    """Deny a table that would take commits and then vanish. An authorizer cannot give a reason, so this one warns."""
-    if action != sqlite3.SQLITE_CREATE_TABLE or schema != "main":
-        return sqlite3.SQLITE_OK
-    if str(name).startswith(("sqlite_", "ringlet_")):  # SQLite and the extension have tables of their own
-        return sqlite3.SQLITE_OK
-
-    warnings.warn(
-        f"the cluster cannot store the ordinary table {name}; use CREATE VIRTUAL TABLE … USING ringlet, "
-        "or create the table in temp if it may end with the connection",
-        RuntimeWarning,
-        stacklevel=2,
-    )
-    return sqlite3.SQLITE_DENY
 
 
 def _explain(error: Any) -> None:
@@ -197,25 +168,6 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
 
     try:
         load(connection)
-    except BaseException:
-        connection.close()
-        raise
-    return connection  # type: ignore[no-any-return]
-
-
-def connect_mirror(database: Union[str, "os.PathLike[str]"], **options: Any) -> sqlite3.Connection:
-    """Work like `connect`, but give a URL a main database in memory that has only the keyspace's partitioned tables.
-
-    The backends for Django and SQLAlchemy use this. `SELECT ringlet_refresh()` finds the changes of other clients.
-    """
-    url = split_url(database)
-    connection = dbapi.connect(":memory:" if url else os.fspath(database), **options)
-    try:
-        load(connection)
-        if url:
-            arguments = connect_arguments(url)
-            connection.execute(f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", arguments).fetchall()
-            connection.set_authorizer(_refuse_ordinary_tables)
     except BaseException:
         connection.close()
         raise

@@ -57,18 +57,8 @@ def test_the_replicated_database(ringlet_cluster, ringlet_keyspace):
     assert ringlet.error_code(caught.value) == ringlet.sqlite.IOERR_PARTIAL_COMMIT
 
 
-def test_a_keyspace_as_the_main_database(ringlet_cluster, ringlet_keyspace):
+def test_urls(ringlet_cluster, ringlet_keyspace):
     url = f"{ringlet_cluster.url}/{ringlet_keyspace}"
-    db = ringlet.sqlite.connect_mirror(url, timeout=TIMEOUT_S)
-    db.executescript("BEGIN; CREATE VIRTUAL TABLE Notes USING ringlet(k INT PRIMARY KEY); INSERT INTO notes VALUES (1); COMMIT")
-    assert ringlet.connect(url).execute("SELECT k FROM notes WHERE k = 1").fetchall() == [(1,)]
-
-    with pytest.warns(RuntimeWarning, match="USING ringlet"), pytest.raises(ringlet.Error, match="not authorized"):
-        db.execute("CREATE TABLE plain(a)")
-    db.executescript("CREATE TEMP TABLE plain(a); CREATE VIEW all_notes AS SELECT k FROM notes WHERE k = 1")
-    db.execute("SELECT ringlet_alter('ALTER TABLE notes RENAME k TO id')").fetchall()
-    assert db.execute("SELECT * FROM all_notes").fetchall() == [(1,)]
-
     with pytest.raises(ringlet.Error, match="must name a keyspace"):
         ringlet.connect(ringlet_cluster.url)
     with pytest.raises(ringlet.Error, match="/no such file"):

@@ -58,7 +58,9 @@ class Connection(Database.Connection):
 
 
 class DatabaseFeatures(sqlite.DatabaseFeatures):
-    supports_json_field = True  # Django's probe would take the database's lock
+    def __init__(self, connection):
+        super().__init__(connection)
+        self.supports_json_field = True  # Django's probe would take the database's lock
 
     @cached_property
     def can_return_rows_from_update(self):
