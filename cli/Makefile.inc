@@ -6,6 +6,7 @@ ringlet_SOURCES = \
 	cli/backup/backup.c \
 	cli/backup/backup_private.h \
 	cli/backup/copy.c \
+	cli/backup/copy.h \
 	cli/backup/progress.c \
 	cli/backup/progress.h \
 	cli/backup/restore.c \
@@ -33,6 +34,7 @@ ringlet_SOURCES = \
 	cli/db/db_private.h \
 	cli/db/history.c \
 	cli/db/link.c \
+	cli/db/move.c \
 	cli/help.c \
 	cli/log.c \
 	cli/log.h \

@@ -482,6 +482,17 @@ static const struct {
           "See docs/applications.md and docs/history.md.",
       .examples = "ringlet db link app.db http://10.0.0.1:7000/shop"},
      cli_db},
+    {{.name = "db move",
+      .arguments = "[OPTIONS] FILE URL",
+      .summary = "Move a database file and its store into a keyspace",
+      .description = "Copies and verifies all tables, makes FILE a link, and keeps the old file as "
+                     "FILE.before-move. Stop the application first. Repeat it after a failure.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--undo", "Give up an unfinished move, and put the file and its store back"},
+          {"--yes", "Accept that partitioned tables lose the properties that are reported"},
+          {"--keep-timestamps", "Accept write times that are in the future"}, JSON_FLAG),
+      .examples = "ringlet db move app.db cassandra://shop@10.0.0.1/shop"},
+     cli_db},
     {{.name = "db link",
       .arguments = "[OPTIONS] FILE [URL]",
       .summary = "Write a link to a new or existing database",

@@ -6,6 +6,8 @@ libvtab_la_SOURCES = \
 	vtab/extension.c \
 	vtab/extension.h \
 	vtab/module.c \
+	vtab/move.c \
+	vtab/move.h \
 	vtab/module.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \

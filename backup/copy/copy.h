@@ -96,7 +96,11 @@ struct backup_copy_pass {
 struct backup_copy_job {
     struct backup_copy_side from, to;
     struct backup_copy_names names;
-    unsigned jobs; /* number of worker threads */
+    /* If not NULL, this replaces the schema of a source that is a standalone store. Its tables keep
+     * their IDs and columns, but may have another keyspace and other options. */
+    struct model_schema *schema;
+    bool is_synced; /* each write waits until its replicas have synced it */
+    unsigned jobs;  /* number of worker threads */
     int consistency;
     bool skips_check, follows; /* The options --no-check and --follow. */
     bool accepts_future;       /* --keep-timestamps */
@@ -135,6 +139,7 @@ struct backup_copy_job {
     struct model_schema *found; /* the target's schema before the run; NULL without a target */
     int64_t began_us;
     bool has_consent;   /* `confirm` has succeeded */
+    bool lacks_objects; /* the target has refused an index, a view or a constraint */
     unsigned different; /* number of tables that differ */
 };
 /* Copies the schema and the rows, and sets job->different. Only differences are written, so

@@ -30,10 +30,10 @@ BASE_MUST int backupi_copy_schema(const struct backup_copy_job *job, struct base
 /* Adds the deferred constraints to the tables that a copy has created, and reports any that it
  * cannot. This follows the last pass, because a cassandra:// target would refuse rows that are
  * older than a constraint, and the parts of rows whose cells have different write times. */
-void backupi_copy_constraints(const struct backup_copy_job *job);
+void backupi_copy_constraints(struct backup_copy_job *job);
 /* Creates the indexes and materialized views of `table` that the target lacks. One that cannot be
  * created is reported and skipped. */
-void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_table *table);
+void backupi_copy_indexes(struct backup_copy_job *job, const struct model_table *table);
 /* Finds the table in `schema` that has the same name as `table`. Returns EXISTS if it is missing or
  * has different columns. */
 BASE_MUST int backupi_copy_find_target_table(const struct model_schema *schema,

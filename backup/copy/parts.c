@@ -13,6 +13,7 @@
 #include "node/os/testing.h"
 #include "node/query/unique.h"
 #include "node/session/isolation.h"
+#include "node/session/sync.h"
 
 #define WRITE_BYTES ((size_t)256 << 10) /* flush above this many bytes */
 #define WRITE_ROWS 1000                 /* or at this many mutations */
@@ -150,6 +151,7 @@ static int open_worker(struct pool *pool, struct backupi_copy_worker *w, struct 
     BASE_TRY(
         node_check_not_dropping(copy->job->to.node, copy->target, (struct base_slice){0}, err));
     BASE_TRY(node_session_new(copy->job->to.node, &w->to, err));
+    node_session_set_synced(w->to, copy->job->is_synced);
     BASE_TRY(backupi_row_copy_init(&w->row, copy, err));
     node_session_on_interrupt(w->from, copy->job->is_interrupted, copy->job->ctx);
     node_session_on_interrupt(w->to, copy->job->is_interrupted, copy->job->ctx);

@@ -144,7 +144,8 @@ static int rebuild_uniques(const struct backup_copy_job *job, struct base_err *e
 {
     const int level = job->consistency;
     const bool is_quorum = level == BASE_CL_QUORUM || level == BASE_CL_LOCAL_QUORUM;
-    struct model_schema *source = node_schema(job->from.node), *target = node_schema(job->to.node);
+    struct model_schema *source = backupi_copy_get_source_schema(job);
+    struct model_schema *target = node_schema(job->to.node);
     int rc = BASE_OK;
 
     for (size_t i = 0; rc == BASE_OK && i < target->table_count; i++) {

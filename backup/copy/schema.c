@@ -58,6 +58,9 @@ bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
 
 struct model_schema *backupi_copy_get_source_schema(const struct backup_copy_job *job)
 {
+    if (job->schema)
+        return model_schema_acquire(job->schema);
+
     struct model_schema *schema = node_schema(job->from.node);
     node_omit_pending_columns(&schema);
     return schema;
@@ -288,7 +291,7 @@ int backupi_copy_schema(const struct backup_copy_job *job, struct base_err *err)
     return rc;
 }
 
-void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_table *table)
+void backupi_copy_indexes(struct backup_copy_job *job, const struct model_table *table)
 {
     struct model_schema *existing = node_schema(job->to.node);
     const struct model_table *target = model_schema_table(existing, table->keyspace, table->name);
@@ -305,6 +308,7 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
             execute_ddl(job, cql_describe_index(table, index, &text), &text, &err) != BASE_OK)
             job->notify("cannot create index %.*s in %s: %s\n", BASE_SLICE_ARG(index->name),
                         job->to.name, err.text);
+        job->lacks_objects |= err.code && err.code != BASE_E_EXISTS;
     }
 
     for (size_t i = 0; target && i < table->view_count; i++) {
@@ -314,13 +318,14 @@ void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_
             execute_ddl(job, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
             job->notify("cannot create materialized view %.*s in %s: %s\n",
                         BASE_SLICE_ARG(view->name), job->to.name, err.text);
+        job->lacks_objects |= err.code && err.code != BASE_E_EXISTS;
     }
 
     base_buf_fini(&text);
     model_schema_release(existing);
 }
 
-void backupi_copy_constraints(const struct backup_copy_job *job)
+void backupi_copy_constraints(struct backup_copy_job *job)
 {
     struct model_schema *schema = backupi_copy_get_source_schema(job);
     struct model_schema *existing = node_schema(job->to.node);
@@ -343,7 +348,7 @@ void backupi_copy_constraints(const struct backup_copy_job *job)
                 job->notify("cannot create the constraints of %.*s.%.*s in %s: %s\n",
                             BASE_SLICE_ARG(table->name), BASE_SLICE_ARG(column->name), job->to.name,
                             err.text);
-                has_failed = true;
+                has_failed = job->lacks_objects = true;
             }
         }
         backupi_copy_set_deferral(job, table, has_failed);

@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "admin/admin.h"
-#include "backup/backup.h"
 #include "base/consistency.h"
+#include "cli/backup/copy.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "model/schema/schema.h"
@@ -330,23 +330,28 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
     return CLI_OK;
 }
 
+struct backup_copy_job cli_make_copy_job(void *ctx)
+{
+    return (struct backup_copy_job){.jobs = 4,
+                                    .consistency = BASE_CL_LOCAL_QUORUM,
+                                    .get_topology = admin_get_topology,
+                                    .is_interrupted = cli_is_interrupted,
+                                    .notify = print_notice,
+                                    .lock = take_lock,
+                                    .open_state_file = open_state_file,
+                                    .on_progress = isatty(STDERR_FILENO) ? show_progress : NULL,
+                                    .ctx = ctx};
+}
+
 int cli_copy(const struct cli_options *options, const struct cli_command *command, int argc,
              char **argv)
 {
     struct base_err err = {0};
     struct request request = {.options = options};
-    struct backup_copy_job job = {.jobs = 4,
-                                  .consistency = BASE_CL_LOCAL_QUORUM,
-                                  .get_topology = admin_get_topology,
-                                  .is_interrupted = cli_is_interrupted,
-                                  .notify = print_notice,
-                                  .confirm = confirm,
-                                  .lock = take_lock,
-                                  .open_state_file = open_state_file,
-                                  .on_progress = isatty(STDERR_FILENO) ? show_progress : NULL,
-                                  .on_table_done = print_table_result,
-                                  .on_follow_done = print_follow_result,
-                                  .ctx = &request};
+    struct backup_copy_job job = cli_make_copy_job(&request);
+    job.confirm = confirm;
+    job.on_table_done = print_table_result;
+    job.on_follow_done = print_follow_result;
 
     BASE_TRY(parse_arguments(&job, command, argc, argv));
     cli_catch_signal(SIGINT, 0);

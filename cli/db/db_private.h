@@ -8,7 +8,7 @@
 #include "vtab/database/link.h"
 
 /* The subcommands. argv[0] is the subcommand's name, as getopt_long() expects. */
-extern cli_command_fn cli_db_link;
+extern cli_command_fn cli_db_link, cli_db_move;
 extern cli_command_fn cli_db_history; /* also export, purge, restore, status and unlock */
 
 /* link.c */

@@ -31,6 +31,11 @@ struct upload {
 
 /* Batches. */
 
+void db_watch_uploads(struct db_connection *db, void (*on_upload)(uint64_t offset, uint64_t size))
+{
+    db->on_upload = on_upload;
+}
+
 static void release_batch(struct upload *upload)
 {
     while (upload->batch_count > 0)
@@ -79,6 +84,8 @@ static int add_object(struct upload *upload, unsigned kind, uint32_t index, cons
     struct db_connection *db = upload->db;
     if (upload->batch_count == db->config.limits->batch_objects)
         BASE_TRY(send_batch(upload));
+    if (db->on_upload && kind == DBI_BLOCK && upload->batch_count == 0)
+        db->on_upload((uint64_t)index * DB_BLOCK_SIZE, db->size);
 
     struct dbi_entry *entry = dbi_entry_new(data, len);
     if (!entry)

@@ -123,6 +123,9 @@ BASE_MUST int db_truncate(struct db_connection *db, uint64_t size, struct base_e
  * Returns CONFLICT if the writer has lost its turn. Returns UNKNOWN if the commit may have taken
  * effect, or may do so until the next writer gets its turn. No other error commits anything. */
 BASE_MUST int db_commit(struct db_connection *db, struct base_err *err);
+/* Makes a large db_commit() report the offset that its upload has reached and the file's size, which
+ * is not 0, on the calling thread. */
+void db_watch_uploads(struct db_connection *db, void (*on_upload)(uint64_t offset, uint64_t size));
 /* Discards the writes and passes the turn on. Does nothing unless the connection is locked. */
 void db_unlock(struct db_connection *db);
 

@@ -106,6 +106,7 @@ struct db_connection {
     struct dbi_incoming incoming;
     struct dbi_read_pattern pattern;
     struct dbi_turn turn;
+    void (*on_upload)(uint64_t offset, uint64_t size); /* may be NULL */
     bool expects_write; /* the previous transaction has called db_lock() */
 
     /* The write transaction. Every block between the snapshot's size and `size` is in `changes`. */

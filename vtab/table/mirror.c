@@ -129,7 +129,7 @@ int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_definition *def
 
 /* Rewriting sqlite_schema. */
 
-static bool defines_ringlet_table(const unsigned char *sql)
+bool vtabi_defines_ringlet_table(const unsigned char *sql)
 {
     struct base_slice rest = base_slice_str(sql ? (const char *)sql : ""), token;
     while ((token = vtabi_next_token(&rest)).len && !vtabi_token_is(token, "using"))
@@ -137,8 +137,7 @@ static bool defines_ringlet_table(const unsigned char *sql)
     return vtabi_token_is(vtabi_strip_quotes(vtabi_next_token(&rest)), "ringlet");
 }
 
-/* Deletes the rows of Ringlet's tables, and sets *last_rowid to that of the last other row. */
-static int delete_rows(sqlite3 *db, sqlite3_int64 *last_rowid, struct base_err *err)
+int vtabi_delete_definitions(sqlite3 *db, sqlite3_int64 *last_rowid, struct base_err *err)
 {
     sqlite3_stmt *row;
     sqlite3_str *rowids = sqlite3_str_new(NULL);
@@ -147,7 +146,7 @@ static int delete_rows(sqlite3 *db, sqlite3_int64 *last_rowid, struct base_err *
                            "main.sqlite_schema ORDER BY rowid");
     *last_rowid = 0;
     while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
-        if (sqlite3_column_int(row, 1) && defines_ringlet_table(sqlite3_column_text(row, 2)))
+        if (sqlite3_column_int(row, 1) && vtabi_defines_ringlet_table(sqlite3_column_text(row, 2)))
             sqlite3_str_appendf(rowids, ", %lld", sqlite3_column_int64(row, 0));
         else
             *last_rowid = sqlite3_column_int64(row, 0);
@@ -253,7 +252,7 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
 {
     sqlite3_int64 last_rowid;
     sqlite3_stmt *insert;
-    BASE_TRY(delete_rows(db, &last_rowid, err));
+    BASE_TRY(vtabi_delete_definitions(db, &last_rowid, err));
 
     struct model_schema *schema = node_schema(host->default_link->node);
     const struct model_keyspace *keyspace =

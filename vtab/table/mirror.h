@@ -34,6 +34,11 @@ BASE_MUST int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host,
 BASE_MUST int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_name,
                                           struct base_slice arguments,
                                           struct base_buf *definitions);
+/* Returns true if `sql`, a CREATE VIRTUAL TABLE statement or NULL, uses the module ringlet. */
+bool vtabi_defines_ringlet_table(const unsigned char *sql);
+/* Deletes the rows of Ringlet's tables from a writable main.sqlite_schema, and sets *last_rowid to that of the last other row. */
+BASE_MUST int vtabi_delete_definitions(sqlite3 *db, sqlite3_int64 *last_rowid,
+                                       struct base_err *err);
 /* Returns true if the keyspace has a table that SQL calls `sql_name`. */
 bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name);
 

@@ -1,0 +1,248 @@
+/* The plan for moving a file's partitioned tables into a keyspace (move.h). */
+#include "vtab/move.h"
+
+#include "cql/auth/permission.h"
+#include "model/schema/database.h"
+#include "model/schema/outbox.h"
+#include "model/schema/unique.h"
+#include "node/query/create_table.h"
+#include "node/query/edits.h"
+#include "node/query/keyspace.h"
+#include "vtab/sqlite/token.h"
+#include "vtab/table/mirror.h"
+
+/* The plan's schema is not shared, so its parts may be changed. */
+#define EDIT(type, pointer) ((struct type *)(uintptr_t)(pointer))
+
+static void note(struct base_buf *list, bool applies, struct base_slice name, const char *text)
+{
+    if (applies)
+        base_buf_addf(list, "  %.*s: %s\n", BASE_SLICE_ARG(name), text);
+}
+
+/* The store. */
+
+static void rename_type(const struct model_type *type, struct base_slice keyspace)
+{
+    if (type->kind == MODEL_TYPE_UDT)
+        EDIT(model_type, type)->keyspace = keyspace;
+    for (uint32_t i = 0; i < type->param_count; i++)
+        rename_type(type->params[i], keyspace);
+}
+
+static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bool is_cassandra)
+{
+    const bool is_over_cql = node_is_foreign(node_session_node(plan->to));
+    const bool is_shared = !node_is_owned_by(table, ".") &&
+                           !node_is_abandoned_table(table, node_dir(node_session_node(plan->from)));
+
+    note(&plan->obstacles, is_shared || model_is_database_table(table->name), table->name,
+         "it belongs to another database; give that one a store of its own");
+    note(&plan->obstacles, model_table_get_outbox(plan->schema, table), table->name,
+         "it is pushed; send its backlog, and run `ringlet push --forget`");
+    note(&plan->obstacles, is_over_cql && model_table_has_uniques_in(table, MODEL_UNIQUE_ENFORCED),
+         table->name, "cassandra:// cannot load UNIQUE constraints; use http://");
+
+    note(&plan->losses, table->options.cdc, table->name, "its change feed starts again");
+    note(&plan->losses, is_over_cql && table->options.transactional, table->name,
+         "it is transactional, so cassandra:// replaces its write times");
+    note(&plan->losses, is_cassandra && model_table_get_sql_definition(table).len, table->name,
+         "Apache Cassandra keeps only its CQL name and types, and sorts its columns by name");
+    return node_remove_owning_db(&plan->schema->arena, table);
+}
+
+/* Checks the keyspace's tables, and renames it. The store still finds them by their IDs. */
+static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *keyspace,
+                         const struct vtabi_host *target, bool is_resumed)
+{
+    const bool is_cassandra = node_check_stores_extensions(plan->to, NULL) == BASE_E_INVALID;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        BASE_TRY(plan_table(plan, EDIT(model_table, keyspace->tables[i]), is_cassandra));
+
+    keyspace->name = base_slice_str(target->keyspace);
+    for (size_t i = 0; i < keyspace->type_count; i++) {
+        EDIT(model_user_type, &keyspace->types[i])->keyspace = keyspace->name;
+        rename_type(keyspace->types[i].type, keyspace->name);
+    }
+
+    struct model_schema *existing = node_schema(target->default_link->node);
+    for (size_t i = 0; i < keyspace->table_count; i++) {
+        struct model_table *table = EDIT(model_table, keyspace->tables[i]);
+        table->keyspace = keyspace->name;
+        for (size_t c = 0; c < table->column_count; c++)
+            rename_type(table->columns[c].type, keyspace->name);
+        note(&plan->obstacles,
+             !is_resumed && model_schema_table(existing, keyspace->name, table->name), table->name,
+             "the target has a partitioned table of this name; drop or rename one of them");
+    }
+    model_schema_release(existing);
+    return BASE_OK;
+}
+
+static int plan_store(struct vtab_move_plan *plan, const struct vtabi_host *target, bool is_resumed,
+                      struct base_err *err)
+{
+    struct model_schema *store = node_schema(node_session_node(plan->from));
+    struct base_buf bytes;
+    base_buf_init_in_arena(&bytes, &plan->arena, VTABI_BUF_MAX);
+    node_omit_pending_columns(&store);
+    int rc = model_schema_encode(store, &bytes);
+    if (rc == BASE_OK)
+        rc = model_schema_decode(base_buf_view(&bytes), &plan->schema, err);
+    model_schema_release(store);
+    BASE_TRY(rc);
+
+    struct model_keyspace *chosen = NULL;
+    for (size_t i = 0; i < plan->schema->keyspace_count; i++) {
+        const struct model_keyspace *keyspace = &plan->schema->keyspaces[i];
+        if (!keyspace->table_count || cql_keyspace_is_system(keyspace->name))
+            continue;
+        note(&plan->obstacles, chosen, keyspace->name,
+             "only one keyspace can move; use `ringlet copy` for the others, and drop them");
+        chosen = EDIT(model_keyspace, keyspace);
+    }
+
+    plan->schema->keyspaces = chosen;
+    plan->schema->keyspace_count = chosen != NULL;
+    return chosen ? plan_keyspace(plan, chosen, target, is_resumed) : BASE_OK;
+}
+
+/* The file. */
+
+static bool is_one_of(struct base_slice token, const char *words)
+{
+    struct base_slice rest = base_slice_str(words), word;
+    while ((word = vtabi_next_token(&rest)).len && !base_slice_equal_nocase(word, token))
+        ;
+    return word.len > 0;
+}
+
+/* Returns true if a view, a trigger or the option content= of FTS names a connected partitioned
+ * table. SQLite cannot be asked, because it compiles nothing that calls an unknown function. */
+static bool uses_partitioned(const struct vtabi_host *host, struct base_slice sql, bool is_virtual)
+{
+    uint64_t in_from = 0; /* one bit for each level of parentheses, with the innermost lowest */
+    bool is_table = false;
+    for (struct base_slice token; (token = vtabi_next_token(&sql)).len;) {
+        for (const struct vtabi_table *t = host->tables; is_table && t; t = t->next)
+            if (vtabi_may_be_name(token, base_slice_str(t->name)))
+                return true;
+
+        if (vtabi_token_is(token, "("))
+            in_from = in_from << 1 | is_table;
+        else if (vtabi_token_is(token, ")"))
+            in_from >>= 1;
+        else if (is_one_of(token, "from select where group order values ;"))
+            in_from = (in_from & ~UINT64_C(1)) | vtabi_token_is(token, "from");
+
+        if (!is_one_of(vtabi_strip_quotes(token), "main . = or abort fail ignore replace rollback"))
+            is_table = is_one_of(token, is_virtual ? "content" : "from join into update") ||
+                       ((in_from & 1) && is_one_of(token, ", ("));
+    }
+    return false;
+}
+
+/* Records in the schema what only the file knows of a table. */
+static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *table,
+                           struct base_err *err)
+{
+    const struct base_slice name = base_slice_str(table->name);
+    note(&plan->obstacles, table->node_spec.len, name,
+         "it has node=; copy its rows to a table without that option, or define it in temp");
+    if (table->node_spec.len)
+        return BASE_OK;
+
+    BASE_TRY(vtabi_table_bind(table, err));
+    const struct base_uuid id = table->binding->table->id;
+    struct model_table *moved =
+        plan->schema ? EDIT(model_table, model_schema_table_by_id(plan->schema, id)) : NULL;
+    if (!moved)
+        return base_err_set(err, BASE_E_INVALID, "%s is not in the store; drop it", table->name);
+
+    const struct vtabi_definition own = {.allows_filtering = table->allows_filtering,
+                                         .long_names_only = table->long_names_only};
+    const struct base_slice options = base_slice_str(vtabi_definition_get_own_options(&own));
+    note(&plan->obstacles, !node_may_be_named_after(moved->name, table->name), name,
+         "its CQL table has another name; rename it to that, or define it in temp");
+    note(&plan->losses,
+         !model_table_get_sql_definition(moved).len && (options.len || !table->attached), name,
+         "the options and constraints of its SQL definition are lost");
+
+    plan->has_definitions = true;
+    BASE_TRY(node_set_sql_name(&plan->schema->arena, moved, table->name));
+    return node_set_extension(&plan->schema->arena, &moved->options.extensions,
+                              BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY), options);
+}
+
+/* Examines a row of the query in vtab_plan_move(). */
+static int plan_object(struct vtab_move_plan *plan, struct vtabi_host *host,
+                       const struct vtabi_host *target, sqlite3_stmt *row, struct base_err *err)
+{
+    const char *name = (const char *)sqlite3_column_text(row, 0);
+    const unsigned char *sql = sqlite3_column_text(row, 1);
+    const bool is_virtual = sqlite3_column_int(row, 2), is_table = sqlite3_column_int(row, 3);
+    if (!name || !sql)
+        return base_err_no_memory(err, NULL);
+
+    if (is_virtual && vtabi_defines_ringlet_table(sql)) {
+        struct vtabi_table *table = vtabi_table_find(host, "main", name);
+        if (table)
+            return plan_definition(plan, table, err);
+        BASE_TRY(vtabi_exec(host->db, err, "PRAGMA main.table_info(%Q)", name));
+        return base_err_set(err, BASE_E_BUSY, "the schema is changing; stop the application");
+    }
+
+    bool is_taken = vtabi_mirror_has_table(target, name);
+    for (size_t i = 0; plan->schema && i < plan->schema->table_count; i++)
+        is_taken |= vtabi_token_is(plan->schema->tables_by_id[i]->name, name) &&
+                    !cql_keyspace_is_system(plan->schema->tables_by_id[i]->keyspace);
+    note(&plan->obstacles, is_table && is_taken, base_slice_str(name),
+         "the store or the target has a partitioned table of this name; rename one of them");
+    note(&plan->obstacles, uses_partitioned(host, base_slice_str((const char *)sql), is_virtual),
+         base_slice_str(name), "it uses a partitioned table; drop it, and create it in temp");
+    return BASE_OK;
+}
+
+int vtab_plan_move(sqlite3 *source, sqlite3 *target, bool has_store, bool is_resumed,
+                   struct vtab_move_plan *plan, struct base_err *err)
+{
+    struct vtabi_host *from = vtabi_host_find(source), *to = vtabi_host_find(target);
+    struct vtabi_link *link;
+    model_schema_release(plan->schema);
+    plan->schema = NULL;
+    base_buf_init_in_arena(&plan->obstacles, &plan->arena, VTABI_BUF_MAX);
+    plan->losses = plan->obstacles;
+
+    plan->to = to->default_link->session;
+    BASE_TRY(node_refresh_schema(plan->to, true, err));
+    BASE_TRY(vtabi_exec(source, err, "PRAGMA main.table_list")); /* connects the virtual tables */
+
+    if (has_store) {
+        BASE_TRY(vtabi_host_open_default_link(from, false, &link, err));
+        vtabi_store_definitions(link, "main");
+        plan->from = link->session;
+        BASE_TRY(plan_store(plan, to, is_resumed, err));
+    }
+
+    sqlite3_stmt *row;
+    int rc = vtabi_prepare(source, &row, err,
+                           "SELECT name, sql, type = 'table' AND rootpage = 0, type <> 'trigger' "
+                           "FROM main.sqlite_schema WHERE type <> 'index'");
+    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
+        rc = plan_object(plan, from, to, row, err);
+    if (base_buf_end(&plan->obstacles) || base_buf_end(&plan->losses))
+        rc = base_err_no_memory(err, NULL);
+    return vtabi_finalize(source, row, rc, err);
+}
+
+int vtab_remove_definitions(sqlite3 *copy, struct base_err *err)
+{
+    BASE_TRY(vtabi_exec(copy, err,
+                        "PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; PRAGMA "
+                        "writable_schema = ON; PRAGMA main.table_list"));
+    for (struct vtabi_table *table = vtabi_host_find(copy)->tables; table; table = table->next)
+        BASE_TRY(vtabi_shadow_drop(table, err));
+
+    BASE_TRY(vtabi_exec(copy, err, "DROP TABLE IF EXISTS main.ringlet_owned_tables"));
+    return vtabi_delete_definitions(copy, &(sqlite3_int64){0}, err);
+}

@@ -1,0 +1,34 @@
+/* The part of `ringlet db move` that needs the definitions of partitioned tables. See
+ * docs/decisions/0135. */
+#ifndef VTAB_MOVE_H
+#define VTAB_MOVE_H
+
+#include "model/schema/schema.h"
+
+struct sqlite3;
+
+/* How the partitioned tables of a database file would move. The caller zeroes it and initializes
+ * `arena`, and frees that and `schema` even after a failure. */
+struct vtab_move_plan {
+    struct base_arena arena; /* holds the buffers */
+    /* The connections' own sessions. `from` and `schema` are NULL if the file has no store. */
+    struct node_session *from, *to;
+    /* A private copy of the store's schema, as the target is to have it. It lists at most one
+     * keyspace, which has the target's name. */
+    struct model_schema *schema;
+    bool has_definitions;      /* the file defines partitioned tables */
+    struct base_buf obstacles; /* a line for each object that cannot move, with the remedy */
+    struct base_buf losses;    /* a line for each property that the target would not have */
+};
+
+/* Examines the file `source` and the replicated database `target`, which have the extension loaded.
+ * It changes only what any query of the file's tables would. If `is_resumed` is set, the target
+ * may already have the store's tables. An obstacle is not an error. The result replaces an earlier plan, and borrows from both connections. */
+BASE_MUST int vtab_plan_move(struct sqlite3 *source, struct sqlite3 *target, bool has_store,
+                             bool is_resumed, struct vtab_move_plan *plan, struct base_err *err);
+
+/* Removes the definitions, their shadow tables and their registry from a scratch copy of the source,
+ * without a journal or syncs. Equal copies give equal results. */
+BASE_MUST int vtab_remove_definitions(struct sqlite3 *copy, struct base_err *err);
+
+#endif
