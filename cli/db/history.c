@@ -138,7 +138,7 @@ static int report_file_error(const struct job *job, struct base_err *err)
     return base_err_set(err, BASE_E_IO, "cannot create %s: %s", job->path, strerror(errno));
 }
 
-/* Asks for confirmation, and then begins a wait that a signal or --timeout can end. */
+/* Asks for confirmation, and then begins a wait that a signal can end. */
 static int confirm(struct job *job, const char *outcome, struct base_err *err)
 {
     if (!job->is_confirmed)
@@ -308,6 +308,10 @@ static int run_export(struct job *job, struct base_err *err)
     if ((fd = open(directory, O_RDONLY | O_CLOEXEC)) < 0 || fsync(fd) != 0)
         rc = base_err_set(err, BASE_E_IO, "cannot sync %s: %s", directory, strerror(errno));
     close(fd);
+
+    cli_progress_end();
+    if (rc == BASE_OK)
+        print(job, "Wrote %s.\n", job->path);
     return rc;
 }
 
@@ -382,7 +386,7 @@ static int run_unlock(struct job *job, struct base_err *err)
         return BASE_OK;
 
     print(job, "The holder will lose its turn and its uncommitted changes.\n");
-    BASE_TRY(confirm(job, "`ringlet db status` shows who holds the lock", err));
+    BASE_TRY(confirm(job, "`ringlet db status` shows the holder of the lock", err));
     return db_end_turn(job->db, err);
 }
 
