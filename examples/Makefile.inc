@@ -5,8 +5,6 @@ EXTRA_DIST += \
 	examples/chat/chat.js \
 	examples/everyday/README.md \
 	examples/everyday/everyday.py \
-	examples/fleet/README.md \
-	examples/fleet/fleet.py \
 	examples/flights/README.md \
 	examples/flights/delays.png \
 	examples/flights/flights.py \
@@ -18,43 +16,6 @@ EXTRA_DIST += \
 	examples/namesakes/namesakes.py \
 	examples/payments/README.md \
 	examples/payments/payments.py \
-	examples/polls/README.md \
-	examples/polls/manage.py \
-	examples/polls/polls/__init__.py \
-	examples/polls/polls/admin.py \
-	examples/polls/polls/migrations/0001_initial.py \
-	examples/polls/polls/migrations/__init__.py \
-	examples/polls/polls/models.py \
-	examples/polls/polls/settings.py \
-	examples/polls/polls/templates/polls/question_detail.html \
-	examples/polls/polls/templates/polls/question_list.html \
-	examples/polls/polls/templates/polls/question_results.html \
-	examples/polls/polls/urls.py \
-	examples/polls/polls/views.py \
-	examples/polls/requirements.txt \
-	examples/polls/run.py \
-	examples/reading/README.md \
-	examples/reading/manage.py \
-	examples/reading/reading/__init__.py \
-	examples/reading/reading/apps.py \
-	examples/reading/reading/celery.py \
-	examples/reading/reading/fixtures/serials.json \
-	examples/reading/reading/management/commands/sample.py \
-	examples/reading/reading/migrations/0001_initial.py \
-	examples/reading/reading/migrations/0002_ringlet.py \
-	examples/reading/reading/migrations/__init__.py \
-	examples/reading/reading/models.py \
-	examples/reading/reading/queries.py \
-	examples/reading/reading/settings.py \
-	examples/reading/reading/tasks.py \
-	examples/reading/reading/templates/base.html \
-	examples/reading/reading/templates/chapter.html \
-	examples/reading/reading/templates/home.html \
-	examples/reading/reading/templates/registration/login.html \
-	examples/reading/reading/urls.py \
-	examples/reading/reading/views.py \
-	examples/reading/requirements.txt \
-	examples/reading/run.py \
 	examples/recommendations/README.md \
 	examples/recommendations/recommendations.py \
 	examples/search/README.md \
@@ -65,4 +26,20 @@ EXTRA_DIST += \
 	examples/semantic/requirements.txt \
 	examples/semantic/semantic.py \
 	examples/sensors/README.md \
-	examples/sensors/sensors.py
+	examples/sensors/sensors.py \
+	examples/weather/README.md \
+	examples/weather/device.py \
+	examples/weather/manage.py \
+	examples/weather/page.png \
+	examples/weather/requirements.txt \
+	examples/weather/run.py \
+	examples/weather/weather/__init__.py \
+	examples/weather/weather/migrations/0001_initial.py \
+	examples/weather/weather/migrations/__init__.py \
+	examples/weather/weather/models.py \
+	examples/weather/weather/settings.py \
+	examples/weather/weather/templates/base.html \
+	examples/weather/weather/templates/login.html \
+	examples/weather/weather/templates/sensors.html \
+	examples/weather/weather/urls.py \
+	examples/weather/weather/views.py
