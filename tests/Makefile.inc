@@ -40,6 +40,7 @@ include tests/drivers/Makefile.inc
 include tests/dashboard/Makefile.inc
 include tests/dataframes/Makefile.inc
 include tests/sqlalchemy/Makefile.inc
+include tests/applications/Makefile.inc
 include tests/django/Makefile.inc
 include tests/linearizability/Makefile.inc
 include tests/transactions/Makefile.inc

@@ -106,6 +106,18 @@ def test_batch_mode(notes):
     assert run(notes, "SELECT title, stars, ringlet_ttl > 0 FROM memos") == [("a", 1.5, 1)]
 
 
+def test_copy_and_switch(notes):
+    with notes.connect() as connection:
+        context = MigrationContext.configure(connection, opts={"transactional_ddl": True})
+        with context.begin_transaction():
+            op = Operations(context)
+            op.execute("INSERT INTO teams SELECT team, title FROM notes")
+            with context.autocommit_block():
+                op.drop_table("notes")
+            op.rename_table("teams", "notes")
+    assert run(notes, "SELECT * FROM notes") == [(1, "a")]
+
+
 def test_refused_operations(notes):
     for change in (lambda op: op.add_column("notes", Column("code", String, unique=True)),
                    lambda op: op.create_index("one_title", "notes", ["title"], unique=True),

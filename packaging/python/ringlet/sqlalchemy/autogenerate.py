@@ -1,4 +1,4 @@
-"""Tells Alembic's autogenerate about partitioned tables, through its hooks for comparisons."""
+"""Adapts Alembic's autogenerate to partitioned tables, through its hooks for comparisons."""
 
 import logging
 from typing import Any
