@@ -72,7 +72,7 @@ extern cli_command_fn cli_dispatch_cluster;
 extern cli_command_fn cli_check;
 extern cli_command_fn cli_inspect;
 extern cli_command_fn cli_sstable;
-/* Implements `ringlet run`. It replaces the process, and returns only on failure. */
+/* Implements `ringlet run`. It replaces the process, and returns only after a usage error. */
 extern cli_command_fn cli_run;
 
 #endif

@@ -1,5 +1,6 @@
 /* `ringlet run`, which executes a command with the library of run/ preloaded. */
 #include <dlfcn.h>
+#include <err.h>
 #include <errno.h>
 #include <limits.h>
 #include <link.h>
@@ -11,12 +12,6 @@
 
 /* These exit codes are those of env(1). */
 enum { RUN_FAILED = 125, RUN_NOT_EXECUTABLE = 126, RUN_NOT_FOUND = 127 };
-
-static int report(int code, const char *subject, const char *reason)
-{
-    fprintf(stderr, "ringlet: %s: %s\n", subject, reason);
-    return code;
-}
 
 /* Stores the absolute path of the library. Returns false if it cannot be loaded. */
 static bool find_library(char path[PATH_MAX])
@@ -56,9 +51,9 @@ int cli_run(const struct cli_options *options, const struct cli_command *command
 
     char path[PATH_MAX], *preloaded = path;
     if (!find_library(path))
-        return report(RUN_FAILED, "cannot load ringlet-run.so", "install it beside ringlet.so");
+        errx(RUN_FAILED, "cannot load ringlet-run.so; install it beside ringlet.so");
     if (strpbrk(path, ":;"))
-        return report(RUN_FAILED, path, "install Ringlet in a path without ':' and ';'");
+        errx(RUN_FAILED, "%s: install Ringlet in a path without ':' and ';'", path);
 
     /* A space separates the items of LD_PRELOAD, but not those of the search path. */
     if (strchr(path, ' ')) {
@@ -66,8 +61,8 @@ int cli_run(const struct cli_options *options, const struct cli_command *command
         preloaded[-1] = '\0';
     }
     if (!append("LD_PRELOAD", preloaded) || (preloaded != path && !append("LD_LIBRARY_PATH", path)))
-        return report(RUN_FAILED, "cannot set the environment", strerror(errno));
+        err(RUN_FAILED, "cannot set the environment");
 
     execvp(argv[0], argv);
-    return report(errno == ENOENT ? RUN_NOT_FOUND : RUN_NOT_EXECUTABLE, argv[0], strerror(errno));
+    err(errno == ENOENT ? RUN_NOT_FOUND : RUN_NOT_EXECUTABLE, "%s", argv[0]);
 }

@@ -1,13 +1,12 @@
 # run/: build/ringlet-run.so, which `ringlet run` preloads. It enters programs that have no sanitizer, so it never has one.
 run_sources = \
 	run/preload.c \
-	run/search.c \
 	vtab/database/dispatch.c
-EXTRA_DIST += $(run_sources) run/README.md run/search.h
+EXTRA_DIST += $(run_sources) run/README.md
 
 run_flags = -std=c11 -D_GNU_SOURCE -I$(srcdir) -fvisibility=hidden -fno-strict-aliasing -fPIC -shared -Wl,-z,defs \
 	$(run_sources:%=$(srcdir)/%) -ldl
-ringlet-run.so: $(run_sources) run/search.h vtab/database/dispatch.h vtab/database/link.h
+ringlet-run.so: $(run_sources) vtab/database/dispatch.h vtab/database/link.h
 	$(AM_V_CCLD)$(CC) $(WARN) $(SQLITE_CFLAGS) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) -o $@ $(run_flags)
 
 runexecdir = $(pkglibdir)

@@ -7,14 +7,104 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <limits.h>
+#include <link.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/auxv.h>
 
-#include "run/search.h"
 #include "vtab/database/dispatch.h"
 #include "vtab/database/link.h"
+
+/* The search for SQLite's structures. Compiled extensions depend on their layouts, so SQLite only
+ * ever appends to them. A search runs no code of the object, and follows no pointer out of it. */
+
+/* Only these first entries of the table of routines, and bytes of a function, are examined. */
+enum { ENTRY_COUNT = 187, PROLOGUE_SIZE = 24 };
+
+/* Returns true if the `size` bytes at `address` lie in one readable segment of `object` that also
+ * has the permissions `flags`, which are PF_W, PF_X or 0. */
+static bool contains(const struct dl_phdr_info *object, uintptr_t address, size_t size,
+                     unsigned flags)
+{
+    for (int i = 0; address && i < object->dlpi_phnum; i++) {
+        const ElfW(Phdr) *segment = &object->dlpi_phdr[i];
+        const uintptr_t offset = address - object->dlpi_addr - segment->p_vaddr;
+        if (segment->p_type == PT_LOAD && offset < segment->p_memsz)
+            return !(~segment->p_flags & (flags | PF_R)) && segment->p_memsz - offset >= size;
+    }
+    return false;
+}
+
+/* Returns a structure of `size` bytes that satisfies `matches`, or NULL. It reads the initialized
+ * parts of the segments with the permissions `flags`, beginning with the data, which comes last. */
+static void *search(const struct dl_phdr_info *object, unsigned flags, size_t size,
+                    bool (*matches)(const struct dl_phdr_info *, const void *))
+{
+    for (int i = object->dlpi_phnum - 1; i >= 0; i--) {
+        const ElfW(Phdr) *segment = &object->dlpi_phdr[i];
+        if (segment->p_type != PT_LOAD || (~segment->p_flags & (flags | PF_R)))
+            continue;
+
+        const uintptr_t start = object->dlpi_addr + segment->p_vaddr;
+        const uintptr_t end = start + segment->p_filesz;
+        for (uintptr_t at = start - start % sizeof at; at + size <= end; at += sizeof at)
+            if (matches(object, (void *)at))
+                return (void *)at;
+    }
+    return NULL;
+}
+
+#define IS_CODE(object, function) contains(object, (uintptr_t)(function), PROLOGUE_SIZE, PF_X)
+
+/* SQLite defines an array of VFSes, whose first is "unix". They all have the same methods until
+ * the first has been wrapped. */
+static bool is_unix_vfs(const struct dl_phdr_info *object, const void *candidate)
+{
+    const sqlite3_vfs *vfs = candidate;
+    return vfs->iVersion == 3 && vfs[1].iVersion == 3 && vfs->xOpen == vfs[1].xOpen &&
+           IS_CODE(object, vfs->xOpen) &&
+           contains(object, (uintptr_t)vfs->zName, sizeof "unix", 0) &&
+           strncmp(vfs->zName, "unix", sizeof "unix") == 0;
+}
+
+/* Recognizes sqlite3_libversion_number() by the instruction that loads its result, or else by its
+ * name. It would be unsafe to call a function that has not been identified. */
+static bool returns_version(const unsigned char *function)
+{
+    for (size_t i = 1; i + sizeof(uint32_t) <= PROLOGUE_SIZE; i++) {
+        uint32_t word;
+        memcpy(&word, function + i, sizeof word);
+#if defined(__x86_64__)
+        if (function[i - 1] == 0xb8 && word / 1000000 == 3) /* mov eax, 3XXXYYY */
+            return true;
+#elif defined(__aarch64__)
+        if (i % 4 == 0 && (word & 0xfffffc1f) == 0x72a00400) /* movk w0, 32 to 63, lsl 16 */
+            return true;
+#endif
+    }
+
+    Dl_info symbol;
+    return dladdr(function, &symbol) && symbol.dli_sname &&
+           strcmp(symbol.dli_sname, "sqlite3_libversion_number") == 0;
+}
+
+/* The entry of the obsolete sqlite3_global_recover() is always NULL, and lies between entries that
+ * every build has. Some of the others may be omitted or interposed. */
+static bool is_table_of_routines(const struct dl_phdr_info *object, const void *candidate)
+{
+    const sqlite3_api_routines *api = candidate;
+    if (api->global_recover || !IS_CODE(object, api->libversion_number) ||
+        !IS_CODE(object, api->get_auxdata) || !IS_CODE(object, api->interruptx))
+        return false;
+
+    int count = 0;
+    for (int i = 0; i < ENTRY_COUNT; i++)
+        count += IS_CODE(object, ((const uintptr_t *)candidate)[i]);
+    return count >= ENTRY_COUNT * 2 / 3 && returns_version((void *)api->libversion_number);
+}
+
+/* The wrapper of the VFS. */
 
 /* One copy of SQLite. The pAppData of its wrapped VFS points here. It is never freed. */
 struct copy {
@@ -25,33 +115,23 @@ struct copy {
     sqlite3_vfs *_Atomic target;
 };
 
-/* Loads the ringlet.so that lies beside this library, and returns its entry point. Returns NULL on
- * failure, which dlerror() then describes. */
-static sqlite3_loadext_entry open_extension(void)
-{
-    char path[PATH_MAX];
-    Dl_info self;
-    dladdr((void *)(uintptr_t)open_extension, &self);
-    snprintf(path, sizeof path, "%.*sringlet.so", (int)(basename(self.dli_fname) - self.dli_fname),
-             self.dli_fname);
-
-    void *library = dlopen(path, RTLD_NOW);
-    if (!library)
-        return NULL;
-    return (sqlite3_loadext_entry)(uintptr_t)dlsym(library, "sqlite3_ringlet_init");
-}
-
-/* Implements vtabi_load_fn. */
+/* Implements vtabi_load_fn with the ringlet.so that lies beside this library. */
 static void load_extension(const sqlite3_api_routines *api)
 {
-    const sqlite3_loadext_entry init = open_extension();
+    char path[PATH_MAX];
+    Dl_info self, host;
+    dladdr((void *)load_extension, &self);
+    const int directory_len = (int)(basename(self.dli_fname) - self.dli_fname);
+    snprintf(path, sizeof path, "%.*sringlet.so", directory_len, self.dli_fname);
+
+    void *library = dlopen(path, RTLD_NOW);
+    const sqlite3_loadext_entry init = library ? dlsym(library, "sqlite3_ringlet_init") : NULL;
     if (!init) {
         fprintf(stderr, "ringlet: cannot open a link: %s\n", dlerror());
         return;
     }
 
     /* The extension keeps `api`, but Node.js unloads an addon when its last worker thread ends. */
-    Dl_info host;
     if (dladdr(api, &host))
         (void)dlopen(host.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
 
@@ -78,16 +158,19 @@ static sqlite3_vfs *get_target(sqlite3_vfs *vfs)
         return copy->target;
 
     struct vtabi_dispatch *dispatch;
-    const sqlite3_api_routines *api = run_find_routines(&copy->object);
+    const sqlite3_api_routines *api =
+        search(&copy->object, 0, ENTRY_COUNT * sizeof(uintptr_t), is_table_of_routines);
     if (!api || api->libversion_number() < 3038000 ||
-        vtabi_dispatch_register(api, load_extension, &dispatch) != SQLITE_OK)
-        return copy->target = &copy->original;
-
-    /* The dispatcher must not pass local files back to this wrapper. It lacks `load` if the program
-     * has loaded the extension itself. */
-    dispatch->local = &copy->original;
-    dispatch->load = load_extension;
-    return copy->target = &dispatch->base;
+        vtabi_dispatch_register(api, load_extension, &dispatch) != SQLITE_OK) {
+        copy->target = &copy->original;
+    } else {
+        /* The dispatcher must not pass local files back to this wrapper. It lacks `load` if the
+         * program has loaded the extension itself. */
+        dispatch->local = &copy->original;
+        dispatch->load = load_extension;
+        copy->target = &dispatch->base;
+    }
+    return copy->target;
 }
 
 static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, int flags,
@@ -135,14 +218,13 @@ static int vfs_sleep(sqlite3_vfs *vfs, int microseconds)
 static int wrap_vfs(struct dl_phdr_info *object, size_t size, void *code)
 {
     (void)size;
-    if (!run_object_contains(object, (uintptr_t)code, 1, PF_X))
-        return 0;
 
     /* Ringlet's own program contains the extension, and must be able to read a link as a file. */
-    if (strcmp(program_invocation_short_name, "ringlet") == 0)
-        return 1;
+    if (strcmp(program_invocation_short_name, "ringlet") == 0 ||
+        !contains(object, (uintptr_t)code, 1, PF_X))
+        return 0;
 
-    sqlite3_vfs *vfs = run_find_vfs(object);
+    sqlite3_vfs *vfs = search(object, PF_W, 2 * sizeof *vfs, is_unix_vfs);
     struct copy *copy = vfs ? malloc(sizeof *copy) : NULL;
     if (!copy)
         return 1;
@@ -160,8 +242,7 @@ static int wrap_vfs(struct dl_phdr_info *object, size_t size, void *code)
 
 /* The startup code of each shared library calls this hook of the profiler, if it is defined, after
  * relocation and before the library's constructors. */
-__attribute__((visibility("default"))) void __gmon_start__(void);
-void __gmon_start__(void)
+__attribute__((visibility("default"))) void __gmon_start__(void)
 {
     dl_iterate_phdr(wrap_vfs, __builtin_return_address(0));
 }

@@ -1,5 +1,7 @@
 # Uses ActiveRecord's migrations, associations and transactions on app.db, and knows nothing of Ringlet.
 require "active_record"
+require "fileutils"
+
 ActiveRecord::Base.establish_connection(adapter: "sqlite3", database: "app.db", timeout: 5000)
 ActiveRecord::Migration.verbose = false
 
