@@ -4,18 +4,21 @@ A run needs manual repair if the second `migrate` fails or leaves another schema
 ringlet.django on three nodes than with Django's SQLite backend on a file.
 """
 
+import gc
 import multiprocessing
 import random
 import sys
 import time
 
-import django
+import django.contrib.auth.hashers  # the forked children need not import these modules again
+import django.core.management.commands.migrate
+import django.shortcuts
 from django.conf import settings
 from django.core.management import call_command
 from django.db import DatabaseError, connection
 from django.db.models.signals import pre_migrate
 
-import ringlet
+import ringlet.django.base
 
 APPLICATIONS = [f"django.contrib.{name}" for name in ("contenttypes", "auth", "sessions", "sites", "flatpages", "redirects")]
 seed, count = map(int, sys.argv[1:])
@@ -68,6 +71,7 @@ def count_repairs(engine, location):
     return repairs
 
 
+gc.freeze()  # a collection in a child would copy the pages of all modules
 on_file = count_repairs("django.db.backends.sqlite3", ".")
 with ringlet.Cluster(3) as cluster:
     sys.exit(count_repairs("ringlet.django", cluster.url) > on_file)
