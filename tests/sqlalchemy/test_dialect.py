@@ -94,6 +94,15 @@ def test_values_behave_as_in_sqlite(kind):
             for x in t.c.x, func.coalesce(t.c.x, t.c.x), grouped.c.x:
                 tests = x == value, x != value, x > value, x <= value, x.in_([value]), x.between(value, value)
                 seen.append([len(run(engine, select(x).where(test))) for test in tests])
+
+        o = sa.Table("o", t.metadata, Column("id", Integer), Column("x", kind))
+        o.create(engine)
+        run(engine, insert(o).values([{"id": i, "x": x} for i, x in enumerate(VALUES[kind])]))
+        for combine in sa.union, sa.intersect, sa.except_:
+            seen += [run(engine, combine(select(a.c.x), select(b.c.x)).order_by("x")) for a, b in ((o, t), (t, o), (o, grouped))]
+        for copy in (insert(o).from_select(["id", "x"], select(t)), o.update().values(x=t.c.x).where(o.c.id == t.c.id),
+                     o.update().values(x=select(t.c.x).where(t.c.id == o.c.id).scalar_subquery())):
+            seen.append(run(engine, copy, "SELECT x FROM o ORDER BY id"))
         engine.dispose()
         return seen
 

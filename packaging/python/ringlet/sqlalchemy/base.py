@@ -21,6 +21,15 @@ _COLLATIONS = {
     types.Uuid: ("ringlet_uuid", "UUID"),
 }
 
+# For each type, the expression that spells a partitioned value as SQLAlchemy spells an ordinary one.
+_PADDED = "substr(rtrim(replace({0}, 'T', ' '), 'Z') || iif(instr({0}, '.'), '', '.') || '000000', 1, %d)"
+_SPELLINGS = {
+    types.DateTime: _PADDED % 26,
+    types.Interval: _PADDED % 26,
+    types.Time: _PADDED % 15,
+    types.Uuid: "replace({0}, '-', '')",
+}
+
 
 def _find_partitioned_tables(expression: Any) -> Iterator[Any]:
     """Yield the partitioned tables that an expression or a query names, also through aliases and subqueries."""
@@ -34,11 +43,42 @@ def _find_partitioned_tables(expression: Any) -> Iterator[Any]:
             pending += [*element.get_children(), getattr(element, "table", None)]
 
 
+def _needs_respelling(column: Any) -> bool:
+    return column.type._type_affinity in _SPELLINGS and any(list(_find_partitioned_tables(each)) for each in column.base_columns)
+
+
 class Compiler(SQLiteCompiler):
+    """The argument `respells` is true for the values that a statement merges with others or stores in an ordinary table."""
+
+    def visit_compound_select(self, *args: Any, **kw: Any) -> Any:
+        return super().visit_compound_select(*args, **{**kw, "respells": True})
+
+    def visit_insert(self, statement: Any, **kw: Any) -> Any:
+        return super().visit_insert(statement, **{**kw, "respells": not ddl.is_partitioned(statement.table)})
+
+    def visit_update(self, statement: Any, **kw: Any) -> Any:
+        return super().visit_update(statement, **{**kw, "respells": not ddl.is_partitioned(statement.table)})
+
+    def order_by_clause(self, select: Any, **kw: Any) -> Any:
+        return super().order_by_clause(select, **{**kw, "respells": False})
+
+    def _label_select_column(self, select: Any, column: Any, populates: Any, asfrom: Any, arguments: Any, **kw: Any) -> Any:
+        """A column that becomes an expression needs a label to keep its name."""
+        needs_label = asfrom or (arguments.get("respells") and _needs_respelling(column))
+        return super()._label_select_column(select, column, populates, needs_label, arguments, **kw)
+
+    def visit_column(self, column: Any, **kw: Any) -> Any:
+        text = super().visit_column(column, **kw)
+        if kw.get("respells") and _needs_respelling(column):
+            return _SPELLINGS[column.type._type_affinity].format(text)
+        return text
+
     def visit_binary(self, binary: Any, *args: Any, **kw: Any) -> Any:
         """Compare times and UUIDs by value, because a partitioned table does not spell them as SQLAlchemy does."""
         left, right, operator = binary.left, binary.right, binary.operator
         collation, word = _COLLATIONS.get(left.type._type_affinity, ("", ""))
+        if operators.is_comparison(operator):
+            kw["respells"] = False  # an expression would hide a key from the planner
 
         # SQLite takes the collation of a column on the left, which is right if that column is partitioned.
         if not collation or not operators.is_comparison(operator) or ddl.is_partitioned(getattr(left, "table", None)):
