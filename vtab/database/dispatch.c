@@ -135,17 +135,12 @@ static struct vtabi_dispatch *add_vfs(const sqlite3_api_routines *api, vtabi_loa
 int vtabi_dispatch_register(const sqlite3_api_routines *api, vtabi_load_fn *load,
                             struct vtabi_dispatch **out)
 {
-    /* A build of SQLite without threads has no routines for mutexes. */
-    sqlite3_mutex *mutex = api->mutex_alloc ? api->mutex_alloc(SQLITE_MUTEX_STATIC_VFS2) : NULL;
-    if (mutex)
-        api->mutex_enter(mutex);
-
+    vtabi_globals_lock(api);
     struct vtabi_dispatch *d = get_dispatch(api->vfs_find("ringlet"));
     if (!d)
         d = add_vfs(api, load);
+    vtabi_globals_unlock(api);
 
-    if (mutex)
-        api->mutex_leave(mutex);
     if (out)
         *out = d;
     return d ? SQLITE_OK : SQLITE_NOMEM;

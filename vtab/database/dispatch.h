@@ -35,6 +35,20 @@ struct vtabi_dispatch {
     const struct vtabi_replicated_ops *_Atomic replicated; /* set once, by the extension */
 };
 
+/* These lock and unlock the extension's process-wide state. The lock is not recursive. A build of
+ * SQLite without threads needs none, and has no routines for mutexes. */
+static inline void vtabi_globals_lock(const sqlite3_api_routines *api)
+{
+    if (api->mutex_alloc)
+        api->mutex_enter(api->mutex_alloc(SQLITE_MUTEX_STATIC_VFS2));
+}
+
+static inline void vtabi_globals_unlock(const sqlite3_api_routines *api)
+{
+    if (api->mutex_alloc)
+        api->mutex_leave(api->mutex_alloc(SQLITE_MUTEX_STATIC_VFS2));
+}
+
 /* Registers the VFS in a copy of SQLite, unless it is there already, and sets *out to it if `out`
  * is not NULL. It becomes the default, unless `load` is given or the application has its own.
  * Any thread may call it. Returns an SQLite result code. */

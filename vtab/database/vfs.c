@@ -11,9 +11,8 @@ _Static_assert(sizeof(struct vtabi_journal) <= VTABI_DISPATCH_FILE_SIZE, "a jour
 static struct vtabi_dispatch *_Atomic dispatch;
 static vtabi_resolve_fn *_Atomic resolver;
 
-/* The files that have been opened through links, and the mutex that protects the list. */
+/* The files that have been opened through links. vtabi_globals_lock() protects the list. */
 static struct vtabi_file *_Atomic open_links;
-#define LINKS_MUTEX sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2)
 
 void vtabi_vfs_log(int code, const char *message)
 {
@@ -103,12 +102,12 @@ static bool is_journal_of_link(const char *name)
     if (!open_links)
         return false;
 
-    sqlite3_mutex_enter(LINKS_MUTEX);
+    vtabi_globals_lock(sqlite3_api);
     const struct vtabi_file *file = open_links;
     while (file && name != sqlite3_filename_journal(file->path) &&
            name != sqlite3_filename_wal(file->path))
         file = file->next_link;
-    sqlite3_mutex_leave(LINKS_MUTEX);
+    vtabi_globals_unlock(sqlite3_api);
     return file != NULL;
 }
 
@@ -147,21 +146,21 @@ int vtabi_vfs_add_link(struct vtabi_file *file, const char *text)
     if (!(file->name = create_name(file->path, &link)))
         return SQLITE_NOMEM;
 
-    sqlite3_mutex_enter(LINKS_MUTEX);
+    vtabi_globals_lock(sqlite3_api);
     file->next_link = open_links;
     open_links = file;
-    sqlite3_mutex_leave(LINKS_MUTEX);
+    vtabi_globals_unlock(sqlite3_api);
     return SQLITE_OK;
 }
 
 void vtabi_vfs_remove_link(struct vtabi_file *file)
 {
-    sqlite3_mutex_enter(LINKS_MUTEX);
+    vtabi_globals_lock(sqlite3_api);
     struct vtabi_file *_Atomic *at = &open_links;
     while (*at != file)
         at = &(*at)->next_link;
     *at = file->next_link;
-    sqlite3_mutex_leave(LINKS_MUTEX);
+    vtabi_globals_unlock(sqlite3_api);
 
     sqlite3_free_filename((char *)(uintptr_t)file->name);
 }

@@ -13,6 +13,7 @@
 #include "backup/backup.h"
 #include "base/consistency.h"
 #include "server/server.h"
+#include "vtab/database/dispatch.h"
 #include "vtab/database/vfs.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
@@ -27,10 +28,8 @@
 
 #define INTERRUPT_CHECK_US 20000
 
-/* All hosts of the process, newest first, and the mutex that SQLite reserves for an extension's
- * VFS. */
+/* All hosts of the process, newest first. vtabi_globals_lock() protects the list. */
 static struct vtabi_host *hosts;
-#define HOSTS_MUTEX sqlite3_mutex_alloc(SQLITE_MUTEX_STATIC_VFS2)
 
 struct vtabi_host *vtabi_host_new(sqlite3 *db)
 {
@@ -43,20 +42,20 @@ struct vtabi_host *vtabi_host_new(sqlite3 *db)
                                 .serial_consistency = BASE_CL_SERIAL};
     node_random(&host->random_id, sizeof host->random_id);
 
-    sqlite3_mutex_enter(HOSTS_MUTEX);
+    vtabi_globals_lock(sqlite3_api);
     host->next = hosts;
     hosts = host;
-    sqlite3_mutex_leave(HOSTS_MUTEX);
+    vtabi_globals_unlock(sqlite3_api);
     return host;
 }
 
 struct vtabi_host *vtabi_host_find(const sqlite3 *db)
 {
-    sqlite3_mutex_enter(HOSTS_MUTEX);
+    vtabi_globals_lock(sqlite3_api);
     struct vtabi_host *host = hosts;
     while (host && host->db != db)
         host = host->next;
-    sqlite3_mutex_leave(HOSTS_MUTEX);
+    vtabi_globals_unlock(sqlite3_api);
     return host;
 }
 
@@ -119,12 +118,12 @@ void vtabi_host_release(void *arg)
     if (--host->refs)
         return;
 
-    sqlite3_mutex_enter(HOSTS_MUTEX);
+    vtabi_globals_lock(sqlite3_api);
     struct vtabi_host **at = &hosts;
     while (*at != host)
         at = &(*at)->next;
     *at = host->next;
-    sqlite3_mutex_leave(HOSTS_MUTEX);
+    vtabi_globals_unlock(sqlite3_api);
 
     vtabi_partitioned_free(host);
     while (host->links) {
