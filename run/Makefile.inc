@@ -5,7 +5,7 @@ run_sources = \
 EXTRA_DIST += $(run_sources) run/README.md
 
 run_flags = -std=c11 -D_GNU_SOURCE -I$(srcdir) -fvisibility=hidden -fno-strict-aliasing -fPIC -shared -Wl,-z,defs \
-	$(run_sources:%=$(srcdir)/%) -ldl
+	-Wl,-soname,ringlet-run.so $(run_sources:%=$(srcdir)/%) -ldl
 ringlet-run.so: $(run_sources) vtab/database/dispatch.h vtab/database/link.h
 	$(AM_V_CCLD)$(CC) $(WARN) $(SQLITE_CFLAGS) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) -o $@ $(run_flags)
 
