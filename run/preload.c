@@ -231,7 +231,6 @@ static int wrap_vfs(struct dl_phdr_info *object, size_t size, void *code)
     *copy = (struct copy){.object = *object, .original = *vfs};
 
     vfs->pAppData = copy;
-    vfs->szOsFile += VTABI_DISPATCH_FILE_SIZE;
     vfs->xOpen = vfs_open;
     vfs->xDelete = vfs_delete;
     vfs->xAccess = vfs_access;

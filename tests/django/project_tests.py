@@ -63,7 +63,7 @@ CREATE VIRTUAL TABLE app_reading USING ringlet(sensor_id bigint, day date, at da
     PRIMARY KEY ((sensor_id, day), at DESC), last_write_wins=1, ttl=2592000, {options});
 INSERT INTO django_migrations (app, name, applied) SELECT *, datetime() FROM (VALUES ('app', '0001_initial'),
     ('contenttypes', '0001_initial'), ('contenttypes', '0002_remove_content_type_name'));
-INSERT INTO app_sensor (name) VALUES ('roof'), ('hidden'), ('deleted');
+INSERT INTO app_sensor (name) VALUES ('yard'), ('hidden'), ('deleted');
 DELETE FROM app_sensor WHERE id = 3;
 INSERT INTO removed_app VALUES (7);
 INSERT INTO app_reading (sensor_id, day, at, ringlet_ttl) VALUES (1, '2026-01-02', '2026-01-02 03:04:05.678901', 86400);
@@ -150,11 +150,11 @@ class Project(unittest.TestCase):
 
     def fill(self):
         self.manage("migrate")
-        self.python("Sensor.objects.create(name='roof'); Reading.objects.create(**reading(0))")
+        self.python("Sensor.objects.create(name='yard'); Reading.objects.create(**reading(0))")
 
     def check_rows(self):
         self.assertEqual(self.python("print(*Reading.objects.values_list('sensor__name', 'at').get())"),
-                         "roof 2026-01-02 03:04:05.678901+00:00")
+                         "yard 2026-01-02 03:04:05.678901+00:00")
 
     def migrate_to(self, models, error=None):
         """A migration that fails is removed again."""
@@ -200,7 +200,7 @@ class Project(unittest.TestCase):
 
         self.check_rows()
         self.manage("migrate", "--check")
-        self.assertEqual(self.sql("SELECT * FROM main.app_sensor, main.removed_app ORDER BY 1"), [(1, "roof", 7), (2, "hidden", 7)])
+        self.assertEqual(self.sql("SELECT * FROM main.app_sensor, main.removed_app ORDER BY 1"), [(1, "yard", 7), (2, "hidden", 7)])
         self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading"), [(1,)])
         self.assertGreater(int(self.python("print(Sensor.objects.create(name='new').pk)")), 3)
 
@@ -214,7 +214,7 @@ class Project(unittest.TestCase):
     def check_commands(self):
         self.assertIn("pk = models.CompositePrimaryKey('sensor_id', 'day', 'at')", self.manage("inspectdb"))
         if shutil.which("sqlite3"):
-            self.assertEqual(self.manage("dbshell", "--", "SELECT name FROM app_sensor, app_reading"), "roof")
+            self.assertEqual(self.manage("dbshell", "--", "SELECT name FROM app_sensor, app_reading"), "yard")
         self.manage("test", "--parallel=2", "--keepdb")
         self.check_rows()
 
@@ -277,6 +277,10 @@ class Embedded(Project):
         output = self.manage("check", error="ringlet.E001")
         for words in "key id", "field name", "db_default", "Wrong.sensor", "Child.parent", "index two", "clustering", "other than":
             self.assertIn(words, output)
+
+    def test_options_of_an_ordinary_table(self):
+        self.sql("CREATE TABLE app_reading AS SELECT 1")
+        self.python("import warnings; warnings.simplefilter('error'); Reading.objects.count()", error="TableOptions do not apply")
 
     def test_removed_names(self):
         self.python("from ringlet.django import retry", error="transaction.atomic")

@@ -42,11 +42,13 @@ struct vtabi_file {
     uint8_t first_header[100];
     bool was_empty;
     bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
+    struct db_scratch journal; /* the contents of the open journal */
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
 };
 
-/* What SQLite allocates for a replicated database, and for a journal. */
+/* What SQLite allocates for a replicated database, and for a journal. Both are much smaller than
+ * the files of its own VFS, whose memory they use. */
 struct vtabi_file_handle {
     sqlite3_file base;
     struct vtabi_file *file;
@@ -54,7 +56,6 @@ struct vtabi_file_handle {
 struct vtabi_journal {
     sqlite3_file base;
     struct vtabi_file *file; /* NULL for a super-journal, which stores nothing */
-    struct db_scratch contents;
     uint64_t size;
 };
 

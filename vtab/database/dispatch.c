@@ -107,28 +107,22 @@ static int vfs_sleep(sqlite3_vfs *vfs, int microseconds)
 static struct vtabi_dispatch *add_vfs(const sqlite3_api_routines *api, vtabi_load_fn *load)
 {
     /* An application may free a VFS of its own, so only a sandbox's is wrapped. */
-    sqlite3_vfs *local = api->vfs_find(NULL);
-    const bool is_builtin = strncmp(local->zName, "unix", 4) == 0;
-    if (!is_builtin && api->vfs_find("unix"))
-        local = api->vfs_find("unix");
+    const sqlite3_vfs *local = api->vfs_find(api->vfs_find("unix") ? "unix" : NULL);
 
     struct vtabi_dispatch *d = malloc(sizeof *d);
     if (!d)
         return NULL;
-    *d = (struct vtabi_dispatch){.base = *local, .local = local, .api = api, .load = load};
+    *d = (struct vtabi_dispatch){
+        .base = *local, .local = &d->original, .original = *local, .api = api, .load = load};
 
     d->base.zName = "ringlet";
-    d->base.szOsFile += VTABI_DISPATCH_FILE_SIZE;
     d->base.mxPathname += VTAB_LINK_URL_SIZE;
     d->base.xOpen = vfs_open;
     d->base.xDelete = vfs_delete;
     d->base.xAccess = vfs_access;
     d->base.xFullPathname = vfs_get_full_name;
     d->base.xSleep = vfs_sleep;
-
-    /* `ringlet run` has wrapped the default instead. To replace it would separate the shared caches
-     * of earlier and later connections. */
-    api->vfs_register(&d->base, is_builtin && !load);
+    api->vfs_register(&d->base, 0);
     return d;
 }
 

@@ -7,9 +7,6 @@
 #include <sqlite3ext.h>
 #include <stdbool.h>
 
-/* The bytes that the extension may use in an sqlite3_file. */
-enum { VTABI_DISPATCH_FILE_SIZE = 256 };
-
 /* The extension's part of the VFS. Any thread may call these functions. */
 struct vtabi_replicated_ops {
     /* Implements xOpen. `link` is the text of the file `name` if that is a link, or else NULL. */
@@ -29,7 +26,8 @@ typedef void vtabi_load_fn(const sqlite3_api_routines *api);
  * so this layout and that of the operations must not change. */
 struct vtabi_dispatch {
     sqlite3_vfs base;
-    sqlite3_vfs *local;
+    sqlite3_vfs *local;   /* serves local files */
+    sqlite3_vfs original; /* a copy of SQLite's VFS, which `local` usually points to */
     const sqlite3_api_routines *api;
     vtabi_load_fn *load;                                   /* NULL except under `ringlet run` */
     const struct vtabi_replicated_ops *_Atomic replicated; /* set once, by the extension */
@@ -50,7 +48,7 @@ static inline void vtabi_globals_unlock(const sqlite3_api_routines *api)
 }
 
 /* Registers the VFS in a copy of SQLite, unless it is there already, and sets *out to it if `out`
- * is not NULL. It becomes the default, unless `load` is given or the application has its own.
+ * is not NULL.
  * Any thread may call it. Returns an SQLite result code. */
 int vtabi_dispatch_register(const sqlite3_api_routines *api, vtabi_load_fn *load,
                             struct vtabi_dispatch **out);

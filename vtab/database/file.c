@@ -130,6 +130,12 @@ int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struc
     if (file->link_error.code)
         return base_err_set(err, BASE_E_INVALID, "%s: %s", file->path, file->link_error.text);
 
+    const char *schema = file->db ? find_schema(file) : NULL;
+    if (!file->db || (schema && !vtabi_file_find(*file->db, schema)))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s: another VFS cannot wrap a replicated database; use vfs=ringlet",
+                            file->path);
+
     struct db_store_config config = {0};
     const struct vtabi_file_request request = {file, *file->db, file->name,
                                                file->name != file->path ? file->path : NULL};
@@ -264,11 +270,12 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
     if (is_repeated && file->client)
         return db_begin_again(get_connection(file), err);
 
+    BASE_TRY(vtabi_file_ensure_connected(file, err));
+
     /* An unqualified pragma applies to all files, but is offered only to the main database. */
     if (sqlite3_db_filename(*file->db, "main") != file->path)
         BASE_TRY(vtabi_check_default_locking_mode(*file->db, err));
 
-    BASE_TRY(vtabi_file_ensure_connected(file, err));
     if (file->is_past)
         return take_past_snapshot(file, err);
     return db_begin(get_connection(file), err);

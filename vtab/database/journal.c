@@ -13,7 +13,8 @@ static int journal_read(sqlite3_file *handle, void *out, int len, sqlite3_int64 
         return SQLITE_IOERR_SHORT_READ;
     }
 
-    const int rc = db_scratch_read(&journal->contents, (uint64_t)offset, out, (size_t)len, &err);
+    const int rc =
+        db_scratch_read(&journal->file->journal, (uint64_t)offset, out, (size_t)len, &err);
     return vtabi_file_report(journal->file, rc, &err);
 }
 
@@ -37,7 +38,8 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
     if (!journal->file || ends_super_journal_record(data, len))
         return SQLITE_OK;
 
-    const int rc = db_scratch_write(&journal->contents, (uint64_t)offset, data, (size_t)len, &err);
+    const int rc =
+        db_scratch_write(&journal->file->journal, (uint64_t)offset, data, (size_t)len, &err);
     if (rc == BASE_OK && (uint64_t)(offset + len) > journal->size)
         journal->size = (uint64_t)(offset + len);
     return vtabi_file_report(journal->file, rc, &err);
@@ -47,8 +49,8 @@ static int journal_truncate(sqlite3_file *handle, sqlite3_int64 size)
 {
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     journal->size = (uint64_t)size;
-    if (size == 0)
-        db_scratch_clear(&journal->contents);
+    if (size == 0 && journal->file)
+        db_scratch_clear(&journal->file->journal);
     return SQLITE_OK;
 }
 
@@ -84,9 +86,8 @@ void vtabi_journal_open(struct vtabi_file *file, struct vtabi_journal *journal)
         .xDeviceCharacteristics = vtabi_file_get_characteristics,
     };
 
-    *journal =
-        (struct vtabi_journal){.base.pMethods = &methods,
-                               .file = file,
-                               .contents = {.host = file ? db_client_get_host(file->client) : NULL,
-                                            .memory_blocks = db_default_limits.memory_blocks}};
+    *journal = (struct vtabi_journal){.base.pMethods = &methods, .file = file};
+    if (file)
+        file->journal = (struct db_scratch){.host = db_client_get_host(file->client),
+                                            .memory_blocks = db_default_limits.memory_blocks};
 }

@@ -5,8 +5,6 @@
 #include "vtab/database/dispatch.h"
 #include "vtab/database/link.h"
 
-_Static_assert(sizeof(struct vtabi_journal) <= VTABI_DISPATCH_FILE_SIZE, "a journal is too large");
-
 /* These are set before the first file is opened. */
 static struct vtabi_dispatch *_Atomic dispatch;
 static vtabi_resolve_fn *_Atomic resolver;
@@ -198,6 +196,34 @@ static int open_file(const char *name, const char *link, sqlite3_file *handle, i
     return handle->pMethods ? SQLITE_OK : SQLITE_CANTOPEN;
 }
 
+/* Registration. SQLite's VFS "unix" gets these methods, so that any connection can use a link. A new
+ * default VFS would separate the shared caches of earlier and later connections. */
+
+static int forward_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *handle, int flags,
+                        int *out_flags)
+{
+    vfs = &dispatch->base;
+    return vfs->xOpen(vfs, name, handle, flags, out_flags);
+}
+
+static int forward_delete(sqlite3_vfs *vfs, const char *name, int syncs_directory)
+{
+    vfs = &dispatch->base;
+    return vfs->xDelete(vfs, name, syncs_directory);
+}
+
+static int forward_access(sqlite3_vfs *vfs, const char *name, int flags, int *result)
+{
+    vfs = &dispatch->base;
+    return vfs->xAccess(vfs, name, flags, result);
+}
+
+static int forward_sleep(sqlite3_vfs *vfs, int microseconds)
+{
+    vfs = &dispatch->base;
+    return vfs->xSleep(vfs, microseconds);
+}
+
 int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached)
 {
     static const struct vtabi_replicated_ops ops = {open_file, is_journal_of_link,
@@ -207,8 +233,18 @@ int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached)
     dispatch = registered;
     resolver = resolve_attached;
 
-    /* Another copy of this library may serve the VFS already. */
+    /* Another copy of this library may serve the VFS already, and `ringlet run` may have replaced
+     * the methods. A thread that still calls an old one gets the same result for a local file. */
+    vtabi_globals_lock(sqlite3_api);
+    sqlite3_vfs *builtin = sqlite3_vfs_find("unix");
     const struct vtabi_replicated_ops *none = NULL;
-    atomic_compare_exchange_strong(&registered->replicated, &none, &ops);
+    if (atomic_compare_exchange_strong(&registered->replicated, &none, &ops) && builtin &&
+        !registered->load) {
+        builtin->xDelete = forward_delete;
+        builtin->xAccess = forward_access;
+        builtin->xSleep = forward_sleep;
+        builtin->xOpen = forward_open;
+    }
+    vtabi_globals_unlock(sqlite3_api);
     return SQLITE_OK;
 }

@@ -967,7 +967,7 @@ static const struct function {
      * default, those of the system). `cert` and `key` are the client's certificate and key for
      * mutual TLS. If the URL ends in `/KEYSPACE`, that becomes the main database. */
     {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function, TRUSTED_SQL},
-    /** `ringlet_restrict()`: Takes the administrative functions from the connection for good, as
+    /** `ringlet_restrict()`: Takes the administrative functions from the connection permanently, as
      * the option `admin=0` of a replicated database does. */
     {"ringlet_restrict", 0, SQLITE_DIRECTONLY, restrict_function, ANY_SQL},
     /** `ringlet_refresh()`: Updates a main database that is a keyspace, except in a transaction.

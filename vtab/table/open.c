@@ -106,7 +106,7 @@ static int resolve_main(const struct vtabi_file_request *request, struct db_stor
     struct destination to = {.grant.is_admin = true};
     BASE_TRY(parse_uri(request, &to, out, err));
 
-    /* The VFS is the default, so a program that expects only paths may have been given a URL. */
+    /* Under `ringlet run`, a program that expects only paths may have been given a URL. */
     if (request->link)
         BASE_TRY(authorize_link(request->link, out->keyspace, &to, err));
     else if (!sqlite3_uri_parameter(request->name, "vfs"))

@@ -418,7 +418,7 @@ BASE_MUST int vtabi_check_access(const struct vtabi_table *table, const struct v
 /* Returns UNAUTHORIZED if the current call of the SQL function `name` may come from something that
  * is stored in a database instead of from the application. */
 BASE_MUST int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err);
-/* Takes the administrative functions from the connection for good. Its SQL then reaches only the
+/* Takes the administrative functions from the connection permanently. Its SQL then reaches only the
  * default link, and in a cluster only the main database's keyspace. */
 void vtabi_restrict(struct vtabi_host *host);
 /* Returns UNAUTHORIZED if the connection is restricted. `what` is the feature that it tries. */

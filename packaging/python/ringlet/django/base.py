@@ -198,6 +198,14 @@ class DatabaseWrapper(sqlite.DatabaseWrapper):
         if raw.execute(f"PRAGMA main.table_info({tables.CONVERSION_MARK})").fetchall() and not self.is_converting:
             raise ImproperlyConfigured("The conversion of this site is incomplete; run ringlet.django.convert again")
 
+        # This is not an error, because `migrate` must be able to connect.
+        for model in partitioned_models():
+            table = tables.quote(model._meta.db_table)
+            if model._meta.db_table not in partitioned and tables.values(raw, f"PRAGMA main.table_info({table})"):
+                if tables.values(raw, f"SELECT 1 FROM main.{table} LIMIT 1"):
+                    remedy = "create a new model with them, and copy the rows"
+                    warnings.warn(f"{table} is an ordinary table, so its TableOptions do not apply; {remedy}", RuntimeWarning)
+
         if partitioned:
             raw.execute("SELECT ringlet_allow_filtering(1)")  # for the tables of unmanaged models
         if self.url and self.url.address.startswith("cassandra://"):
