@@ -503,7 +503,7 @@ static const struct {
           "--secret-file (the role's password, or the cluster's secret), --cacert, --cert and "
           "--key.",
       .flags = NODE_COMMAND_FLAGS(
-          {"--admin", "Give the link's connections the administrative functions"}, JSON_FLAG),
+          {"--admin", "Give all links to this URL the administrative functions"}, JSON_FLAG),
       .examples = "ringlet db link app.db cassandra://shop@10.0.0.1/shop\n"
                   "ringlet db link app.db --secret-file /etc/shop/password"},
      cli_db},

@@ -10,6 +10,7 @@
 #include "node/query/keyspace.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/mirror.h"
+#include "vtab/table/sequence.h"
 
 /* The plan's schema is not shared, so its parts may be changed. */
 #define EDIT(type, pointer) ((struct type *)(uintptr_t)(pointer))
@@ -167,6 +168,10 @@ static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *tabl
     note(&plan->losses,
          !model_table_get_sql_definition(moved).len && (options.len || !table->attached), name,
          "the options and constraints of its SQL definition are lost");
+    note(&plan->losses,
+         node_is_foreign(node_session_node(plan->to)) &&
+             vtabi_get_sequence(table, &(struct node_sequence){0}),
+         name, "cassandra:// generates no keys, so every INSERT must supply its own");
 
     plan->has_definitions = true;
     BASE_TRY(node_set_sql_name(&plan->schema->arena, moved, table->name));

@@ -11,6 +11,7 @@
 #include <getopt.h>
 #include <libgen.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -52,6 +53,7 @@ struct move {
     int waits;                /* the calls of wait_for_turn() */
     struct vtab_move_plan plan;
     bool has_other_rows; /* a table of the target has rows that the store lacks */
+    bool was_open;       /* another process had FILE open for writing when the command began */
     struct base_err err;
 };
 
@@ -90,6 +92,16 @@ static int rename_durably(struct move *m, enum path from, enum path to)
 {
     return check_call(m, !rename(m->paths[from], m->paths[to]) && !fsync(m->directory_fd), "rename",
                       from);
+}
+
+/* The kernel refuses a lease on a file that is open for writing. Returns false if it is unknown. */
+static bool is_open_for_writing(const char *path)
+{
+    signal(SIGIO, SIG_IGN);
+    const int fd = open(path, O_RDONLY);
+    const bool is_open = fcntl(fd, F_SETLEASE, F_RDLCK) != 0 && errno == EAGAIN;
+    close(fd);
+    return is_open;
 }
 
 /* Replaces *db with a connection that has the extension. */
@@ -303,6 +315,13 @@ static int check_source(struct move *m)
         return refuse(m, KEPT, "this file or its store exists; rename or remove them");
     BASE_TRY(make_plan(m, MAIN, STORE, false));
 
+    if (m->was_open) {
+        fputs("The file is in use; stop its programs. Their connections would fail, and one that "
+              "bypasses SQLite's usual locks could lose a commit.\n",
+              stderr);
+        BASE_TRY(confirm(m, &m->err));
+    }
+
     /* ERROR means that the check needs a function or a collation of the application. */
     fputs("Checking the file\n", stderr);
     const int code =
@@ -412,12 +431,25 @@ static int begin(struct move *m, bool is_resumed)
     return is_resumed ? BASE_OK : freeze(m);
 }
 
+/* A repeated command must not report success if the keyspace has been dropped since. */
+static int check_finished(struct move *m)
+{
+    struct stat kept;
+    fputs("The file is a link already, so nothing is moved.\n", stderr);
+    BASE_TRY(connect_to_target(m));
+    if (db_get_size(m->db) == 0 && stat(m->paths[KEPT], &kept) == 0 && kept.st_size > 0)
+        return refuse(m, KEPT, "the target has no database, so keep this file, and move it again");
+    return BASE_OK;
+}
+
 static int run(struct move *m, const char *file, const char *url)
 {
     char path[PATH_MAX];
     BASE_TRY(cli_db_parse_destination(url, &m->to, &m->err));
     if (strstr(url, "commit="))
         return base_err_set(&m->err, BASE_E_INVALID, "the target cannot be a past commit");
+
+    m->was_open = is_open_for_writing(file);
     if (!realpath(file, path) || (m->fd = open(path, O_RDWR)) < 0)
         return base_err_errno(&m->err, "open", file);
     for (int i = 0; i < PATHS; i++)
@@ -429,12 +461,15 @@ static int run(struct move *m, const char *file, const char *url)
     struct vtab_link_file link;
     const bool is_link = vtab_link_read(m->paths[MAIN], &link, NULL) == BASE_OK;
     if (is_link && strcmp(link.url, url) != 0)
-        return base_err_set(&m->err, BASE_E_EXISTS, "%s is already a link to %s", file, link.url);
+        return base_err_set(&m->err, BASE_E_EXISTS, "%s is already %s to %s", file,
+                            link.is_moving ? "in an unfinished move" : "a link", link.url);
     m->to.link.is_moving = is_link && link.is_moving;
     if (m->undoes && is_link && !link.is_moving)
         return refuse(m, MAIN, "the move has finished; use `ringlet db export` to get a file");
-    if (m->undoes ? !is_link : is_link && !link.is_moving)
-        return BASE_OK;
+    if (m->undoes && !is_link)
+        return check_call(m, !unlink(m->paths[DRAFT]) || errno == ENOENT, "remove", DRAFT);
+    if (is_link && !link.is_moving)
+        return check_finished(m);
 
     if (!m->undoes)
         BASE_TRY(begin(m, is_link));

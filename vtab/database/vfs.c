@@ -11,6 +11,7 @@ static vtabi_resolve_fn *_Atomic resolver;
 
 /* The files that have been opened through links. vtabi_globals_lock() protects the list. */
 static struct vtabi_file *_Atomic open_links;
+static atomic_bool has_opened_link;
 
 void vtabi_vfs_log(int code, const char *message)
 {
@@ -135,12 +136,31 @@ static const char *create_name(const char *path, const struct vtab_link_file *li
     return name;
 }
 
+/* SQLite without Ringlet would apply such a file, and so turn the link into a local database. */
+static void refuse_old_journal(struct vtabi_file *file, const char *name)
+{
+    int exists = 0;
+    dispatch->local->xAccess(dispatch->local, name, SQLITE_ACCESS_EXISTS, &exists);
+    if (exists)
+        base_err_set(&file->link_error, BASE_E_INVALID,
+                     "%s belongs to an earlier database of this name; move it elsewhere", name);
+}
+
+bool vtabi_vfs_serves_links(void)
+{
+    return has_opened_link || dispatch->load;
+}
+
 int vtabi_vfs_add_link(struct vtabi_file *file, const char *text)
 {
     struct vtab_link_file link = {0};
     if (vtab_link_parse(text, &link, &file->link_error) == BASE_OK && link.is_moving)
         base_err_set(&file->link_error, BASE_E_INVALID,
                      "the move to %s has not finished; repeat `ringlet db move`", link.url);
+    refuse_old_journal(file, sqlite3_filename_journal(file->path));
+    refuse_old_journal(file, sqlite3_filename_wal(file->path));
+    has_opened_link = true;
+
     if (!(file->name = create_name(file->path, &link)))
         return SQLITE_NOMEM;
 

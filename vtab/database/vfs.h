@@ -46,6 +46,9 @@ typedef int vtabi_resolve_fn(const struct vtabi_file_request *request, struct db
  * that are used without vtabi_file_connect(). Returns an SQLite result code. */
 int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached);
 
+/* Returns true under `ringlet run`, and once the process has opened a link. */
+bool vtabi_vfs_serves_links(void);
+
 /* Returns the file of the database `schema`, or NULL if that is not a replicated database. */
 struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
 /* Connects a file before its first use. Fails like `resolve` or db_client_open(). */

@@ -56,9 +56,10 @@ static int parse_uri(const struct vtabi_file_request *request, struct destinatio
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++)
         to->options[i] = sqlite3_uri_parameter(name, parameters[i]);
 
-    /* As for any local file, the unknown options after the path of a link are ignored. */
+    /* A driver may pass options of its own with the path of a link, as with any local file. */
+    const bool ignores_unknown = request->link == sqlite3_db_filename(request->db, "main");
     char *url = sqlite3_mprintf("%s", name);
-    for (int i = 0; url && !request->link && (key = sqlite3_uri_key(name, i)); i++) {
+    for (int i = 0; url && !ignores_unknown && (key = sqlite3_uri_key(name, i)); i++) {
         bool is_known = key[0] == '_'; /* the options of drivers, as in Go */
         for (size_t p = 0; p < BASE_COUNT(parameters); p++)
             is_known |= strcmp(key, parameters[p]) == 0;
@@ -174,6 +175,10 @@ int vtabi_resolve_attached(const struct vtabi_file_request *request, struct db_s
         BASE_TRY(authorize_link(request->link, out->keyspace, &to, err));
     if (host)
         BASE_TRY(check_same_rights(host, &to.location, out->keyspace, request->link != NULL, err));
+    else if (!request->link && vtabi_vfs_serves_links())
+        return base_err_set(
+            err, BASE_E_UNAUTHORIZED,
+            "this connection can attach only links; load the extension on it first");
     if (!host || host->is_restricted)
         vtabi_file_restrict(request->file);
 
