@@ -108,6 +108,7 @@ static int list_partitioned(struct job *job, struct base_err *err)
                                 "VIRTUAL TABLE \"%' ORDER BY name";
     sqlite3_stmt *rows = NULL;
     int rc = BASE_OK;
+    bool has_tables = false;
     sqlite3_prepare_v2(job->sql, query, -1, &rows, NULL);
 
     base_json_open_array(&job->output.json, "omitted_tables");
@@ -115,6 +116,7 @@ static int list_partitioned(struct job *job, struct base_err *err)
         const char *name = (const char *)sqlite3_column_text(rows, 0);
         base_json_str(&job->output.json, NULL, name);
         print(job, "The partitioned table %s has no history, and is omitted.\n", name);
+        has_tables = true;
 
         char probe[512];
         sqlite3_snprintf(sizeof probe, probe, "SELECT 1 FROM main.\"%w\" WHERE 0", name);
@@ -124,6 +126,9 @@ static int list_partitioned(struct job *job, struct base_err *err)
                 "that commit has an ordinary table %s; first rename the partitioned one", name);
     }
     base_json_close_array(&job->output.json);
+    if (has_tables && !job->path)
+        print(job, "If the restore undoes the record of a migration of these tables, do not run "
+                   "that again; mark it as applied.\n");
 
     /* The present may be malformed, which must not prevent a restore. */
     if (!rows || sqlite3_finalize(rows) != SQLITE_OK)

@@ -66,6 +66,7 @@ INSERT INTO django_migrations (app, name, applied) SELECT *, datetime() FROM (VA
 INSERT INTO app_sensor (name) VALUES ('yard'), ('hidden'), ('deleted');
 DELETE FROM app_sensor WHERE id = 3;
 INSERT INTO removed_app VALUES (7);
+SELECT ringlet_alter('CREATE INDEX by_hand ON django_migrations(app)');
 INSERT INTO app_reading (sensor_id, day, at, ringlet_ttl) VALUES (1, '2026-01-02', '2026-01-02 03:04:05.678901', 86400);
 """.format(id="id integer NOT NULL PRIMARY KEY ON CONFLICT ABORT AUTOINCREMENT", options="allow_filtering=1, short_names='no'")
 
@@ -196,7 +197,8 @@ class Project(unittest.TestCase):
         self.manage("settings", old, module="ringlet.django.convert", error="NOT NULL")
         self.sql("SELECT 1", error="incomplete")
         self.script(old, "UPDATE app_reading SET celsius = 1, ringlet_ttl = 86400")
-        self.manage("settings", old, module="ringlet.django.convert")
+        output = self.manage("settings", old, module="ringlet.django.convert")
+        self.assertEqual(re.findall(r"has created (\w+)", output), ["by_hand"])
 
         self.check_rows()
         self.manage("migrate", "--check")

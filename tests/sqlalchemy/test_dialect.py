@@ -292,6 +292,9 @@ def test_role(cluster):
         table.create(engine)
     run(engine, insert(events).values(at=NOON), insert(User))
     assert run(own, select(events)) == [(NOON,)] and is_partitioned(engine, "events")
+    with pytest.raises(sa.exc.CompileError, match="new index"):
+        Visit.__table__.create(engine)
+    assert not sa.inspect(engine).has_table("visits")
 
     for wrong, cause in (url.set(password="wrong"), "password"), (url.set(database=other.url.database), "permission"):
         with pytest.raises(sa.exc.DBAPIError, match=cause):

@@ -79,6 +79,27 @@ def test_conversion(make_url, engine):
         convert(metadata, old.url, engine.url)
 
 
+def test_conversion_loses_nothing(tmp_path):
+    from ringlet.sqlalchemy import convert
+
+    t = sa.Table("t", sa.MetaData(), Column("id", Integer, primary_key=True), Column("u", sa.UUID), Column("j", sa.JSON),
+                 sqlite_autoincrement=True)
+    urls = f"ringlet:///{tmp_path}/old", f"ringlet:///{tmp_path}/new"
+    with contextlib.closing(ringlet.connect(tmp_path / "old", isolation_level=None)) as old:
+        old.executescript(f"""
+            CREATE VIRTUAL TABLE t USING ringlet(id INTEGER PRIMARY KEY, u UUID, j JSON, allow_filtering='1', short_names='no');
+            SELECT ringlet_alter('CREATE INDEX by_hand ON t(u)');
+            INSERT INTO t(u, j) VALUES (NULL, '7'), ('{uuid.UUID(int=1)}', NULL), (NULL, '{2**70 + 1}')""")
+        for cause, repair in (("by_hand", "SELECT ringlet_alter('DROP INDEX by_hand')"), ("t.u", "DELETE FROM t WHERE id = 2"),
+                              ("t.j", "DELETE FROM t WHERE id = 3")):
+            with pytest.raises(ValueError, match=cause):
+                convert(t.metadata, *urls)
+            old.executescript(repair)
+
+    assert convert(t.metadata, *urls) == {"t": 1}
+    assert run(sa.create_engine(urls[1], poolclass=sa.NullPool), t.insert().returning(t.c.id))[0][0] > 3
+
+
 if __name__ == "__main__":
     database = sa.create_engine(sys.argv[1])
     sa.Table("alembic_version", metadata, Column("version_num", String(32), primary_key=True))

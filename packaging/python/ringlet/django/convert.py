@@ -62,6 +62,19 @@ def _continue_sequence(old, new, table):
             new.execute("INSERT INTO sqlite_sequence VALUES (?, ?)", [table, next_key - 1])
 
 
+def _report_omissions(old, new):
+    """Print the indexes, views and triggers that no migration has created."""
+    query = "SELECT name, sql FROM sqlite_schema WHERE type <> 'table' AND sql NOT NULL"
+    objects = old.execute(query).fetchall()
+    for table in tables.partitioned(old):
+        objects += old.execute("SELECT name, sql FROM ringlet_indexes(?) WHERE origin = 'c'", [table]).fetchall()
+
+    indexes = {name for table in tables.partitioned(new) for name in values(new, "SELECT name FROM ringlet_indexes(?)", table)}
+    for name, sql in objects:
+        if name not in indexes and not values(new, "SELECT 1 FROM sqlite_schema WHERE name = ? OR instr(sql, ?)", name, quote(name)):
+            print(f"No migration has created {name}; if the site needs it, run this in dbshell: {sql};")
+
+
 def convert(old, db):
     """Copy all tables of the DB-API connection `old` to the database of the DatabaseWrapper `db`."""
     _check_source(old)
@@ -82,6 +95,7 @@ def convert(old, db):
             print(f"{table}: {tables.copy_rows(old, new, table)} rows", flush=True)
             _continue_sequence(old, new, table)
 
+        _report_omissions(old, new)
         for table, rowid, parent, _ in new.execute("PRAGMA foreign_key_check").fetchall():
             print(f"Row {rowid} of {table} refers to a missing row of {parent}; correct it before the next migration")
         new.execute(f"DROP TABLE {CONVERSION_MARK}")
@@ -93,6 +107,8 @@ def main():
     parser.add_argument("old", metavar="OLD_NAME", help="the file or URL that was the NAME of the database")
     parser.add_argument("--database", default="default", help="the alias of the database")
     arguments = parser.parse_args()
+    if "://" not in arguments.old and not os.path.exists(arguments.old):
+        parser.error(f"{arguments.old} does not exist")
 
     os.environ["DJANGO_SETTINGS_MODULE"] = arguments.settings
     django.setup()

@@ -180,6 +180,11 @@ class ExecutionContext(SQLiteExecutionContext):
                 if (_COPY_PREFIX + name)[:_COPY_LENGTH].lower() == copy.name.lower() and is_stored(name, copy.schema):
                     _refuse_rebuild(copy)
 
+        # The table would remain without its index, and a second create_all() would succeed.
+        if isinstance(change, CreateTable) and change.element.indexes and is_partitioned(change.element):
+            if connection.exec_driver_sql("SELECT ringlet_location() LIKE 'cassandra:%'").scalar():
+                _refuse(change.element, "a new index over cassandra://", "create it over http://, or with CQL")
+
         # SQLite cannot index or alter a virtual table. Alembic's forms of ALTER TABLE have a table_name.
         if isinstance(change, (CreateIndex, DropIndex)) and change.element.table is not None:
             needs_function = is_stored(change.element.table.name, change.element.table.schema)

@@ -33,7 +33,7 @@ def refuse_old_database(connection: Any) -> None:
         )
 
 
-def _choose_model(old: Any, metadata: sa.MetaData) -> sa.Table:
+def _choose_model(old: Any, metadata: sa.MetaData, skip: Collection[str]) -> sa.Table:
     """Return the table that receives the rows of `old`. Raises ValueError if some of its data would be lost."""
     names = [column.name for column in old.c if column.name not in _HIDDEN_KEY]
     model = metadata.tables.get(old.name)
@@ -48,6 +48,8 @@ def _choose_model(old: Any, metadata: sa.MetaData) -> sa.Table:
         raise ValueError(f"{old.name} has no model; add one to the metadata, or list the name in skip=")
     if missing := set(names) - {column.name for column in model.c}:
         raise ValueError(f"the model of {old.name} lacks the column {min(missing)}; drop it after the conversion")
+    if missing := {index.name for index in old.indexes} - {each.name for each in model.indexes | model.constraints} - set(skip):
+        raise ValueError(f"the model of {old.name} lacks the index {min(missing)}; add it, or list the name in skip=")
     if ddl.is_partitioned(model) and {c.name for c in old.primary_key} - {c.name for c in model.primary_key}:
         raise ValueError(f"the partitioned model of {old.name} has another primary key, which could merge rows")
     return model
@@ -61,6 +63,20 @@ def _respell(column: Any) -> Any:
     if isinstance(column.type, sa.Uuid):
         return sa.func.replace(text, "-", "")
     return column
+
+
+def _check_texts(reader: Any, old: Any, model: sa.Table) -> None:
+    """Raise ValueError if the numeric affinity of the types UUID and JSON would change a value."""
+    for column in model.c:
+        kind = column.type.compile(reader.dialect)
+        if kind not in ("UUID", "JSON") or column.name not in old.c or ddl.is_partitioned(model):
+            continue
+
+        text = sa.cast(_respell(old.c[column.name]), sa.Text).collate("BINARY")
+        number = sa.cast(text, sa.NUMERIC)
+        if found := reader.execute(sa.select(text).where(number == text, sa.cast(number, sa.Text) != text)).first():
+            remedy = "the type Uuid" if kind == "UUID" else "a TypeDecorator of Text"
+            raise ValueError(f"SQLite would store {found[0]} in {old.name}.{column.name} as another number; use {remedy}")
 
 
 def _copy_rows(reader: Any, old: Any, writer: Any, model: sa.Table) -> int:
@@ -77,13 +93,19 @@ def _copy_rows(reader: Any, old: Any, writer: Any, model: sa.Table) -> int:
         writer.execute(insert, [dict(zip(values, row)) for row in batch])
         writer.commit()
         count += len(batch)
+
+    if model.dialect_options["sqlite"]["autoincrement"] and ddl.is_partitioned(old):
+        last_key = reader.scalar(sa.func.ringlet_next_key(old.name)) - 1
+        writer.exec_driver_sql("DELETE FROM sqlite_sequence WHERE name = ?", (model.name,))
+        writer.exec_driver_sql("INSERT INTO sqlite_sequence VALUES (?, ?)", (model.name, last_key))
+        writer.commit()
     return count
 
 
 def convert(metadata: sa.MetaData, old_url: Any, new_url: Any, skip: Collection[str] = ()) -> dict[str, int]:
     """Copy a database of release 0.5.0 to an empty one, and return the number of rows of each table.
 
-    `metadata` defines the new tables. The tables and views in `skip` are left behind. The old database is only read, and
+    `metadata` defines the new tables. The objects named in `skip` are left behind. The old database keeps its rows, and
     must have no writers. After an error or a crash, delete the new database and call the function again.
 
     Raises ValueError, before it writes anything, if the new database has tables or if the models cannot hold all data.
@@ -97,9 +119,10 @@ def convert(metadata: sa.MetaData, old_url: Any, new_url: Any, skip: Collection[
         found.reflect(reader, views=True, resolve_fks=False, only=lambda name, _: name not in skip)
         if not found.tables or sa.inspect(writer).get_table_names():
             raise ValueError("the old database must have tables, and the new one must have none")
-        models = {old: _choose_model(old, metadata) for old in found.tables.values()}
+        models = {old: _choose_model(old, metadata, skip) for old in found.tables.values()}
 
-        for model in models.values():
+        for old, model in models.items():
+            _check_texts(reader, old, model)
             sa.schema.CreateTable(model).compile(writer)  # a refusal must leave the new database empty
         for model in models.values():
             model.create(writer)
