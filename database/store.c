@@ -289,6 +289,8 @@ static int read_slots(struct store *s, struct db_head_read read, struct base_err
     if (identity != db_tables_identify(&s->tables))
         return base_err_set(err, BASE_E_UNAVAILABLE, "the database was replaced during a read");
 
+    if (!s->identity)
+        s->port.restored_us = db_tables_get_restore_time(&s->tables);
     s->identity = identity;
     return BASE_OK;
 }

@@ -112,6 +112,16 @@ static uint64_t identify(const struct model_table *table)
     return base_checksum(&table->id, sizeof table->id) ^ (uint64_t)table->truncated_us;
 }
 
+uint64_t db_tables_get_restore_time(const struct db_tables *tables)
+{
+    const struct base_slice digits =
+        model_options_get(&tables->objects->options.extensions, MODEL_DATABASE_RESTORED_KEY);
+    uint64_t time_us = 0;
+    for (size_t i = 0; i < digits.len; i++)
+        time_us = 10 * time_us + (uint8_t)(digits.data[i] - '0');
+    return time_us;
+}
+
 uint64_t db_tables_identify(const struct db_tables *tables)
 {
     return tables->head ? identify(tables->head) + 3 * identify(tables->objects) : 0;

@@ -27,6 +27,8 @@ BASE_MUST int db_tables_find(struct node_session *session, const char *keyspace,
 
 /* Returns a number that changes when a table is replaced or truncated, or 0 if there are none. */
 uint64_t db_tables_identify(const struct db_tables *tables);
+/* Returns the value of MODEL_DATABASE_RESTORED_KEY, or 0. The tables must exist. */
+uint64_t db_tables_get_restore_time(const struct db_tables *tables);
 
 /* Creates the keyspace and the tables unless they exist. Other clients may do so concurrently. */
 BASE_MUST int db_tables_create(struct node_session *session, const char *keyspace,

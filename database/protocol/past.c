@@ -30,9 +30,12 @@ static int estimate_time(struct db_connection *db, uint64_t *now_us, struct base
         uint64_t server_ms;
         BASE_TRY(dbi_get_server_time(&db->head, &server_ms, err));
 
-        /* The reading gives only bounds. Within them, the client's clock is the best estimate. */
+        /* The reading gives only bounds. Within them, the client's clock is the best estimate.
+         * Otherwise the upper bound keeps a commit out of the times before it. */
         const uint64_t error_us = dbi_now_ns(config) / 1000 - mono_us;
-        *now_us = dbi_min(dbi_max(wall_us, server_ms * 1000 - error_us), server_ms * 1000 + 999);
+        *now_us = server_ms * 1000 + 999;
+        if (wall_us >= server_ms * 1000 - error_us)
+            *now_us = dbi_min(wall_us, *now_us);
         offset = dbi_entry_new(&(uint64_t){*now_us - wall_us}, sizeof(uint64_t));
         if (offset && error_us < READING_ERROR_MAX_US)
             dbi_cache_insert(config->cache, key, offset);
@@ -46,6 +49,7 @@ int dbi_make_stamp(struct db_connection *db, struct db_stamp *out, struct base_e
 {
     BASE_TRY(estimate_time(db, &out->time_us, err));
     out->time_us = dbi_max(out->time_us, db->snapshot.time_us + 1);
+    out->restored_us = db->head.store->restored_us;
     memcpy(out->client, db->config.host->name, DB_NAME_SIZE);
 
     out->written = db->changes.in_memory.count * DB_BLOCK_SIZE;
@@ -162,6 +166,27 @@ static int begin_after(struct db_connection *db, struct db_point point, struct b
     return BASE_OK;
 }
 
+/* Returns STALE if the snapshot is the last commit of a backup that was restored after `time_us`.
+ * The restore has discarded any commits between the two. */
+static int check_continuity(struct db_connection *db, uint64_t time_us, uint64_t latest,
+                            struct base_err *err)
+{
+    const uint64_t sequence = db_get_sequence(db);
+    struct db_commit_info chosen, next = {.stamp.restored_us = db->head.store->restored_us};
+    if (time_us >= next.stamp.restored_us || time_us == db->snapshot.time_us)
+        return BASE_OK;
+
+    BASE_TRY(db_describe_commit(db, sequence, &chosen, err));
+    if (sequence < latest)
+        BASE_TRY(db_describe_commit(db, sequence + 1, &next, err));
+    if (next.stamp.restored_us != chosen.stamp.restored_us && time_us < next.stamp.restored_us)
+        return base_err_set(err, BASE_E_STALE,
+                            "that time is not retained, because a backup was restored later; the "
+                            "backup ends with commit %" PRIu64,
+                            sequence);
+    return db_begin_at(db, (struct db_point){.sequence = sequence}, err);
+}
+
 int db_begin_at(struct db_connection *db, struct db_point point, struct base_err *err)
 {
     const struct dbi_snapshot *snapshot = &db->snapshot;
@@ -169,6 +194,7 @@ int db_begin_at(struct db_connection *db, struct db_point point, struct base_err
     if (!point.sequence || point.sequence > snapshot->tip.sequence)
         BASE_TRY(begin_after(db, point, err));
 
+    const uint64_t latest = snapshot->tip.sequence;
     int rc = dbi_read_registers(&db->head, err);
     if (rc == BASE_OK && is_after(snapshot->tip.sequence, snapshot->time_us, point))
         rc = rewind_snapshot(db, point, err);
@@ -178,13 +204,14 @@ int db_begin_at(struct db_connection *db, struct db_point point, struct base_err
     /* The cache may still hold what has expired, so the register decides. */
     if (snapshot->tip.sequence >= dbi_max(db_get_oldest(db), point.sequence) &&
         !is_after(snapshot->tip.sequence, snapshot->time_us, point))
-        return BASE_OK;
+        return point.sequence ? BASE_OK : check_continuity(db, point.time_us, latest, err);
     if (db_get_oldest(db) == 1)
         return base_err_set(err, BASE_E_NOTFOUND, "that time is before the first commit");
-    return base_err_set(err, BASE_E_STALE,
-                        "that state is no longer retained: the history begins at commit %" PRIu64
-                        "; choose a later one, or restore a backup",
-                        db_get_oldest(db));
+    return base_err_set(
+        err, BASE_E_STALE,
+        "that state is no longer retained: the history begins at commit %" PRIu64
+        "; `ringlet db status` shows its time. Choose a later one, or restore a backup",
+        db_get_oldest(db));
 }
 
 int db_describe_commit(struct db_connection *db, uint64_t sequence, struct db_commit_info *out,

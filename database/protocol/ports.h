@@ -73,6 +73,9 @@ struct db_fetch {
  * of `swap` means that it never will. */
 struct db_store {
     const struct db_store_ops *ops;
+    /* When a backup was restored to these tables, in microseconds since 1970, or else 0. The first
+     * successful read_head() sets it. */
+    uint64_t restored_us;
 };
 struct db_store_ops {
     /* Creates the keyspace and the tables if they are missing. Returns CONFIG if writes would not

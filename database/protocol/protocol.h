@@ -140,8 +140,9 @@ BASE_MUST int db_set_retention(struct db_connection *db, uint32_t seconds, struc
 
 /* What a commit records about its origin. This struct is part of the stored format. */
 struct db_stamp {
-    uint64_t time_us; /* when the commit was sent; it is greater than that of the parent */
-    uint64_t written; /* the bytes of the blocks that the transaction wrote */
+    uint64_t time_us;     /* when the commit was sent; it is greater than that of the parent */
+    uint64_t written;     /* the bytes of the blocks that the transaction wrote */
+    uint64_t restored_us; /* that of the store which received it */
     char client[DB_NAME_SIZE];
 };
 
@@ -155,7 +156,7 @@ struct db_point {
     uint64_t sequence, time_us;
 };
 
-/* Takes a snapshot of a retained commit. Returns STALE if that has expired or was purged, and
+/* Takes a snapshot of a retained commit. Returns STALE if that has expired, was purged, or was lost to the restore of a backup, and
  * NOTFOUND if the point is before the first commit or in the future. It costs one request if the
  * point is the number of the current snapshot. After a failure there is no snapshot. */
 BASE_MUST int db_begin_at(struct db_connection *db, struct db_point point, struct base_err *err);

@@ -379,7 +379,7 @@ struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name
         (struct dbs_connection){.process = process,
                                 .host = {&host_ops, &process->clock, &process->random, ""},
                                 .limits = *limits,
-                                .port = {.store = {&port_ops}, .connection = connection}};
+                                .port = {.store = {.ops = &port_ops}, .connection = connection}};
     snprintf(connection->name, sizeof connection->name, "%s", name);
     snprintf(connection->host.name, sizeof connection->host.name, "%s", name);
     for (size_t i = 0; i < DB_TASK_COUNT; i++)
