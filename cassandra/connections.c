@@ -207,6 +207,7 @@ static int open_connection(struct cassi_client *f, size_t host,
 int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *wanted,
                           struct cassi_pooled **out, struct base_err *err)
 {
+    bool has_timed_out = false; /* the error names only the last node */
     struct base_err local_err = {0};
     err = err ? err : &local_err; /* cassi_find_live_host() reads the last node's error from it */
     struct cassi_pooled *conn = NULL;
@@ -226,6 +227,8 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
         pthread_mutex_unlock(&f->pool.mutex);
         if (host == CASS_NO_HOST) {
             int search_rc = wanted->only_up ? rc : cassi_find_live_host(f, wanted, &host, err);
+            if (host == CASS_NO_HOST && has_timed_out && search_rc != BASE_E_TIMEOUT)
+                base_err_set(err, search_rc, "%s, and another node timed out", base_err_text(err));
             if (host == CASS_NO_HOST)
                 return search_rc == BASE_E_TIMEOUT || search_rc == BASE_E_CLOSED ||
                                search_rc == BASE_E_IO
@@ -235,6 +238,7 @@ int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *
 
         conn = cassi_connection_take_idle(f, host, wanted->without_keyspace);
         rc = conn ? BASE_OK : open_connection(f, host, wanted, &conn, err);
+        has_timed_out |= rc == BASE_E_TIMEOUT;
     } while (!cassi_is_final_connect_result(rc) && !wanted->only_first);
 
     if (rc == BASE_OK) {

@@ -60,7 +60,10 @@ int cli_run(const struct cli_options *options, const struct cli_command *command
         preloaded = basename(path);
         preloaded[-1] = '\0';
     }
-    if (!append("LD_PRELOAD", preloaded) || (preloaded != path && !append("LD_LIBRARY_PATH", path)))
+
+    /* AddressSanitizer would stop a program in which any library precedes its own. */
+    if (!append("LD_PRELOAD", preloaded) || !append("ASAN_OPTIONS", "verify_asan_link_order=0") ||
+        (preloaded != path && !append("LD_LIBRARY_PATH", path)))
         err(RUN_FAILED, "cannot set the environment");
 
     execvp(argv[0], argv);

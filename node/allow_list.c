@@ -198,7 +198,8 @@ int node_allow_list_add_link(const struct node_location *location, const char *k
     const int fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
     FILE *list = fd < 0 ? NULL : fdopen(fd, "a");
     if (!list)
-        return base_err_errno(err, "open", path);
+        return base_err_wrap(err, base_err_errno(err, "open", path),
+                             "set XDG_CONFIG_HOME to a directory that this user can write");
 
     char last;
     if (pread(fd, &last, 1, lseek(fd, 0, SEEK_END) - 1) == 1 && last != '\n')

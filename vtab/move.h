@@ -23,12 +23,13 @@ struct vtab_move_plan {
 
 /* Examines the file `source` and the replicated database `target`, which have the extension loaded.
  * It changes only what any query of the file's tables would. If `is_resumed` is set, the target
- * may already have the store's tables. An obstacle is not an error. The result replaces an earlier plan, and borrows from both connections. */
+ * may already have the store's tables. An obstacle is not an error. The result replaces an earlier
+ * plan, and borrows from both connections. */
 BASE_MUST int vtab_plan_move(struct sqlite3 *source, struct sqlite3 *target, bool has_store,
                              bool is_resumed, struct vtab_move_plan *plan, struct base_err *err);
 
-/* Removes the definitions, their shadow tables and their registry from a scratch copy of the source,
- * without a journal or syncs. Equal copies give equal results. */
+/* Removes the definitions, their shadow tables and their registry from a scratch copy of the
+ * source, without a journal or syncs. Equal copies give equal results. */
 BASE_MUST int vtab_remove_definitions(struct sqlite3 *copy, struct base_err *err);
 
 #endif

@@ -39,7 +39,7 @@ bool cass_is_flagged(void *flag)
 
 /* Socket I/O. */
 
-enum { WAIT_MAX = 4, LOGIN_TIMEOUT_MS_MIN = 2000 };
+enum { WAIT_MAX = 4, LOGIN_TIMEOUT_MS_MIN = 30000 };
 
 /* Waits until one of `fds` is ready. Fails with TIMEOUT at `until_ms`, or with INTERRUPTED. */
 static int wait_any(const struct cass_connection *c, struct pollfd *fds, size_t count,
@@ -557,7 +557,8 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
 
     const struct base_slice view = base_buf_view(&token);
     BASE_TRY(begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0, err));
-    /* Hashing the password may take longer than a caller waits for a sign of life. */
+    /* The node has just responded, but may have a queue of passwords to hash, as when many workers
+     * start together. Another attempt would only lengthen that queue. */
     const int timeout_ms = c->config.connect_timeout_ms;
     BASE_TRY(send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
                               timeout_ms > LOGIN_TIMEOUT_MS_MIN ? timeout_ms : LOGIN_TIMEOUT_MS_MIN,

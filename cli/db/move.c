@@ -189,7 +189,8 @@ static int refuse_target(struct move *m)
 
 enum action { SAVE, STAGE, VERIFY };
 
-/* Writes the pages of `from` to the file `fd` or to the target, or compares them with the target. */
+/* Writes the pages of `from` to the file `fd` or to the target, or compares them with the
+ * target. */
 static int transfer(struct move *m, enum action action, sqlite3 *from, int fd)
 {
     static const char *const steps[] = {"Copying the file", "Preparing the commit", "Verifying"};

@@ -177,7 +177,8 @@ static int commit_to_log(struct db_connection *db, struct dbi_entry *commit, str
     return rc;
 }
 
-/* Sets *step_count to the steps of garbage collection that the checkpoint will cause. `log_data` is empty or DBI_ERASED. */
+/* Sets *step_count to the steps of garbage collection that the checkpoint will cause. `log_data` is
+ * empty or DBI_ERASED. */
 static int commit_checkpoint(struct db_connection *db, struct base_slice log_data,
                              size_t *step_count, struct base_err *err)
 {

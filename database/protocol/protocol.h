@@ -123,8 +123,8 @@ BASE_MUST int db_truncate(struct db_connection *db, uint64_t size, struct base_e
  * Returns CONFLICT if the writer has lost its turn. Returns UNKNOWN if the commit may have taken
  * effect, or may do so until the next writer gets its turn. No other error commits anything. */
 BASE_MUST int db_commit(struct db_connection *db, struct base_err *err);
-/* Makes a large db_commit() report the offset that its upload has reached and the file's size, which
- * is not 0, on the calling thread. */
+/* Makes a large db_commit() report the offset that its upload has reached and the file's size,
+ * which is not 0, on the calling thread. */
 void db_watch_uploads(struct db_connection *db, void (*on_upload)(uint64_t offset, uint64_t size));
 /* Discards the writes and passes the turn on. Does nothing unless the connection is locked. */
 void db_unlock(struct db_connection *db);
@@ -156,9 +156,10 @@ struct db_point {
     uint64_t sequence, time_us;
 };
 
-/* Takes a snapshot of a retained commit. Returns STALE if that has expired, was purged, or was lost to the restore of a backup, and
- * NOTFOUND if the point is before the first commit or in the future. It costs one request if the
- * point is the number of the current snapshot. After a failure there is no snapshot. */
+/* Takes a snapshot of a retained commit. Returns STALE if that has expired, was purged, or was lost
+ * to the restore of a backup, and NOTFOUND if the point is before the first commit or in the
+ * future. It costs one request if the point is the number of the current snapshot. After a failure
+ * there is no snapshot. */
 BASE_MUST int db_begin_at(struct db_connection *db, struct db_point point, struct base_err *err);
 /* Describes a commit. It may call db_begin_at() for it, but does so only once for each checkpoint
  * if the numbers descend, and never for the snapshot's own commit. */
@@ -181,8 +182,8 @@ BASE_MUST int db_purge(struct db_connection *db, struct base_err *err);
 /* Returns the name of a writer as of an immediately preceding db_get_retention(), or NULL beyond
  * the last. The writer at position 0 holds the turn. The name is valid until the next request. */
 const char *db_get_writer_name(const struct db_connection *db, size_t position);
-/* Ends the turn of that holder, which must exist. Returns CONFLICT if the turn is over already. After
- * a success, its transaction has not committed and never will. */
+/* Ends the turn of that holder, which must exist. Returns CONFLICT if the turn is over already.
+ * After a success, its transaction has not committed and never will. */
 BASE_MUST int db_end_turn(struct db_connection *db, struct base_err *err);
 
 #endif

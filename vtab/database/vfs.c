@@ -216,8 +216,8 @@ static int open_file(const char *name, const char *link, sqlite3_file *handle, i
     return handle->pMethods ? SQLITE_OK : SQLITE_CANTOPEN;
 }
 
-/* Registration. SQLite's VFS "unix" gets these methods, so that any connection can use a link. A new
- * default VFS would separate the shared caches of earlier and later connections. */
+/* Registration. SQLite's VFS "unix" gets these methods, so that any connection can use a link. A
+ * new default VFS would separate the shared caches of earlier and later connections. */
 
 static int forward_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *handle, int flags,
                         int *out_flags)

@@ -963,9 +963,10 @@ static const struct function {
     /** `ringlet_connect(url [, 'option=PATH' …])`: Connects to a Ringlet cluster as a coordinator
      * (`http://`) or to Apache Cassandra (`cassandra://`), and waits until the cluster responds.
      * `secret_file` holds the cluster secret (not a node's token) or, for `cassandra://`, the
-     * password, which `password` gives directly. With `https://`, `cacert` is the certificate authority that verifies the nodes (by
-     * default, those of the system). `cert` and `key` are the client's certificate and key for
-     * mutual TLS. If the URL ends in `/KEYSPACE`, that becomes the main database. */
+     * password, which `password` gives directly. With `https://`, `cacert` is the certificate
+     * authority that verifies the nodes (by default, those of the system). `cert` and `key` are the
+     * client's certificate and key for mutual TLS. If the URL ends in `/KEYSPACE`, that becomes the
+     * main database. */
     {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function, TRUSTED_SQL},
     /** `ringlet_restrict()`: Takes the administrative functions from the connection permanently, as
      * the option `admin=0` of a replicated database does. */

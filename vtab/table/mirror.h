@@ -36,7 +36,8 @@ BASE_MUST int vtabi_mirror_add_definition(const struct vtabi_host *host, const c
                                           struct base_buf *definitions);
 /* Returns true if `sql`, a CREATE VIRTUAL TABLE statement or NULL, uses the module ringlet. */
 bool vtabi_defines_ringlet_table(const unsigned char *sql);
-/* Deletes the rows of Ringlet's tables from a writable main.sqlite_schema, and sets *last_rowid to that of the last other row. */
+/* Deletes the rows of Ringlet's tables from a writable main.sqlite_schema, and sets *last_rowid to
+ * that of the last other row. */
 BASE_MUST int vtabi_delete_definitions(sqlite3 *db, sqlite3_int64 *last_rowid,
                                        struct base_err *err);
 /* Returns true if the keyspace has a table that SQL calls `sql_name`. */
