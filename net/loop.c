@@ -288,7 +288,7 @@ static int wait_for_events(struct net_loop *loop, uint64_t until_ns)
     const uint64_t now = mono_now(), wait_ns = until_ns > now ? until_ns - now : 0;
     const bool has_no_timeout = until_ns == UINT64_MAX;
 
-    /* Fall back on epoll_wait() for good if the kernel lacks or forbids epoll_pwait2(). */
+    /* Fall back on epoll_wait() permanently if the kernel lacks or forbids epoll_pwait2(). */
     if (!loop->has_ms_timeouts_only) {
         struct timespec ts = to_timespec(wait_ns);
         int n = epoll_pwait2(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,

@@ -31,6 +31,15 @@ static void rename_type(const struct model_type *type, struct base_slice keyspac
         rename_type(type->params[i], keyspace);
 }
 
+/* Returns true if SQL shows the columns in another order than CQL does. */
+static bool has_own_order(const struct model_table *table)
+{
+    for (size_t i = 1; i < table->column_count; i++)
+        if (table->columns[i - 1].id > table->columns[i].id)
+            return true;
+    return false;
+}
+
 static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bool is_cassandra)
 {
     const bool is_over_cql = node_is_foreign(node_session_node(plan->to));
@@ -43,12 +52,20 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bo
          "it is pushed; send its backlog, and run `ringlet push --forget`");
     note(&plan->obstacles, is_over_cql && model_table_has_uniques_in(table, MODEL_UNIQUE_ENFORCED),
          table->name, "cassandra:// cannot load UNIQUE constraints; use http://");
+    note(&plan->obstacles, is_over_cql && model_table_is_computed(table), table->name,
+         "cassandra:// cannot compute its generated columns or CHECKs; use http://");
 
     note(&plan->losses, table->options.cdc, table->name, "its change feed starts again");
     note(&plan->losses, is_over_cql && table->options.transactional, table->name,
          "it is transactional, so cassandra:// replaces its write times");
     note(&plan->losses, is_cassandra && model_table_get_sql_definition(table).len, table->name,
-         "Apache Cassandra keeps only its CQL name and types, and sorts its columns by name");
+         "Apache Cassandra keeps only its CQL name and types. Unless each connection repeats its "
+         "CREATE VIRTUAL TABLE with IF NOT EXISTS, it loses NOT NULL, DEFAULT, ON CONFLICT ABORT, "
+         "allow_filtering and the order of its columns, and DATETIME(6) becomes an integer");
+    note(&plan->losses,
+         is_over_cql && !model_table_get_sql_definition(table).len && has_own_order(table),
+         table->name,
+         "over cassandra://, SELECT * returns the key first, and the other columns by name");
     return node_remove_owning_db(&plan->schema->arena, table);
 }
 
@@ -163,8 +180,9 @@ static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *tabl
     const struct vtabi_definition own = {.allows_filtering = table->allows_filtering,
                                          .long_names_only = table->long_names_only};
     const struct base_slice options = base_slice_str(vtabi_definition_get_own_options(&own));
-    note(&plan->obstacles, !node_may_be_named_after(moved->name, table->name), name,
-         "its CQL table has another name; rename it to that, or define it in temp");
+    note(&plan->obstacles,
+         !base_slice_equal(moved->name, name) && !node_may_be_named_after(moved->name, table->name),
+         name, "its CQL table has another name; rename it to that, or define it in temp");
     note(&plan->losses,
          !model_table_get_sql_definition(moved).len && (options.len || !table->attached), name,
          "the options and constraints of its SQL definition are lost");

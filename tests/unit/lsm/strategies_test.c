@@ -1,6 +1,6 @@
 /* Tests compactions and flushes with several outputs in a whole store, and compaction on a nearly
  * full disk. Without this test, time windows could be mixed, a switch of strategy could leave the
- * old files as they are, and a full disk could stop compaction for good. */
+ * old files as they are, and a full disk could stop compaction permanently. */
 #include <stdio.h>
 
 #include "base/compress.h"
