@@ -4,6 +4,7 @@
  * A cell's "floor" is the latest write time at which it yields to the source. It is just before the
  * start of the copy, unless the copy has since written the cell (README.md). */
 #include "backup/copy/copy_private.h"
+#include "base/consistency.h"
 #include "model/row/condition.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
@@ -396,10 +397,17 @@ int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_r
     base_buf_init(&c.deletion_run.first, SIZE_MAX / 2);
     base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
 
+    /* CQL can only add to a counter. An increment of a failed run may be on a single replica, and
+     * would be added again if the comparison missed it. */
+    const bool needs_all = !copy->is_check && node_is_foreign(copy->job->to.node) &&
+                           model_table_has_counters(copy->target);
     if (rc == BASE_OK)
-        rc = node_read_open(w->to, copy->target, to, copy->job->consistency, &w->read_to, err);
+        rc = node_read_open(w->to, copy->target, to,
+                            needs_all ? BASE_CL_ALL : copy->job->consistency, &w->read_to, err);
     if (rc == BASE_OK)
         rc = compare_all(&c);
+    if (rc != BASE_OK && needs_all)
+        base_err_wrap(err, rc, "copy counters, which needs every replica over cassandra://");
 
     node_read_close(w->read_from);
     node_read_close(w->read_to);

@@ -412,7 +412,8 @@ static int run_job(struct job *job, const struct subcommand *subcommand, struct 
 {
     BASE_TRY(cli_open_database(job->output.options, job->target, NULL, &job->sql, err));
     if (sqlite3_db_readonly(job->sql, "main"))
-        return base_err_set(err, BASE_E_INVALID, "the URL must not have mode=ro, at= or commit=");
+        return base_err_set(err, BASE_E_INVALID,
+                            "the URL must not have mode=ro, at= or commit=; use --at or --commit");
 
     sqlite3_file_control(job->sql, "main", VTAB_FCNTL_GET_CONNECTION, &job->db);
     BASE_TRY(db_get_retention(job->db, &(uint32_t){0}, err));

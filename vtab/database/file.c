@@ -1,6 +1,8 @@
 /* A replicated database as an SQLite file. The SHARED lock takes a snapshot, RESERVED waits for the
  * turn, and the stronger locks do nothing. README.md explains the traps that this code avoids. */
 #include "database/point.h"
+#include <sys/stat.h>
+
 #include "node/client.h"
 #include "vtab/database/database_private.h"
 #include "vtab/database/link.h"
@@ -304,6 +306,15 @@ bool vtabi_file_sleep(int microseconds)
     return busy.granted != NULL;
 }
 
+/* Returns true if the path of a link now has the size of a database (link.h). A deployment may
+ * remove a link or write it again, which does not count. */
+static bool has_become_local(const struct vtabi_file *file)
+{
+    struct stat st;
+    return file->name != file->path && stat(file->path, &st) == 0 &&
+           st.st_size >= 2 * PAGE_SIZE_MIN && st.st_size % PAGE_SIZE_MIN == 0;
+}
+
 /* SQLite has read the header before it asks for the lock. If there has been a commit since, BUSY
  * makes it take a new snapshot and ask again. It cannot do that in a transaction that has read. */
 static int take_turn(struct vtabi_file *file, struct base_err *err)
@@ -312,6 +323,9 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
     const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
     file->has_committed = file->has_failed = false;
     file->has_committed_rows = file->is_only_creating = false;
+    if (has_become_local(file))
+        return base_err_set(err, BASE_E_CLOSED,
+                            "a local database has replaced the link %s; open it again", file->path);
 
     memset(file->first_header, 0, sizeof file->first_header);
     if (!(file->was_empty = db_get_size(get_connection(file)) < HEADER_SIZE))
