@@ -87,8 +87,13 @@ static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *key
     for (size_t i = 0; i < keyspace->table_count; i++) {
         struct model_table *table = EDIT(model_table, keyspace->tables[i]);
         table->keyspace = keyspace->name;
-        for (size_t c = 0; c < table->column_count; c++)
-            rename_type(table->columns[c].type, keyspace->name);
+        for (size_t c = 0; c < table->column_count; c++) {
+            const struct model_type *type = table->columns[c].type;
+            rename_type(type, keyspace->name);
+            plan->needs_all_replicas |=
+                is_resumed && node_is_foreign(target->default_link->node) &&
+                (type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_COUNTER);
+        }
         note(&plan->obstacles,
              !is_resumed && model_schema_table(existing, keyspace->name, table->name), table->name,
              "the target has a partitioned table of this name; drop or rename one of them");

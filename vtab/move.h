@@ -16,6 +16,7 @@ struct vtab_move_plan {
     /* A private copy of the store's schema, as the target is to have it. It lists at most one
      * keyspace, which has the target's name. */
     struct model_schema *schema;
+    bool needs_all_replicas;   /* a late write of an earlier attempt could double a value */
     bool has_definitions;      /* the file defines partitioned tables */
     struct base_buf obstacles; /* a line for each object that cannot move, with the remedy */
     struct base_buf losses;    /* a line for each property that the target would not have */

@@ -16,6 +16,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#include "base/consistency.h"
 #include "cli/backup/copy.h"
 #include "cli/core/wait.h"
 #include "cli/db/db_private.h"
@@ -281,6 +282,10 @@ static int copy_tables(struct move *m, bool is_dry_run, bool *is_equal)
     job.confirm = confirm;
     job.on_table_done = report_table;
 
+    /* A paused node applies the writes that it holds when it wakes, so verify only after that. */
+    if (m->plan.needs_all_replicas)
+        job.consistency = BASE_CL_ALL;
+
     BASE_TRY(backup_copy_run(&job, &m->err));
     *is_equal = !job.different;
     if (job.lacks_objects) /* The copy has reported which. */
@@ -382,7 +387,9 @@ static int upload(struct move *m, bool is_resumed)
     if (!is_committed && !m->has_other_rows)
         BASE_TRY(copy_tables(m, false, &is_equal));
     if (!is_equal)
-        return refuse(m, KEPT_STORE, "the target's partitioned tables differ from this store's");
+        return refuse(m, KEPT_STORE,
+                      "the target's partitioned tables differ from this store's; if only this move "
+                      "has written them, drop them there");
 
     node_pause_point("move-commit");
     if (!is_committed) {
