@@ -970,7 +970,7 @@ static const struct function {
     {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function, TRUSTED_SQL},
     /** `ringlet_restrict()`: Takes the administrative functions from the connection permanently, as
      * the option `admin=0` of a replicated database does. */
-    {"ringlet_restrict", 0, SQLITE_DIRECTONLY, restrict_function, ANY_SQL},
+    {"ringlet_restrict", 0, SQLITE_DIRECTONLY, restrict_function, APPLICATION_SQL},
     /** `ringlet_refresh()`: Updates a main database that is a keyspace, except in a transaction.
      * Returns 1 if its tables may have changed. */
     {"ringlet_refresh", 0, SQLITE_DIRECTONLY, refresh_function, APPLICATION_SQL},

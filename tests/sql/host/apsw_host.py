@@ -26,7 +26,7 @@ DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql
                "ringlet_changes_trim('lab.t', ringlet_changes_cursor('lab.t'))",
                "ringlet_next_key('t')", "ringlet_last_write_wins()",
                "ringlet_lock('t', NULL)", "ringlet_errcode('')", "ringlet_last_error()",
-               "ringlet_serial_consistency()", "ringlet_connect('http://127.0.0.1', 'nonsense')"]
+               "ringlet_serial_consistency()", "ringlet_connect('http://127.0.0.1', 'nonsense')", "ringlet_restrict()"]
 NEED_A_PUSH = ["ringlet_push('cassandra://127.0.0.1:1', 't')", "ringlet_push_forget('t')"]
 LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers", "ringlet_pushes",
             "ringlet_push_rejects"]
@@ -73,10 +73,12 @@ class Default(unittest.TestCase):
             self.assertEqual(public, names(calls))
 
     def test_functions(self):
-        for call in INNOCUOUS + DIRECT_ONLY[:-1]:
+        for call in INNOCUOUS + DIRECT_ONLY[:-2]:
             self.rows("SELECT " + call)
         with self.assertRaisesRegex(apsw.SQLError, "is not a valid option; expected secret_file="):
-            self.rows("SELECT " + DIRECT_ONLY[-1])
+            self.rows("SELECT " + DIRECT_ONLY[-2])
+        self.rows("SELECT " + DIRECT_ONLY[-1])
+        self.assertRaisesRegex(apsw.Error, "admin=1", self.rows, "SELECT " + DIRECT_ONLY[0])
 
     def test_modules(self):
         for module in LISTINGS + DIRECT_ONLY_MODULES:
