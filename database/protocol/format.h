@@ -1,7 +1,8 @@
 /* The stored format of a replicated database (docs/formats/database.md).
  *
  * Every struct here except dbi_patch consists of words and names, and is stored as it lies in the
- * memory of a little-endian machine. Changing one changes the format. */
+ * memory of a little-endian machine. Changing one changes the format, which the dashboard
+ * decodes too (server/dashboard/page/databases.js). */
 #ifndef DATABASE_PROTOCOL_FORMAT_H
 #define DATABASE_PROTOCOL_FORMAT_H
 
