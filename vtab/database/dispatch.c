@@ -135,7 +135,6 @@ int vtabi_dispatch_register(const sqlite3_api_routines *api, vtabi_load_fn *load
         d = add_vfs(api, load);
     vtabi_globals_unlock(api);
 
-    if (out)
-        *out = d;
+    *out = d;
     return d ? SQLITE_OK : SQLITE_NOMEM;
 }

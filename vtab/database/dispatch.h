@@ -47,8 +47,7 @@ static inline void vtabi_globals_unlock(const sqlite3_api_routines *api)
         api->mutex_leave(api->mutex_alloc(SQLITE_MUTEX_STATIC_VFS2));
 }
 
-/* Registers the VFS in a copy of SQLite, unless it is there already, and sets *out to it if `out`
- * is not NULL.
+/* Registers the VFS in a copy of SQLite, unless it is there already, and sets *out to it.
  * Any thread may call it. Returns an SQLite result code. */
 int vtabi_dispatch_register(const sqlite3_api_routines *api, vtabi_load_fn *load,
                             struct vtabi_dispatch **out);

@@ -1,8 +1,8 @@
 /* A replicated database as an SQLite file. The SHARED lock takes a snapshot, RESERVED waits for the
  * turn, and the stronger locks do nothing. README.md explains the traps that this code avoids. */
-#include "database/point.h"
 #include <sys/stat.h>
 
+#include "database/point.h"
 #include "node/client.h"
 #include "vtab/database/database_private.h"
 #include "vtab/database/link.h"

@@ -42,8 +42,9 @@ struct vtabi_file_request {
 typedef int vtabi_resolve_fn(const struct vtabi_file_request *request, struct db_store_config *out,
                              struct base_err *err);
 
-/* Registers the VFS for the process, unless that has been done. `resolve_attached` serves the files
- * that are used without vtabi_file_connect(). Returns an SQLite result code. */
+/* Registers the VFS for the process and makes SQLite's own recognize links, unless that has been
+ * done. `resolve_attached` serves the files that are used without vtabi_file_connect(). Returns an
+ * SQLite result code. */
 int vtabi_vfs_register(vtabi_resolve_fn *resolve_attached);
 
 /* Returns true under `ringlet run`, and once the process has opened a link. */
