@@ -60,6 +60,7 @@ include bench/Makefile.inc
 include docs/Makefile.inc
 include examples/Makefile.inc
 include packaging/Makefile.inc
+include python/Makefile.inc
 
 if SLOW_TESTS
 TESTS += $(slow_tests) $(extended_tests)

@@ -5,10 +5,10 @@ $(packaged_native): ringlet$(EXEEXT) ringlet.so packaging/native/build packaging
 	$(AM_V_GEN)CC='$(CC)' RUN='$(run_flags)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a .libs/liboffline.a .libs/librepository.a $(NODE_LIBS:%.la=.libs/%.a)' \
 	    $(srcdir)/packaging/native/build packages/native
 
-packages/python/tools/.complete: $(srcdir)/packaging/python/build
-	$(AM_V_GEN)$(srcdir)/packaging/python/build tools packages/python
+packages/python/tools/.complete: $(srcdir)/python/build
+	$(AM_V_GEN)$(srcdir)/python/build tools packages/python
 wheel: $(packaged_native) packages/python/tools/.complete
-	@$(srcdir)/packaging/python/build packages/native packages/python
+	@$(srcdir)/python/build packages/native packages/python
 npm-package: wheel
 	@$(srcdir)/packaging/npm/build packages/python packages/npm $(VERSION)
 debian_files = \
@@ -59,34 +59,4 @@ EXTRA_DIST += \
 	packaging/npm/index.d.ts \
 	packaging/npm/index.js \
 	packaging/npm/package.json \
-	packaging/npm/program \
-	packaging/python/README.md \
-	packaging/python/build \
-	packaging/python/native_hook.py \
-	packaging/python/pyproject.toml \
-	packaging/python/ringlet/__init__.py \
-	packaging/python/ringlet/__main__.py \
-	packaging/python/ringlet/capi.py \
-	packaging/python/ringlet/cluster.py \
-	packaging/python/ringlet/declarations.py \
-	packaging/python/ringlet/django/__init__.py \
-	packaging/python/ringlet/django/base.py \
-	packaging/python/ringlet/django/convert.py \
-	packaging/python/ringlet/django/creation.py \
-	packaging/python/ringlet/django/names.py \
-	packaging/python/ringlet/django/options.py \
-	packaging/python/ringlet/django/schema.py \
-	packaging/python/ringlet/django/tables.py \
-	packaging/python/ringlet/errors.py \
-	packaging/python/ringlet/files.py \
-	packaging/python/ringlet/py.typed \
-	packaging/python/ringlet/pytest_plugin.py \
-	packaging/python/ringlet/sqlalchemy/__init__.py \
-	packaging/python/ringlet/sqlalchemy/autogenerate.py \
-	packaging/python/ringlet/sqlalchemy/base.py \
-	packaging/python/ringlet/sqlalchemy/ddl.py \
-	packaging/python/ringlet/sqlalchemy/reflection.py \
-	packaging/python/ringlet/sqlalchemy/upgrade.py \
-	packaging/python/ringlet/sqlite.py \
-	packaging/python/ringlet/store.py \
-	packaging/python/ringlet/transfer.py
+	packaging/npm/program

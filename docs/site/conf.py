@@ -67,7 +67,7 @@ PARTS = {
         "docs/reference/metrics",
         "docs/reference/options",
         "docs/reference/sql-functions",
-        "packaging/python/README",
+        "python/README",
         "packaging/npm/README",
         "docs/security",
         "docs/performance",
