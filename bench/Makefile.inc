@@ -9,6 +9,7 @@ EXTRA_DIST += \
 	bench/compare_transactions \
 	bench/conditions \
 	bench/dataframes \
+	bench/instructions \
 	bench/joinbench \
 	bench/local_cluster.py \
 	bench/memory \
