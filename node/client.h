@@ -306,16 +306,12 @@ BASE_MUST int node_write(struct node_session *session, const struct model_table 
  * open transaction. `flags` is a set of enum node_write_flag. In a cluster, node_txn_apply()
  * returns CONFLICT unless all that the transaction has read in their partitions still holds.
  *
- * If node_txn_uses_guards() is true, only a mutation that assigns a column which
+ * Over cassandra://, only a mutation that assigns a column which
  * node_txn_note_values() has noted is guarded: node_txn_apply() returns CONFLICT unless the row
  * still has all its noted values. Returns INVALID if the transaction would then have to write
  * several partitions, or if the noted values have exceeded their limit. */
 BASE_MUST int node_write_rows(struct node_session *session, const struct model_table *table,
                               const struct model_write *spec, unsigned flags, struct base_err *err);
-/* Returns true if the transaction must use the guards of release 0.4.0 instead of a checked commit:
- * over cassandra://, and if the cluster had a member of that release at any earlier call in the
- * transaction. Call it only for a cluster, and only for a read or write of a transaction. */
-bool node_txn_uses_guards(struct node_session *session);
 /* Notes that the transaction has read a column of a cluster's row, or all columns if `column` is
  * NULL. Ignores key columns, and those that it has read or written before. `row` needs encoded
  * keys, and is copied. If it has only keys, it is absent and its columns are NULL.

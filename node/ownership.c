@@ -441,7 +441,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     /* The previous owner may have died after recording a schema change but before publishing it. */
     atomic_store(&node->shared_state->schema_epoch, atomic_load(&node->schema_epoch));
     atomic_store(&node->shared_state->is_cluster_member,
-                 node->settings.is_cluster_member ? NODEI_CLUSTER_IS_STARTING : 0);
+                 node->settings.is_cluster_member ? NODEI_CLUSTER_IS_CURRENT : 0);
     atomic_store(&node->shared_state->old_written_us, INT64_MAX);
     atomic_store(&node->shared_state->old_written_generation, 1);
     BASE_TRY(rc);

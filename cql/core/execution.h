@@ -191,9 +191,6 @@ struct cql_port_ops {
      * has lost a column. May be NULL. */
     int (*check_table)(struct cql_ports *ports, const struct model_table *table, uint64_t epoch,
                        struct base_err *err);
-    /* Returns whether all nodes accept a paging state with a stamp (cql/select/paging.c). NULL
-     * means that they do. */
-    bool (*accepts_paging_stamps)(struct cql_ports *ports);
     enum cql_progress (*write)(struct cql_ports *ports, struct cql_write *write);
     /* NULL if transactions are not available. */
     enum cql_progress (*transact)(struct cql_ports *ports, struct cql_transaction *transaction);

@@ -356,10 +356,8 @@ static int put_paging_state(struct cqli_select_run *run)
     struct cqli_paging paging = {.pkey = base_buf_view(&run->last_returned.pkey),
                                  .ckey = base_buf_view(&run->last_returned.ckey),
                                  .rows_left = run->rows_left,
-                                 .partition_rows_left = run->last_returned.partition_rows_left};
-    struct cql_ports *ports = run->exec->ports;
-    if (!ports->ops->accepts_paging_stamps || ports->ops->accepts_paging_stamps(ports))
-        paging.stamp = cqli_paging_compute_stamp(run->select->table);
+                                 .partition_rows_left = run->last_returned.partition_rows_left,
+                                 .stamp = cqli_paging_compute_stamp(run->select->table)};
     result->has_more = true;
     base_buf_reset(&result->paging_state);
     return cqli_paging_encode(&paging, &result->paging_state);

@@ -277,15 +277,6 @@ static void on_changed(void *ctx)
         return; /* called from inside repl_open */
     if (cluster->node->coordinator_only)
         node_schema_publish(cluster->node, model_schema_acquire(repl_schema(cluster->repl)));
-    atomic_store(&cluster->has_paging_stamps,
-                 repl_has_feature(cluster->repl, REPL_FEATURE_PAGING_STAMPS));
-
-    _Atomic uint64_t *mode = &cluster->node->shared_state->is_cluster_member;
-    if (repl_has_feature(cluster->repl, REPL_FEATURE_CHECKED_COMMITS))
-        atomic_store(mode, NODEI_CLUSTER_CHECKS_COMMITS);
-    else if (atomic_load(mode) == NODEI_CLUSTER_IS_STARTING &&
-             repl_stage(cluster->repl) == REPL_MEMBER)
-        atomic_store(mode, NODEI_CLUSTER_IS_MIXED);
 
     nodei_client_addresses_refresh(cluster);
     notify_services(cluster); /* first, so that clients are served before membership is announced */

@@ -153,7 +153,6 @@ struct node_cluster {
     struct nodei_seeds *seeds;               /* NULL on a coordinator-only node */
     _Atomic int stage;                       /* enum repl_stage, for other threads */
     _Atomic uint64_t schema_recheck_ns;      /* repl_schema_check.recheck_ns, for all sessions */
-    atomic_bool has_paging_stamps;           /* REPL_FEATURE_PAGING_STAMPS, for other threads */
     pthread_mutex_t mutex;
     pthread_cond_t changed;     /* signalled when `stage` changes */
     uint64_t close_deadline_ns; /* monotonic; 0 until shutdown begins */

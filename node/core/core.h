@@ -25,9 +25,8 @@ BASE_MUST int nodei_versions_check(struct node *node, struct base_err *err);
 
 /* Values of the members of struct nodei_shared_state. */
 #define NODEI_EPOCH_UNKNOWN UINT64_MAX
-#define NODEI_CLUSTER_IS_MIXED 1
-#define NODEI_CLUSTER_CHECKS_COMMITS 2
-#define NODEI_CLUSTER_IS_STARTING 3
+#define NODEI_CLUSTER_IS_TOO_OLD 1 /* set by an owner of 0.5.0 beside members of earlier releases */
+#define NODEI_CLUSTER_IS_CURRENT 2
 
 /* Reads the limits and waits until the clock has passed them (base/timestamp/timestamp.h). The
  * clock, catalog and executor of the node must be open. */
@@ -256,7 +255,6 @@ struct node_session {
     struct nodei_record *record;       /* what has been read from a cluster, or NULL */
     struct nodei_held *held;           /* the Paxos promises of its statement, or NULL */
     bool must_record;                  /* the current read joins it, whatever the tracker says */
-    bool uses_guards;                  /* see node_txn_uses_guards() */
     struct nodei_read_values *values;  /* what SQL has read for guards, or NULL */
     struct nodei_isolation *isolation; /* node/session/isolation.c; NULL until it is needed */
     struct nodei_txn_state *txn_state; /* set while the session uses a snapshot (node/conflict/) */

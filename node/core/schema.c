@@ -669,9 +669,8 @@ static int record_and_apply(struct node *node, const struct model_change *change
      * snapshot. */
     const bool renames = change->kind == MODEL_CHANGE_TABLE_ALTER &&
                          !model_schema_table(before, change->keyspace, change->name);
-    /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch, and
-     * release 0.3.0 does not know TABLES_REPLACE. */
-    const bool prevents_replay = renames || ((change->records_epoch || replaces) && !ring.len);
+    /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch. */
+    const bool prevents_replay = renames || (change->records_epoch && !ring.len);
 
     /* The old tables are gone durably, so the rows of the new ones must be durable too. A member
      * cannot refuse the change if this fails; its store then reports the failure. */

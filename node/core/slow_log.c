@@ -16,21 +16,14 @@
 enum { LINES_PER_PERIOD = 50, FILE_SIZE_MAX = 1 << 20 };
 #define PERIOD_NS UINT64_C(5000000000)
 
-/* The shared memory of release 0.4.0 is too short for the threshold. */
-static bool has_shared_timeout(const struct node *node)
-{
-    return node->coordinator_only || atomic_load(&node->shared_state->has_floors);
-}
-
 void nodei_set_slow_timeout(struct node *node, uint64_t timeout_ns)
 {
-    if (has_shared_timeout(node))
-        atomic_store(&node->shared_state->slow_timeout, timeout_ns + 1);
+    atomic_store(&node->shared_state->slow_timeout, timeout_ns + 1);
 }
 
 uint64_t node_get_slow_timeout(const struct node *node)
 {
-    const uint64_t shared = has_shared_timeout(node) ? node->shared_state->slow_timeout : 0;
+    const uint64_t shared = node->shared_state->slow_timeout;
     return shared ? shared - 1 : node->settings.slow_query_log_timeout_ns;
 }
 

@@ -62,15 +62,13 @@ struct nodei_shared_state {
     _Atomic uint64_t generation;   /* the owner's identity.generation */
     _Atomic int64_t reference_us;  /* see base/timestamp/trusted_time.h */
     _Atomic uint64_t tolerance_us; /* the owner's clock_offset_fail_threshold */
-    /* Nonzero if the owner runs as a member of a cluster. It is NODEI_CLUSTER_CHECKS_COMMITS once
-     * all members support that, also in a coordinator-only node, and NODEI_CLUSTER_IS_STARTING
-     * until the owner knows whether they do. */
+    /* Nonzero if the owner runs as a member of a cluster (NODEI_CLUSTER_IS_CURRENT). */
     _Atomic uint64_t is_cluster_member;
     /* Release 0.4.0 reads these. They are INT64_MAX and 1, so that its clients announce the commits
      * that depend on reads, which the owner then refuses. */
     _Atomic int64_t old_written_us;
     _Atomic uint64_t old_written_generation;
-    /* 1 if the arrays may be used. Memory that release 0.4.0 has created ends before them. */
+    /* 1 if the arrays may be used. Memory that is shared between processes always has them. */
     _Atomic uint64_t has_floors;
     _Atomic uint64_t uses_floors; /* 1 once a process has found last_us far ahead of its clock */
     /* A standalone store counts a write after it has its final timestamps and before it is visible.

@@ -20,6 +20,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/message.h"
 #include "base/timestamp/timestamp.h"
 #include "net/fork.h"
 #include "node/ipc/call.h"
@@ -94,6 +95,27 @@ static bool is_same_file(int a, int b)
            of_a.st_ino == of_b.st_ino;
 }
 
+/* Returns the 64-bit member at `offset` of the shared state in `fd`, or 0 if it has none. */
+static uint64_t peek_shared_state(int fd, off_t offset)
+{
+    uint64_t value;
+    return pread(fd, &value, sizeof value, offset) == sizeof value ? value : 0;
+}
+
+/* Returns VERSION if the owner's shared state in `fd` shows a release before 0.5.0. The handshake
+ * does not distinguish those. The state outlives its creator for as long as a process uses it. */
+static int check_owner_release(int fd, struct base_err *err)
+{
+    if (!peek_shared_state(fd, offsetof(struct nodei_shared_state, has_floors)))
+        return base_err_set(err, BASE_E_VERSION,
+                            "a release before 0.5.0 has opened the data directory; stop all "
+                            "processes that use it, and start them with this release");
+    if (peek_shared_state(fd, offsetof(struct nodei_shared_state, is_cluster_member)) ==
+        NODEI_CLUSTER_IS_TOO_OLD)
+        return base_err_set(err, BASE_E_VERSION, "the cluster is too old; " BASE_UPGRADE_REMEDY);
+    return BASE_OK;
+}
+
 /* Maps the owner's shared state (the timestamp counter and the schema epoch) from `fd`, and takes
  * ownership of `fd`.
  *
@@ -111,14 +133,8 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
     }
 
     const int64_t known_us = atomic_load(&node->shared_state->last_us);
-    /* The memory of an older release has no floors. A thread that is using them keeps the old. */
-    struct stat file;
-    const size_t len =
-        !first && fstat(fd, &file) == 0 && (size_t)file.st_size < sizeof(struct nodei_shared_state)
-            ? (size_t)file.st_size
-            : sizeof(struct nodei_shared_state);
-    void *at = mmap(first ? NULL : node->shared_state, len, PROT_READ | PROT_WRITE,
-                    first ? MAP_SHARED : MAP_SHARED | MAP_FIXED, fd, 0);
+    void *at = mmap(first ? NULL : node->shared_state, sizeof *node->shared_state,
+                    PROT_READ | PROT_WRITE, first ? MAP_SHARED : MAP_SHARED | MAP_FIXED, fd, 0);
     if (at == MAP_FAILED) {
         close(fd);
         return base_err_set(err, BASE_E_NOMEM, "shared memory: %s", strerror(errno));
@@ -131,7 +147,7 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
     node->shared_state_fd = fd;
 
     int64_t last_us = atomic_load(&node->shared_state->last_us);
-    if (base_timestamp_is_ahead(known_us, last_us) && atomic_load(&node->shared_state->has_floors))
+    if (base_timestamp_is_ahead(known_us, last_us))
         atomic_store(&node->shared_state->uses_floors, 1);
     while (last_us < known_us &&
            !atomic_compare_exchange_weak(&node->shared_state->last_us, &last_us, known_us))
@@ -197,6 +213,8 @@ int nodei_conn_open(struct node *node, struct nodei_conn **out, struct base_err 
     int rc = connect_owner(node, &socket, err);
     if (rc == BASE_OK)
         rc = do_handshake(node, socket, NODEI_ATTACH_AS_CLIENT, fds, err);
+    if (rc == BASE_OK)
+        rc = check_owner_release(fds[1], err);
     if (rc == BASE_OK) {
         rc = nodei_channel_open_client(&conn->channel, fds[0], err);
         net_block_forks(); /* a child inherits the mapping; this also excludes other threads */

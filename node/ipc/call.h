@@ -15,11 +15,10 @@ struct nodei_conn { /* a connection to the owner */
 
 /* The state of a node that is a client of the owner. */
 struct nodei_attachment {
-    struct node_pool pool;                 /* the idle connections to the owner */
-    atomic_uint conn_count;                /* idle or in use */
-    _Atomic uint64_t owner_generation;     /* incremented at each change of owner */
-    _Atomic uint64_t old_owner_generation; /* 1 + that of the last owner without snapshots */
-    /* The same for the last owner without NODEI_REQUEST_COUNTED_PAGE. */
+    struct node_pool pool;             /* the idle connections to the owner */
+    atomic_uint conn_count;            /* idle or in use */
+    _Atomic uint64_t owner_generation; /* incremented at each change of owner */
+    /* 1 + the generation of the last owner without NODEI_REQUEST_COUNTED_PAGE. */
     _Atomic uint64_t uncounting_generation;
     uint64_t client_id; /* identifies this process to the owner; not 0 */
     struct nodei_secondary *secondary;
@@ -86,12 +85,11 @@ struct nodei_txn_call {
 /* The usual `send`. */
 int nodei_send_plainly(const struct nodei_txn_call *call, const struct base_slice *parts,
                        size_t count, struct base_slice *body, struct base_err *err);
-/* Executes the request, and sets *body to a part of call->response. An owner of an earlier release
- * serves reads without a snapshot, and a write that depends on them gets VERSION. */
+/* Executes the request, and sets *body to a part of call->response. */
 BASE_MUST int nodei_call_in_txn(const struct nodei_txn_call *call, struct base_slice *body,
                                 struct base_err *err);
 /* Encodes what precedes the read set and the enclosed request into `head`. The result is empty if
- * the owner needs no such head or does not know it. `state` may be NULL. */
+ * the owner needs no such head. `state` may be NULL. */
 #define NODEI_TXN_HEAD_MAX (2 + 13 * BASE_VARINT_LEN_MAX)
 struct base_slice nodei_put_txn_head(const struct node_session *session,
                                      const struct nodei_txn_state *state, uint64_t timeout_ns,

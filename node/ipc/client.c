@@ -213,9 +213,7 @@ static struct nodei_order describe_order(const struct node_session *session, siz
     const struct base_slice given = session->order.given;
     const bool keeps_all = given.len == mutation_count && !memchr(given.data, 0, given.len);
 
-    /* Shared memory without floors may belong to an owner that does not know WRITE_MIXED. */
-    if (!node_is_standalone(session->node) || keeps_all ||
-        (given.len && !atomic_load(&session->node->shared_state->has_floors)))
+    if (!node_is_standalone(session->node) || keeps_all)
         return (struct nodei_order){.flags = session->order.flags & NODEI_ORDER_NEEDS_EMPTY};
     return session->order;
 }
@@ -433,22 +431,18 @@ struct txn_call {
 static int call_transaction(struct node_session *session, struct model_transaction *t,
                             struct txn_call *call, struct base_err *err)
 {
-    const bool is_extended = nodei_has_checked_commits(session->node);
     uint8_t head[2 + BASE_DIGEST_LEN + 3 * BASE_VARINT_LEN_MAX] = {NODEI_REQUEST_TRANSACTION};
     uint8_t count[BASE_VARINT_LEN_MAX], *p = head + 2;
 
-    if (t->consistency != BASE_CL_LOCAL_QUORUM && (call->has_digest || is_extended))
+    if (t->consistency != BASE_CL_LOCAL_QUORUM)
         head[1] = (uint8_t)(t->consistency << NODEI_TXN_LEVEL_SHIFT);
     if (call->has_digest) {
         head[1] |= NODEI_TXN_HAS_DIGEST;
         p = (uint8_t *)memcpy(p, call->digest, BASE_DIGEST_LEN) + BASE_DIGEST_LEN;
     }
-    if (is_extended) {
-        head[1] |= (uint8_t)(NODEI_TXN_EXTENDED | (t->local_serial ? NODEI_TXN_LOCAL_SERIAL : 0) |
-                             (t->pauses || t->footprint.len ? NODEI_TXN_PAUSES : 0));
-        p = base_put_varint(base_put_varint(base_put_varint(p, t->hold), t->wait_ns),
-                            t->kept_count);
-    }
+    head[1] |= (uint8_t)(NODEI_TXN_EXTENDED | (t->local_serial ? NODEI_TXN_LOCAL_SERIAL : 0) |
+                         (t->pauses || t->footprint.len ? NODEI_TXN_PAUSES : 0));
+    p = base_put_varint(base_put_varint(base_put_varint(p, t->hold), t->wait_ns), t->kept_count);
 
     const struct base_slice parts[] = {
         {head, (size_t)(p - head)},
@@ -461,12 +455,11 @@ static int call_transaction(struct node_session *session, struct model_transacti
     t->hold = 0;
     BASE_TRY(nodei_call_in_txn(&in_txn, &call->body, err));
 
-    const size_t hold_len = is_extended ? sizeof t->hold : 0;
-    if (call->body.len <= hold_len)
+    if (call->body.len <= sizeof t->hold)
         return base_err_set(err, BASE_E_CORRUPT,
                             "malformed response from the process that owns the data directory");
-    call->body.len -= hold_len;
-    t->hold = hold_len ? base_get_le64(call->body.data + call->body.len) : 0;
+    call->body.len -= sizeof t->hold;
+    t->hold = base_get_le64(call->body.data + call->body.len);
     return BASE_OK;
 }
 
@@ -529,18 +522,12 @@ static int sync_at_owner(struct node_session *session, bool flushes, struct base
 {
     const uint8_t request[] = {NODEI_REQUEST_SYNC, flushes};
     const struct base_slice part = {request, sizeof request};
-    struct base_buf response, json;
+    struct base_buf response;
     struct base_slice body;
     base_buf_init(&response, SIZE_MAX / 2);
-    base_buf_init(&json, SIZE_MAX / 2);
 
-    /* An owner of release 0.4.0 or earlier can make writes durable only by a flush. */
-    int rc = nodei_call_owner(session->node, NULL, &part, 1, true, &response, &body, err);
-    if (rc == BASE_E_VERSION)
-        rc = admin_at_owner(session->node, NULL, "flush", NULL, 0, &json, err);
-
+    const int rc = nodei_call_owner(session->node, NULL, &part, 1, true, &response, &body, err);
     base_buf_fini(&response);
-    base_buf_fini(&json);
     return rc;
 }
 
@@ -651,13 +638,6 @@ static struct owner_pages *owner_pages_of(struct node_pages *pages)
     return BASE_CONTAINER(pages, struct owner_pages, pages);
 }
 
-/* Returns whether an owner of release 0.3.0 could not decode the command. */
-static bool is_extended(const struct model_command *command)
-{
-    return command->rank.count ||
-           (command->by_index && model_command_has_extended_filters(&command->cmd));
-}
-
 static int encode_request(struct owner_pages *p, struct base_err *err)
 {
     const struct nodei_attachment *a = p->session->node->attachment;
@@ -665,9 +645,7 @@ static int encode_request(struct owner_pages *p, struct base_err *err)
         p->command.cmd.live_only && a && a->uncounting_generation != a->owner_generation + 1;
 
     base_buf_reset(&p->request);
-    base_buf_add_u8(&p->request, p->is_counted              ? NODEI_REQUEST_COUNTED_PAGE
-                                 : is_extended(&p->command) ? NODEI_REQUEST_EXTENDED_PAGE
-                                                            : NODEI_REQUEST_PROJECTED_PAGE);
+    base_buf_add_u8(&p->request, p->is_counted ? NODEI_REQUEST_COUNTED_PAGE : NODEI_REQUEST_PAGE);
     base_buf_add_u8(&p->request, (uint8_t)p->consistency);
     const int rc = model_command_encode(&p->command, &p->request);
 
@@ -692,7 +670,7 @@ static int fetch_page(struct owner_pages *p, struct base_buf *response, struct b
     if (rc != BASE_E_VERSION || !p->is_counted)
         return rc;
 
-    /* The owner runs release 0.5.0 or an older one. */
+    /* The owner runs release 0.5.0. */
     a->uncounting_generation = a->owner_generation + 1;
     base_err_clear(err);
     BASE_TRY(encode_request(p, err));
@@ -756,7 +734,7 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
     p->requested = p->is_received = false;
 
     if (rc == BASE_E_CLOSED || (rc == BASE_E_VERSION && p->is_counted) ||
-        (p->parts[0].len && (rc == BASE_E_CONFLICT || rc == BASE_E_VERSION))) {
+        (p->parts[0].len && rc == BASE_E_CONFLICT)) {
         base_err_clear(err);
         rc = fetch_page(p, response, page, err);
     }
@@ -780,20 +758,17 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
     return rc == BASE_OK && end.more && !first ? request_page(pages, err) : rc;
 }
 
-/* Receives a page. Starts again without the rank limit or the filters if the owner is too old for
- * them, or without the former if the result does not fit into one page
+/* Receives a page. Starts again without the rank limit if the result does not fit into one page
  * (model_command_set_rank()). */
 static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct model_command *command = &owner_pages_of(pages)->command;
     const int rc = receive_page(pages, page, more, err);
-    const bool is_too_old = rc == BASE_E_VERSION && is_extended(command);
-    if (!is_too_old && !(command->rank.count && rc == BASE_OK && *more))
+    if (rc != BASE_OK || !command->rank.count || !*more)
         return rc;
+
     command->rank.count = 0;
-    if (is_too_old && is_extended(command))
-        command->by_index = false;
     command->limits.bytes_max = NODEI_IPC_PAGE_BYTES;
     BASE_TRY(request_page(pages, err));
     return receive_page(pages, page, more, err);

@@ -229,24 +229,6 @@ static int handle_write(struct nodei_handler *handler, bool has_shards, struct b
     return rc;
 }
 
-/* Skips the read set with which a client of release 0.4.0 begins a commit. Returns CONFIG if the
- * commit depends on it, because that client has no snapshot and takes no locks here. */
-static int skip_old_read_set(struct base_reader *in, struct base_err *err)
-{
-    enum { IS_GUARDED = 2, ENTRY_LEN = 32 };
-    struct base_slice head, entries;
-    uint64_t count;
-    if (!base_get_raw(in, 2, &head) || !base_get_varint(in, &count) ||
-        count > base_reader_left(in) || !base_get_raw(in, count * ENTRY_LEN, &entries))
-        return base_err_set(err, BASE_E_CORRUPT, "commit: truncated request");
-
-    if (!(head.data[1] & IS_GUARDED))
-        return BASE_OK;
-    return base_err_set(err, BASE_E_CONFIG,
-                        "the process that owns the data directory runs a later release, which "
-                        "cannot detect lost updates for this one; restart this process with it");
-}
-
 /* Schema. */
 
 static int handle_get_schema(struct nodei_handler *handler, struct base_buf *out,
@@ -397,8 +379,6 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
     case NODEI_REQUEST_SCHEMA:
         return handle_get_schema(handler, out, err);
     case NODEI_REQUEST_PAGE:
-    case NODEI_REQUEST_LIVE_PAGE:
-    case NODEI_REQUEST_PROJECTED_PAGE:
     case NODEI_REQUEST_EXTENDED_PAGE:
     case NODEI_REQUEST_COUNTED_PAGE:
         return handle_page(handler, spec == NODEI_REQUEST_COUNTED_PAGE, in, out, err);
@@ -429,6 +409,9 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
         nodei_timestamps_renew(handler->node);
         return BASE_OK;
     default:
+        /* After VERSION, an old client would try again without its read set. */
+        if (spec && spec < NODEI_REQUEST_EXTENDED_PAGE)
+            return base_err_set(err, BASE_E_CONFIG, NODEI_OLD_CLIENT_ERROR);
         return base_err_set(err, BASE_E_VERSION, "unknown request type %u", spec);
     }
 }
@@ -444,14 +427,14 @@ int nodei_handle_request(struct nodei_handler *handler, struct base_slice reques
     struct node_session *session = handler->session;
     session->admitted_epoch = MODEL_UNADMITTED_EPOCH;
 
-    /* These two types enclose another request. */
     struct base_reader in = base_reader(request);
-    const uint8_t type = request.len ? request.data[0] : 0;
-    in.next += type == NODEI_REQUEST_COMMIT || type == NODEI_REQUEST_IN_TXN;
-    int rc = type == NODEI_REQUEST_COMMIT ? skip_old_read_set(&in, &err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = type == NODEI_REQUEST_IN_TXN ? nodei_handle_in_txn(handler, &in, out, &err)
-                                          : nodei_dispatch_request(handler, &in, out, &err);
+    int rc;
+    if (request.len && request.data[0] == NODEI_REQUEST_IN_TXN) { /* It encloses another request. */
+        in.next++;
+        rc = nodei_handle_in_txn(handler, &in, out, &err);
+    } else {
+        rc = nodei_dispatch_request(handler, &in, out, &err);
+    }
 
     session->txn.has_given_timestamps = false;
     session->order = (struct nodei_order){0};

@@ -131,12 +131,6 @@ int nodei_handle_in_txn(struct nodei_handler *handler, struct base_reader *in, s
 
 /* The client's side. */
 
-/* Returns true if the owner is known to run release 0.4.0 or earlier, which lacks this request. */
-static bool is_owner_old(const struct nodei_attachment *a)
-{
-    return a && atomic_load(&a->old_owner_generation) == atomic_load(&a->owner_generation) + 1;
-}
-
 struct base_slice nodei_put_txn_head(const struct node_session *session,
                                      const struct nodei_txn_state *state, uint64_t timeout_ns,
                                      uint8_t head[NODEI_TXN_HEAD_MAX])
@@ -144,9 +138,8 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
     const struct nodei_attachment *a = session->node->attachment;
     uint64_t numbers[NUMBER_COUNT];
     uint8_t *p = head;
-    if (!a || is_owner_old(a) ||
-        !(state || node_is_standalone(session->node) ||
-          (session->admitted_epoch && nodei_has_checked_commits(session->node))))
+    if (!a || !(state || node_is_standalone(session->node) ||
+                (session->admitted_epoch && nodei_has_checked_commits(session->node))))
         return base_slice(head, 0);
 
     *p++ = NODEI_REQUEST_IN_TXN;
@@ -162,7 +155,7 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
     return base_slice(head, (size_t)(p - head));
 }
 
-/* Sends the request once, with a head unless the owner is old, and takes over the new state. */
+/* Sends the request once, and takes over the new state. */
 static int attempt(const struct nodei_txn_call *call, uint64_t timeout_ns, bool *has_head,
                    struct base_slice *body, struct base_err *err)
 {
@@ -174,10 +167,6 @@ static int attempt(const struct nodei_txn_call *call, uint64_t timeout_ns, bool 
     *has_head = parts[0].len > 0 && (state || node_is_standalone(call->session->node));
     if (state && *has_head)
         parts[1] = state->reads;
-    else if (state && state->reads.len && call->is_write)
-        return base_err_set(err, BASE_E_VERSION,
-                            "the process that owns the data directory runs an older release, "
-                            "which cannot detect lost updates; restart it with this release");
     else if (!call->count)
         return BASE_OK;
 
@@ -196,23 +185,6 @@ static int attempt(const struct nodei_txn_call *call, uint64_t timeout_ns, bool 
     state->scope = (enum nodei_lock_scope)body->data[body->len + 8];
     state->flags &= ~(unsigned)NODEI_TXN_ADVANCES;
     return BASE_OK;
-}
-
-/* Returns true if a VERSION error came from an owner that does not know the head, and remembers
- * that. The error may also be that of the request itself. */
-static bool detect_old_owner(struct node_session *session, struct base_buf *response)
-{
-    struct nodei_attachment *a = session->node->attachment;
-    const uint64_t generation = atomic_load(&a->owner_generation);
-    uint8_t head[NODEI_TXN_HEAD_MAX];
-    const struct base_slice empty = nodei_put_txn_head(session, NULL, 0, head);
-    struct base_slice body;
-
-    const bool is_old = !empty.len || nodei_call_owner(session->node, session, &empty, 1, true,
-                                                       response, &body, NULL) == BASE_E_VERSION;
-    if (is_old)
-        atomic_store(&a->old_owner_generation, generation + 1);
-    return is_old;
 }
 
 int nodei_call_in_txn(const struct nodei_txn_call *call, struct base_slice *body,
@@ -235,7 +207,7 @@ int nodei_call_in_txn(const struct nodei_txn_call *call, struct base_slice *body
         } else if (rc == BASE_E_BUSY && !timeout_ns) {
             if (!(timeout_ns = nodei_get_busy_timeout_ns(session)))
                 return rc;
-        } else if (rc != BASE_E_VERSION || !detect_old_owner(session, call->response)) {
+        } else {
             return rc;
         }
         base_err_clear(err);
@@ -261,8 +233,6 @@ static bool mark_end(struct node_session *session)
         nodei_secondary_end_txn(node->attachment->secondary, state->id);
     if (atomic_load(&node->reads_files))
         return true;
-    if (!atomic_load(&node->shared_state->has_floors))
-        return false;
 
     _Atomic uint64_t *slot = nodei_find_end_mark(node, state->id, state->serial, &mark);
     atomic_store_explicit(slot, mark, memory_order_release);

@@ -9,6 +9,8 @@
 #include "node/session/backend.h"
 
 #define NODEI_IPC_VERSION 1 /* covers the handshake, requests and responses */
+#define NODEI_OLD_CLIENT_ERROR                                                                     \
+    "this process runs a release before 0.5.0; restart it with that of the directory's owner"
 #define NODEI_IPC_SOCKET "socket"
 #define NODEI_IPC_CONNECTIONS_MAX 200u /* connections per client process */
 /* Page limits: about as much as a scan consumes while the owner produces the next page. */
@@ -19,13 +21,12 @@
 
 /* The first byte of a request. A response consists of a BASE_E_* code (one byte), an error message
  * (varint length, bytes) unless the code is OK, and a body. The comments below give the format as
- * "request -> response body". */
+ * "request -> response body". The missing numbers were used before release 0.5.0. */
 enum nodei_ipc_request {
     NODEI_REQUEST_SCHEMA = 1, /* empty -> output of model_schema_encode() */
-    NODEI_REQUEST_PAGE, /* consistency u8, encoded model_command -> a page (model/page/page.h) */
     /* consistency u8, flags u8, count varint, condition (varint length, bytes), mutations -> the
      * current values if the code is CONDITION, otherwise empty */
-    NODEI_REQUEST_WRITE,
+    NODEI_REQUEST_WRITE = 3,
     NODEI_REQUEST_SCHEMA_CHANGE, /* output of model_change_encode() -> empty */
     NODEI_REQUEST_ADMIN, /* command and arguments, each as varint length, bytes, NUL -> JSON */
     /* empty -> empty. The owner raises the timestamp limit, a bound on disk that lies above every
@@ -35,21 +36,15 @@ enum nodei_ipc_request {
     /* consistency u8, all_partitions u8, table id, partition key -> all_partitions u8,
      * cluster_size_max varint (struct node_availability) */
     NODEI_REQUEST_AVAILABLE,
-    /* number of runs varint -> empty. Without runs it only tests for support. See spill.c. Clients
-     * after 0.4.0 append nodei_order.flags u8, and keeps_timestamps u8 for each run. */
+    /* number of runs varint, nodei_order.flags u8, keeps_timestamps u8 for each run -> empty.
+     * Without runs it only tests for support. See spill.c. */
     NODEI_REQUEST_COMMIT_SPILL,
-    NODEI_REQUEST_LIVE_PAGE,   /* like PAGE, for a command with `live_only` */
-    NODEI_REQUEST_CHANGE_LOGS, /* see handlers.c */
-    /* Like WRITE, whose counters are always increments, for counter shards. It is a request of its
-     * own so that an older owner rejects it. */
+    NODEI_REQUEST_CHANGE_LOGS = 11, /* see handlers.c */
+    /* Like WRITE, whose counters are always increments, for counter shards. */
     NODEI_REQUEST_WRITE_SHARDS,
-    /* Like PAGE, for any command. Only clients of release 0.3.0 still send PAGE and LIVE_PAGE. */
-    NODEI_REQUEST_PROJECTED_PAGE,
-    /* Only clients of release 0.4.0 send this: a read set, and a request that commits it. */
-    NODEI_REQUEST_COMMIT,
-    /* Like PAGE, for a command with a rank limit or model_command_has_extended_filters(). */
-    NODEI_REQUEST_EXTENDED_PAGE,
-    NODEI_REQUEST_SYNC, /* flushes u8 -> empty (node_backend.sync) */
+    NODEI_REQUEST_PAGE, /* consistency u8, encoded model_command -> a page (model/page/page.h) */
+    NODEI_REQUEST_EXTENDED_PAGE = 15, /* the same; only clients of release 0.5.0 send it */
+    NODEI_REQUEST_SYNC,               /* flushes u8 -> empty (node_backend.sync) */
     /* nodei_order.given (varint length, bytes), and the body of a WRITE request -> as for WRITE */
     NODEI_REQUEST_WRITE_MIXED,
     NODEI_REQUEST_IN_TXN,         /* see in_txn.c */
@@ -64,8 +59,7 @@ enum {
     NODEI_WRITE_LOCAL_SERIAL = 4, /* model_write.local_serial */
     /* model_write.keeps_timestamps */
     NODEI_WRITE_KEEPS_TIMESTAMPS = 8,
-    /* Release 0.4.0 has used 16. The remaining bits are nodei_order.flags, which an owner of
-     * release 0.4.0 ignores. */
+    /* 16 is unused. The remaining bits are nodei_order.flags. */
 };
 /* The flags of a TRANSACTION (transact.c). */
 enum {

@@ -79,12 +79,8 @@ static int receive_run(int socket, struct lsm_spill *spill, bool keeps_timestamp
                             (long)getpid());
 
     int rc = fd < 0 ? BASE_OK : nodei_file_from_descriptor(fd, "a temporary file", &file, err);
-    if (rc == BASE_OK && !is_complete)
+    if (rc == BASE_OK && (!is_complete || m.bytes[0] & ~IS_PART))
         rc = base_err_set(err, BASE_E_CORRUPT, "commit: malformed request");
-    if (rc == BASE_OK && m.bytes[0] & ~IS_PART) /* release 0.4.0 marked conditional inserts */
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "this process runs an older release than the one that owns the data "
-                          "directory, so its conditional inserts cannot be checked; restart it");
     if (rc == BASE_OK && !is_part)
         rc = base_file_size(file, &size, err);
 
@@ -112,9 +108,8 @@ int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader 
     if (run_count == 0)
         return BASE_OK;
 
-    uint8_t flags = 0;
-    (void)!base_get_u8(in, &flags);
-    handler->session->order.flags = flags;
+    if (!base_get_u8(in, &handler->session->order.flags))
+        return base_err_set(err, BASE_E_CONFIG, NODEI_OLD_CLIENT_ERROR);
 
     struct lsm_spill *spill = nodei_spill_new(handler->node);
     int rc = spill ? BASE_OK : base_err_no_memory(err, "commit");

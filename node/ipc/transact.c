@@ -2,13 +2,13 @@
  * owner's locks while it evaluates a transaction, and the owner keeps no state between requests.
  * The client therefore fetches the rows, computes its mutations, and asks the owner to apply them
  * if the rows are unchanged. Otherwise the response contains the new rows and the client evaluates
- * the transaction again. In a cluster with checked commits, the first request pauses, so that the
+ * the transaction again. In a cluster, the first request pauses, so that the
  * second needs only the proposal (model_transaction.hold).
  *
  * A request consists of:
  *  - NODEI_REQUEST_TRANSACTION
- *  - flags u8 (NODEI_TXN_). Bits 4 to 7 are the consistency level, or 0 for LOCAL_QUORUM. EXTENDED,
- *    LOCAL_SERIAL and PAUSES are sent only if nodei_has_checked_commits().
+ *  - flags u8 (NODEI_TXN_). Bits 4 to 7 are the consistency level, or 0 for LOCAL_QUORUM. Only
+ *    clients of release 0.5.0 omit EXTENDED, in a standalone store.
  *  - with HAS_DIGEST, the digest of the pages that the client has seen (16 bytes)
  *  - with EXTENDED, `hold`, `wait_ns` and `kept_count` of struct model_transaction, as varints
  *  - reads: count varint, then for each a varint length and an encoded model_command
@@ -119,14 +119,6 @@ static int decode_reads(struct nodei_handler *handler, const struct model_schema
         read->table = model_schema_table_by_id(schema, command->cmd.table_id);
         if (!read->table || !command->cmd.pkey.len)
             return base_err_set(err, BASE_E_STALE, "the table no longer exists");
-
-        /* Until all members support checked commits, a transaction cannot protect its read of a
-         * non-transactional table. A client that tries this for INSERT OR IGNORE gets INVALID, and
-         * then uses one lightweight transaction per row (node/session/guards.c). */
-        if (handler->backend->evaluates_remotely && !read->table->options.transactional &&
-            !nodei_has_checked_commits(handler->node))
-            return base_err_set(err, BASE_E_INVALID,
-                                "a transaction in a cluster can read only transactional tables");
     }
     return BASE_OK;
 }

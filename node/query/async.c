@@ -60,12 +60,6 @@ int nodei_client_check_table(struct cql_ports *ports, const struct model_table *
     return node_check_table_intact(client_of(ports)->node, table, epoch, err);
 }
 
-bool nodei_client_accepts_paging_stamps(struct cql_ports *ports)
-{
-    const struct node_cluster *cluster = client_of(ports)->node->cluster;
-    return !cluster || atomic_load(&cluster->has_paging_stamps);
-}
-
 void nodei_report_tombstones(struct cql_ports *ports, const char *text, struct cql_outcome *failure)
 {
     struct node *node = client_of(ports)->node;
@@ -417,8 +411,6 @@ static const struct cql_port_ops loop_ops = {.timestamp = nodei_client_timestamp
                                              .read_next = nodei_loop_read_next,
                                              .read_close = nodei_loop_read_close,
                                              .check_table = nodei_client_check_table,
-                                             .accepts_paging_stamps =
-                                                 nodei_client_accepts_paging_stamps,
                                              .write = loop_write,
                                              .transact = loop_transact,
                                              .admin = loop_admin,

@@ -296,8 +296,6 @@ static const struct cql_port_ops session_ops = {.timestamp = nodei_client_timest
                                                 .read_next = session_read_next,
                                                 .read_close = session_read_close,
                                                 .check_table = nodei_client_check_table,
-                                                .accepts_paging_stamps =
-                                                    nodei_client_accepts_paging_stamps,
                                                 .write = session_write,
                                                 .transact = session_transact,
                                                 .admin = session_admin,

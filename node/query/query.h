@@ -21,7 +21,6 @@ int64_t nodei_client_now_us(struct cql_ports *ports);
 void nodei_client_random(struct cql_ports *ports, void *out, size_t len);
 BASE_MUST int nodei_client_check_table(struct cql_ports *ports, const struct model_table *table,
                                        uint64_t epoch, struct base_err *err);
-bool nodei_client_accepts_paging_stamps(struct cql_ports *ports);
 /* Implements cql_port_ops.report_tombstones for all clients (async.c). Any thread may call it. */
 void nodei_report_tombstones(struct cql_ports *ports, const char *text,
                              struct cql_outcome *failure);

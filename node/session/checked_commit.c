@@ -68,12 +68,12 @@ int nodei_report_too_many_partitions(const struct node_session *session, bool is
 {
     return base_err_set(
         err, BASE_E_LIMIT,
-        "a transaction that %s is limited to %zu partitions: commit more often, or SELECT "
+        "a transaction that %s is limited to %d partitions: commit more often, or SELECT "
         "ringlet_batch('unlogged'), which commits checked chunks without atomicity until you "
         "select 'logged'%s",
         is_transactional || session->checked ? "uses a transactional table"
                                              : "writes what it has read",
-        nodei_max_transaction_partitions(session->node),
+        MODEL_TRANSACTION_PARTITIONS_MAX,
         session->checked ? " unless a transactional table is read by key" : "");
 }
 
@@ -394,7 +394,7 @@ static int commit_partitions(struct commit *c, struct base_err *err)
     const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->logged
                              ? NODEI_CHECKED_CHUNK
                              : c->count;
-    if (chunk > nodei_max_transaction_partitions(session->node))
+    if (chunk > MODEL_TRANSACTION_PARTITIONS_MAX)
         return nodei_report_too_many_partitions(session, false, err);
 
     int rc = BASE_OK;

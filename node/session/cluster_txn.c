@@ -23,14 +23,7 @@
 
 bool nodei_has_checked_commits(const struct node *node)
 {
-    return atomic_load(&node->shared_state->is_cluster_member) == NODEI_CLUSTER_CHECKS_COMMITS;
-}
-
-size_t nodei_max_transaction_partitions(const struct node *node)
-{
-    return node_is_standalone(node) || nodei_has_checked_commits(node)
-               ? MODEL_TRANSACTION_PARTITIONS_MAX
-               : MODEL_TRANSACTION_PARTITIONS_MIXED_MAX;
+    return !node_is_standalone(node) && !node_is_foreign(node);
 }
 
 /* Replaces the outcome of a write that raced with DROP TABLE by INVALID. Such a write can fail in
@@ -171,7 +164,7 @@ static int collect_mutations(struct transactional_write *p)
     base_buf_reset(&p->mutations);
     base_arena_init(&scratch);
     while (rc == BASE_OK && p->next < p->count &&
-           p->spec.partition_count < nodei_max_transaction_partitions(p->cluster->node)) {
+           p->spec.partition_count < MODEL_TRANSACTION_PARTITIONS_MAX) {
         const struct model_mutation *first = &p->all[p->next];
         p->partitions[p->spec.partition_count++] =
             (struct model_transaction_partition){first->table_id, first->pkey};

@@ -1,6 +1,5 @@
-/* The guards of release 0.4.0. They serve only cassandra://, where CQL can express nothing else,
- * and clusters that still have a member of that release (node_txn_uses_guards()). Other clusters
- * use checked_commit.c.
+/* Guards protect the writes of SQL over cassandra://, where CQL can express nothing else. Other
+ * connections to a cluster use checked_commit.c.
  *
  * A guard is a condition on the row that a buffered mutation writes, which the commit tests again:
  * the row must still be absent, or must still have the values that the transaction has read from it
@@ -29,9 +28,10 @@ static int report_not_alone(struct base_err *err)
 {
     return base_err_set(
         err, BASE_E_INVALID,
-        "in a cluster, a transaction that changes a value which it has read can write only one "
-        "partition, or else it could lose an update; give the tables transactional_mode = 'full' "
-        "(over http://), commit each partition separately, or accept lost updates with SELECT "
+        "over cassandra://, a transaction that changes a value which it has read can write only "
+        "one "
+        "partition, or else it could lose an update; connect to Ringlet with "
+        "http://, commit each partition separately, or accept lost updates with SELECT "
         "ringlet_last_write_wins(1)");
 }
 
@@ -364,7 +364,7 @@ int nodei_write_guarded(struct node_session *session, const struct model_write *
     if (txn->sets_writetime)
         return base_err_set(
             err, BASE_E_INVALID,
-            "in a cluster, a transaction with a conditional insert, or with a change "
+            "over cassandra://, a transaction with a conditional insert, or with a change "
             "of a value that it has read, cannot keep a given writetime; nothing "
             "was written: commit the statements that set one separately");
     guarded.local_serial = txn->guards_are_local;

@@ -413,7 +413,7 @@ int nodei_choose_read_shift(struct node_session *session, const struct model_tab
     /* A check accepts a concurrent write of the value that was read. If that write hid a buffered
      * one, the transaction's next statement would continue from the old value. */
     const bool keeps_timestamps =
-        session->uses_guards ? txn->has_given_timestamps : txn->sets_writetime;
+        node_is_foreign(session->node) ? txn->has_given_timestamps : txn->sets_writetime;
     const bool prefers_own = cmd->prefers_own_writes && (txn->guard_count || !keeps_timestamps);
     const bool is_raised = !prefers_own && backend->transact &&
                            (txn->tally.transactional || nodei_has_validated_reads(session));

@@ -230,7 +230,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
 
     /* Unlogged mode checks the rows of a scan one by one, so that there may be any number. */
     if (needs_validation && !read->cmd.pkey.len && node_session_is_batch_unlogged(session))
-        needs_validation = node_is_standalone(node) || node_txn_uses_guards(session);
+        needs_validation = node_is_standalone(node) || node_is_foreign(session->node);
 
     /* No other client can write what the session has fenced, so a cluster need not check it. */
     bool is_checked = !node_is_standalone(node);

@@ -490,8 +490,7 @@ static bool join_transaction(struct nodei_recorder *r, struct model_read *cmd, i
 
 void nodei_announce_read(struct node_session *session, const struct model_table *table)
 {
-    if (session->tracker && !node_is_standalone(session->node) &&
-        nodei_has_checked_commits(session->node))
+    if (session->tracker && nodei_has_checked_commits(session->node))
         (void)session->tracker->choose(session->tracker_ctx, table);
 }
 
@@ -501,9 +500,12 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
 {
     const struct node_tracker *tracker = session->tracker;
     *out = NULL;
+    if (node_is_foreign(session->node))
+        return BASE_OK;
+
     const bool is_checked =
         session->must_record || (tracker && tracker->is_checked(session->tracker_ctx, table));
-    if (!is_checked && (!tracker || !nodei_has_checked_commits(session->node)))
+    if (!is_checked && !tracker)
         return BASE_OK;
 
     const enum node_tracking tracking =
@@ -513,13 +515,7 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
                                  node_fence_get_holding(session, table->id) == NODE_HOLDS_NOTHING;
     if (!is_checked && !may_be_repeated)
         return BASE_OK;
-
-    if (may_write && session->uses_guards && nodei_has_checked_commits(session->node))
-        return base_err_set(err, BASE_E_CONFLICT,
-                            "the cluster has been upgraded since this transaction began; nothing "
-                            "was written: run the transaction again");
-    if (may_write ? node_txn_uses_guards(session)
-                  : is_checked && (!trail || !nodei_has_checked_commits(session->node)))
+    if (is_checked && !may_write && !trail)
         return BASE_OK;
 
     struct nodei_recorder *r = *out = new_recorder(session, table);
@@ -708,18 +704,6 @@ bool nodei_has_weak_read(const struct node_session *session)
     return session->record->has_weak_read;
 }
 
-bool node_txn_uses_guards(struct node_session *session)
-{
-    const bool has_recorded = session->record && session->record->ranges.count;
-
-    /* Guards check less, so a change of owner must not cause them. A wrong guess conflicts. */
-    const uint64_t mode = atomic_load(&session->node->shared_state->is_cluster_member);
-    const bool is_remote = session->node->coordinator_only || session->node->foreign;
-    session->uses_guards |=
-        !has_recorded && (mode == NODEI_CLUSTER_IS_MIXED || (mode == 0 && is_remote));
-    return session->uses_guards;
-}
-
 void nodei_complete_record(struct node_session *session)
 {
     struct nodei_recorder *r;
@@ -864,7 +848,6 @@ void nodei_discard_record(struct node_session *session)
     struct nodei_record *record = session->record;
     struct nodei_recorder *r;
     struct node_trail *trail;
-    session->uses_guards = false;
     if (!record)
         return;
 

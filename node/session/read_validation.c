@@ -262,7 +262,7 @@ static int run_round(struct node_session *session, const struct model_table *tab
             model_transaction_sort_partitions(round.partitions, spec->partition_count);
     if (rc != BASE_OK)
         (void)base_err_set(err, rc, "%s", base_err_message(err, rc));
-    else if (spec->partition_count > nodei_max_transaction_partitions(session->node))
+    else if (spec->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX)
         rc = nodei_report_too_many_partitions(session, true, err);
     else
         rc = nodei_transact_held(session, spec, err);

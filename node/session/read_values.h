@@ -1,5 +1,5 @@
 /* The values that an SQL transaction has read from a cluster, from which the guards of its writes
- * are built (guards.c). Only cassandra:// and clusters with a member of release 0.4.0 need them.
+ * are built (guards.c). Only cassandra:// needs them.
  * node_txn_note_values() adds them. All functions run on the session's thread. */
 #ifndef NODE_SESSION_READ_VALUES_H
 #define NODE_SESSION_READ_VALUES_H

@@ -121,12 +121,9 @@ BASE_MUST int nodei_transact(struct node_session *session, struct model_transact
 BASE_MUST int nodei_transact_now(struct node_session *session, struct model_transaction *spec,
                                  struct base_err *err);
 
-/* Returns whether the node reaches a cluster whose members all support checked commits, which are
- * transactions on non-transactional tables (decision 104). It is false in a standalone store, over
- * cassandra://, and until the backend is ready. Any thread may call it. (cluster_txn.c) */
+/* Returns whether transactions end with a checked commit (decision 104), as they do except in a
+ * standalone store and over cassandra://. Any thread may call it. (cluster_txn.c) */
 bool nodei_has_checked_commits(const struct node *node);
-/* Returns the number of partitions that one transaction may involve. (cluster_txn.c) */
-size_t nodei_max_transaction_partitions(const struct node *node);
 
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 

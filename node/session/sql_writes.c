@@ -80,13 +80,6 @@ int nodei_check_absent(struct node_session *session, const struct model_table *t
                : rc;
 }
 
-/* Returns true if the transaction ends with a checked commit (read_record.h), and needs no
- * guard. */
-static bool is_checked(struct node_session *session)
-{
-    return !node_is_standalone(session->node) && !node_txn_uses_guards(session);
-}
-
 /* Adds a write to a transaction that ends with a checked commit. If it has a `target`, that row
  * must be absent, now and at the commit. */
 static int write_checked(struct node_session *session, const struct model_table *table,
@@ -118,7 +111,8 @@ int node_write_rows(struct node_session *session, const struct model_table *tabl
         session->txn.has_given_timestamps = session->txn.sets_writetime = true;
     session->txn.needs_empty_table |= (flags & NODE_WRITE_EMPTY_TABLE) != 0;
 
-    if (session->txn.open && !(flags & NODE_WRITE_GIVEN_TIMESTAMP) && is_checked(session)) {
+    if (session->txn.open && !(flags & NODE_WRITE_GIVEN_TIMESTAMP) &&
+        nodei_has_checked_commits(session->node)) {
         struct nodei_target target;
         /* Under last-write-wins, the statement's own lookup of a new key was not recorded. */
         const bool is_blind = flags & NODE_WRITE_UNGUARDED, is_new = flags & NODE_WRITE_NEW_ROW;
@@ -147,10 +141,11 @@ int node_write_claimed(struct node_session *session, const struct model_table *t
                        nodei_get_timestamp_bound(session, table) >= oldest_us
                    ? nodei_write_above_stored(session, table, spec, err)
                    : nodei_write(session, table, spec, NULL, err);
-    return is_checked(session) ? write_checked(session, table, spec, NULL, err)
-                               : base_err_set(err, BASE_E_CONFLICT,
-                                              "the cluster has been upgraded since this "
-                                              "transaction began; run the transaction again");
+    return nodei_has_checked_commits(session->node)
+               ? write_checked(session, table, spec, NULL, err)
+               : base_err_set(err, BASE_E_CONFLICT,
+                              "the cluster has been upgraded since this "
+                              "transaction began; run the transaction again");
 }
 
 int node_insert_if_absent(struct node_session *session, const struct model_table *table,
@@ -168,7 +163,7 @@ int node_insert_if_absent(struct node_session *session, const struct model_table
                       session->txn.count == 0)) &&
         !nodei_has_recorded(session, table->id, target.mutation.pkey))
         return write_if_absent(session, table, *spec, &target, err);
-    if (scope != NODE_INSERT_UNGUARDED && is_checked(session))
+    if (scope != NODE_INSERT_UNGUARDED && nodei_has_checked_commits(session->node))
         return write_checked(session, table, spec, &target, err);
 
     session->is_testing_existence = true;

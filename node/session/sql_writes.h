@@ -1,4 +1,4 @@
-/* What the writes of SQL (sql_writes.c) share with the guards of release 0.4.0 (guards.c). All
+/* What the writes of SQL (sql_writes.c) share with the guards (guards.c). All
  * functions run on the session's thread. */
 #ifndef NODE_SESSION_SQL_WRITES_H
 #define NODE_SESSION_SQL_WRITES_H

@@ -173,8 +173,7 @@ static int check_partition_count(const struct node_session *session,
         nodei_has_validated_partitions(session) ||
         ((tally->is_checked || (tally->transactional && session->checks.cluster_size_max)) &&
          !node_session_is_batch_unlogged(session));
-    return is_one_transaction &&
-                   tally->partition_count > nodei_max_transaction_partitions(session->node)
+    return is_one_transaction && tally->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX
                ? nodei_report_too_many_partitions(session, tally->transactional, err)
                : BASE_OK;
 }

@@ -77,7 +77,8 @@ static void set_table_option(struct vtabi_parser *p, struct base_slice name,
     VTABI_PARSER_PRINT(p, &p->options, "'");
 }
 
-/* Sets one of the options that release 0.2.0 had. Returns false for any other name. */
+/* Sets an option after which a stored definition may have ignored text. Returns false for any other
+ * name. */
 static bool set_original_option(struct vtabi_parser *p, struct base_slice name,
                                 struct base_slice value)
 {

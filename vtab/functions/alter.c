@@ -527,9 +527,6 @@ static int check_alterable(const struct vtabi_alter *a)
                          : node_is_foreign(link->node)
                              ? "cassandra:// cannot change its stored definition; connect with "
                                "http://, or use ringlet_cql"
-                         : !node_is_standalone(link->node) && node_txn_uses_guards(link->session)
-                             ? "a member of the cluster runs release 0.4.0 or older; upgrade it, "
-                               "or use ringlet_cql"
                              : NULL;
     return reason ? base_err_set(a->err, BASE_E_INVALID, "cannot alter table %s: %s",
                                  a->table->name, reason)

@@ -870,7 +870,7 @@ static int lock_function(struct call *call, struct base_err *err)
 
     const struct model_table *schema = table->binding->table;
     if (!(schema->options.transactional || vtabi_txn_checks_read(link, schema)) ||
-        node_txn_uses_guards(link->session) || node_session_is_batch_unlogged(link->session))
+        node_is_foreign(link->node) || node_session_is_batch_unlogged(link->session))
         return base_err_set(err, BASE_E_INVALID,
                             "cannot lock rows of %s: that is not possible with last_write_wins, "
                             "counters, unlogged mode, cassandra:// or members of release 0.4.0",

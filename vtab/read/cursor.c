@@ -851,7 +851,7 @@ static void init_read_command(struct cursor *c)
     c->cmd.slices = model_slices_all;
 
     c->cmd.prefers_own_writes = vtabi_txn_checks_read(c->link, c->binding->table);
-    c->notes_values = c->cmd.prefers_own_writes && node_txn_uses_guards(c->link->session);
+    c->notes_values = c->cmd.prefers_own_writes && node_is_foreign(c->link->node);
     c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
     c->cmd.precedes_deletion = is_range_of_delete(c);
 

@@ -1,6 +1,5 @@
 /* Tells the session what a cursor has read from a cluster, so that it can guard the writes that
- * depend on it (docs/decisions/0081). Only cassandra:// and clusters with a member of release 0.4.0
- * need this. */
+ * depend on it (docs/decisions/0081). Only cassandra:// needs this. */
 #include "vtab/read/cursor.h"
 
 #include "model/type/key.h"

@@ -623,7 +623,7 @@ BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err 
 /* The callbacks for node_session_set_tracker(), whose context is a struct vtabi_link. */
 extern const struct node_tracker vtabi_txn_tracker;
 /* Returns true if a read of the non-transactional table `schema` is from a cluster, and a write
- * that is checked may depend on it. If node_txn_uses_guards() is true, the reader must then pass
+ * that is checked may depend on it. Over cassandra://, the reader must then pass
  * its values to node_txn_note_values(). */
 bool vtabi_txn_checks_read(struct vtabi_link *link, const struct model_table *schema);
 /* Returns true if a cluster does not check the writes to the table, because the last one wins. */

@@ -320,8 +320,7 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, bool i
     struct vtabi_link *link = table->link;
     sqlite3 *db = table->host->db;
     *scope = NODE_INSERT_GUARDED;
-    const bool is_checked_commit =
-        !node_is_standalone(link->node) && !node_txn_uses_guards(link->session);
+    const bool is_checked_commit = !node_is_standalone(link->node) && !node_is_foreign(link->node);
     const bool is_blind =
         vtabi_table_is_blind(table) && !table->rejects_duplicates && !is_key_generated;
     if (sqlite3_get_autocommit(db)) {

@@ -680,7 +680,7 @@ static int depend_on_old_row(struct vtabi_write *w)
 {
     struct vtabi_link *link = w->table->link;
     w->guards |= NODE_WRITE_WHOLE_ROW;
-    return vtabi_txn_checks_read(link, w->schema) && node_txn_uses_guards(link->session)
+    return vtabi_txn_checks_read(link, w->schema) && node_is_foreign(link->node)
                ? node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err)
                : BASE_OK;
 }
