@@ -7,7 +7,7 @@
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "model/schema/unique.h"
+#include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/repair/rebuild.h"
 #include "replication/replication.h"
@@ -55,19 +55,10 @@ static int add_table(struct admini_call *call, struct repair_call *r, const char
         return base_err_set(call->err, BASE_E_NOTFOUND,
                             "table %.*s.%s does not exist; `ringlet tablestats` lists the tables",
                             BASE_SLICE_ARG(r->repair.keyspace), name);
-
-    /* The table brings its claims tables along. */
-    for (size_t i = 0; i < call->schema->table_count; i++) {
-        const struct model_table *other = call->schema->tables_by_id[i];
-        if (other != table &&
-            !(model_table_is_claims(other) && model_are_tables_related(other->id, table->id)))
-            continue;
-        if (r->repair.table_count == TABLES_MAX)
-            return base_err_set(call->err, BASE_E_LIMIT,
-                                "too many tables (limit %d); specify only the keyspace",
-                                TABLES_MAX);
-        r->tables[r->repair.table_count++] = other->id;
-    }
+    if (r->repair.table_count == TABLES_MAX)
+        return base_err_set(call->err, BASE_E_LIMIT,
+                            "too many tables (limit %d); specify only the keyspace", TABLES_MAX);
+    r->tables[r->repair.table_count++] = table->id;
     r->repair.tables = r->tables;
     return BASE_OK;
 }

@@ -7,7 +7,7 @@
 #include "backup/backup.h"
 #include "lsm/lsm.h"
 #include "model/schema/database.h"
-#include "model/schema/unique.h"
+#include "model/schema/schema.h"
 #include "node/cluster/service.h"
 
 #define TTL_MIN_NS UINT64_C(60000000000) /* as in Cassandra */
@@ -165,8 +165,7 @@ static int select_tables(struct admini_call *call, const struct operands *keyspa
     }
 
     for (size_t i = 0; keyspaces->count == 0 && i < call->schema->table_count; i++)
-        if (!model_table_is_claims(call->schema->tables_by_id[i])) /* an import rebuilds them */
-            selection->ids[selection->count++] = call->schema->tables_by_id[i]->id;
+        selection->ids[selection->count++] = call->schema->tables_by_id[i]->id;
     for (size_t i = 0; i < keyspaces->count; i++) {
         const struct model_keyspace *keyspace =
             admini_find_keyspace(call, base_slice_str(keyspaces->words[i]));

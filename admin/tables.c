@@ -10,7 +10,7 @@
 #include "lsm/fence.h"
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
-#include "model/schema/unique.h"
+#include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
 
@@ -28,7 +28,7 @@ static int add_table(struct admini_call *call, struct admini_table table, struct
 static int add_keyspace(struct admini_call *call, const struct model_keyspace *keyspace,
                         struct admini_tables *out)
 {
-    for (size_t i = 0, n = model_keyspace_count_stored(keyspace); i < n; i++) {
+    for (size_t i = 0; i < keyspace->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(call->node->store, keyspace->tables[i]->id);
         if (stored)
             BASE_TRY(add_table(call, (struct admini_table){keyspace->tables[i], stored}, out));
@@ -45,16 +45,7 @@ static int add_named_table(struct admini_call *call, struct base_slice keyspace,
         return base_err_set(call->err, BASE_E_NOTFOUND,
                             "table %.*s.%.*s does not exist; `ringlet tablestats` lists the tables",
                             BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
-    BASE_TRY(add_table(call, (struct admini_table){table, stored}, out));
-
-    /* The table brings its claims tables along. */
-    struct model_unique u;
-    for (struct base_reader in = model_uniques_begin(table); model_uniques_next(table, &in, &u);) {
-        const struct model_table *claims = model_unique_get_claims(call->schema, table, u.tag);
-        if (claims && (stored = lsm_table_find(call->node->store, claims->id)))
-            BASE_TRY(add_table(call, (struct admini_table){claims, stored}, out));
-    }
-    return BASE_OK;
+    return add_table(call, (struct admini_table){table, stored}, out);
 }
 
 int admini_select_tables(struct admini_call *call, const char *const *names, size_t name_count,

@@ -37,8 +37,6 @@ libmodel_la_SOURCES = \
 	model/page/row_hash.h \
 	model/row/cell_path.c \
 	model/row/cell_path.h \
-	model/row/claims.c \
-	model/row/claims.h \
 	model/row/condition.c \
 	model/row/condition.h \
 	model/row/counter.c \
@@ -116,8 +114,6 @@ libmodel_la_SOURCES = \
 	model/schema/table_options.h \
 	model/schema/tombstone_gc.c \
 	model/schema/tombstone_gc.h \
-	model/schema/unique.c \
-	model/schema/unique.h \
 	model/schema/view_rules.c \
 	model/sql/column.c \
 	model/sql/column.h \

@@ -65,8 +65,6 @@ libnode_la_SOURCES = \
 	node/core/counter_id.c \
 	node/core/guardrails.c \
 	node/core/guardrails.h \
-	node/core/key_counters.c \
-	node/core/key_counters.h \
 	node/core/node.c \
 	node/core/parts.h \
 	node/core/progress.c \
@@ -139,19 +137,14 @@ libnode_la_SOURCES = \
 	node/query/owned_tables.h \
 	node/query/query.h \
 	node/query/scan.c \
-	node/query/sequence.c \
-	node/query/sequence.h \
 	node/query/statements.h \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
-	node/query/unique.c \
-	node/query/unique.h \
 	node/session/availability.c \
 	node/session/backend.h \
 	node/session/backend_cluster.c \
 	node/session/backend_local.c \
 	node/session/checked_commit.c \
-	node/session/claimed_writes.h \
 	node/session/cluster_txn.c \
 	node/session/commit_order.c \
 	node/session/commit_order.h \

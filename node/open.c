@@ -31,7 +31,6 @@
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
-#include "node/core/key_counters.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
@@ -174,7 +173,6 @@ static void stop_node(struct node *node)
 
     nodei_release_ownership(node);
     nodei_conflicts_free(node);
-    nodei_key_counters_free(node);
     model_schema_release(node->schema);
     if (node->coordinator_only && node->timestamps.renewal.step)
         nodei_timestamps_close(node);

@@ -31,7 +31,6 @@
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
-#include "node/core/key_counters.h"
 #include "node/core/progress.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
@@ -270,8 +269,6 @@ void nodei_release_ownership(struct node *node)
     if (owned && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
     nodei_conflicts_close(node);
-    if (owned && node->backend == &nodei_backend_local)
-        nodei_key_counters_close(node);
     if (owned && node->catalog)
         nodei_counter_id_close(node);
 
@@ -449,7 +446,6 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     BASE_TRY(nodei_schema_recover(node, err));
 
     BASE_TRY(nodei_floors_open(node, is_counter_new, err));
-    nodei_key_counters_open(node);
     nodei_order_start(node);
     publish_timestamp_bound(node);
 

@@ -11,10 +11,9 @@
 #include "cql/auth/permission.h"
 #include "model/columnar/columnar.h"
 #include "model/schema/database.h"
-#include "model/schema/unique.h"
+#include "model/schema/sql_definition.h"
 #include "model/type/key.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
 enum {
@@ -31,44 +30,6 @@ enum {
 static const uint8_t static_ckey[] = {MODEL_KEY_STATIC, MODEL_KEY_AT};
 
 /* Tables. */
-
-/* Returns the offset of the first byte from `at` that is not white space, a quote or a comment. */
-static size_t skip_to_word(struct base_slice text, size_t at)
-{
-    for (const char *end; at + 1 < text.len; at++) {
-        if ((end = !memcmp(text.data + at, "/*", 2)   ? "*/"
-                   : !memcmp(text.data + at, "--", 2) ? "\n"
-                                                      : NULL)) {
-            const uint8_t *found = memmem(text.data + at + 2, text.len - at - 2, end, strlen(end));
-            at = (found ? (size_t)(found - text.data) + strlen(end) : text.len) - 1;
-        } else if (!strchr(" \t\n\f\r\"'`]", text.data[at])) {
-            break;
-        }
-    }
-    return at;
-}
-
-/* Returns true if SQL declares the table's only key column as INTEGER. The definition is searched
- * for the column's name, followed by that word. */
-static bool has_integer_key(const struct model_table *table)
-{
-    const struct base_slice text = model_table_get_sql_definition(table);
-    const struct base_slice name = table->columns[0].name, type = BASE_SLICE_LIT("integer");
-    if (table->partition_key_count + table->clustering_count > 1 ||
-        table->columns[0].type->kind != MODEL_TYPE_BIGINT)
-        return false;
-
-    for (size_t i = 0; i + name.len < text.len; i++) {
-        if ((i && (isalnum(text.data[i - 1]) || text.data[i - 1] == '_')) ||
-            !base_slice_equal_nocase(base_slice(text.data + i, name.len), name))
-            continue;
-        const size_t at = skip_to_word(text, i + name.len);
-        if (at > i + name.len && text.len - at >= type.len &&
-            base_slice_equal_nocase(base_slice(text.data + at, type.len), type))
-            return true;
-    }
-    return false;
-}
 
 uint32_t push_table_find_replacing_column(const struct model_table *table)
 {
@@ -100,13 +61,6 @@ const char *push_table_get_refusal(const struct model_table *table)
         return "it has counters, and an increment cannot be repeated safely";
     if (table->options.transactional)
         return "it is transactional, so its commits and not write times order its writes";
-    if (model_table_get_sequence_mark(table) || has_integer_key(table))
-        return "its INTEGER PRIMARY KEY is generated, and the keys of devices would collide; "
-               "use a UUID, or declare the key as BIGINT and choose its values";
-    if (model_table_has_uniques(table))
-        return "it has a UNIQUE constraint, which a device cannot check against the others' rows";
-    if (model_table_is_computed(table))
-        return "it has " MODEL_SQL_COMPUTED_FEATURES ", which only SQL can evaluate";
     return NULL;
 }
 

@@ -39,7 +39,6 @@ libvtab_la_SOURCES = \
 	vtab/definition/times.c \
 	vtab/definition/times.h \
 	vtab/definition/types.c \
-	vtab/definition/unique.c \
 	vtab/functions/alter.c \
 	vtab/functions/alter.h \
 	vtab/functions/changes.c \
@@ -58,8 +57,6 @@ libvtab_la_SOURCES = \
 	vtab/owned/reconcile.h \
 	vtab/owned/registry.c \
 	vtab/owned/registry.h \
-	vtab/read/claims.c \
-	vtab/read/claims.h \
 	vtab/read/column.c \
 	vtab/read/comparisons.c \
 	vtab/read/cursor.c \
@@ -87,8 +84,6 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/grouping.h \
 	vtab/sqlite/peek.c \
 	vtab/sqlite/peek.h \
-	vtab/sqlite/sandbox.c \
-	vtab/sqlite/sandbox.h \
 	vtab/sqlite/statement.c \
 	vtab/sqlite/statement.h \
 	vtab/sqlite/time.c \
@@ -106,8 +101,6 @@ libvtab_la_SOURCES = \
 	vtab/table/define.c \
 	vtab/table/edits.c \
 	vtab/table/edits.h \
-	vtab/table/expressions.c \
-	vtab/table/expressions.h \
 	vtab/table/fence.c \
 	vtab/table/fence.h \
 	vtab/table/host.c \
@@ -122,18 +115,12 @@ libvtab_la_SOURCES = \
 	vtab/table/partitioned.c \
 	vtab/table/partitioned.h \
 	vtab/table/owned.c \
-	vtab/table/sequence.h \
 	vtab/table/slow_log.h \
 	vtab/table/table.h \
 	vtab/table/slow_log.c \
 	vtab/table/txn.c \
-	vtab/table/unique.c \
-	vtab/table/unique.h \
 	vtab/write/backfill.c \
 	vtab/write/cells.c \
-	vtab/write/claims.c \
-	vtab/write/computed.c \
-	vtab/write/generated.c \
 	vtab/write/insert_checks.c \
 	vtab/write/update.c \
 	vtab/write/write.h \

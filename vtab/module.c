@@ -28,7 +28,6 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/expressions.h"
 #include "vtab/table/migration.h"
 #include "vtab/table/mirror.h"
 #include "vtab/table/mixed.h"
@@ -39,23 +38,9 @@
 
 static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(struct base_buf *buf))
 {
-    struct base_buf *bufs[] = {&writer->value,
-                               &writer->pk,
-                               &writer->pkey,
-                               &writer->ckey,
-                               &writer->originals,
-                               &writer->row,
-                               &writer->static_row,
-                               &writer->mutation,
-                               &writer->old_key,
-                               &writer->claim_builder.values,
-                               &writer->claim_builder.scratch,
-                               &writer->claim_key,
-                               &writer->other_claim_key,
-                               &writer->claim,
-                               &writer->claimant,
-                               &writer->old_row,
-                               &writer->claim_mutations};
+    struct base_buf *bufs[] = {&writer->value,      &writer->pk,        &writer->pkey,
+                               &writer->ckey,       &writer->originals, &writer->row,
+                               &writer->static_row, &writer->mutation,  &writer->old_key};
 
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         apply(bufs[i]);
@@ -121,9 +106,6 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
     BASE_TRY(node_refresh_schema(table->link->session, false, err));
     struct model_schema *schema = node_schema(table->link->node);
     int rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
-
-    if (rc == BASE_OK && !model_schema_table(schema, definition->keyspace, definition->table))
-        rc = vtabi_check_expressions(table, definition, err); /* a new table is strict */
     model_schema_release(schema);
     return rc;
 }
@@ -170,12 +152,13 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
                                   .columns = definition->columns,
                                   .with = definition->with,
                                   .sql = definition->stored_text,
-                                  .uniques = definition->uniques};
+                                  .refusal = definition->generator_error};
     if (table->is_mirrored) {
         cql.sql_name = table->name;
         cql.sql_options = vtabi_definition_get_own_options(definition);
         BASE_TRY(vtabi_mirror_check_members(table->host, err));
-        BASE_TRY(admin_create_keyspace(table->link->session, table->host->keyspace, err));
+        if (!cql.refusal)
+            BASE_TRY(admin_create_keyspace(table->link->session, table->host->keyspace, err));
     }
 
     bool exists;
@@ -199,8 +182,11 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
 static int create_in_node(struct vtabi_table *table, struct vtabi_definition definition,
                           struct base_err *err)
 {
-    BASE_TRY(vtabi_link_open(table->link, NULL, 0, true, err));
-    BASE_TRY(vtabi_try_expressions(table, &definition, NULL, err));
+    /* A definition that can only attach an existing table must not create a store either. */
+    int rc = vtabi_link_open(table->link, NULL, 0, !definition.generator_error, err);
+    if (rc == BASE_E_NOTFOUND && definition.generator_error)
+        return base_err_set(err, BASE_E_INVALID, "%s", definition.generator_error);
+    BASE_TRY(rc);
 
     const bool owns = can_own_table(table, &definition);
     if (owns)
@@ -218,7 +204,7 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
     if (definition.attach)
         return BASE_OK;
 
-    int rc = create_or_compare(table, &definition, err);
+    rc = create_or_compare(table, &definition, err);
     if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
         return base_err_set(
             err, rc,
@@ -367,10 +353,11 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
 
     if (create && definition.ignored_text_error)
         return base_err_set(err, BASE_E_SYNTAX, "%s", definition.ignored_text_error);
-    for (int i = 0; create && i < definition.column_count; i++) {
+    if (create && definition.removed_constraint)
+        return base_err_set(err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL,
+                            definition.removed_constraint);
+    for (int i = 0; create && i < definition.column_count; i++)
         BASE_TRY(vtabi_check_visible(&definition.declared[i], err));
-        BASE_TRY(vtabi_try_default(table, &definition.declared[i], err));
-    }
 
     /* A definition gets into a replicated file only by a copy of pages, and can only be dropped. */
     const bool is_replicated = vtabi_file_find(table->host->db, table->schema) != NULL;
@@ -397,8 +384,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->allows_filtering = definition.allows_filtering;
     table->last_write_wins = table->declares_last_write_wins = definition.last_write_wins;
     table->rejects_duplicates = definition.rejects_duplicates;
-    table->declared_unique_count = definition.unique_count;
-    table->declares_computed = definition.is_computed && !table->is_mirrored;
+    table->removed_constraint = definition.removed_constraint;
     if (!table->is_mirrored)
         table->definition_to_store = definition.stored_text;
     table->is_anonymous = definition.omits_keyspace && !definition.names_table &&

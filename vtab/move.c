@@ -4,13 +4,12 @@
 #include "cql/auth/permission.h"
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"
-#include "model/schema/unique.h"
+#include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
 #include "node/query/edits.h"
 #include "node/query/keyspace.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/mirror.h"
-#include "vtab/table/sequence.h"
 
 /* The plan's schema is not shared, so its parts may be changed. */
 #define EDIT(type, pointer) ((struct type *)(uintptr_t)(pointer))
@@ -50,10 +49,6 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bo
          "it belongs to another database; give that one a store of its own");
     note(&plan->obstacles, model_table_get_outbox(plan->schema, table), table->name,
          "it is pushed; send its backlog, and run `ringlet push --forget`");
-    note(&plan->obstacles, is_over_cql && model_table_has_uniques_in(table, MODEL_UNIQUE_ENFORCED),
-         table->name, "cassandra:// cannot load UNIQUE constraints; use http://");
-    note(&plan->obstacles, is_over_cql && model_table_is_computed(table), table->name,
-         "cassandra:// cannot compute its generated columns or CHECKs; use http://");
 
     note(&plan->losses, table->options.cdc, table->name, "its change feed starts again");
     note(&plan->losses, is_over_cql && table->options.transactional, table->name,
@@ -191,10 +186,6 @@ static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *tabl
     note(&plan->losses,
          !model_table_get_sql_definition(moved).len && (options.len || !table->attached), name,
          "the options and constraints of its SQL definition are lost");
-    note(&plan->losses,
-         node_is_foreign(node_session_node(plan->to)) &&
-             vtabi_get_sequence(table, &(struct node_sequence){0}),
-         name, "cassandra:// generates no keys, so every INSERT must supply its own");
 
     plan->has_definitions = true;
     BASE_TRY(node_set_sql_name(&plan->schema->arena, moved, table->name));

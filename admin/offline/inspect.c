@@ -141,7 +141,7 @@ static bool is_last_writes(const struct file_sample *s)
     return s->size == 73752;
 }
 
-/* Recognizes the counters of generated keys, likewise. */
+/* Recognizes the unused counters of generated keys that release 0.5.0 has left. */
 static bool is_key_counters(const struct file_sample *s)
 {
     return s->size == 131072;

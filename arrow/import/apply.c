@@ -150,7 +150,7 @@ static int finish_row(struct writer *w, struct model_row_builder *row, enum mode
                                 "frame: add the column, or drop the new rows",
                                 BASE_SLICE_ARG(target->column.name),
                                 target->is_not_null ? "is NOT NULL"
-                                                    : "has a DEFAULT that only SQL can compute");
+                                                    : "has a DEFAULT that differs for each row");
         if (parts & (w->values[w->order[i]].data ? PUT_VALUES : PUT_NULLS))
             BASE_TRY(put_cell(w, row, &target->column, w->values[w->order[i]], expires_s));
     }

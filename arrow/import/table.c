@@ -7,7 +7,6 @@
 #include "base/json.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
 #include "model/sql/column.h"
 #include "model/type/key.h"
 #include "node/query/create_table.h"
@@ -325,7 +324,7 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
 
     const enum vtabi_default_kind kind =
         declared && !target.field ? declared->default_value.kind : VTABI_DEFAULT_NONE;
-    if (kind != VTABI_DEFAULT_NONE && kind != VTABI_DEFAULT_EXPRESSION) {
+    if (kind != VTABI_DEFAULT_NONE && !vtabi_default_varies_by_row(kind)) {
         struct model_sql_value sql;
         struct base_buf value;
         base_buf_init_in_arena(&value, &load->arena, STATEMENT_SIZE_MAX);
@@ -341,7 +340,7 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
                 "is in the primary key, but not in the frame; add it, or rename a column");
         if (model_check_is_not_null(column))
             return fail_column(load, column->name, "is NOT NULL, but is not in the frame; add it");
-        if (!(target.lacks_default = target.is_not_null || kind == VTABI_DEFAULT_EXPRESSION))
+        if (!(target.lacks_default = target.is_not_null || kind != VTABI_DEFAULT_NONE))
             return BASE_OK;
     }
 
@@ -427,12 +426,6 @@ static int plan_append(struct arrowi_load *load)
     if (table->view)
         return base_err_set(load->err, BASE_E_INVALID,
                             "it is a materialized view: write to its base table");
-    if (model_table_has_uniques(table) || model_table_is_computed(table))
-        return base_err_set(load->err, BASE_E_INVALID,
-                            "a frame cannot keep its %s: write the frame to a new table, and use "
-                            "INSERT … SELECT in SQL",
-                            model_table_has_uniques(table) ? "UNIQUE constraints"
-                                                           : MODEL_SQL_COMPUTED_FEATURES);
 
     if (!is_same_key(options->partition_key, options->partition_key_count, table->columns,
                      table->partition_key_count) ||
@@ -618,7 +611,7 @@ static int refresh_table(struct arrowi_load *load, bool has_changed)
     struct model_schema *schema = node_schema(load->op.node);
     const struct model_table *table = model_schema_table(schema, load->keyspace, load->name);
 
-    bool is_same = table && !model_table_has_uniques(table) &&
+    bool is_same = table &&
                    table->partition_key_count + table->clustering_count == load->key_count &&
                    (!old || base_uuid_equal(old->id, table->id)) &&
                    base_slice_equal(model_table_get_sql_definition(table),

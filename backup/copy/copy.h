@@ -70,7 +70,6 @@ struct backup_table_copy {
     /* The target would not let its tombstones prevail, so cells that it lacks are written only if
      * they are new since the start of the run. */
     bool suspects_deletions;
-    bool keeps_uniques; /* the target enforces UNIQUE constraints, so no row may be written */
     atomic_bool has_target_rows;
     /* The rows that earlier passes found different. If such a row differs again, it is written with
      * timestamps above its floor. NULL if timestamps are never raised. */

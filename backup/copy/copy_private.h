@@ -43,9 +43,6 @@ BASE_MUST int backupi_copy_find_target_table(const struct model_schema *schema,
  * between the two that applications would notice. */
 void backupi_copy_definition(const struct backup_copy_job *job, const struct model_schema *schema,
                              const struct model_table *source, const struct model_table *target);
-/* Makes the target's AUTOINCREMENT skip the keys that `source` has reserved. */
-BASE_MUST int backupi_copy_sequence(const struct backup_copy_job *job,
-                                    const struct model_table *source, struct base_err *err);
 
 /* Other runs (history.c). */
 

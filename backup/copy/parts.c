@@ -11,7 +11,6 @@
 #include "node/client.h"
 #include "node/core/parts.h"
 #include "node/os/testing.h"
-#include "node/query/unique.h"
 #include "node/session/isolation.h"
 #include "node/session/sync.h"
 
@@ -58,8 +57,6 @@ static int write_mutations(void *ctx, struct base_slice mutations)
                                      .keeps_timestamps =
                                          w->row.is_idempotent ||
                                          !(w->row.has_counters || w->row.is_conditional)};
-    if (w->copy->keeps_uniques)
-        return node_uniques_refuse_load(w->copy->target, write->err);
     const int rc = node_write(w->to, w->copy->target, &spec, NULL, write->err);
     node_pause_point("copy-written");
 

@@ -4,11 +4,9 @@
 
 #include "backup/copy/copy_private.h"
 #include "backup/local/protection.h"
-#include "base/consistency.h"
 #include "model/schema/sql_definition.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
-#include "node/query/unique.h"
 #include "node/session/isolation.h"
 
 #define PAUSE_US 200000 /* between two passes */
@@ -123,45 +121,6 @@ static int copy_rows(struct backup_table_copy *copy, unsigned pass, struct base_
     return rc;
 }
 
-/* Suspends the target's UNIQUE constraints if it is empty, or is to become equal to a source that
- * has them too. Otherwise the copy may only compare the table. */
-static int suspend_uniques(struct backup_table_copy *copy, struct base_err *err)
-{
-    const struct backup_copy_job *job = copy->job;
-    const bool is_mirror =
-        job->deletes && model_table_covers_uniques(copy->source, model_uniques_begin(copy->target));
-    const int rc = node_uniques_suspend(job->to.session, copy->target, is_mirror, err);
-
-    copy->keeps_uniques = rc == BASE_E_INVALID && !node_is_foreign(job->to.node);
-    if (!copy->keeps_uniques)
-        return rc;
-    base_err_clear(err);
-    return BASE_OK;
-}
-
-/* Builds the UNIQUE constraints that this run or an interrupted one has suspended. */
-static int rebuild_uniques(const struct backup_copy_job *job, struct base_err *err)
-{
-    const int level = job->consistency;
-    const bool is_quorum = level == BASE_CL_QUORUM || level == BASE_CL_LOCAL_QUORUM;
-    struct model_schema *source = backupi_copy_get_source_schema(job);
-    struct model_schema *target = node_schema(job->to.node);
-    int rc = BASE_OK;
-
-    for (size_t i = 0; rc == BASE_OK && i < target->table_count; i++) {
-        const struct model_table *table = target->tables_by_id[i];
-        if (backupi_copy_is_table_selected(&job->names, table) &&
-            model_schema_table(source, table->keyspace, table->name) &&
-            model_table_has_uniques_in(table, MODEL_UNIQUE_SUSPENDED))
-            rc = node_uniques_rebuild(job->to.session, table->id, is_quorum ? level : BASE_CL_ALL,
-                                      err);
-    }
-
-    model_schema_release(source);
-    model_schema_release(target);
-    return rc;
-}
-
 enum { TABLE_NAME_SIZE = 2 * MODEL_NAME_LEN_MAX + 2 };
 
 /* Begins the work on `source`. The result borrows `name`, which receives the name of the table. */
@@ -178,8 +137,6 @@ static struct backup_table_copy begin_table(const struct backup_copy_job *job,
 static int copy_and_verify(struct backup_copy_job *job, struct backup_table_copy *copy,
                            unsigned pass_number, struct base_err *err)
 {
-    BASE_TRY(backupi_copy_sequence(job, copy->source, err));
-    BASE_TRY(suspend_uniques(copy, err));
     BASE_TRY(copy_rows(copy, pass_number, err));
     backupi_copy_indexes(job, copy->source);
 
@@ -413,8 +370,6 @@ int backup_copy_run(struct backup_copy_job *job, struct base_err *err)
                           : run_pass(job, &(struct backup_copy_pass){.number = 1}, err);
     if (rc == BASE_OK && !job->is_dry_run)
         backupi_copy_constraints(job);
-    if (rc == BASE_OK && !job->is_dry_run)
-        rc = rebuild_uniques(job, err);
 
     model_schema_release(job->found);
     backupi_written_free(job->written);

@@ -8,14 +8,12 @@
 #include "cql/ddl/describe.h"
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"
-#include "model/schema/unique.h"
 #include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/query/create_table.h"
 #include "node/query/edits.h"
 #include "node/query/owned_tables.h"
-#include "node/query/sequence.h"
 
 /* a cassandra:// client refreshes its schema once a second (cassandra/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
@@ -51,8 +49,7 @@ static bool is_selected(const struct backup_copy_names *names, struct base_slice
 bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
                                     const struct model_table *table)
 {
-    return !table->view && !model_table_is_claims(table) && !model_table_is_outbox(table) &&
-           !model_is_database_table(table->name) &&
+    return !table->view && !model_table_is_outbox(table) && !model_is_database_table(table->name) &&
            is_selected(names, table->keyspace, table->name);
 }
 
@@ -358,21 +355,6 @@ void backupi_copy_constraints(struct backup_copy_job *job)
     model_schema_release(schema);
 }
 
-/* Returns true if the derived values of `table` are valid in `target`, which has its columns. */
-static bool computes_alike(const struct model_table *table, const struct model_table *target)
-{
-    for (size_t i = 0; i < target->column_count; i++)
-        if (model_sql_is_index_column(&target->columns[i]) &&
-            !base_slice_equal(
-                model_options_get(&table->options.extensions, MODEL_SQL_INDEXES_KEY),
-                model_options_get(&target->options.extensions, MODEL_SQL_INDEXES_KEY)))
-            return false;
-
-    return !model_table_is_computed(target) ||
-           base_slice_equal(model_table_get_sql_definition(table),
-                            model_table_get_sql_definition(target));
-}
-
 int backupi_copy_find_target_table(const struct model_schema *schema,
                                    const struct model_table *table, const struct model_table **out,
                                    struct base_err *err)
@@ -390,11 +372,6 @@ int backupi_copy_find_target_table(const struct model_schema *schema,
     }
 
     *out = existing;
-    if (same && !computes_alike(table, existing))
-        return base_err_set(err, BASE_E_EXISTS,
-                            "table %.*s.%.*s has other " MODEL_SQL_COMPUTED_FEATURES
-                            " in the target; drop it first",
-                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (same && !same_order)
         return base_err_set(
             err, BASE_E_EXISTS,
@@ -461,32 +438,6 @@ static void store_definition(const struct backup_copy_job *job, const struct mod
                     "constraints and declared types, list them in CREATE VIRTUAL TABLE: %.*s\n",
                     BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), job->to.name,
                     base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
-}
-
-int backupi_copy_sequence(const struct backup_copy_job *job, const struct model_table *source,
-                          struct base_err *err)
-{
-    struct model_schema *schema = node_schema(job->to.node);
-    const struct model_table *target = model_schema_table(schema, source->keyspace, source->name);
-    int rc = BASE_OK;
-
-    /* A target without a definition generates no keys, and may be Apache Cassandra. */
-    if (target && model_table_get_sql_definition(target).len &&
-        model_table_get_sequence_mark(source) > model_table_get_sequence_mark(target)) {
-        struct model_options extensions = target->options.extensions;
-        struct base_arena arena;
-        struct base_buf text;
-        base_arena_init(&arena);
-        base_buf_init_in_arena(&text, &arena, SIZE_MAX / 2);
-        base_buf_addf(&text, "ALTER TABLE \"%.*s\".\"%.*s\" WITH extensions = ",
-                      BASE_SLICE_ARG(target->keyspace), BASE_SLICE_ARG(target->name));
-        base_buf_record(&text, node_merge_sequence_mark(&arena, source, target, &extensions));
-        rc = execute_ddl(job, cql_describe_map(&extensions, &text), &text, err);
-        base_arena_fini(&arena);
-    }
-
-    model_schema_release(schema);
-    return rc;
 }
 
 /* Warns if `target` has a table that may belong to the same SQL name as `source`. */

@@ -7,7 +7,6 @@
 #include "backup/local/protection.h"
 #include "backup/local/snapshot_files.h"
 #include "backup/local/snapshots.h"
-#include "base/consistency.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "lsm/inspect/inspect.h"
@@ -16,7 +15,6 @@
 #include "model/schema/database.h"
 #include "node/client.h"
 #include "node/core/parts.h"
-#include "node/query/unique.h"
 #include "node/session/sync.h"
 
 /* A snapshot that has been opened. */
@@ -261,12 +259,8 @@ int backup_import_snapshots(struct node_session *session, struct backup_import *
     if (rc == BASE_OK && !import->accepts_losses)
         rc = check_losses(session, import->table, saved, dir_count, err);
 
-    if (rc == BASE_OK)
-        rc = node_uniques_suspend(session, import->table, false, err);
     for (size_t i = 0; rc == BASE_OK && i < dir_count; i++)
         rc = load_snapshot(session, import, &saved[i], err);
-    if (rc == BASE_OK)
-        rc = node_uniques_rebuild(session, import->table->id, BASE_CL_QUORUM, err);
     for (size_t i = 0; i < dir_count; i++)
         close_snapshot(&saved[i]);
     free(saved);

@@ -5,7 +5,6 @@
 
 #include "model/schema/mask.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
 
 /* Returns the column of `from` whose values `to->columns[at]` holds, or NULL. A key column may have
  * been renamed. */
@@ -65,10 +64,6 @@ void backup_add_lost_protection(const struct model_table *from, const struct mod
         base_buf_addf(out,
                       "%.*s.%.*s: the SQL definitions differ, so the rows may lose or violate NOT "
                       "NULL constraints, and are not checked beforehand\n",
-                      BASE_SLICE_ARG(named->keyspace), BASE_SLICE_ARG(named->name));
-
-    if (!model_table_covers_uniques(to, model_uniques_begin(from)))
-        base_buf_addf(out, "%.*s.%.*s: the rows lose UNIQUE constraints\n",
                       BASE_SLICE_ARG(named->keyspace), BASE_SLICE_ARG(named->name));
 
     if (from->options.transactional && !to->options.transactional)

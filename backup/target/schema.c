@@ -31,10 +31,8 @@
 #include "model/row/read.h"
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"
-#include "model/schema/unique.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
-#include "node/query/sequence.h"
 
 #define CREATED "created"
 #define EMPTIED "emptied"
@@ -376,8 +374,6 @@ static int write_mark(struct editor *e, const struct backup_target_table *t, str
     if (rc == BASE_OK && !model_table_get_sql_definition(table).len)
         rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY),
                                 model_table_get_sql_definition(t->from));
-    if (rc == BASE_OK)
-        rc = node_merge_sequence_mark(&e->arena, t->from, table, &extensions);
     if (rc == BASE_OK && !mark.len)
         rc = link_outbox(e, t, table->id, &extensions);
 
@@ -750,11 +746,7 @@ static int make_final_definition(struct editor *e, const struct model_table *sta
 {
     const struct model_table wanted = *table;
     if (node_assign_restored_id(&e->arena, table, staged->id) != BASE_OK ||
-        replace_mark(e, table->name, &table->options.extensions, (struct base_slice){0}) !=
-            BASE_OK ||
-        node_set_extension(
-            &e->arena, &table->options.extensions, BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY),
-            model_options_get(&staged->options.extensions, MODEL_SQL_UNIQUE_KEY)) != BASE_OK)
+        replace_mark(e, table->name, &table->options.extensions, (struct base_slice){0}) != BASE_OK)
         return base_err_no_memory(e->err, NULL);
     const struct model_table_options options = table->options;
     *table = *staged;

@@ -5,14 +5,12 @@
 #include <inttypes.h>
 
 #include "backup/target/target_private.h"
-#include "base/consistency.h"
 #include "model/row/merge.h"
 #include "model/row/write_fence.h"
 #include "model/schema/database.h"
 #include "node/core/parts.h"
 #include "node/os/testing.h"
 #include "node/query/edits.h"
-#include "node/query/unique.h"
 #include "node/session/sync.h"
 
 struct restore {
@@ -36,9 +34,8 @@ struct restore {
 static int fetch_files(struct restore *r, struct base_err *err)
 {
     const struct backupi_selection *s = &r->selection;
-    const struct model_schema *schema = r->request.backup->schema;
     const struct model_table **tables =
-        base_arena_alloc(r->arena, (schema->table_count + 2) * sizeof *tables);
+        base_arena_alloc(r->arena, (s->table_count + 2) * sizeof *tables);
     struct backup_restore_input input = {.store = r->request.repository,
                                          .backup = r->request.backup,
                                          .tables = tables,
@@ -51,9 +48,6 @@ static int fetch_files(struct restore *r, struct base_err *err)
     for (size_t i = 0; i < s->table_count; i++)
         if (s->tables[i].state != BACKUP_TARGET_LOADED)
             tables[input.table_count++] = s->tables[i].from;
-    for (size_t i = 0; r->is_copy && i < schema->table_count; i++)
-        if (model_table_is_claims(schema->tables_by_id[i]))
-            tables[input.table_count++] = schema->tables_by_id[i];
     if (s->roles)
         tables[input.table_count++] = s->roles;
     if (s->grants)
@@ -74,22 +68,6 @@ static bool count_rows(void *restore, uint64_t rows, uint64_t bytes)
     (void)bytes;
     r->row_count = rows;
     return r->target->check_cancelled(NULL) == BASE_OK;
-}
-
-/* Loads a table that is new or empty, and then builds its UNIQUE constraints. The rows of a
- * cluster's backup may violate one, which must not keep the user from them. */
-static int load_with_claims(struct restore *r, const struct backup_load *load,
-                            struct model_source *source, struct base_err *err)
-{
-    BASE_TRY(node_uniques_suspend(r->session, load->to, true, err));
-    BASE_TRY(backup_load_source(r->session, load, source, err));
-
-    const int rc = node_uniques_rebuild(r->session, load->to->id, BASE_CL_QUORUM, err);
-    if (rc != BASE_E_CONDITION)
-        return rc;
-    backupi_warn(&r->selection, "%s", base_err_text(err));
-    base_err_clear(err);
-    return BASE_OK;
 }
 
 static int load_table(struct restore *r, struct backup_target_table *t, struct base_err *err)
@@ -120,8 +98,7 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
         t->loaded_id = load.to->id;
         t->loaded_truncated_us = load.to->truncated_us;
         r->notes.has_lowered_timestamps = false;
-        rc = r->is_copy ? backup_load_source(r->session, &load, source, err)
-                        : load_with_claims(r, &load, source, err);
+        rc = backup_load_source(r->session, &load, source, err);
         source->ops->close(source);
         t->row_count = r->row_count;
         node_pause_point("restore-loaded");
@@ -207,19 +184,17 @@ static int check_copied_timestamps(struct restore *r, struct base_err *err)
  * cluster's only node would otherwise lack them for as long as it is used as an embedded store. */
 static int complete_copy(struct restore *r, struct base_err *err)
 {
-    const struct model_schema *schema = r->request.backup->schema;
+    const struct model_table *roles = r->selection.roles;
     int rc = open_copy(r, err);
     if (rc == BASE_OK)
         rc = node_abandon_migrations(r->session, err);
 
     for (size_t i = 0; rc == BASE_OK && r->recovered_count && i < r->selection.table_count; i++)
         rc = load_table(r, &r->selection.tables[i], err);
-    for (size_t i = 0; rc == BASE_OK && r->recovered_count && i < schema->table_count; i++) {
-        const struct model_table *table = schema->tables_by_id[i];
+    if (rc == BASE_OK && r->recovered_count && roles) {
         struct backup_target_table t = {
-            .from = table, .keyspace = table->keyspace, .name = table->name};
-        if (table == r->selection.roles || model_table_is_claims(table))
-            rc = load_table(r, &t, err);
+            .from = roles, .keyspace = roles->keyspace, .name = roles->name};
+        rc = load_table(r, &t, err);
     }
     if (rc == BASE_OK)
         rc = flush_target(r, err);

@@ -4,7 +4,6 @@
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
 #include "model/type/type.h"
 
 static int find_source(struct cqli_analysis *a, const struct model_table **out)
@@ -94,7 +93,6 @@ static bool is_extension_copied(struct base_slice key)
 {
     return model_is_sql_extension(key)
                ? base_slice_equal(key, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY)) ||
-                     base_slice_equal(key, BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY)) ||
                      base_slice_equal(key, BASE_SLICE_LIT(MODEL_SQL_DROPPED_KEY)) ||
                      base_slice_equal(key, BASE_SLICE_LIT(MODEL_SQL_INDEXES_KEY)) ||
                      base_slice_equal(key, BASE_SLICE_LIT(MODEL_SQL_ARROW_TYPES_KEY)) ||

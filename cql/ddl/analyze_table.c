@@ -564,19 +564,6 @@ static int record_dropped_name(struct cqli_analysis *a, struct model_table *tabl
                : cqli_no_memory(a);
 }
 
-/* Refuses to drop or rename a column that an expression of SQL may use. */
-static int check_not_computed(struct cqli_analysis *a, const struct draft *draft,
-                              const struct model_column *column)
-{
-    if (model_sql_is_hidden_column(column) || !model_table_is_computed(&draft->table))
-        return BASE_OK;
-
-    return base_err_set(a->err, BASE_E_INVALID,
-                        "CQL cannot change column %.*s in the " MODEL_SQL_COMPUTED_FEATURES
-                        " of %.*s; use ringlet_alter in SQL",
-                        BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(draft->table.name));
-}
-
 static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
 {
     int64_t time_us = date_removal(a->context, &draft->table);
@@ -596,7 +583,6 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot drop PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
         BASE_TRY(check_not_indexed(a, draft, column, "drop"));
-        BASE_TRY(check_not_computed(a, draft, column));
         if (column->type->kind == MODEL_TYPE_UDT && !column->type->frozen)
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Cannot drop non-frozen column %.*s of user type %.*s",
@@ -636,7 +622,6 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
                                 BASE_SLICE_ARG(draft->table.name));
 
         BASE_TRY(check_not_indexed(a, draft, column, "rename"));
-        BASE_TRY(check_not_computed(a, draft, column));
         column->name = item->other;
     }
     return BASE_OK;

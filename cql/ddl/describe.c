@@ -485,24 +485,6 @@ int cql_describe_table(const struct model_table *table, struct base_buf *out)
     return cqli_describe_table(table, false, false, false, out);
 }
 
-int cql_describe_table_without_sequence(const struct model_table *table, struct base_buf *out)
-{
-    const struct model_options *all = &table->options.extensions;
-    struct model_option *kept = calloc(all->count + 1, sizeof *kept);
-    if (!kept)
-        return BASE_E_NOMEM;
-
-    struct model_table copy = *table;
-    copy.options.extensions = (struct model_options){kept, 0};
-    for (size_t i = 0; i < all->count; i++)
-        if (!base_slice_equal(all->items[i].key, BASE_SLICE_LIT(MODEL_SQL_SEQUENCE_KEY)))
-            kept[copy.options.extensions.count++] = all->items[i];
-
-    const int rc = cql_describe_table(&copy, out);
-    free(kept);
-    return rc;
-}
-
 /* Writes a value as a CQL literal. */
 static void put_literal(struct base_buf *out, const struct model_type *type,
                         struct base_slice value)

@@ -14,10 +14,6 @@ struct model_table;
  * order in which they were declared and added, which is the order that SQL sees. May fail with
  * NOMEM or LIMIT. */
 BASE_MUST int cql_describe_table_as_declared(const struct model_table *table, struct base_buf *out);
-/* Works like cql_describe_table(), but omits the keys that SQL has reserved, which are no reason to
- * announce a schema change. */
-BASE_MUST int cql_describe_table_without_sequence(const struct model_table *table,
-                                                  struct base_buf *out);
 /* Appends the ALTER TABLE statement that gives a column its constraints, of which it must have
  * some. May fail with NOMEM or LIMIT. */
 BASE_MUST int cql_describe_check(const struct model_table *table, const struct model_column *column,

@@ -10,7 +10,7 @@
 #include "cql/modify/modify.h"
 #include "cql/core/context.h"
 #include "cql/modify/modify_private.h"
-#include "model/schema/unique.h"
+#include "model/schema/schema.h"
 #include "model/type/type.h"
 
 static int invalid(struct cqli_prepare *p, const char *text)
@@ -275,40 +275,6 @@ static int prepare_update_or_delete(struct cqli_prepare *p, struct cqli_modify *
     return cqli_restrictions_pk_binds(p, m->where, &out->pk_binds, &out->pk_bind_count);
 }
 
-/* Refuses a statement that could give a row the values of a UNIQUE constraint. Only SQL writes the
- * claims that keep it. */
-static int check_uniques(struct cqli_prepare *p, const struct cqli_modify *m)
-{
-    struct model_unique u;
-    for (struct base_reader in = model_uniques_begin(p->table);
-         m->kind != CQL_DELETE && model_uniques_next(p->table, &in, &u);) {
-        bool is_affected = m->kind == CQL_INSERT || model_unique_is_in_key(&u);
-        for (size_t i = 0; i < m->operation_count; i++)
-            is_affected |= model_unique_has_column(&u, m->operations[i].column->id);
-
-        if (is_affected && u.state != MODEL_UNIQUE_PENDING)
-            return base_err_set(
-                p->err, BASE_E_INVALID,
-                "CQL cannot keep the UNIQUE constraint on column %.*s of %.*s.%.*s; "
-                "run this statement in SQL",
-                BASE_SLICE_ARG(u.columns[0]->name), BASE_SLICE_ARG(p->table->keyspace),
-                BASE_SLICE_ARG(p->table->name));
-    }
-    return BASE_OK;
-}
-
-/* Refuses a statement that could leave a row which SQLite has not evaluated. */
-static int check_computed(struct cqli_prepare *p, const struct cqli_modify *m)
-{
-    if ((m->kind == CQL_DELETE && !m->operation_count) || !model_table_is_computed(p->table))
-        return BASE_OK;
-
-    return base_err_set(p->err, BASE_E_INVALID,
-                        "CQL cannot evaluate the " MODEL_SQL_COMPUTED_FEATURES
-                        " of %.*s.%.*s; run this statement in SQL",
-                        BASE_SLICE_ARG(p->table->keyspace), BASE_SLICE_ARG(p->table->name));
-}
-
 /* Entry point. */
 
 int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
@@ -334,8 +300,6 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 
     BASE_TRY(cqli_using_prepare(p, m));
     BASE_TRY(check_counters(p, m));
-    BASE_TRY(check_computed(p, m));
-    BASE_TRY(check_uniques(p, m));
     if (m->if_kind != CQLI_IF_NONE && m->timestamp)
         return invalid(p, "Cannot provide custom timestamp for conditional updates");
 

@@ -13,7 +13,6 @@
 #include "model/schema/mask.h"
 #include "model/schema/schema_private.h"
 #include "model/schema/table_options.h"
-#include "model/schema/unique.h"
 #include "model/type/key.h"
 
 /* The size of a fully expanded type. It is limited because user types share their components: a few
@@ -642,25 +641,6 @@ static int check_index_names(struct build *b, const struct model_keyspace *keysp
     return check_unique(b, names, count, "Index '", "' already exists");
 }
 
-/* Lists the `count` named tables of the keyspace, their `claims_count` claims tables, and NULL. */
-static int list_tables(struct build *b, const struct model_table *named, size_t count,
-                       size_t claims_count, struct model_keyspace *to)
-{
-    const struct model_table **tables = alloc_array(b, count + claims_count + 1, sizeof *tables);
-    if (!(to->tables = tables))
-        return no_memory(b);
-
-    struct model_unique u;
-    for (size_t i = 0, next = count; i < count; i++) {
-        tables[i] = &named[i];
-        for (struct base_reader in = model_uniques_begin(&named[i]);
-             model_uniques_next(&named[i], &in, &u);)
-            if (!(tables[next++] = modeli_claims_derive(b->arena, &named[i], u.tag)))
-                return no_memory(b);
-    }
-    return BASE_OK;
-}
-
 static int build_keyspace(struct build *b, const struct model_keyspace *from,
                           struct model_keyspace *to, size_t *view_count)
 {
@@ -680,9 +660,9 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
     if (rc != BASE_OK)
         return base_err_wrap(b->err, rc, "keyspace %.*s", BASE_SLICE_ARG(from->name));
 
+    const struct model_table **tables = alloc_array(b, from->table_count, sizeof *tables);
     struct model_table *copies = alloc_array(b, from->table_count, sizeof *copies);
-    size_t claims_count = 0;
-    if (!copies)
+    if (!tables || !copies)
         return no_memory(b);
     for (size_t i = 0; i < from->table_count; i++) {
         const struct model_table *table = from->tables[i];
@@ -690,15 +670,14 @@ static int build_keyspace(struct build *b, const struct model_keyspace *from,
             return base_err_set(b->err, BASE_E_INVALID,
                                 "table %.*s.%.*s is duplicated or out of order",
                                 BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(table->name));
+        tables[i] = &copies[i];
         rc = build_table(b, table, &copies[i]);
-        if (rc == BASE_OK)
-            rc = modeli_uniques_check(from, &copies[i], &claims_count, b->err);
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "table %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                                  BASE_SLICE_ARG(table->name));
     }
 
-    BASE_TRY(list_tables(b, copies, from->table_count, claims_count, to));
+    to->tables = tables;
     BASE_TRY(modeli_views_attach(b->arena, to, view_count, b->err));
     return check_index_names(b, to);
 }
@@ -715,13 +694,13 @@ static int build_table_ids(struct build *b, struct model_schema *schema)
 {
     size_t count = 0, n = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
-        count += model_keyspace_count_stored(&schema->keyspaces[i]);
+        count += schema->keyspaces[i].table_count;
 
     const struct model_table **tables = alloc_array(b, count, sizeof *tables);
     if (!tables)
         return no_memory(b);
     for (size_t i = 0; i < schema->keyspace_count; i++)
-        for (size_t k = 0; schema->keyspaces[i].tables[k]; k++)
+        for (size_t k = 0; k < schema->keyspaces[i].table_count; k++)
             tables[n++] = schema->keyspaces[i].tables[k];
 
     qsort(tables, count, sizeof *tables, compare_table_ids);

@@ -22,7 +22,6 @@
 struct apply {
     const struct model_change *change; /* or the current part of a TABLES_REPLACE */
     bool has_parts;
-    uint64_t epoch;            /* of the new snapshot */
     struct base_arena scratch; /* holds the draft's arrays */
     struct model_keyspace *keyspaces;
     size_t keyspace_count;
@@ -281,7 +280,7 @@ static int make_updated_table(struct apply *a, const struct model_table *old,
     table->truncated_epoch =
         truncate && c->records_epoch ? c->expected_epoch + 1 : old->truncated_epoch;
     *out = table;
-    return modeli_uniques_follow(&a->scratch, old, table, a->epoch, a->err);
+    return BASE_OK;
 }
 
 /* Checks that the change is valid for the existing table `old`, which is NULL if there is none. */
@@ -457,7 +456,6 @@ int model_schema_apply(const struct model_schema *schema, const struct model_cha
 
     struct apply a = {.change = change, .keyspace_count = schema->keyspace_count, .err = err};
     base_arena_init(&a.scratch);
-    a.epoch = schema->epoch + 1;
     a.has_parts = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     a.keyspaces =
         edit_array(&a, schema->keyspaces, a.keyspace_count, sizeof *a.keyspaces, 0, EDIT_NONE);
@@ -469,7 +467,7 @@ int model_schema_apply(const struct model_schema *schema, const struct model_cha
     }
 
     if (rc == BASE_OK) {
-        struct modeli_draft draft = {a.epoch, a.keyspaces, a.keyspace_count};
+        struct modeli_draft draft = {schema->epoch + 1, a.keyspaces, a.keyspace_count};
         rc = modeli_schema_build(&draft, out, err);
     }
 

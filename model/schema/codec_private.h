@@ -17,7 +17,7 @@ enum modeli_format {
     FORMAT_INDEX_OPTIONS = 6,
     FORMAT_VECTOR_INDEXES = 7,
     FORMAT_ATTRIBUTES = 8, /* model_change_has_attributes */
-    FORMAT_UNIQUE = 9, /* has no new parts, but keeps out releases that would not write claims */
+    FORMAT_UNIQUE = 9,     /* has no new parts; release 0.5.0 uses it for a table with UNIQUE */
     FORMAT_LATEST = FORMAT_UNIQUE,
 };
 enum { TYPE_FROZEN = 0x01 };

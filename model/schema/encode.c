@@ -6,7 +6,7 @@
 #include "model/schema/mask.h"
 #include "model/schema/sasi.h"
 #include "model/schema/schema_private.h"
-#include "model/schema/unique.h"
+#include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 
 const struct model_table_option *modeli_find_option_at(unsigned slot)

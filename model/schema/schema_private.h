@@ -43,21 +43,6 @@ const char *modeli_indexes_validate_alter(const struct model_table *from,
 BASE_MUST int modeli_checks_compile(struct base_arena *arena, struct model_table *table,
                                     struct base_err *err);
 
-/* Validates the UNIQUE constraints of a built table, and adds their number to *count. Returns
- * INVALID on failure. */
-BASE_MUST int modeli_uniques_check(const struct model_keyspace *keyspace,
-                                   const struct model_table *table, size_t *count,
-                                   struct base_err *err);
-/* Rewrites the constraints of `table`, the draft that replaces `old` at `epoch`. One that `old` has
- * can change only its state, and follows its columns to their new names. Returns INVALID if it
- * would lose a column or if a new one is already enforced, or NOMEM. */
-BASE_MUST int modeli_uniques_follow(struct base_arena *arena, const struct model_table *old,
-                                    struct model_table *table, uint64_t epoch,
-                                    struct base_err *err);
-/* Returns the claims table of a constraint of a built table, or NULL if memory is exhausted. */
-const struct model_table *modeli_claims_derive(struct base_arena *arena,
-                                               const struct model_table *base, uint32_t tag);
-
 /* Validates the views of a built keyspace, links each base table to its views, and adds their
  * number to *view_count. Returns INVALID or NOMEM on failure. */
 BASE_MUST int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *keyspace,

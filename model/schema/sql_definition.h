@@ -14,7 +14,7 @@
 #define MODEL_SQL_INDEXES_KEY MODEL_SQL_KEY_PREFIX "indexes"
 #define MODEL_SQL_DROPPING_KEY MODEL_SQL_KEY_PREFIX "dropping"
 #define MODEL_SQL_RENAMED_KEY MODEL_SQL_KEY_PREFIX "renamed"
-#define MODEL_SQL_SEQUENCE_KEY MODEL_SQL_KEY_PREFIX "sequence"
+#define MODEL_SQL_UNIQUE_KEY MODEL_SQL_KEY_PREFIX "unique" /* only release 0.5.0 writes it */
 #define MODEL_SQL_TIMES_KEY MODEL_SQL_KEY_PREFIX "times"
 /* The value of the entry sqlite_times in a strict table (docs/decisions/0126). */
 #define MODEL_SQL_STRICT "2"
@@ -38,21 +38,6 @@ static inline struct base_slice model_table_get_sql_definition(const struct mode
 static inline struct base_slice model_table_get_arrow_types(const struct model_table *table)
 {
     return model_options_get(&table->options.extensions, MODEL_SQL_ARROW_TYPES_KEY);
-}
-
-/* Returns the greatest key that the table's sequence has reserved (docs/decisions/0110), which is
- * less than 2^53. Returns 0 if there is none, or if the entry is malformed. */
-static inline int64_t model_table_get_sequence_mark(const struct model_table *table)
-{
-    const struct base_slice text =
-        model_options_get(&table->options.extensions, MODEL_SQL_SEQUENCE_KEY);
-    int64_t mark = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        mark = mark * 10 + (text.data[i] - '0');
-        if (text.data[i] < '0' || text.data[i] > '9' || mark >> 53)
-            return 0;
-    }
-    return mark;
 }
 
 /* Returns true if SQL spells the table's times as SQLite does (docs/decisions/0113). */
@@ -128,18 +113,12 @@ static inline bool model_table_has_dropped_name(const struct model_table *table,
 #define MODEL_SQL_PENDING_PREFIX "ringlet_pending_"
 #define MODEL_SQL_ORPHAN_PREFIX "ringlet_orphan_"
 #define MODEL_SQL_INDEX_PREFIX "ringlet_"
-/* With the name of a UNIQUE index, this names the column for its expressions and its condition. */
+/* Release 0.5.0 keeps the expressions of a UNIQUE index in a column with this prefix. */
 #define MODEL_SQL_UNIQUE_PREFIX "ringlet_unique_"
 
 static inline bool model_sql_has_prefix(struct base_slice name, const char *prefix)
 {
     return name.len > strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
-}
-
-static inline bool model_sql_is_index_column(const struct model_column *column)
-{
-    return column->kind == MODEL_COLUMN_REGULAR && column->type->kind == MODEL_TYPE_BLOB &&
-           model_sql_has_prefix(column->name, MODEL_SQL_UNIQUE_PREFIX);
 }
 
 /* Returns true if SQL does not show the column. */
@@ -151,23 +130,13 @@ static inline bool model_sql_is_hidden_column(const struct model_column *column)
             model_sql_has_prefix(column->name, MODEL_SQL_UNIQUE_PREFIX));
 }
 
-/* Begins a stored definition that has a generated column, or a CHECK that CQL cannot express. */
+/* Release 0.5.0 begins a stored definition with this if it has a generated column, or a CHECK that
+ * CQL cannot express. */
 #define MODEL_SQL_COMPUTED_MARK "/* computed */ "
-#define MODEL_SQL_COMPUTED_FEATURES "generated columns, general CHECKs and UNIQUE expressions"
 
 static inline bool model_table_has_computed_mark(const struct model_table *table)
 {
     return model_sql_has_prefix(model_table_get_sql_definition(table), MODEL_SQL_COMPUTED_MARK);
-}
-
-/* Returns true if the table is *computed*: SQLite must evaluate expressions on each of its new
- * rows, so no other writer may store one (docs/decisions/0118). */
-static inline bool model_table_is_computed(const struct model_table *table)
-{
-    for (size_t i = 0; i < table->column_count; i++)
-        if (model_sql_is_index_column(&table->columns[i]))
-            return true;
-    return model_table_has_computed_mark(table);
 }
 
 /* Returns true if the index exists only to serve those that SQL has declared. */

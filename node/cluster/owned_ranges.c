@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "lsm/lsm.h"
 #include "model/schema/tombstone_gc.h"
-#include "model/schema/unique.h"
 #include "node/cluster/owned_ranges.h"
 #include "ring/members.h"
 
@@ -42,7 +41,7 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
         bounds_to_ranges(bounds, read_count, read);
     }
 
-    for (size_t i = 0, n = model_keyspace_count_stored(keyspace); i < n; i++) {
+    for (size_t i = 0; i < keyspace->table_count; i++) {
         struct lsm_table *table = lsm_table_find(store, keyspace->tables[i]->id);
         if (!table)
             continue;

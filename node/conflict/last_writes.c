@@ -9,7 +9,6 @@
  *     if the process is killed in the middle of an update.
  *  2. Numbers increase across owners. After an owner that has not maintained the file, they start
  *     from the clock, and `floor` makes everything count as changed. */
-#include <fcntl.h>
 #include <stdio.h>
 #include <sys/mman.h>
 
@@ -88,8 +87,8 @@ bool nodei_last_writes_open(struct node *node, struct nodei_conflicts *conflicts
 {
     void *at = NULL;
     conflicts->is_mapped = !node->temporary && !node->is_secondary &&
-                           nodei_map_file(node->dir, FILE_NAME, O_CREAT,
-                                          sizeof(struct nodei_last_writes), &at, NULL) == BASE_OK;
+                           nodei_map_file(node->dir, FILE_NAME, sizeof(struct nodei_last_writes),
+                                          &at, NULL) == BASE_OK;
     struct nodei_last_writes *last = at;
     if (!last && !(last = calloc(1, sizeof *last)))
         return false;

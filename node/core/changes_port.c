@@ -2,7 +2,6 @@
 #include "node/core/changes_port.h"
 
 #include "cql/cql.h"
-#include "cql/ddl/describe.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
 #include "model/type/type.h"
@@ -169,7 +168,7 @@ static int describe_table(const struct model_keyspace *keyspace, const struct mo
             (rc = cql_describe_type(&keyspace->types[i], out)) == BASE_OK)
             rc = base_buf_put_str(out, "\n\n");
     if (rc == BASE_OK)
-        rc = cql_describe_table_without_sequence(table, out);
+        rc = cql_describe_table(table, out);
     for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
         if ((rc = base_buf_put_str(out, "\n\n")) == BASE_OK)
             rc = cql_describe_index(table, &table->indexes[i], out);

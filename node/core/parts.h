@@ -169,8 +169,8 @@ struct node_txn_view node_txn_view(struct node_session *session);
 size_t node_txn_get_spilled_size_max(const struct node_session *session);
 
 /* Returns INVALID, with the remedies, if the store is standalone and the encoded `mutations` write
- * to a table for which model_table_is_dropping() holds. `table` is tested too, unless it is NULL.
- * COMMIT does not repeat this check. Any thread may call it. */
+ * to a table for which model_table_is_dropping() holds. `table` is the only table that they write
+ * to, or NULL if that is unknown. COMMIT does not repeat this check. Any thread may call it. */
 BASE_MUST int node_check_not_dropping(struct node *node, const struct model_table *table,
                                       struct base_slice mutations, struct base_err *err);
 

@@ -53,7 +53,6 @@
 #include "model/row/write_fence.h"
 #include "model/schema/outbox.h"
 #include "model/schema/tombstone_gc.h"
-#include "model/schema/unique.h"
 #include "node/client.h"
 #include "node/core/backups.h"
 #include "node/core/changes_port.h"
@@ -284,7 +283,7 @@ int nodei_schema_open(struct node *node, struct base_err *err)
     BASE_TRY(open_internal_table(node, repl_paxos_done_table_id, "system.paxos_done", err));
     BASE_TRY(open_internal_table(node, repl_views_table_id, "system.view_builds", err));
     for (size_t k = 0; k < schema->keyspace_count; k++)
-        for (size_t t = 0, n = model_keyspace_count_stored(&schema->keyspaces[k]); t < n; t++)
+        for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
             BASE_TRY(open_table(node, schema->keyspaces[k].tables[t], err));
     return BASE_OK;
 }
@@ -296,37 +295,22 @@ static void set_suspended(struct node *node, struct base_uuid id, bool is_suspen
         lsm_table_set_suspended(stored, is_suspended);
 }
 
-/* Returns table number `i` of those whose rows derive from `table`, which may be NULL: its
- * materialized views and then its claims tables. Returns NULL after the last. */
-static const struct model_table *get_derived_table(const struct model_schema *schema,
-                                                   const struct model_table *table, size_t i)
-{
-    if (!table || i < table->view_count)
-        return table ? table->views[i] : NULL;
-
-    struct model_unique u;
-    for (struct base_reader in = model_uniques_begin(table); model_uniques_next(table, &in, &u);)
-        if (i-- == table->view_count)
-            return model_unique_get_claims(schema, table, u.tag);
-    return NULL;
-}
-
-/* Truncates a table and those that derive from it, and records `epoch` in the catalog. After a
+/* Truncates a table and its materialized views, and records `epoch` in the catalog. After a
  * failure they are suspended until a retry succeeds. */
 static int truncate_table(struct node *node, const struct model_schema *schema, struct base_uuid id,
                           uint64_t epoch, struct base_err *err)
 {
-    const struct model_table *table = model_schema_table_by_id(schema, id), *derived;
+    const struct model_table *table = model_schema_table_by_id(schema, id);
     struct lsm_table *stored = lsm_table_find(node->store, id);
     int rc = stored ? lsm_table_truncate(stored, err) : BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && (derived = get_derived_table(schema, table, i)); i++) {
-        stored = lsm_table_find(node->store, derived->id);
+    for (size_t i = 0; rc == BASE_OK && table && i < table->view_count; i++) {
+        stored = lsm_table_find(node->store, table->views[i]->id);
         rc = stored ? lsm_table_truncate(stored, err) : BASE_OK;
     }
     if (rc == BASE_OK && !node->is_secondary)
         rc = cat_local_put_i64(node->catalog, TRUNCATED_EPOCH_KEY, (int64_t)epoch, err);
-    for (size_t i = 0; (derived = get_derived_table(schema, table, i)); i++)
-        set_suspended(node, derived->id, rc != BASE_OK);
+    for (size_t i = 0; table && i < table->view_count; i++)
+        set_suspended(node, table->views[i]->id, rc != BASE_OK);
     set_suspended(node, id, rc != BASE_OK);
     return rc;
 }

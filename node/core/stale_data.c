@@ -17,7 +17,7 @@
 
 #include "base/log.h"
 #include "lsm/lsm.h"
-#include "model/schema/unique.h"
+#include "model/schema/schema.h"
 #include "node/core/core.h"
 #include "ring/members.h"
 
@@ -130,7 +130,7 @@ static int discard_rows(const struct nodei_ring_change *change,
                         struct base_err *err)
 {
     int rc = BASE_OK;
-    for (size_t i = 0, n = model_keyspace_count_stored(keyspace); rc == BASE_OK && i < n; i++) {
+    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
         struct lsm_table *table = lsm_table_find(change->store, keyspace->tables[i]->id);
         if (table && !is_empty(table))
             rc = set ? lsm_table_discard(table, set->ranges, set->count, err)
@@ -147,7 +147,7 @@ static int set_aside_files(const struct nodei_ring_change *change,
                            const struct model_keyspace *keyspace, const struct token_set *set,
                            const char *reason, struct base_err *err)
 {
-    for (size_t i = 0, n = model_keyspace_count_stored(keyspace); set->count && i < n; i++) {
+    for (size_t i = 0; set->count && i < keyspace->table_count; i++) {
         struct lsm_table *table = lsm_table_find(change->store, keyspace->tables[i]->id);
         bool linked = false;
         if (table)

@@ -89,9 +89,7 @@ static int find_table_uncached(struct node_session *session, const struct model_
 static struct node_table_ref *get_slot(struct node_session *session,
                                        const struct model_table *table)
 {
-    /* The ID of a claims table differs from that of its base table only at the end. */
-    return &session->refs[(table->id.bytes[0] ^ table->id.bytes[sizeof table->id.bytes - 1]) %
-                          NODEI_TABLE_REFS];
+    return &session->refs[table->id.bytes[0] % NODEI_TABLE_REFS];
 }
 
 void nodei_table_mark_built(struct node_session *session, const struct model_table *view)

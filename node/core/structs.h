@@ -232,8 +232,6 @@ struct node {
     struct nodei_timestamps timestamps;
     struct nodei_commit_times commit_times;
     struct nodei_counter_id counter_id; /* the host id under which this node updates counters */
-    /* key_counters.h: those of this process and those of the store; NULL until they are needed */
-    _Atomic(struct nodei_key_counter *) key_counters[2];
 
     pthread_mutex_t ddl_mutex; /* serializes schema changes; held during I/O */
     /* Work that was deferred because the disk was full (schema.c): a TRUNCATE that the store has

@@ -45,9 +45,9 @@ void node_executor_set_threads_max(struct base_executor *executor, enum base_lan
                                    unsigned count);
 
 /* Maps the first `size` bytes of the file `name` below `dir` for reading and writing, shared with
- * other processes. The file is extended with zeros if necessary. `flags` is O_CREAT or 0. Returns
+ * other processes. The file is created, or extended with zeros, if necessary. Returns
  * the errors of node_open_file(), NOSPACE or NOMEM. */
-BASE_MUST int nodei_map_file(const char *dir, const char *name, int flags, size_t size, void **out,
+BASE_MUST int nodei_map_file(const char *dir, const char *name, size_t size, void **out,
                              struct base_err *err);
 /* Opens a Unix socket with O_PATH, under the rules of node_open_file(). Returns CORRUPT if the
  * entry is not a socket or has several hard links. */

@@ -340,14 +340,13 @@ int node_remove_tree(const char *path, struct base_err *err)
     return errnum ? base_err_errno(err, "cannot remove", path) : BASE_OK;
 }
 
-int nodei_map_file(const char *dir, const char *name, int flags, size_t size, void **out,
-                   struct base_err *err)
+int nodei_map_file(const char *dir, const char *name, size_t size, void **out, struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
     struct stat file;
     int fd;
     snprintf(path, sizeof path, "%s/%s", dir, name);
-    BASE_TRY(node_open_file(path, O_RDWR | flags, &fd, err));
+    BASE_TRY(node_open_file(path, O_RDWR | O_CREAT, &fd, err));
 
     /* Writing to a hole in a mapped file would raise a signal if the disk were full. */
     const bool is_allocated = fstat(fd, &file) == 0 && (size_t)file.st_size >= size &&

@@ -13,7 +13,6 @@
 #include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
-#include "model/schema/unique.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -268,7 +267,6 @@ static int add_sql_extensions(struct base_arena *arena, struct model_table *tabl
     struct model_options *all = &table->options.extensions;
     BASE_TRY(node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
                                 BASE_SLICE_LIT(MODEL_SQL_STRICT)));
-    BASE_TRY(node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_UNIQUE_KEY), d->uniques));
     if (!d->sql_name)
         return BASE_OK;
 
@@ -292,6 +290,8 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     *nothing = creation->exists = model_schema_table(schema, d->keyspace, d->name) != NULL;
     if (*nothing)
         return BASE_OK;
+    if (d->refusal)
+        return base_err_set(err, BASE_E_INVALID, "%s", d->refusal);
 
     struct cql_context context = node_cql_context(session->node, session->keyspace, schema);
     struct cql_ddl ddl = {0};
@@ -304,10 +304,6 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
         base_logf(session->node->log, BASE_LOG_WARN, "table %.*s.%.*s: %s",
                   BASE_SLICE_ARG(d->keyspace), BASE_SLICE_ARG(d->name), ddl.warnings[i]);
 
-    if (d->uniques.len && node_is_foreign(session->node))
-        return base_err_set(err, BASE_E_INVALID,
-                            "UNIQUE is not supported over cassandra://; remove it, or connect to a "
-                            "Ringlet cluster with http://");
     struct model_table *table = add_definition(arena, change->table_new, d->sql);
     change->table_new = table;
     if (!table || add_sql_extensions(arena, table, d) != BASE_OK)

@@ -11,7 +11,7 @@ struct node_definition {
     struct base_slice keyspace, name;
     struct base_slice columns, with; /* in CQL, as cql_analyze_table() takes them */
     struct base_slice sql;           /* the SQL definition to store with the table */
-    struct base_slice uniques;       /* its constraints, as model_unique_add() lists them */
+    const char *refusal; /* if not NULL, the table must exist, and this is the error otherwise */
     /* The name and the options that keyspace.h records. Both are NULL if it records none. */
     const char *sql_name, *sql_options;
     /* The owning database of a new table, or NULL. An owned table (owned_tables.h) is marked if

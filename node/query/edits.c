@@ -11,7 +11,6 @@
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
-#include "node/query/unique.h"
 #include "node/session/ddl.h"
 #include "node/session/fence.h"
 #include "node/session/session.h"
@@ -149,10 +148,6 @@ static int apply_edit(const struct request *request, struct base_arena *arena, s
     case NODE_EDIT_DROP_INDEX:
         remove_indexes(d, edit->id, 0);
         return BASE_OK;
-    case NODE_EDIT_ENABLE_UNIQUE:
-        return node_unique_enable(arena, &d->table, edit->id, err);
-    case NODE_EDIT_DROP_UNIQUE:
-        return base_err_explain(err, node_unique_remove(arena, &d->table, edit->id), "DROP INDEX");
     case NODE_EDIT_SET_ENTRY:
         return set_entry(arena, &d->table, edit, err);
     default:
@@ -177,14 +172,9 @@ static int build_table_change(const struct request *request, struct base_arena *
     if (!d)
         return base_err_no_memory(err, NULL);
 
-    /* UNIQUE constraints must be edited while the columns have their old names. */
-    for (int pass = 0; pass < 2; pass++)
-        for (size_t i = 0; i < request->count; i++) {
-            const struct node_edit *edit = &request->edits[i];
-            if (base_uuid_equal(edit->table_id, old->id) &&
-                (edit->kind < NODE_EDIT_ENABLE_UNIQUE) == pass)
-                BASE_TRY(apply_edit(request, arena, d, edit, err));
-        }
+    for (size_t i = 0; i < request->count; i++)
+        if (base_uuid_equal(request->edits[i].table_id, old->id))
+            BASE_TRY(apply_edit(request, arena, d, &request->edits[i], err));
 
     qsort(d->columns + key_count, d->table.column_count - key_count, sizeof *d->columns,
           compare_columns);

@@ -14,8 +14,6 @@ enum node_edit_kind {
     NODE_EDIT_HIDE_COLUMN,   /* does the same, and removes its CHECK and its indexes */
     NODE_EDIT_DROP_COLUMN,   /* drops the column `id` with its indexes */
     NODE_EDIT_DROP_INDEX,    /* drops the index `id`, if it exists */
-    NODE_EDIT_ENABLE_UNIQUE, /* starts to enforce the UNIQUE constraint with the tag `id` */
-    NODE_EDIT_DROP_UNIQUE,
     NODE_EDIT_SET_ENTRY, /* changes the entry `name` of `extensions` from `old_value` to `value` */
 };
 

@@ -15,7 +15,6 @@
 #include "model/row/mutation.h"
 #include "model/row/write_fence.h"
 #include "model/schema/table_changes.h"
-#include "model/schema/unique.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -56,11 +55,10 @@ bool node_supports_fences(const struct node *node)
                : nodei_has_checked_commits(node);
 }
 
-/* The holding of a table extends to the claims of its UNIQUE constraints. */
 static struct holding *find_holding(const struct nodei_fences *f, struct base_uuid table_id)
 {
     for (size_t i = 0; f && i < f->count; i++)
-        if (model_are_tables_related(f->holdings[i].table_id, table_id))
+        if (base_uuid_equal(f->holdings[i].table_id, table_id))
             return &f->holdings[i];
     return NULL;
 }
@@ -427,7 +425,7 @@ int node_fence_lower(struct node_session *session, struct base_uuid table_id, st
 static int admit_to_table(struct node_session *session, const struct model_table *current,
                           const struct model_table *built_from, struct base_err *err)
 {
-    if (!current || model_table_is_claims(current) || is_held_by(session->fences, current))
+    if (!current || is_held_by(session->fences, current))
         return BASE_OK;
     if (find_holding(session->fences, current->id))
         return report_loss(err);

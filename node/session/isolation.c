@@ -10,8 +10,8 @@
  *  4. Rows expire as of the snapshot or, in a table that is locked, as of the grant of that lock.
  *     No commit can therefore have found a row expired that the holder of the lock sees alive. */
 #include "node/session/isolation.h"
+#include "model/schema/schema.h"
 
-#include "model/schema/unique.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/session/backend.h"
@@ -44,7 +44,6 @@ struct nodei_isolation {
     size_t locking_index;        /* of its table in lock_times, or SIZE_MAX if it needs no lock */
     size_t scanned_before;       /* scanned.count before that read */
     int64_t expires_s;           /* when the first of the rows that were looked up expires */
-    uint64_t first_epoch;        /* of the schema, before the first snapshot was taken */
     int64_t rival_bound_us;      /* see nodei_get_rival_bound() */
     struct model_schema *schema; /* at the first read of a transaction, or NULL */
     struct nodei_id_set locked;  /* some of what the owner has locked for the transaction */
@@ -61,15 +60,6 @@ static size_t find_id(const struct id_list *list, struct base_uuid id)
 static bool has_id(const struct id_list *list, struct base_uuid id)
 {
     return find_id(list, id) < list->count;
-}
-
-/* Returns true if a statement holds the table, or the one whose claims it has. */
-static bool is_held(const struct nodei_isolation *isolation, struct base_uuid id)
-{
-    for (size_t i = 0; i < isolation->holds.count; i++)
-        if (model_are_tables_related(isolation->holds.all[i].id, id))
-            return true;
-    return false;
 }
 
 static int add_id(struct id_list *list, struct base_uuid id)
@@ -120,12 +110,12 @@ static int update_owner(struct node_session *session, unsigned flags, struct bas
  * records only the reads of its holds and of its conditional inserts. */
 static enum node_isolation choose_isolation(struct node_session *session, bool is_existence_test)
 {
-    const bool has_holds = session->isolation && session->isolation->holds.count;
+    const bool is_held = session->isolation && session->isolation->holds.count;
     const enum node_isolation chosen =
         session->tracker    ? session->tracker->choose_isolation(session->tracker_ctx)
         : is_existence_test ? NODE_ISOLATION_TRANSACTION
                             : NODE_ISOLATION_STATEMENT;
-    return chosen == NODE_ISOLATION_STATEMENT && !has_holds && !session->txn_state
+    return chosen == NODE_ISOLATION_STATEMENT && !is_held && !session->txn_state
                ? NODE_ISOLATION_NONE
                : chosen;
 }
@@ -140,7 +130,6 @@ static void start(struct node_session *session)
                                                 .now_s = node_now_s(session->node)};
     isolation->expires_s = INT64_MAX;
     isolation->serves_txn = false;
-    isolation->first_epoch = atomic_load(&session->node->schema_epoch);
     session->txn_state = &isolation->state;
 }
 
@@ -186,7 +175,7 @@ static void shrink_reads(struct nodei_isolation *isolation, bool keeps_all,
 
     struct nodei_read_entry entry;
     for (const uint8_t *from = in.next; nodei_read_set_next(&in, &entry); from = in.next) {
-        if (!(keeps_all || is_held(isolation, entry.table_id)) ||
+        if (!(keeps_all || has_id(&isolation->holds, entry.table_id)) ||
             has_id(&isolation->scanned, entry.table_id) ||
             (schema && !model_schema_table_by_id(schema, entry.table_id)))
             continue;
@@ -265,11 +254,6 @@ void node_session_release_snapshot(struct node_session *session, struct node_sna
 bool node_session_has_snapshot(const struct node_session *session)
 {
     return session->txn_state != NULL;
-}
-
-bool node_session_predates(const struct node_session *session, uint64_t epoch)
-{
-    return session->txn_state && session->isolation->first_epoch < epoch;
 }
 
 void nodei_isolation_reset_in_child(struct node_session *session)

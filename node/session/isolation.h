@@ -34,9 +34,6 @@ void node_session_release_snapshot(struct node_session *session, struct node_sna
 /* Returns true if the session's next read would use the snapshot of an earlier one. */
 bool node_session_has_snapshot(const struct node_session *session);
 
-/* Returns true if the session has a snapshot that may be older than this epoch of the schema. */
-bool node_session_predates(const struct node_session *session, uint64_t epoch);
-
 /* Moves the session's snapshot, if it has one, to the present. A change feed is read in the
  * present, and what is read after it must not be older. Returns CONFLICT if an earlier read does
  * not hold there, BUSY or INTERRUPTED. */

@@ -107,44 +107,10 @@ static int raise_timestamps(struct node_session *session, const struct model_tab
     return model_overwrite_apply(*mutation, &rule, arena, mutation, err);
 }
 
-/* Raises those of *mutations that belong to `table`. If any changes, *mutations moves to
- * `arena`. */
-static int raise_own_times(struct node_session *session, const struct model_table *table,
-                           int consistency, struct base_arena *arena, struct base_slice *mutations,
-                           struct base_err *err)
-{
-    const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME};
-    struct base_reader in = base_reader(*mutations);
-    const uint8_t *copied = in.next;
-    struct base_buf all;
-    base_buf_init_in_arena(&all, arena, SIZE_MAX / 2);
-
-    struct model_mutation m;
-    for (const uint8_t *start = in.next; base_reader_left(&in); start = in.next) {
-        if (!model_mutation_decode(&in, &m))
-            return describe_failure(BASE_E_CORRUPT, err);
-        const struct base_slice old = base_slice(start, (size_t)(in.next - start));
-        struct base_slice raised = old;
-        if (base_uuid_equal(m.table_id, table->id))
-            BASE_TRY(raise_timestamps(session, table, rule, consistency, arena, &raised, err));
-        if (raised.data == old.data)
-            continue;
-
-        base_buf_add(&all, copied, (size_t)(start - copied));
-        base_buf_add_slice(&all, raised);
-        copied = in.next;
-    }
-
-    if (copied != mutations->data) {
-        base_buf_add(&all, copied, (size_t)(in.next - copied));
-        *mutations = base_buf_view(&all);
-    }
-    return describe_failure(base_buf_end(&all), err);
-}
-
 int nodei_write_above_stored(struct node_session *session, const struct model_table *table,
                              const struct model_write *spec, struct base_err *err)
 {
+    const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME};
     struct model_write raised = *spec;
     struct base_arena arena;
     int rc = BASE_OK;
@@ -152,9 +118,9 @@ int nodei_write_above_stored(struct node_session *session, const struct model_ta
     base_arena_init(&arena);
     raised.condition = (struct base_slice){0};
     if (!table->options.transactional && !session->node->backend->evaluates_remotely)
-        rc = raise_own_times(session, table,
-                             spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
-                             &arena, &raised.mutations, err);
+        rc = raise_timestamps(session, table, rule,
+                              spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
+                              &arena, &raised.mutations, err);
 
     if (raised.mutations.data != spec->mutations.data)
         raised.bytes = NULL;

@@ -16,13 +16,13 @@
  *     range of their partitions, other than from later reads.
  *  3. The sets of columns outlive all digests, recorders and trails. */
 #include "node/session/read_record.h"
+#include "model/schema/schema.h"
 
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/container/hash_table.h"
 #include "model/page/page.h"
 #include "model/row/rank.h"
-#include "model/schema/unique.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
 #include "node/client.h"
@@ -511,7 +511,7 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     const enum node_tracking tracking =
         session->must_record ? NODE_TRACK_LOCKED : tracker->choose(session->tracker_ctx, table);
     const bool may_write = is_checked && tracking != NODE_TRACK_NONE,
-               may_be_repeated = tracking == NODE_TRACK_RECORDED && !model_table_is_claims(table) &&
+               may_be_repeated = tracking == NODE_TRACK_RECORDED &&
                                  node_fence_get_holding(session, table->id) == NODE_HOLDS_NOTHING;
     if (!is_checked && !may_be_repeated)
         return BASE_OK;

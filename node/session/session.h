@@ -130,9 +130,9 @@ bool nodei_has_checked_commits(const struct node *node);
 /* Returns an upper bound of the table's committed timestamps, or INT64_MAX in a cluster. It may
  * ignore those from the clock, above which a commit is redated anyway (commit_order.h). */
 int64_t nodei_get_timestamp_bound(struct node_session *session, const struct model_table *table);
-/* Passes `spec`, whose condition has been found to hold, to node_write. The write must replace the
- * data that the condition saw, even if that data has later timestamps, so the timestamps of its
- * mutations of `table` are first raised above them. This step is skipped for a transactional
+/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. The write must replace the
+ * data that the condition saw, even if that data has later timestamps, so its timestamps
+ * are first raised above them. This step is skipped for a transactional
  * table, whose commit raises them, and for a backend whose replicas evaluate conditions. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session,
                                        const struct model_table *table,

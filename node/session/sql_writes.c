@@ -9,7 +9,6 @@
 #include "model/row/condition.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/claimed_writes.h"
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 
@@ -131,21 +130,6 @@ int node_write_rows(struct node_session *session, const struct model_table *tabl
                ? nodei_guard_rows(session, table, spec, flags, err)
                : nodei_write_dated(session, table, spec, flags & NODE_WRITE_GIVEN_TIMESTAMP, NULL,
                                    err);
-}
-
-int node_write_claimed(struct node_session *session, const struct model_table *table,
-                       const struct model_write *spec, int64_t oldest_us, struct base_err *err)
-{
-    if (node_is_standalone(session->node))
-        return session->txn.has_given_timestamps ||
-                       nodei_get_timestamp_bound(session, table) >= oldest_us
-                   ? nodei_write_above_stored(session, table, spec, err)
-                   : nodei_write(session, table, spec, NULL, err);
-    return nodei_has_checked_commits(session->node)
-               ? write_checked(session, table, spec, NULL, err)
-               : base_err_set(err, BASE_E_CONFLICT,
-                              "the cluster has been upgraded since this "
-                              "transaction began; run the transaction again");
 }
 
 int node_insert_if_absent(struct node_session *session, const struct model_table *table,

@@ -26,11 +26,8 @@
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/schema/outbox.h"
-#include "model/schema/unique.h"
-#include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/core/key_counters.h"
 #include "node/session/backend.h"
 #include "node/session/fence.h"
 #include "node/session/isolation.h"
@@ -518,9 +515,8 @@ static int check_write_allowed(struct node_session *session, const struct model_
     if (BASE_UNLIKELY(model_table_is_outbox(table)) && !spec->keeps_timestamps)
         return model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
 
-    const struct base_slice all =
-        spec->mutation_count > 1 ? spec->mutations : (struct base_slice){0};
-    BASE_TRY(node_check_not_dropping(session->node, table, all, err));
+    const struct model_table *only = spec->mutation_count > 1 ? NULL : table;
+    BASE_TRY(node_check_not_dropping(session->node, only, spec->mutations, err));
     return nodei_admit_write(session, table, spec->mutations, err);
 }
 
@@ -542,8 +538,6 @@ int nodei_write(struct node_session *session, const struct model_table *table,
         session->txn.has_given_timestamps = true;
     BASE_TRY(rc);
 
-    if (spec->mutation_count > 1 || table->columns[0].type->kind == MODEL_TYPE_BIGINT)
-        nodei_key_counters_note(session->node, table, spec->mutations);
     session->needs_flush |= spec->condition.len > 0; /* only the owner checks durable_writes */
 
     if (!spec->condition.len)
@@ -742,7 +736,7 @@ int node_txn_prepare_barrier(struct node_session *session, bool checks_servers,
     int rc = BASE_OK;
     while (rc == BASE_OK && model_mutation_decode(&in, &m)) {
         const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
-        if (table && !model_table_is_claims(table) && deletes_rows(m)) {
+        if (table && deletes_rows(m)) {
             rc = BASE_E_CONDITION;
         } else if (table && checks_servers && !node_is_standalone(session->node) &&
                    !base_slice_equal(table->keyspace, base_slice_str(keyspace))) {

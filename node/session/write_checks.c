@@ -15,7 +15,6 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
@@ -85,17 +84,15 @@ int node_check_not_dropping(struct node *node, const struct model_table *table,
 {
     if (!node_is_standalone(node))
         return BASE_OK;
+    if (table)
+        return check_table_not_dropping(table, err);
 
-    struct model_schema *schema = NULL;
+    struct model_schema *schema = node_schema(node);
     struct base_reader in = base_reader(mutations);
     struct model_mutation m;
-    int rc = check_table_not_dropping(table, err);
-    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
-        if (table && model_are_tables_related(table->id, m.table_id))
-            continue;
-        schema = schema ? schema : node_schema(node);
+    int rc = BASE_OK;
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m))
         rc = check_table_not_dropping(model_schema_table_by_id(schema, m.table_id), err);
-    }
     model_schema_release(schema);
     return rc;
 }

@@ -18,7 +18,7 @@
 #include "model/row/write_fence.h"
 #include "model/schema/change.h"
 #include "model/schema/index_options.h"
-#include "model/schema/unique.h"
+#include "model/schema/sql_definition.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"

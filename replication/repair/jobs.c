@@ -21,7 +21,6 @@
 #include "replication/repair/repair_private.h"
 
 #include "base/consistency.h"
-#include "model/schema/unique.h"
 #include "replication/read/keyspace_scan.h"
 #include "replication/repair/rebuild.h"
 #include "replication/replication.h"
@@ -153,9 +152,8 @@ static int add_range(struct repli_repair_job *job, const struct ring_range *rang
 static int add_keyspace(struct repli_repair_job *job, const struct model_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
-    struct job_keyspace job_keyspace = {.table_count = repair->table_count
-                                                           ? repair->table_count
-                                                           : model_keyspace_count_stored(keyspace),
+    struct job_keyspace job_keyspace = {.table_count = repair->table_count ? repair->table_count
+                                                                           : keyspace->table_count,
                                         .is_durable = keyspace->durable_writes};
 
     struct base_uuid *tables =

@@ -11,7 +11,6 @@
  *  4. While no connection is registered, no state is stored or compared. */
 #include "base/log.h"
 #include "cql/cql.h"
-#include "cql/ddl/describe.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
@@ -73,7 +72,7 @@ static int hash_table_definition(const struct model_table *table, struct base_bu
                                  uint64_t *hash)
 {
     base_buf_reset(text);
-    BASE_TRY(cql_describe_table_without_sequence(table, text));
+    BASE_TRY(cql_describe_table(table, text));
     BASE_TRY(serveri_put_table_fingerprint(text, table));
     for (size_t i = 0; i < table->index_count; i++) {
         const struct model_index *index = &table->indexes[i];

@@ -18,7 +18,7 @@ BASE_MUST int vtabi_backup_write(sqlite3 *db, struct node_session *session, cons
                                  const char *dir_suffix, uint64_t *size_bytes,
                                  struct base_err *err);
 
-/* Reads all files of a table, its claims and its materialized views in the session's store. Returns
+/* Reads all files of a table and its materialized views in the session's store. Returns
  * CORRUPT, with the remedy, if a file is corrupt or rows have been lost. */
 BASE_MUST int vtabi_verify_table(struct node_session *session, const struct model_table *table,
                                  struct base_err *err);

@@ -1,6 +1,6 @@
 /* CHECK constraints. An expression in SQLite's syntax becomes terms of CQL's column constraints
- * (model/schema/constraint.h), if these accept exactly the same values. Any other is left to
- * SQLite (vtab/table/expressions.h). This is the grammar of those that may be translated:
+ * (model/schema/constraint.h), if these accept exactly the same values. A partitioned table can
+ * have no other. This is the grammar of those that may be translated:
  *
  *     expression: [column IS NULL OR] factor {AND factor} [OR column IS NULL]
  *     factor:     NOT factor | (expression) | json_valid(column) | constant operator subject |
@@ -26,6 +26,7 @@ struct translator {
     enum model_check_subject subject;
     struct vtabi_check *last;
     size_t term_count;
+    bool needs_real;              /* the translation has failed because the column is a FLOAT */
     size_t omitted_count;         /* tests that need no term */
     size_t name_count, run_start; /* all column names from the index `run_start` on are `column` */
 };
@@ -71,7 +72,7 @@ static void parse_column(struct translator *t)
     require(t, is_at_name(p) && !vtabi_token_is(vtabi_parser_peek(p, 1), "("));
     struct vtabi_declared_column *column =
         vtabi_parser_find_column(p, vtabi_parser_unquote(p, vtabi_parser_take(p), true));
-    require(t, column && column->type && !column->generated.len);
+    require(t, column && column->type);
     if (column != t->column)
         t->run_start = t->name_count;
     t->name_count++;
@@ -192,11 +193,12 @@ static void add_comparison(struct translator *t, enum model_check_op op,
     const struct model_type *type = get_subject_type(t);
     require(t, !(is_length && constant.kind == MODEL_SQL_TEXT));
 
-    /* FLOAT may stand for an existing column of 32 bits. Whether CQL or SQLite enforces a CHECK
+    /* FLOAT may stand for an existing column of 32 bits. Whether CQL can express a CHECK
      * must follow from the text alone, so the constant has to fit both widths. */
     struct base_slice type_name = t->column->source_type;
-    if (vtabi_token_is(vtabi_next_token(&type_name), "float"))
-        require(t, convert_exactly(model_type_scalar(MODEL_TYPE_FLOAT), &constant, &bytes, &text));
+    t->needs_real = vtabi_token_is(vtabi_next_token(&type_name), "float") &&
+                    !convert_exactly(model_type_scalar(MODEL_TYPE_FLOAT), &constant, &bytes, &text);
+    require(t, !t->needs_real);
 
     if (require(t, convert_exactly(type, &constant, &bytes, &text)))
         vtabi_parser_check(t->parser, model_value_to_text(model_sql_get_cql_type(type),
@@ -408,8 +410,8 @@ static void put_terms(struct vtabi_parser *p, struct vtabi_declared_column *decl
     declared->has_check = true;
 }
 
-/* Adds the terms of a CHECK to their columns. Returns false, having added none, if CQL cannot
- * express it. */
+/* Adds the terms of a CHECK to their columns. Returns false, and records the CHECK as a removed
+ * constraint, if CQL cannot express it. */
 static bool translate(struct vtabi_parser *p, const struct vtabi_check_clause *clause)
 {
     struct vtabi_parser trial = *p;
@@ -421,29 +423,24 @@ static bool translate(struct vtabi_parser *p, const struct vtabi_check_clause *c
     if (require(&t, trial.token.len == 0))
         return true;
 
-    for (int i = 0; i < p->out->column_count; i++) {
-        struct vtabi_check **link = &p->out->declared[i].checks;
-        while (*link && (*link)->label.data != clause->label.data)
-            link = &(*link)->next;
-        *link = NULL;
-    }
+    /* A long expression would displace the remedy from the message. */
+    const struct base_slice shown =
+        clause->expression.len > 200 ? BASE_SLICE_LIT("…") : clause->expression;
+    struct base_buf name;
+    base_buf_init_in_arena(&name, p->arena, p->columns.len_max);
+    if (VTABI_PARSER_PRINT(p, &name, "CHECK (%.*s), which CQL cannot express%s%c",
+                           BASE_SLICE_ARG(shown),
+                           t.needs_real ? " for FLOAT (declare it as REAL)" : "", 0))
+        p->out->removed_constraint = (const char *)name.data;
     vtabi_parser_check(p, trial.rc == BASE_E_NOMEM ? trial.rc : BASE_OK);
     return false;
 }
 
 void vtabi_finish_checks(struct vtabi_parser *p)
 {
-    struct base_buf general;
-    base_buf_init_in_arena(&general, p->arena, p->columns.len_max);
-    for (size_t i = 0; p->rc == BASE_OK && i < p->check_count; i++) {
-        if (translate(p, &p->checks[i]))
-            continue;
-        VTABI_PARSER_PRINT(p, &general, ", CONSTRAINT ");
-        vtabi_parser_check(p, model_put_quoted(&general, p->checks[i].label));
-        VTABI_PARSER_PRINT(p, &general, " CHECK (%.*s)", BASE_SLICE_ARG(p->checks[i].expression));
-    }
-    p->out->checks = base_buf_view(&general);
-    p->out->is_computed |= general.len > 0;
+    for (size_t i = 0; p->rc == BASE_OK && i < p->check_count; i++)
+        if (!translate(p, &p->checks[i]))
+            return;
 
     if (p->rc != BASE_OK || !p->check_count)
         return;

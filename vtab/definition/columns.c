@@ -19,7 +19,9 @@ static const struct refusal {
      "write COLLATE in the query, or store a normalized value such as lower(…)"},
 };
 
-void vtabi_refuse_constraint(struct vtabi_parser *p, struct base_slice column)
+/* Fails if one of them starts at the current token. `column` is the name of the column to which it
+ * would apply, or is empty for a table constraint. */
+static void refuse_constraint(struct vtabi_parser *p, struct base_slice column)
 {
     for (size_t i = 0; i < BASE_COUNT(refusals); i++) {
         const char *phrase = column.len ? refusals[i].phrase : refusals[i].table_phrase;
@@ -30,7 +32,8 @@ void vtabi_refuse_constraint(struct vtabi_parser *p, struct base_slice column)
     }
 }
 
-bool vtabi_parse_conflict_clause(struct vtabi_parser *p)
+/* Parses an optional conflict clause. Returns true for ON CONFLICT ABORT, and fails for others. */
+static bool parse_conflict_clause(struct vtabi_parser *p)
 {
     if (!vtabi_parser_accept(p, "on conflict"))
         return false;
@@ -44,6 +47,37 @@ bool vtabi_parse_conflict_clause(struct vtabi_parser *p)
                           BASE_SLICE_ARG(p->token), BASE_SLICE_ARG(p->token));
     vtabi_parser_fail_syntax(p, "ABORT");
     return false;
+}
+
+/* Skips and records a UNIQUE constraint or the expression of a generated column. Returns false if
+ * neither starts at the current token. */
+static bool skip_removed_constraint(struct vtabi_parser *p)
+{
+    if (vtabi_parser_accept(p, "unique")) {
+        p->out->removed_constraint = "a UNIQUE constraint";
+        if (vtabi_parser_is_at(p, "("))
+            vtabi_parser_take_expression(p);
+        if (vtabi_parser_accept(p, "on conflict"))
+            vtabi_parser_take(p);
+        return true;
+    }
+
+    if (!vtabi_parser_accept(p, "generated always as") && !vtabi_parser_accept(p, "as"))
+        return false;
+    p->out->removed_constraint = "a generated column";
+    vtabi_parser_take_expression(p);
+    if (!vtabi_parser_accept(p, "stored"))
+        vtabi_parser_accept(p, "virtual");
+    return true;
+}
+
+/* Skips and records AUTOINCREMENT. Returns false if the current token is another. */
+static bool skip_autoincrement(struct vtabi_parser *p)
+{
+    if (!vtabi_parser_accept(p, "autoincrement"))
+        return false;
+    p->out->generator_error = "a partitioned table cannot have AUTOINCREMENT; " VTABI_KEY_ADVICE;
+    return true;
 }
 
 /* The primary key. */
@@ -71,7 +105,7 @@ static void parse_key_part(struct vtabi_parser *p)
         vtabi_parser_fail_syntax(p, "the name of a key column");
     const struct base_slice name = vtabi_parser_unquote(p, vtabi_parser_take(p), true);
     add_key_part(p, name);
-    vtabi_refuse_constraint(p, name);
+    refuse_constraint(p, name);
 }
 
 /* Parses what follows "PRIMARY KEY (". */
@@ -87,9 +121,9 @@ static void parse_key(struct vtabi_parser *p)
     p->partition_key_count = p->key_count;
     while (vtabi_parser_accept(p, ","))
         parse_key_part(p);
-    p->has_autoincrement = vtabi_parser_accept(p, "autoincrement");
+    skip_autoincrement(p);
     vtabi_parser_expect(p, ")");
-    p->out->rejects_duplicates = vtabi_parse_conflict_clause(p);
+    p->out->rejects_duplicates = parse_conflict_clause(p);
 }
 
 struct vtabi_declared_column *vtabi_parser_find_column(const struct vtabi_parser *p,
@@ -158,12 +192,6 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         p->key_count == 1 && !p->has_counters ? vtabi_parser_find_column(p, p->key[0].name) : NULL;
     for (int i = 0; i < p->out->column_count; i++)
         p->out->declared[i].is_sql_key &= &p->out->declared[i] == only;
-    if (only && only->is_integer && only->is_sql_key)
-        only->is_autoincrement = p->has_autoincrement;
-    else if (p->has_autoincrement)
-        vtabi_parser_fail(p, BASE_E_INVALID,
-                          "AUTOINCREMENT is only allowed on an INTEGER PRIMARY KEY, in a table "
-                          "without counters");
 
     if (p->key_count == 0)
         return;
@@ -173,9 +201,6 @@ void vtabi_finish_primary_key(struct vtabi_parser *p)
         struct vtabi_declared_column *column = vtabi_parser_find_column(p, p->key[i].name);
         if (column)
             column->key_position = i + 1;
-        if (column && column->generated.len)
-            vtabi_parser_fail(p, BASE_E_INVALID,
-                              "generated columns cannot be part of the PRIMARY KEY");
         put_key_part(p, i, &p->columns);
         VTABI_PARSER_PRINT(p, &p->columns, "%s%s", i + 1 == p->partition_key_count ? ")" : "",
                            i + 1 < p->key_count ? ", " : ")");
@@ -244,24 +269,16 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
                     BASE_SLICE_ARG(column->written_name));
         } else if (vtabi_parser_is_at(p, "check (")) {
             vtabi_parse_check(p, name);
-        } else if (!column->generated.len && (vtabi_parser_accept(p, "generated always as") ||
-                                              vtabi_parser_accept(p, "as"))) {
-            column->generated = vtabi_parser_take_expression(p);
-            p->out->is_computed = true;
-            (void)(vtabi_parser_accept(p, "stored") || vtabi_parser_accept(p, "virtual"));
         } else if (vtabi_parser_is_at(p, "check") && !check.len) {
             check = parse_cql_check(p);
         } else if (vtabi_parser_accept(p, "primary key")) {
             begin_key(p);
             add_key_part(p, column->name);
             p->partition_key_count = 1;
-            p->out->rejects_duplicates = vtabi_parse_conflict_clause(p);
-            p->has_autoincrement = vtabi_parser_accept(p, "autoincrement");
-        } else if (vtabi_parser_accept(p, "unique")) {
-            vtabi_parse_unique(p, column);
+            p->out->rejects_duplicates = parse_conflict_clause(p);
         } else if (vtabi_parser_accept(p, "not null")) {
             column->is_not_null = true;
-            vtabi_parse_conflict_clause(p);
+            parse_conflict_clause(p);
         } else if (vtabi_parser_accept(p, "default")) {
             vtabi_parse_default(p, column, type);
             default_count++;
@@ -275,14 +292,13 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
         } else if (vtabi_parser_is_at(p, "masked")) {
             mask = parse_mask(p);
             mask_count++;
-        } else if (!vtabi_parser_accept(p, "null")) {
-            vtabi_refuse_constraint(p, column->written_name);
+        } else if (!vtabi_parser_accept(p, "null") && !skip_removed_constraint(p) &&
+                   !skip_autoincrement(p)) {
+            refuse_constraint(p, column->written_name);
             vtabi_parser_fail_syntax(p, "PRIMARY KEY, NOT NULL, CHECK, DEFAULT, STATIC or a comma");
         }
     }
 
-    if (default_count && column->generated.len)
-        vtabi_parser_fail(p, BASE_E_INVALID, "cannot use DEFAULT on a generated column");
     if (default_count > 1 || metric_count > 1 || mask_count > 1)
         vtabi_parser_note_ignored(p, "column %.*s specifies %s more than once; remove one",
                                   BASE_SLICE_ARG(column->written_name),
@@ -293,7 +309,6 @@ static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declar
     VTABI_PARSER_PRINT(p, &p->columns, "%s %.*s", is_static ? " STATIC" : "", BASE_SLICE_ARG(mask));
     if ((column->has_check = check.len > 0))
         VTABI_PARSER_PRINT(p, &p->columns, " %.*s", BASE_SLICE_ARG(check));
-    p->out->has_static_or_counter |= is_static || p->has_counters;
     column->type = type;
     column->cql_end = p->columns.len;
 }
@@ -311,9 +326,10 @@ static void parse_column(struct vtabi_parser *p)
     const struct base_slice name = vtabi_parser_take(p);
     struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
                                            .written_name = vtabi_parser_unquote(p, name, false)};
+    if (skip_removed_constraint(p)) /* adding the missing type would not help */
+        vtabi_parser_fail(p, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL, p->out->removed_constraint);
     if (!vtabi_is_name(p->token) || vtabi_parser_is_at(p, "primary key") ||
-        vtabi_parser_is_at(p, "not null") || vtabi_parser_is_at(p, "check (") ||
-        vtabi_parser_is_at(p, "as (") || vtabi_parser_is_at(p, "generated always"))
+        vtabi_parser_is_at(p, "not null") || vtabi_parser_is_at(p, "check ("))
         vtabi_parser_fail(p, BASE_E_SYNTAX,
                           "column %.*s requires a type, such as TEXT, INTEGER, REAL or BLOB",
                           BASE_SLICE_ARG(column.written_name));
@@ -371,14 +387,14 @@ static struct base_slice parse_constraint_name(struct vtabi_parser *p)
 void vtabi_parse_table_element(struct vtabi_parser *p)
 {
     const struct base_slice name = parse_constraint_name(p);
-    vtabi_refuse_constraint(p, BASE_SLICE_LIT(""));
+    refuse_constraint(p, BASE_SLICE_LIT(""));
     if (vtabi_parser_accept(p, "primary key")) {
         vtabi_parser_expect(p, "(");
         parse_key(p);
     } else if (vtabi_parser_is_at(p, "check (")) {
         vtabi_parse_check(p, name);
-    } else if (vtabi_parser_accept(p, "unique (")) {
-        vtabi_parse_unique(p, NULL);
+    } else if (vtabi_parser_is_at(p, "unique (")) {
+        skip_removed_constraint(p);
     } else {
         parse_column(p);
     }

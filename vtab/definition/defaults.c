@@ -1,13 +1,18 @@
 /* DEFAULT clauses. SQLite ignores those of a virtual table, so the extension parses and evaluates
- * them itself. A constant has the value that the same literal has in an INSERT. An expression is
- * left to SQLite (vtab/table/expressions.h). */
+ * them itself. A constant has the value that the same literal has in an INSERT. */
 #include "vtab/definition/parser.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define DATE_LEN 10 /* YYYY-MM-DD */
 #define TIME_LEN 8  /* HH:MM:SS */
+
+#define DEFAULT_REFUSAL                                                                            \
+    "DEFAULT must be a constant, CURRENT_TIMESTAMP, CURRENT_DATE, CURRENT_TIME, "                  \
+    "(ringlet_timeuuid()) or (ringlet_uuid()); compute other values in the INSERT, or use an "     \
+    "ordinary table"
 
 /* Converts text to a serialized scalar in `out`. Returns false if it is not a value of the type. */
 static bool convert_text(enum model_type_kind kind, struct base_slice text, struct base_buf *out)
@@ -77,30 +82,37 @@ static void check_default(struct vtabi_parser *p, const struct vtabi_declared_co
     struct base_buf bytes;
     struct base_err err = {0};
     base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
+
     /* The sample time is not midnight, which a date would accept as CURRENT_TIMESTAMP. */
-    vtabi_default_evaluate(&column->default_value, 1, &now, &value);
+    struct vtabi_default sample = column->default_value;
+    snprintf(sample.uuid, sizeof sample.uuid, "00000000-0000-%d000-8000-000000000000",
+             sample.kind == VTABI_DEFAULT_UUID ? 4 : 1);
+    vtabi_default_evaluate(&sample, 1, &now, &value);
+
     const int rc = model_value_from_sql(type, &value, &bytes, &err);
     if (rc != BASE_OK)
         vtabi_parser_fail(p, rc, "column %.*s: invalid DEFAULT: %s",
                           BASE_SLICE_ARG(column->written_name), base_err_message(&err, rc));
 }
 
-/* Parses a constant or the current time, in any number of parentheses. Returns false if the text is
+/* Parses a constant, the current time or a new UUID, in any number of parentheses. Returns false if the text is
  * anything else. */
 static bool parse_simple_default(struct vtabi_parser *p, struct vtabi_default *clause)
 {
-    static const char *const times[][2] = {
+    static const char *const spellings[][2] = {
         [VTABI_DEFAULT_CURRENT_TIMESTAMP] = {"current_timestamp", "datetime('now')"},
         [VTABI_DEFAULT_CURRENT_DATE] = {"current_date", "date('now')"},
         [VTABI_DEFAULT_CURRENT_TIME] = {"current_time", "time('now')"},
+        [VTABI_DEFAULT_UUID] = {"ringlet_uuid()", "\"ringlet_uuid\"()"},
+        [VTABI_DEFAULT_TIMEUUID] = {"ringlet_timeuuid()", "\"ringlet_timeuuid\"()"},
     };
     size_t depth = 0;
     while (vtabi_parser_accept(p, "("))
         depth++;
 
-    *clause = (struct vtabi_default){.kind = VTABI_DEFAULT_CURRENT_TIME};
-    while (times[clause->kind][0] && !vtabi_parser_accept(p, times[clause->kind][0]) &&
-           !vtabi_parser_accept(p, times[clause->kind][1]))
+    *clause = (struct vtabi_default){.kind = VTABI_DEFAULT_TIMEUUID};
+    while (spellings[clause->kind][0] && !vtabi_parser_accept(p, spellings[clause->kind][0]) &&
+           !vtabi_parser_accept(p, spellings[clause->kind][1]))
         clause->kind--;
 
     bool is_valid =
@@ -122,13 +134,11 @@ void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *c
         if (type && column->default_value.kind != VTABI_DEFAULT_NONE)
             check_default(p, column, type);
     } else if (vtabi_parser_is_at(p, "(")) {
-        column->default_value = (struct vtabi_default){
-            .kind = VTABI_DEFAULT_EXPRESSION, .expression = vtabi_parser_take_expression(p)};
+        vtabi_parser_take_expression(p);
+        column->default_value = (struct vtabi_default){.kind = VTABI_DEFAULT_EXPRESSION};
+        p->out->generator_error = DEFAULT_REFUSAL;
     } else {
-        vtabi_parser_fail(p, BASE_E_INVALID,
-                          "column %.*s: DEFAULT must be a constant, CURRENT_TIMESTAMP, or an "
-                          "expression in parentheses such as (datetime('now')) or "
-                          "(ringlet_uuid()); compute other values in the INSERT",
+        vtabi_parser_fail(p, BASE_E_INVALID, "column %.*s: " DEFAULT_REFUSAL,
                           BASE_SLICE_ARG(column->written_name));
     }
 }
@@ -153,6 +163,12 @@ void vtabi_default_evaluate(const struct vtabi_default *clause, int64_t now_s,
         *out = clause->constant;
         return;
     }
+    if (clause->kind == VTABI_DEFAULT_UUID || clause->kind == VTABI_DEFAULT_TIMEUUID) {
+        *out =
+            (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(clause->uuid)};
+        return;
+    }
+
     if (!now->text[0])
         format_time(now_s, now);
     *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(now->text)};

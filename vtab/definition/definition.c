@@ -4,7 +4,7 @@
  * The arguments are therefore joined and parsed as one text. Each argument is an option (name =
  * value), the name of an existing table to attach (lab.readings), a column or a constraint. */
 #include "base/json.h"
-#include "model/schema/sql_definition.h"
+#include "model/schema/schema.h"
 #include "model/schema/table_options.h"
 #include "model/sql/column.h"
 #include "vtab/definition/parser.h"
@@ -74,21 +74,6 @@ static void add_element(struct vtabi_parser *p, struct vtabi_parser start,
     *end = &(**end)->next;
 }
 
-/* Sets the text to store. It is marked if CQL must not write the table. */
-static void set_stored_text(struct vtabi_parser *p, struct base_slice text)
-{
-    if (p->out->is_computed) {
-        struct base_buf marked;
-        base_buf_init_in_arena(&marked, p->arena, p->columns.len_max);
-        VTABI_PARSER_PRINT(p, &marked, MODEL_SQL_COMPUTED_MARK "%.*s", BASE_SLICE_ARG(text));
-        text = base_buf_view(&marked);
-    }
-
-    p->out->stored_text = text;
-    if (!base_utf8_valid(text)) /* DESCRIBE could not return it */
-        p->out->stored_text.len = 0;
-}
-
 /* Parses all arguments, and completes the CQL text and the text to store. */
 static void parse_arguments(struct vtabi_parser *p)
 {
@@ -102,7 +87,6 @@ static void parse_arguments(struct vtabi_parser *p)
 
         const struct vtabi_parser start = *p;
         const bool last_write_wins = p->out->last_write_wins;
-        const size_t unique_count = p->out->unique_count;
         const int column_count = p->out->column_count;
         const size_t stored_len = stored.len;
 
@@ -116,8 +100,7 @@ static void parse_arguments(struct vtabi_parser *p)
 
         if (p->columns.len != start.columns.len || p->key_count != start.key_count ||
             p->check_count != start.check_count || p->options.len != start.options.len ||
-            p->out->unique_count != unique_count || p->with.data != start.with.data ||
-            p->out->last_write_wins != last_write_wins) {
+            p->with.data != start.with.data || p->out->last_write_wins != last_write_wins) {
             VTABI_PARSER_PRINT(p, &stored, "%s", stored.len ? ", " : "");
             vtabi_parser_put_tokens(p, start, &stored);
         }
@@ -130,10 +113,10 @@ static void parse_arguments(struct vtabi_parser *p)
         add_element(p, start, element, &end);
     }
 
-    vtabi_finish_uniques(p);
     vtabi_finish_checks(p);
     vtabi_finish_primary_key(p);
-    set_stored_text(p, base_buf_view(&stored));
+    if (base_utf8_valid(base_buf_view(&stored))) /* DESCRIBE could not return other text */
+        p->out->stored_text = base_buf_view(&stored);
 
     if (p->options.len && !p->columns.len)
         vtabi_parser_fail(p, BASE_E_INVALID, ATTACH_SETS_OPTIONS);

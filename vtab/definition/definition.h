@@ -16,14 +16,22 @@ enum vtabi_default_kind {
     VTABI_DEFAULT_CURRENT_TIMESTAMP,
     VTABI_DEFAULT_CURRENT_DATE,
     VTABI_DEFAULT_CURRENT_TIME,
-    VTABI_DEFAULT_EXPRESSION, /* only SQLite can evaluate it */
+    VTABI_DEFAULT_UUID,       /* (ringlet_uuid()) */
+    VTABI_DEFAULT_TIMEUUID,   /* (ringlet_timeuuid()) */
+    VTABI_DEFAULT_EXPRESSION, /* any other expression, which only release 0.5.0 evaluates */
 };
+
+/* Returns true if the rows of one statement or frame cannot share the value of such a default. */
+static inline bool vtabi_default_varies_by_row(enum vtabi_default_kind kind)
+{
+    return kind >= VTABI_DEFAULT_UUID;
+}
+
 /* A column's DEFAULT clause. */
 struct vtabi_default {
     enum vtabi_default_kind kind;
     struct model_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
-    /* For VTABI_DEFAULT_EXPRESSION: untrusted text in parentheses (vtab/table/expressions.h). */
-    struct base_slice expression;
+    char uuid[37]; /* for the two kinds of UUID: the text that the writer has chosen for its row */
 };
 
 /* One term of a CHECK in SQLite's syntax. The schema enforces it; this record only names it. */
@@ -58,14 +66,12 @@ struct vtabi_declared_column {
     size_t key_position; /* its place in the primary key, counted from 1; 0 outside the key */
     bool is_sql_key;     /* SQLite knows this column, instead of a hidden one, as the primary key */
     bool is_not_null;
-    bool is_hidden;  /* SELECT *, and an INSERT without a list of columns, omit it */
-    bool is_integer; /* its type is spelled INTEGER, so it is generated if it is the whole key */
-    bool is_autoincrement;
+    bool is_hidden;   /* SELECT *, and an INSERT without a list of columns, omit it */
+    bool is_integer;  /* its type is spelled INTEGER, so as the key it sets last_insert_rowid() */
     bool is_replaced; /* CQL has dropped it, and the table's column of that name is a new one */
     uint8_t metric;   /* the enum model_metric of distance_metric=, which declares an index */
     struct vtabi_default default_value;
-    struct base_slice generated; /* its untrusted expression, in parentheses, or empty */
-    bool has_check;              /* in the syntax of either language */
+    bool has_check; /* in the syntax of either language */
     struct vtabi_check *checks;
     const struct model_type *type; /* the result of vtabi_parse_type() */
     int precision;                 /* the first number in the size of the type, or 0 */
@@ -97,12 +103,12 @@ struct vtabi_definition {
     struct base_slice node_spec;       /* the option node=; empty if absent */
     /* The column definitions and the table options in CQL. */
     struct base_slice columns, with;
-    struct base_slice uniques; /* the UNIQUE constraints, as model_unique_add() lists them */
-    size_t unique_count;
-    /* The CHECKs that CQL cannot express, each as `, CONSTRAINT "label" CHECK (expression)`. */
-    struct base_slice checks;
-    bool is_computed; /* it has such a CHECK, or a generated column */
-    bool has_static_or_counter;
+    /* The parser skips the clauses that only release 0.5.0 supported, so that its tables still
+     * connect. `removed_constraint` names a UNIQUE, a generated column or a CHECK that CQL cannot
+     * express; the definition can then neither create nor write a table. `generator_error` is the
+     * message for AUTOINCREMENT or a DEFAULT expression, which only prevent the creation of a new
+     * table. Each is NULL if there is no such clause. */
+    const char *removed_constraint, *generator_error;
     /* The text to store with the CQL table: the arguments without comments, and without the options
      * that concern only the virtual table. It is empty if that is not valid UTF-8. */
     struct base_slice stored_text;
@@ -120,6 +126,13 @@ struct vtabi_definition {
     bool last_write_wins;    /* last_write_wins=1 */
     bool rejects_duplicates; /* the primary key has ON CONFLICT ABORT */
 };
+
+/* The format of the error for a constraint such as vtabi_definition.removed_constraint. */
+#define VTABI_CONSTRAINT_REFUSAL                                                                   \
+    "a partitioned table cannot have %s; remove it, or use an ordinary table (CREATE TABLE)"
+/* The alternatives to a generated INTEGER PRIMARY KEY. */
+#define VTABI_KEY_ADVICE                                                                           \
+    "use a time UUID (TIMEUUID DEFAULT (ringlet_timeuuid())), or an ordinary table"
 
 /* Parses the arguments of xCreate or xConnect. Everything in *out is allocated in `arena`. Returns
  * SYNTAX for malformed text, and INVALID for an option or constraint that is not supported. */

@@ -40,9 +40,7 @@ struct vtabi_parser {
     size_t partition_key_count; /* the first parts of `key` */
     struct vtabi_check_clause *checks;
     size_t check_count, check_cap;
-    struct vtabi_unique_clause *uniques; /* out->unique_count of them */
-    size_t unique_cap;
-    bool has_counters, has_autoincrement;
+    bool has_counters;
 };
 
 /* parser.c. */
@@ -100,24 +98,11 @@ void vtabi_finish_primary_key(struct vtabi_parser *p);
 struct vtabi_declared_column *vtabi_parser_find_column(const struct vtabi_parser *p,
                                                        struct base_slice name);
 
-/* Fails if an unsupported constraint starts at the current token. `column` is the name of the
- * column to which it would apply, or is empty for a table constraint. */
-void vtabi_refuse_constraint(struct vtabi_parser *p, struct base_slice column);
-/* Parses an optional conflict clause. Returns true for ON CONFLICT ABORT, and fails for others. */
-bool vtabi_parse_conflict_clause(struct vtabi_parser *p);
-
-/* unique.c. */
-
-/* Parses what follows UNIQUE in the definition of `column`, or "UNIQUE (" if that is NULL. */
-void vtabi_parse_unique(struct vtabi_parser *p, const struct vtabi_declared_column *column);
-/* Sets p->out->uniques. Call it after the last argument. */
-void vtabi_finish_uniques(struct vtabi_parser *p);
-
 /* checks.c. */
 
 /* Parses CHECK (expression). `name` is the token after CONSTRAINT, or is empty. */
 void vtabi_parse_check(struct vtabi_parser *p, struct base_slice name);
-/* Adds the checks to their columns, or else to p->out->checks. Call it just before
+/* Adds the checks to their columns, or sets p->out->removed_constraint. Call it just before
  * vtabi_finish_primary_key(). */
 void vtabi_finish_checks(struct vtabi_parser *p);
 

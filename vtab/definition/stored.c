@@ -119,7 +119,7 @@ static bool is_same_default(const struct vtabi_default *a, const struct vtabi_de
 {
     const struct model_sql_value *x = &a->constant, *y = &b->constant;
     if (a->kind != b->kind || a->kind != VTABI_DEFAULT_CONSTANT)
-        return a->kind == b->kind && base_slice_equal(a->expression, b->expression);
+        return a->kind == b->kind;
     if (x->kind == MODEL_SQL_INTEGER && y->kind == MODEL_SQL_INTEGER)
         return x->integer == y->integer;
     if (x->kind == MODEL_SQL_REAL && y->kind == MODEL_SQL_REAL)
@@ -146,10 +146,6 @@ static const char *compare_column(const struct model_table *table,
 
     if (wanted->is_not_null != (stored && stored->is_not_null))
         return wanted->is_not_null ? "allows NULL" : "is NOT NULL";
-    if (wanted->is_autoincrement != (stored && stored->is_autoincrement))
-        return wanted->is_autoincrement ? "lacks AUTOINCREMENT" : "has AUTOINCREMENT";
-    if (!base_slice_equal(wanted->generated, stored ? stored->generated : BASE_SLICE_LIT("")))
-        return stored && stored->generated.len ? "has another expression" : "is not generated";
     if (!wanted->has_check && stored && stored->has_check && column && column->check.len)
         return "has a CHECK, which ALTER … DROP CHECK removes";
     return is_same_default(&wanted->default_value, stored ? &stored->default_value : &no_default)
@@ -171,6 +167,8 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
 {
     const char *problem = NULL;
     struct base_slice name = {0};
+    if (wanted->generator_error && !stored->generator_error)
+        return base_err_set(err, BASE_E_INVALID, "%s", wanted->generator_error);
 
     for (int i = 0; !problem && i < wanted->column_count; i++) {
         const struct vtabi_declared_column *column = &wanted->declared[i];
@@ -186,7 +184,6 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
          !problem && i < table->column_count; i++) {
         name = table->columns[i].name;
         if ((was_rebuilt || vtabi_definition_find_column(stored, name, 0)) &&
-            !model_sql_is_index_column(&table->columns[i]) &&
             !vtabi_definition_find_column(wanted, name, 0))
             return base_err_set(err, BASE_E_EXISTS,
                                 "table %.*s.%.*s exists with a different definition: column %.*s "
@@ -199,8 +196,6 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
     if (problem)
         snprintf(detail, sizeof detail, "column %.*s %s", name.len > 64 ? 64 : (int)name.len,
                  (const char *)name.data, problem);
-    else if (!base_slice_equal(wanted->checks, stored->checks))
-        snprintf(detail, sizeof detail, "it has other CHECK constraints");
     else if (wanted->rejects_duplicates != stored->rejects_duplicates)
         snprintf(detail, sizeof detail, "its primary key %s ON CONFLICT ABORT",
                  stored->rejects_duplicates ? "has" : "lacks");

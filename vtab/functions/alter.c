@@ -11,10 +11,8 @@
 #include "base/hex.h"
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
-#include "node/query/unique.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/token.h"
-#include "vtab/table/expressions.h"
 #include "vtab/write/write.h"
 
 /* Tables. */
@@ -390,28 +388,19 @@ static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition
     BASE_TRY(vtabi_definition_parse_columns(&a->arena, a->statement.text, &added, a->err));
     const char *problem = added.elements->next           ? "near \",\": syntax error"
                           : added.declared->key_position ? "Cannot add a PRIMARY KEY column"
-                          : added.unique_count           ? "Cannot add a UNIQUE column"
+                          : added.generator_error        ? added.generator_error
                                                          : added.ignored_text_error;
+    if (added.removed_constraint)
+        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL,
+                            added.removed_constraint);
     if (problem)
         return base_err_set(a->err, BASE_E_INVALID, "%s", problem);
     BASE_TRY(vtabi_check_visible(added.declared, a->err));
-    BASE_TRY(vtabi_try_default(a->table, added.declared, a->err));
-
-    /* In the whole definition, CQL might get a CHECK for a column that is not being added. */
-    const size_t checks_len = definition->checks.len + added.checks.len;
     BASE_TRY(vtabi_definition_add(&a->arena, definition, a->statement.text, a->err));
-    if (definition->checks.len != checks_len)
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "a new column's CHECK cannot compare another column with a constant; "
-                            "rebuild the table");
-    if (added.is_computed || added.has_static_or_counter)
-        BASE_TRY(vtabi_try_expressions(a->table, definition, NULL, a->err));
-    if (added.is_computed && model_table_is_strict(a->found))
-        BASE_TRY(vtabi_check_expressions(a->table, definition, a->err));
 
     /* A row that another connection is about to insert would lack the value. */
-    const bool needs_value = added.is_computed || added.declared->is_not_null ||
-                             added.declared->default_value.kind != VTABI_DEFAULT_NONE;
+    const bool needs_value =
+        added.declared->is_not_null || added.declared->default_value.kind != VTABI_DEFAULT_NONE;
     if (needs_value)
         BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
     BASE_TRY(vtabi_alter_create_column(a, added, &id));
@@ -551,13 +540,11 @@ static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *nam
     BASE_TRY(node_refresh_schema(link->session, true, a->err));
     BASE_TRY(vtabi_alter_reopen(a, name));
 
-    if (a->statement.kind == VTABI_REINDEX) {
-        BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
-        return node_uniques_rebuild(link->session, a->found->id, BASE_CL_ALL, a->err);
-    }
+    if (a->statement.kind == VTABI_REINDEX)
+        return BASE_OK;
     if (a->statement.kind < VTABI_RENAME_TABLE)
         return alter_columns(a, name, text);
-    BASE_TRY(a->statement.kind == VTABI_CREATE_INDEX ? vtabi_alter_create_index(a, name)
+    BASE_TRY(a->statement.kind == VTABI_CREATE_INDEX ? vtabi_alter_create_index(a)
                                                      : vtabi_alter_drop_index(a));
     return vtabi_alter_reopen(a, name);
 }

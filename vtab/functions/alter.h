@@ -68,7 +68,7 @@ BASE_MUST int vtabi_alter_open_argument(struct vtabi_alter *a,
 BASE_MUST int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
                                      const struct vtabi_table_name **out);
 /* These execute the statement on the open table, which must be bound. */
-BASE_MUST int vtabi_alter_create_index(struct vtabi_alter *a, const struct vtabi_table_name *name);
+BASE_MUST int vtabi_alter_create_index(struct vtabi_alter *a);
 BASE_MUST int vtabi_alter_drop_index(struct vtabi_alter *a);
 /* Returns the name of an index that prevents dropping the column, or an empty slice. */
 struct base_slice vtabi_alter_find_dependent_index(const struct vtabi_alter *a,

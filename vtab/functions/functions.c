@@ -13,7 +13,6 @@
 #include "vtab/sqlite/time.h"
 #include "vtab/table/mirror.h"
 #include "vtab/table/partitioned.h"
-#include "vtab/table/sequence.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -26,7 +25,6 @@
 #include "base/consistency.h"
 #include "cdc/cdc.h"
 #include "cql/cql.h"
-#include "model/row/multicell.h"
 #include "model/type/key.h"
 #include "node/query/keyspace.h"
 
@@ -378,28 +376,17 @@ static int uuid_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
-/* Implements ringlet_timeuuid, which returns a version 1 UUID. The clock sequence and the node are
- * random, and the node has the multicast bit set because it is not a hardware address. */
 static int timeuuid_function(struct call *call, struct base_err *err)
 {
-    struct vtabi_host *host = call->host;
-    uint8_t node[8];
-    int64_t ticks; /* in units of 100 ns since 1970 */
-
+    int64_t time_ms;
     if (call->argc == 1) {
-        const int rc = vtabi_get_timeuuid_time(call->argv[0], &ticks, err);
+        const int rc = vtabi_get_timeuuid_time(call->argv[0], &time_ms, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "ringlet_timeuuid");
-        ticks *= 10000;
-    } else {
-        const uint64_t now = (uint64_t)node_wall_us() * 10;
-        host->uuid_ticks = now > host->uuid_ticks ? now : host->uuid_ticks + 1;
-        ticks = (int64_t)host->uuid_ticks;
     }
 
-    node_random(node, sizeof node);
-    node[2] |= 1;
-    vtabi_set_uuid_result(call->context, model_list_position(ticks, node));
+    vtabi_set_uuid_result(call->context,
+                          vtabi_make_timeuuid(call->host, call->argc ? &time_ms : NULL));
     return BASE_OK;
 }
 
@@ -759,8 +746,7 @@ static int backup_function(struct call *call, struct base_err *err)
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "ringlet_backup");
 }
 
-/* SQLite 3.45 added this flag; older versions ignore it. */
-/* Generated keys. */
+/* Pushing. */
 
 /* Returns the Ringlet table that `name` or schema.name stands for in SQL, or NULL. */
 static struct vtabi_table *resolve_table(struct vtabi_host *host, const char *name)
@@ -781,35 +767,6 @@ static struct vtabi_table *resolve_table(struct vtabi_host *host, const char *na
     sqlite3_free(schema);
     return table;
 }
-
-static int next_key_function(struct call *call, struct base_err *err)
-{
-    const char *name = (const char *)sqlite3_value_text(call->argv[0]);
-    struct vtabi_table *table = name ? resolve_table(call->host, name) : NULL;
-    if (!table)
-        return base_err_set(err, BASE_E_NOTFOUND, "ringlet_next_key: no such Ringlet table: %s",
-                            name ? name : "NULL");
-
-    BASE_TRY(vtabi_table_bind(table, err));
-    BASE_TRY(vtabi_check_writable(table->link, err));
-    BASE_TRY(node_enable_writes(table->link->node, err));
-
-    struct node_sequence sequence;
-    int64_t key;
-    if (!vtabi_get_sequence(table, &sequence))
-        return base_err_set(err, BASE_E_INVALID, "ringlet_next_key: %s has no INTEGER PRIMARY KEY",
-                            name);
-    BASE_TRY(node_sequence_take_unused(&sequence, &key, err));
-    if (!table->first_reserved_key || key < table->first_reserved_key)
-        table->first_reserved_key = key;
-    if (key > table->last_reserved_key)
-        table->last_reserved_key = key;
-
-    sqlite3_result_int64(call->context, key);
-    return BASE_OK;
-}
-
-/* Pushing. */
 
 static int find_pushed_table(struct call *call, int index, struct vtabi_table **out,
                              struct base_err *err)
@@ -846,52 +803,7 @@ static int push_forget_function(struct call *call, struct base_err *err)
     return vtabi_push_forget(table, err);
 }
 
-/* Locks and errors. */
-
-/* Writes a row again as it is, with a new write time. The UPDATE reads `ttl`, so the commit checks
- * the row's write time too, and fails if another transaction has written or locked the row. */
-static int lock_function(struct call *call, struct base_err *err)
-{
-    sqlite3 *db = call->host->db;
-    const char *name = (const char *)sqlite3_value_text(call->argv[0]);
-    struct vtabi_table *table = name ? resolve_table(call->host, name) : NULL;
-    if (!table)
-        return base_err_set(err, BASE_E_NOTFOUND, "ringlet_lock: no such Ringlet table: %s",
-                            name ? name : "NULL");
-    if (sqlite3_value_type(call->argv[1]) == SQLITE_NULL) /* a missing row of an outer join */
-        return BASE_OK;
-    if (sqlite3_get_autocommit(db))
-        return base_err_set(err, BASE_E_INVALID, "ringlet_lock must be called after BEGIN");
-
-    BASE_TRY(vtabi_table_bind(table, err));
-    struct vtabi_link *link = table->link;
-    if (node_is_standalone(link->node)) /* it checks every read anyway */
-        return BASE_OK;
-
-    const struct model_table *schema = table->binding->table;
-    if (!(schema->options.transactional || vtabi_txn_checks_read(link, schema)) ||
-        node_is_foreign(link->node) || node_session_is_batch_unlogged(link->session))
-        return base_err_set(err, BASE_E_INVALID,
-                            "cannot lock rows of %s: that is not possible with last_write_wins, "
-                            "counters, unlogged mode, cassandra:// or members of release 0.4.0",
-                            name);
-
-    sqlite3_stmt *update;
-    BASE_TRY(
-        vtabi_prepare(db, &update, err,
-                      "UPDATE \"%w\".\"%w\" SET ringlet_ttl = ringlet_ttl WHERE ringlet_key = ?",
-                      table->schema, table->name));
-    sqlite3_bind_value(update, 1, call->argv[1]);
-    (void)sqlite3_step(update);
-    BASE_TRY(vtabi_finalize(db, update, BASE_OK, err));
-
-    return sqlite3_changes(db)
-               ? BASE_OK
-               : base_err_set(err, BASE_E_CONFLICT,
-                              "%s: the row to lock has been deleted; ROLLBACK and run the "
-                              "transaction again",
-                              name);
-}
+/* Errors. */
 
 static int errcode_function(struct call *call, struct base_err *err)
 {
@@ -997,12 +909,6 @@ static const struct function {
     {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function, ANY_SQL},
     {"ringlet_timeuuid", 0, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
     {"ringlet_timeuuid", 1, SQLITE_INNOCUOUS, timeuuid_function, ANY_SQL},
-    /** `ringlet_next_key(table)`: Reserves and returns a value for the table's `INTEGER PRIMARY
-     * KEY`. `table` is its name in SQL, or `schema.name`. */
-    {"ringlet_next_key", 1, SQLITE_DIRECTONLY, next_key_function, ANY_SQL},
-    /** `ringlet_lock(table, ringlet_key)`: Locks a row as `SELECT … FOR UPDATE` does, but
-     * without waiting. COMMIT fails if another transaction has changed or locked the row first. */
-    {"ringlet_lock", 2, SQLITE_DIRECTONLY, lock_function, ANY_SQL},
     /** `ringlet_errcode(message)`: Returns the extended result code of a recent error of this
      * process, or NULL. It is for hosts that report only the message. */
     {"ringlet_errcode", 1, SQLITE_DIRECTONLY, errcode_function, APPLICATION_SQL},

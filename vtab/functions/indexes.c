@@ -1,8 +1,6 @@
 /* ringlet_alter's CREATE INDEX and DROP INDEX, and the table-valued function ringlet_indexes.
  *
- * A table stores its SQL indexes as they were declared. A UNIQUE one is a constraint of the same
- * name (model/schema/unique.h), with a hidden column for its expressions and its condition
- * (vtab/table/expressions.h). Any other is served by a CQL index of its first column, which all
+ * A table stores its SQL indexes as they were declared. Each is served by a CQL index of its first column, which all
  * SQL indexes that start with that column share. It is created unless the column has one or cannot
  * have one, and is dropped with the last of them (vtab/table/edits.c). */
 #include "vtab/functions/alter.h"
@@ -11,10 +9,7 @@
 
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
 #include "node/query/owned_tables.h"
-#include "vtab/table/expressions.h"
-#include "vtab/table/unique.h"
 #include "vtab/write/write.h"
 
 /* Finding indexes. */
@@ -104,16 +99,9 @@ struct base_slice vtabi_alter_find_dependent_index(const struct vtabi_alter *a,
                                                    const struct model_column *column)
 {
     const struct model_table *table = a->found;
-    struct model_unique unique;
     for (const struct vtabi_index *index = a->indexes; index; index = index->next)
         if (vtabi_index_uses_column(index, column->name))
             return index->name;
-
-    for (struct base_reader in = model_uniques_begin(table);
-         model_uniques_next(table, &in, &unique);)
-        for (size_t i = 0; unique.state != MODEL_UNIQUE_PENDING && i < unique.column_count; i++)
-            if (unique.columns[i] == column)
-                return BASE_SLICE_LIT("");
 
     /* An index that distance_metric= has declared is a part of its column. */
     for (const struct model_index *i = table->indexes; i < table->indexes + table->index_count; i++)
@@ -170,66 +158,14 @@ static int create_cql_index(struct vtabi_alter *a, const struct model_column *co
     return rc;
 }
 
-/* Creates and fills the hidden column for the expressions and the condition of a UNIQUE index. */
-static int create_index_column(struct vtabi_alter *a, const struct vtabi_table_name *name,
-                               uint32_t *id)
-{
-    const struct vtabi_index *index = &a->statement.index;
-    struct vtabi_definition definition;
-    BASE_TRY(vtabi_definition_parse_stored(&a->arena, a->found, &definition, a->err));
-    BASE_TRY(vtabi_definition_complete(&a->arena, a->schema, a->found, &definition, a->err));
-    BASE_TRY(vtabi_try_expressions(a->table, &definition, index, a->err));
-
-    char *text = sqlite3_mprintf("\"" MODEL_SQL_UNIQUE_PREFIX "%w\" BLOB", index->name.data);
-    const int rc =
-        text ? vtabi_definition_parse_columns(&a->arena, base_slice_str(text), &definition, a->err)
-             : base_err_no_memory(a->err, NULL);
-    sqlite3_free(text);
-    BASE_TRY(rc);
-
-    BASE_TRY(vtabi_alter_create_column(a, definition, id));
-    BASE_TRY(vtabi_alter_reopen(a, name));
-    return vtabi_backfill(a->table, *id, a->err);
-}
-
-/* `term_ids` has the id of each term's column, or 0 for an expression. */
-static int create_unique_index(struct vtabi_alter *a, const struct vtabi_table_name *name,
-                               const uint32_t *term_ids)
-{
-    const struct vtabi_index *index = &a->statement.index;
-    uint32_t *ids = base_arena_alloc(&a->arena, (index->column_count + 1) * sizeof *ids);
-    if (!ids)
-        return base_err_no_memory(a->err, NULL);
-    if (index->has_collation)
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "index %.*s: a UNIQUE index cannot have COLLATE; index an expression "
-                            "such as lower(…)",
-                            BASE_SLICE_ARG(index->name));
-
-    /* vtabi_unique_fail() chooses SQLite's message by the place of the hidden column. */
-    size_t count = 0;
-    BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
-    if (index->expressions.len)
-        BASE_TRY(create_index_column(a, name, &ids[count++]));
-    for (size_t i = 0; i < index->column_count; i++)
-        if (term_ids[i])
-            ids[count++] = term_ids[i];
-    if (index->condition.len && !index->expressions.len)
-        BASE_TRY(create_index_column(a, name, &ids[count++]));
-
-    const bool has_built =
-        vtabi_edits_include(a->table->link, NODE_EDIT_ENABLE_UNIQUE, a->found->id);
-    uint32_t tag;
-    BASE_TRY(vtabi_unique_build(a->table, index->name, ids, count, has_built, &tag, a->err));
-    return vtabi_alter_edit(a, NODE_EDIT_ENABLE_UNIQUE, tag, index->name, VTABI_EDIT_PLAIN);
-}
-
-int vtabi_alter_create_index(struct vtabi_alter *a, const struct vtabi_table_name *name)
+int vtabi_alter_create_index(struct vtabi_alter *a)
 {
     const struct vtabi_index *index = &a->statement.index;
     uint32_t *ids = base_arena_zalloc(&a->arena, index->column_count * sizeof *ids);
     if (!ids)
         return base_err_no_memory(a->err, NULL);
+    if (index->is_unique)
+        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL, "a UNIQUE index");
     if (find_sql_index(a))
         return a->statement.is_conditional
                    ? BASE_OK
@@ -253,13 +189,7 @@ int vtabi_alter_create_index(struct vtabi_alter *a, const struct vtabi_table_nam
     sqlite3_finalize(query);
 
     BASE_TRY(store_indexes(a, NULL, index));
-    if (index->is_unique)
-        BASE_TRY(create_unique_index(a, name, ids));
-
-    /* The constraint of a UNIQUE index serves only lookups of all its columns. */
-    return ids[0] && (!index->is_unique || index->column_count > 1 || index->condition.len)
-               ? create_cql_index(a, model_table_column_by_id(a->found, ids[0]))
-               : BASE_OK;
+    return ids[0] ? create_cql_index(a, model_table_column_by_id(a->found, ids[0])) : BASE_OK;
 }
 
 int vtabi_alter_drop_index(struct vtabi_alter *a)
@@ -267,7 +197,6 @@ int vtabi_alter_drop_index(struct vtabi_alter *a)
     const struct base_slice name = a->statement.index.name;
     const struct vtabi_index *index = find_sql_index(a);
     const struct model_index *cql = find_cql_index(a);
-    struct model_unique unique;
     if (!index && cql)
         return vtabi_alter_edit(a, NODE_EDIT_DROP_INDEX, cql->id, name, VTABI_EDIT_PLAIN);
     if (!index)
@@ -276,18 +205,6 @@ int vtabi_alter_drop_index(struct vtabi_alter *a)
                    : base_err_set(a->err, BASE_E_INVALID, "no such index: %.*s",
                                   BASE_SLICE_ARG(name));
 
-    /* Until the commit, others rely on claims that this transaction no longer maintains. */
-    for (struct base_reader in = model_uniques_begin(a->found);
-         model_uniques_next(a->found, &in, &unique);) {
-        if (unique.state == MODEL_UNIQUE_PENDING || !base_slice_equal_nocase(unique.name, name))
-            continue;
-        BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
-        BASE_TRY(vtabi_alter_edit(a, NODE_EDIT_DROP_UNIQUE, unique.tag, name, VTABI_EDIT_PLAIN));
-    }
-
-    const struct model_column *hidden = vtabi_find_index_column(a->found, index->name);
-    if (hidden)
-        BASE_TRY(vtabi_alter_hide_column(a, hidden));
     return store_indexes(a, index, NULL);
 }
 
@@ -321,15 +238,8 @@ static int append_other_indexes(struct vtabi_alter *a)
 {
     const struct model_table *table = a->found;
     struct vtabi_index **end = &a->indexes;
-    struct model_unique u;
     while (*end)
         end = &(*end)->next;
-
-    for (struct base_reader in = model_uniques_begin(table); model_uniques_next(table, &in, &u);)
-        if (u.state != MODEL_UNIQUE_PENDING && !u.name.len)
-            BASE_TRY(append_index(
-                a, &end, (struct vtabi_index){.is_unique = true, .column_count = u.column_count},
-                u.columns));
 
     for (const struct model_index *i = table->indexes; i < table->indexes + table->index_count;
          i++) {

@@ -26,7 +26,6 @@
 
 struct reader {
     const struct vtabi_table *table;
-    const struct vtabi_definition *definition; /* is set if the text is one of its expressions */
     struct vtabi_text_query texts;
     struct base_slice token, rest; /* the current token, and what follows it */
     bool has_read;                 /* some text has named the table */
@@ -150,21 +149,13 @@ static bool hides_terms(const struct reader *r)
 
 /* Names. */
 
-/* Returns the table's or the definition's column at this position as an operand. */
+/* Returns the table's column at this position as an operand. */
 static struct operand get_column(const struct reader *r, int i)
 {
     const struct vtabi_table *t = r->table;
-    struct operand out = {.column = &(r->definition ? r->definition->declared : t->declared)[i]};
-    if (r->definition)
-        out.type = out.column->type;
-    else if (t->binding->columns[t->first_user_column + i])
+    struct operand out = {.column = &t->declared[i]};
+    if (t->binding->columns[t->first_user_column + i])
         out.type = vtabi_get_sql_type(t->binding, t->binding->columns[t->first_user_column + i]);
-
-    /* A strict table spells its times as SQLite does, which a definition does not yet show. */
-    if (out.type == model_type_scalar(MODEL_TYPE_TIMESTAMP))
-        out.type = &model_sql_datetime;
-    if (out.type == model_type_scalar(MODEL_TYPE_TIME))
-        out.type = &model_sql_time;
 
     if (out.type && out.column->format != VTABI_FORMAT_NUMBER &&
         (vtabi_has_collation(out.type) || out.type->kind == MODEL_TYPE_BOOLEAN ||
@@ -178,10 +169,8 @@ static struct operand get_column(const struct reader *r, int i)
 /* Each find function returns true and sets *out if it finds the name, which has no quotes. */
 static bool find_column(const struct reader *r, struct base_slice name, struct operand *out)
 {
-    const struct vtabi_definition *d = r->definition;
-    for (int i = 0; i < (d ? d->column_count : r->table->column_count); i++)
-        if (base_slice_equal_nocase(
-                name, vtabi_get_sql_name(&(d ? d->declared : r->table->declared)[i]))) {
+    for (int i = 0; i < r->table->column_count; i++)
+        if (base_slice_equal_nocase(name, vtabi_get_sql_name(&r->table->declared[i]))) {
             *out = get_column(r, i);
             return true;
         }
@@ -309,8 +298,7 @@ static struct operand resolve(struct reader *r, struct scope scope, struct base_
                               struct base_slice name)
 {
     struct operand out = {0};
-    if ((r->definition && find_column(r, name, &out)) || !scope.outer ||
-        find_in_sources(r, scope, qualifier, name, &out) ||
+    if (!scope.outer || find_in_sources(r, scope, qualifier, name, &out) ||
         (scope.sees_aliases && !qualifier.len &&
          find_item(r, scope.outer, scope.query, name, 0, &out)))
         return out;
@@ -780,15 +768,5 @@ int vtabi_check_comparisons(const struct vtabi_table *table, const struct vtabi_
     if (r.rc == BASE_OK)
         vtabi_plan_get_history(table->host, plan)->comparisons =
             r.needs_values ? VTABI_TEXT_NEEDS_VALUES : VTABI_TEXT_SAFE;
-    return r.rc;
-}
-
-int vtabi_check_expressions(const struct vtabi_table *table,
-                            const struct vtabi_definition *definition, struct base_err *err)
-{
-    struct reader r = {table, definition, .err = err};
-    read_text(&r, definition->checks, NULL);
-    for (int i = 0; i < definition->column_count; i++)
-        read_text(&r, definition->declared[i].generated, NULL);
     return r.rc;
 }

@@ -910,8 +910,6 @@ static int start_scan(struct cursor *c, const char *idx_str, int argc, sqlite3_v
     reset_write_state(c);
 
     c->eof = false;
-    if (c->plan.by_unique)
-        BASE_TRY(vtabi_look_up_unique(c, err));
     return advance(c, err);
 }
 

@@ -106,10 +106,6 @@ BASE_MUST int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_c
 BASE_MUST int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err);
 void vtabi_search_free(struct vtabi_search *search); /* the cursor's reads must be closed */
 
-/* Turns a plan that is `by_unique` into a lookup of rows by key, if a constraint can serve its
- * filters. Otherwise it remains a scan. Fails like a read. */
-BASE_MUST int vtabi_look_up_unique(struct cursor *c, struct base_err *err);
-
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */
 BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);

@@ -32,7 +32,6 @@
 #include "model/row/index_terms.h"
 #include "vtab/read/read.h"
 #include "vtab/sqlite/collation.h"
-#include "vtab/table/unique.h"
 
 #define TOKEN_COLUMNS_MAX 8
 #define WHOLE_LISTS_END 32 /* SQLite passes an IN list whole only as an argument before this one */
@@ -537,8 +536,7 @@ static enum vtabi_op find_filter_op(const struct planner *p, int i)
      * then worthwhile only if a secondary index can serve it, or if the cursor counts the rows. */
     const enum vtabi_op chosen = filter_op(op, in);
     const bool counts_rows = p->ordering_index || p->plan.is_search;
-    const bool is_useful = is_evaluated_exactly(p, i) || find_index(p, i, chosen) || counts_rows ||
-                           (p->plan.by_unique && op == SQLITE_INDEX_CONSTRAINT_EQ);
+    const bool is_useful = is_evaluated_exactly(p, i) || find_index(p, i, chosen) || counts_rows;
     return is_useful ? chosen : VTABI_OP_NONE;
 }
 
@@ -844,9 +842,8 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
     const struct planner p = {.table = table, .binding = binding};
     int found = -1;
 
-    if (plan->kind != VTABI_PLAN_SCAN || plan->by_unique || plan->order_count ||
-        plan->omitted_count < 0 || !binding->table->index_count ||
-        node_is_foreign(table->link->node))
+    if (plan->kind != VTABI_PLAN_SCAN || plan->order_count || plan->omitted_count < 0 ||
+        !binding->table->index_count || node_is_foreign(table->link->node))
         return;
 
     for (int column = 0; column < table->first_user_column + table->column_count; column++) {
@@ -1078,51 +1075,11 @@ static void append_missing_columns(struct planner *p)
     append_text(p, ")");
 }
 
-/* Returns the number of values that the filters look up in a column, or 0 if they have no equality
- * on it. */
-static double count_filtered_values(const struct planner *p, const struct model_column *column)
-{
-    for (int i = 0; i < p->info->nConstraint && i < VTABI_PLAN_FILTERS_MAX; i++)
-        if (p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
-            constrained_column(p, i) == column && can_use_constraint(p, i) &&
-            !may_repeat_rows(p, i))
-            return sqlite3_vtab_in(p->info, i, -1) ? 25 : 1;
-    return 0;
-}
-
-/* Chooses a lookup by the values of a UNIQUE constraint, unless the query has the whole primary
- * key. Returns false otherwise. */
-static bool try_unique_plan(struct planner *p)
-{
-    const struct vtabi_binding *b = p->binding;
-    if (!b->unique_count || p->plan.is_search || node_is_foreign(p->table->link->node))
-        return false;
-
-    bool has_key = true;
-    for (size_t i = 0; i < b->table->partition_key_count + b->table->clustering_count; i++)
-        has_key &= find_equality(p, b->declared_by_id[b->table->columns[i].id]) >= 0;
-
-    for (size_t i = 0; !has_key && !p->plan.by_unique && i < b->unique_count; i++) {
-        const struct model_unique *unique = &b->uniques[i].constraint;
-        p->row_count = 1;
-        for (size_t k = 0; k < unique->column_count; k++)
-            p->row_count *= count_filtered_values(p, unique->columns[k]);
-        p->plan.by_unique = p->row_count > 0;
-    }
-    if (!p->plan.by_unique)
-        return false;
-
-    p->plan.kind = VTABI_PLAN_SCAN;
-    append_text(p, "unique");
-    return true;
-}
-
 /* Chooses a key lookup, an index lookup or a full scan. Without a binding the query must have no
  * terms. */
 static void choose_access_path(struct planner *p)
 {
-    const bool keyed =
-        p->binding && (try_row_key_plan(p) || try_unique_plan(p) || try_partition_plan(p));
+    const bool keyed = p->binding && (try_row_key_plan(p) || try_partition_plan(p));
     const bool may_scan = allows_filtering(p) || p->table->allows_filtering;
     if (keyed)
         return;
@@ -1200,8 +1157,6 @@ static void estimate_cost(struct planner *p)
     if (p->plan.kind == VTABI_PLAN_REFUSED || p->plan.is_guarded) {
         rows = TABLE_ROWS;
         info->estimatedCost = 1e50;
-    } else if (p->plan.by_unique) {
-        info->estimatedCost = 5 + 3 * rows;
     } else if (p->by_index) {
         /* An index lookup asks every token range and reads each row by its key. Inside BEGIN, it is
          * refused on a transactional table, so any plan that uses keys must win there. */

@@ -144,7 +144,6 @@ struct vtabi_plan {
     uint64_t binary_arguments;
     /* In a guarded scan, bit i is set if the query has an equality on partition key column i. */
     uint64_t restricted_keys;
-    bool by_unique; /* a SCAN plan has a filter on each column of a UNIQUE constraint (claims.c) */
     bool is_unconstrained; /* there are no terms, so the plan is a scan whatever the key is */
     bool is_full_scan;     /* a SCAN plan uses no index */
     /* The length of the description without its replicas, which depend on the values of the key. */

@@ -44,11 +44,6 @@ BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
  * from xFilter. It may also fail with NOMEM. */
 BASE_MUST int vtabi_check_comparisons(const struct vtabi_table *table,
                                       const struct vtabi_plan *plan, struct base_err *err);
-/* Returns INVALID if a general CHECK or a generated column of the definition has such a comparison.
- * The table need not be bound. */
-BASE_MUST int vtabi_check_expressions(const struct vtabi_table *table,
-                                      const struct vtabi_definition *definition,
-                                      struct base_err *err);
 /* Returns the kind of comparison that a filter's operator makes. */
 enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
@@ -170,11 +165,6 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                   struct base_err *err);
-/* Adds the key of a row to the request. Returns NOMEM or LIMIT on failure. */
-BASE_MUST int vtabi_request_add_row(struct vtabi_request *request, struct base_slice pkey,
-                                    struct base_slice ckey);
-/* Sorts the request's keys and removes duplicates. */
-void vtabi_request_sort(struct vtabi_request *request);
 /* Sets *out to `count` of the request's partitions from `first` on, in the format of
  * model_read.row_keys. Each partition may be listed once. The list is valid until the request is
  * built again. Returns NOMEM or LIMIT on failure. */

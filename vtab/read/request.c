@@ -62,15 +62,6 @@ static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 
 /* Row lookups by ringlet_key. */
 
-int vtabi_request_add_row(struct vtabi_request *request, struct base_slice pkey,
-                          struct base_slice ckey)
-{
-    const size_t at = request->keys.len;
-    BASE_TRY(base_buf_put_slice(&request->keys, pkey));
-    BASE_TRY(base_buf_put_slice(&request->keys, ckey));
-    return add_part(request, at, pkey.len);
-}
-
 /* Adds a ringlet_key or ringlet_key_hex value to the request. A value that is not a valid key
  * matches nothing and is skipped. */
 static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value *in)
@@ -88,8 +79,9 @@ static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value
     size_t pkey_len = key.len ? model_pkey_len(key) : 0;
     if (pkey_len == 0 || (pkey_len < key.len && key.data[key.len - 1] != MODEL_KEY_AT))
         return BASE_OK;
-    return vtabi_request_add_row(request, base_slice(key.data, pkey_len),
-                                 base_slice(key.data + pkey_len, key.len - pkey_len));
+    size_t at = request->keys.len;
+    BASE_TRY(base_buf_put_slice(&request->keys, key));
+    return add_part(request, at, pkey_len);
 }
 
 static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
@@ -298,7 +290,8 @@ static int compare_parts(const void *a, const void *b, void *keys)
     return base_slice_compare(base_slice(data + x->at, x->len), base_slice(data + y->at, y->len));
 }
 
-void vtabi_request_sort(struct vtabi_request *request)
+/* Sorts the request's keys and removes duplicates. */
+static void sort_parts(struct vtabi_request *request)
 {
     size_t kept = 0;
     if (request->part_count < 2)
@@ -585,7 +578,7 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     else if (plan->kind == VTABI_PLAN_PARTITION)
         BASE_TRY(build_partition_request(request, binding->table, plan, argv, used, err));
 
-    vtabi_request_sort(request);
+    sort_parts(request);
     return BASE_OK;
 }
 

@@ -88,16 +88,6 @@ bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter)
     return has_max || *may_filter;
 }
 
-bool vtabi_says_or_abort(sqlite3 *db)
-{
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
-        for (struct base_slice text = text_of(s), token, last = {0};
-             (token = vtabi_next_token(&text)).len; last = token)
-            if (vtabi_token_is(token, "abort") && vtabi_token_is(last, "or"))
-                return true;
-    return false;
-}
-
 bool vtabi_is_running(sqlite3 *db, const char *words)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {

@@ -33,9 +33,6 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *tab
  * no subquery, join, second row or alternative condition. It then opens at most one cursor. */
 bool vtabi_is_simple_write(sqlite3 *db, const char *table);
 
-/* Returns true if a running statement has the clause OR ABORT, which SQLite reports like none. */
-bool vtabi_says_or_abort(sqlite3 *db);
-
 /* Returns true if a running statement begins with these words, in any case. It runs no SQL. */
 bool vtabi_is_running(sqlite3 *db, const char *words);
 

@@ -186,7 +186,7 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
  * to prevent that, but what it covers depends on SQLite's version. Stored SQL runs only while its
  * database is in a transaction, and can call only a function that it names. The schema of each such
  * database is therefore searched for `name`. The usual call, a SELECT without a table, needs no
- * search. Neither does the attached mirror, whose definitions run only in a sandbox. */
+ * search. Neither does the attached mirror, whose definitions call no functions. */
 int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err)
 {
     const char *schema;

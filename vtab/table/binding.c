@@ -12,8 +12,6 @@
 #include "node/session/fence.h"
 #include "vtab/definition/times.h"
 #include "vtab/table/edits.h"
-#include "vtab/table/expressions.h"
-#include "vtab/table/unique.h"
 
 #define OPEN_ERROR_LIFETIME_US 1000000 /* a statement that runs later tries to connect again */
 
@@ -27,10 +25,8 @@ void vtabi_binding_release(struct vtabi_binding *binding)
 {
     if (!binding || --binding->refs)
         return;
-    vtabi_discard_evaluator(binding);
     admin_replicas_close(binding->replicas);
     model_schema_release(binding->schema);
-    sqlite3_free(binding->uniques);
     sqlite3_free(binding);
 }
 
@@ -161,8 +157,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
         b->has_undeclared |= b->declared_by_id[b->table->columns[i].id] < 0 &&
                              !model_sql_is_hidden_column(&b->table->columns[i]);
     b->key_layout = compute_key_layout(b);
-    b->is_computed = model_table_is_computed(b->table) && !model_table_has_counters(b->table);
-    return vtabi_uniques_bind(b, err);
+    return BASE_OK;
 }
 
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)

@@ -12,7 +12,6 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/table/table.h"
-#include "vtab/table/unique.h"
 
 /* Reconciling the definition with the schema. */
 
@@ -104,11 +103,6 @@ int vtabi_check_definition(const struct vtabi_table *table,
         base_arena_fini(&arena);
         return BASE_OK;
     }
-    if (rc == BASE_OK && definition->is_computed && !stored.column_count)
-        rc = base_err_set(err, BASE_E_EXISTS,
-                          "table %.*s.%.*s exists without " MODEL_SQL_COMPUTED_FEATURES
-                          "; attach it, and add them with ringlet_alter or a rebuild",
-                          BASE_SLICE_ARG(found->keyspace), BASE_SLICE_ARG(found->name));
     if (rc == BASE_OK)
         rc = vtabi_definition_spell_floats(&arena, found, &wanted, err);
     if (rc == BASE_OK)
@@ -123,8 +117,6 @@ int vtabi_check_definition(const struct vtabi_table *table,
         rc = node_compare_table(table->link->session, schema, found, &cql, ignored, err);
     if (rc == BASE_OK && stored.column_count)
         rc = vtabi_definition_compare(&wanted, &stored, found, err);
-    if (rc == BASE_OK)
-        rc = vtabi_uniques_compare(definition, &stored, found, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -216,6 +208,18 @@ static int require_checks(struct vtabi_table *table, const struct vtabi_binding 
     return BASE_OK;
 }
 
+/* Returns INVALID unless `constraint`, a vtabi_definition.removed_constraint, is NULL. */
+static int refuse_removed(const struct vtabi_table *table, const char *constraint,
+                          struct base_err *err)
+{
+    if (!constraint)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s is read-only, because a partitioned table can no longer have %s; "
+                        "convert it with `ringlet upgrade`",
+                        table->name, constraint);
+}
+
 int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
                            struct base_err *err)
 {
@@ -223,15 +227,10 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
 
     base_arena_reset(&table->constraint_arena);
     table->follows_stored |= table->attached || follows_mirror(table, binding->table) ||
-                             vtabi_is_altered(binding->table) || table->declares_computed ||
-                             model_table_has_computed_mark(binding->table);
+                             vtabi_is_altered(binding->table);
 
-    if (!table->follows_stored && binding->unique_count < table->declared_unique_count)
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "%s: the CQL table lacks a declared UNIQUE constraint; add it with "
-            "ringlet_alter('CREATE UNIQUE INDEX …'), or remove it from the definition",
-            table->name);
+    if (!follows_mirror(table, binding->table))
+        BASE_TRY(refuse_removed(table, table->removed_constraint, err));
     if (!table->follows_stored)
         return require_checks(table, binding, err);
 
@@ -249,21 +248,14 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
                                                   vtabi_get_key_position(binding->table, column))
                    : NULL;
         table->declared[i].is_not_null = listed && listed->is_not_null;
-        table->declared[i].is_autoincrement = listed && listed->is_autoincrement;
-        table->declared[i].generated = listed ? listed->generated : (struct base_slice){0};
         table->declared[i].checks = listed ? listed->checks : NULL;
         table->declared[i].default_value =
             listed ? listed->default_value : (struct vtabi_default){0};
         table->has_not_null |= table->declared[i].is_not_null;
     }
 
-    if (rc == BASE_OK && table->declares_computed && !stored.is_computed &&
-        !vtabi_is_altered(binding->table))
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s: the CQL table lacks the declared " MODEL_SQL_COMPUTED_FEATURES
-                            "; rebuild the table",
-                            table->name);
-    return rc;
+    BASE_TRY(rc);
+    return refuse_removed(table, stored.removed_constraint, err);
 }
 
 bool vtabi_store_definition(struct vtabi_table *table)

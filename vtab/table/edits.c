@@ -13,8 +13,6 @@
 
 #include "base/container/arena_array.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
-#include "node/query/unique.h"
 #include "node/session/fence.h"
 #include "node/session/sync.h"
 #include "vtab/definition/alter.h"
@@ -205,20 +203,6 @@ static int protect_new_columns(struct vtabi_link *link, struct base_err *err)
     return apply_batch(link, err);
 }
 
-/* Implements the part of step 1 that concerns UNIQUE. */
-static int pause_dropped_uniques(struct vtabi_link *link, struct base_err *err)
-{
-    struct vtabi_edits *e = link->edits;
-    for (struct record *r = e->records; link->has_updated && r < e->records + e->count; r++) {
-        bool has_changed = false;
-        if (r->state == STATE_PENDING && r->edit.kind == NODE_EDIT_DROP_UNIQUE)
-            BASE_TRY(node_unique_set_paused(link->session, r->edit.table_id, r->edit.id, true,
-                                            &has_changed, err));
-        r->is_paused |= has_changed;
-    }
-    return BASE_OK;
-}
-
 /* Checks that the edits still apply, and implements the part of step 1 that concerns columns. */
 static int prepare_commit(struct vtabi_link *link, struct base_err *err)
 {
@@ -240,7 +224,6 @@ int vtabi_edits_commit(struct vtabi_link *link, struct base_err *err)
 {
     struct vtabi_edits *e = link->edits;
     BASE_TRY(prepare_commit(link, err));
-    BASE_TRY(pause_dropped_uniques(link, err));
 
     int rc = node_txn_apply(link->session, err);
     e->may_have_applied |= rc != BASE_E_CONFLICT && rc != BASE_E_BUSY;
@@ -271,8 +254,7 @@ static bool is_obsolete(const struct vtabi_edits *e, const struct model_table *t
                         const struct model_column *column, bool is_committed)
 {
     const bool is_pending = model_sql_has_prefix(column->name, MODEL_SQL_PENDING_PREFIX);
-    if (!model_sql_is_hidden_column(column) || model_sql_is_index_column(column) ||
-        !node_can_drop_column(table, column))
+    if (!model_sql_is_hidden_column(column) || !node_can_drop_column(table, column))
         return false;
 
     for (const struct record *r = e->records; r < e->records + e->count; r++) {
@@ -306,19 +288,6 @@ static int sweep_index(struct vtabi_edits *e, const struct model_table *table, u
     return BASE_OK;
 }
 
-/* Adds the removal of the UNIQUE constraints that were built, but never enforced. The transaction's
- * fence on the table keeps others from building any. */
-static int sweep_uniques(struct vtabi_edits *e, const struct model_table *table)
-{
-    struct model_unique u;
-    for (struct base_reader in = model_uniques_begin(table); model_uniques_next(table, &in, &u);)
-        if (u.state == MODEL_UNIQUE_PENDING)
-            BASE_TRY(add_to_batch(e, (struct node_edit){.kind = NODE_EDIT_DROP_UNIQUE,
-                                                        .table_id = table->id,
-                                                        .id = u.tag}));
-    return BASE_OK;
-}
-
 /* Makes the batch consist of the edits that remove what is no longer needed. */
 static int collect_garbage(const struct vtabi_link *link, const struct model_schema *schema,
                            bool is_committed)
@@ -329,9 +298,6 @@ static int collect_garbage(const struct vtabi_link *link, const struct model_sch
         const struct model_table *table = model_schema_table_by_id(schema, r->edit.table_id);
         if (table && r->role == VTABI_EDIT_INDEX)
             BASE_TRY(sweep_index(e, table, r->edit.id));
-        if (table && r->edit.kind == NODE_EDIT_CHECK_FENCE &&
-            node_fence_check(link->session, table, NULL) == BASE_OK)
-            BASE_TRY(sweep_uniques(e, table));
     }
 
     for (size_t t = 0; t < schema->table_count; t++) {
@@ -355,12 +321,6 @@ static int clean_up(struct vtabi_link *link, bool is_committed, struct base_err 
     struct vtabi_edits *e = link->edits;
     sqlite3 *db = link->host->db;
     const char *name;
-
-    /* A load by others has changed the tag, so this cannot enforce a constraint too early. */
-    for (const struct record *r = e->records; r < e->records + e->count; r++)
-        if (r->is_paused && !e->may_have_applied)
-            BASE_TRY(node_unique_set_paused(link->session, r->edit.table_id, r->edit.id, false,
-                                            NULL, err));
 
     struct model_schema *schema = node_schema(link->node);
     const int rc = collect_garbage(link, schema, is_committed);

@@ -12,6 +12,7 @@
 #include "admin/admin.h"
 #include "backup/backup.h"
 #include "base/consistency.h"
+#include "model/row/multicell.h"
 #include "server/server.h"
 #include "vtab/database/dispatch.h"
 #include "vtab/database/vfs.h"
@@ -758,4 +759,19 @@ int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vt
     if (!(*out)->is_recovered)
         vtabi_owned_recover(*out, "main");
     return BASE_OK;
+}
+
+struct base_uuid vtabi_make_timeuuid(struct vtabi_host *host, const int64_t *time_ms)
+{
+    if (!time_ms) {
+        const uint64_t now = (uint64_t)node_wall_us() * 10;
+        host->uuid_ticks = now > host->uuid_ticks ? now : host->uuid_ticks + 1;
+    }
+
+    /* The clock sequence and the node are random. The multicast bit says that the node is not a
+     * hardware address. */
+    uint8_t node[8];
+    node_random(node, sizeof node);
+    node[2] |= 1;
+    return model_list_position(time_ms ? *time_ms * 10000 : (int64_t)host->uuid_ticks, node);
 }

@@ -12,7 +12,6 @@
 #include "model/row/write_fence.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
-#include "model/schema/unique.h"
 #include "node/query/keyspace.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/migration.h"
@@ -41,7 +40,7 @@ static struct base_slice get_sql_name(const struct model_table *table)
 {
     const struct node_cql_name cql = copy_cql_name(table);
     const struct base_slice recorded = get_entry(table, NODE_SQL_NAME_KEY);
-    if (model_table_is_claims(table) || model_is_database_table(table->name) ||
+    if (model_is_database_table(table->name) ||
         model_table_get_fence(table).kind != MODEL_FENCE_SHARED)
         return BASE_SLICE_LIT("");
 
@@ -196,11 +195,8 @@ static char *format_arguments(sqlite3 *db, const struct model_table *table,
 {
     const struct base_slice definition = find_definition(table, definitions),
                             options = get_entry(table, NODE_SQL_OPTIONS_KEY);
-    const size_t from = model_table_has_computed_mark(table) ? strlen(MODEL_SQL_COMPUTED_MARK) : 0;
-    const struct base_slice listed =
-        from ? base_slice(definition.data + from, definition.len - from) : definition;
-    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(listed), options.len ? ", " : "",
-                                 BASE_SLICE_ARG(options));
+    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(definition),
+                                 options.len ? ", " : "", BASE_SLICE_ARG(options));
     if (!text)
         return NULL;
 
@@ -360,7 +356,7 @@ int vtabi_mirror_connect(struct vtabi_host *host, const struct node_location *lo
     if (location->protocol == NODE_PROTOCOL_NATIVE)
         return base_err_set(err, BASE_E_INVALID,
                             "a keyspace cannot be the main database over cassandra://, which has "
-                            "no migrations and no UNIQUE; use the cluster's http:// URL, or omit "
+                            "no migrations; use the cluster's http:// URL, or omit "
                             "the keyspace and call ringlet_import");
 
     sqlite3_stmt *row;

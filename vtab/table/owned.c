@@ -461,9 +461,9 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
                                         .columns = definition->columns,
                                         .with = definition->with,
                                         .sql = definition->stored_text,
+                                        .refusal = definition->generator_error,
                                         .sql_name = table->name,
                                         .sql_options = vtabi_definition_get_own_options(definition),
-                                        .uniques = definition->uniques,
                                         .owning_db = changes->owning_db,
                                         .id = table->id,
                                         .is_uncommitted = !sqlite3_get_autocommit(table->host->db)};

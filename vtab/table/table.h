@@ -22,8 +22,10 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "model/row/claims.h"
+#include "model/row/read.h"
+#include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
+#include "model/type/key.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/session/isolation.h"
@@ -149,7 +151,6 @@ struct vtabi_host {
     bool is_restricted;     /* see vtabi_restrict() */
     bool is_listing_tables; /* prevents recursion in access.c */
     bool has_stale_plans;   /* a prepared statement may have a plan that cannot run */
-    bool is_in_expression;  /* an expression of a definition is calling a function of the host */
     /* The connection's default consistency levels (BASE_CL_*). */
     int consistency, serial_consistency;
     bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
@@ -191,10 +192,6 @@ struct vtabi_binding {
     bool has_undeclared;           /* the CQL table has a regular column that is not declared */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
-    struct vtabi_unique *uniques; /* the UNIQUE constraints (unique.h), newest first */
-    size_t unique_count;
-    bool is_computed;                  /* see model_table_is_computed() */
-    struct vtabi_evaluator *evaluator; /* NULL until a write needs it (expressions.h) */
     struct admin_replicas
         *replicas;           /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
     bool replicas_requested; /* fetching `replicas` has been tried */
@@ -216,10 +213,6 @@ static inline model_sql_check *vtabi_get_value_check(const struct vtabi_binding 
 struct vtabi_writer {
     struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation;
     struct base_buf old_key; /* ringlet_key of the row to change */
-    /* For UNIQUE constraints: the keys of two claims, copies of the rows that were read, and the
-     * mutations that follow those of the row. */
-    struct model_claim_builder claim_builder;
-    struct base_buf claim_key, other_claim_key, claim, claimant, old_row, claim_mutations;
 };
 
 /* The hidden columns, which let SQL access query options and row metadata. Each has a unique long
@@ -279,11 +272,10 @@ struct vtabi_table {
     bool allows_filtering; /* allow_filtering=1 */
     /* last_write_wins=1 is in the arguments; or in them or the stored definition */
     bool declares_last_write_wins, last_write_wins;
-    bool rejects_duplicates;        /* the primary key has ON CONFLICT ABORT */
-    struct vtabi_usage write_usage; /* of the current transaction (vtab/module.c) */
-    size_t declared_unique_count;   /* the UNIQUE constraints in the arguments */
-    bool declares_computed;         /* the arguments have a generated column or a general CHECK */
-    bool has_not_null;              /* some column is NOT NULL */
+    bool rejects_duplicates;                /* the primary key has ON CONFLICT ABORT */
+    struct vtabi_usage write_usage;         /* of the current transaction (vtab/module.c) */
+    const char *removed_constraint;         /* that of the arguments (struct vtabi_definition) */
+    bool has_not_null;                      /* some column is NOT NULL */
     struct vtabi_declared_column *declared; /* the user columns with their types and collations */
     int column_count;                       /* number of user columns */
     int first_user_column;                  /* declared index of the first user column */
@@ -308,9 +300,6 @@ struct vtabi_table {
      * number is the host's `plan_count` when no changeset was being applied to the table. */
     bool may_default_ttl;
     uint64_t plan_count_without_changeset;
-    /* The range of the keys that ringlet_next_key has returned, or 0. An INSERT of one of them is
-     * conditional, like that of a generated key. */
-    int64_t first_reserved_key, last_reserved_key;
     int scan_consistency; /* level of the latest scan, which the writes that follow it inherit */
     /* The name of a dropped column that the latest statement has read as NULL, or else NULL. */
     const struct base_slice *dropped_column_read;
@@ -378,6 +367,9 @@ bool vtabi_host_reload_tables(struct vtabi_host *host);
 /* Does the same from xBegin or xFilter, for a statement that is about to fail. Returns false, and
  * does nothing, if another statement is running. */
 bool vtabi_host_reset_schema(struct vtabi_host *host);
+/* Returns a new version 1 UUID for `time_ms`, in milliseconds since 1970, or for the present if that
+ * is NULL. A connection's UUIDs for the present ascend. */
+struct base_uuid vtabi_make_timeuuid(struct vtabi_host *host, const int64_t *time_ms);
 /* Returns true if the connection stores and compares text as UTF-8. */
 bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Returns true if the connection of `host`, a struct vtabi_host, was interrupted. */
@@ -450,7 +442,8 @@ BASE_MUST int vtabi_check_declared_columns(struct vtabi_table *table,
                                            const struct model_table *found, struct base_err *err);
 /* Gives the table the constraints that the CQL table of `binding` stores, if it is in the attach
  * form or that table has been altered. After an error, which is INVALID or NOMEM, it has none.
- * Otherwise only verifies that no declared CHECK has been lost. */
+ * Otherwise only verifies that no declared CHECK has been lost. It also returns INVALID if either
+ * definition has a removed constraint. */
 BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
                                      struct base_err *err);
 /* Stores table->definition_to_store if the CQL table has no definition and the connection may
@@ -630,8 +623,7 @@ bool vtabi_txn_checks_read(struct vtabi_link *link, const struct model_table *sc
 static inline bool vtabi_table_is_blind(const struct vtabi_table *table)
 {
     return (table->last_write_wins || table->host->last_write_wins) &&
-           !table->binding->table->options.transactional && !table->binding->unique_count &&
-           !table->binding->is_computed;
+           !table->binding->table->options.transactional;
 }
 /* Returns true if the transaction has read a table of a cluster while others could write it. The
  * reads of a statement that writes the same table do not count, because its writes are checked. */
@@ -677,9 +669,8 @@ BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_e
 BASE_MUST int vtabi_txn_finish_cql_write(struct vtabi_link *link, struct base_err *err);
 /* Chooses how a conditional INSERT into the bound table is protected from concurrent ones. Returns
  * INVALID if the transaction cannot have the protection that the definition requires. Under
- * last-write-wins, only ON CONFLICT ABORT and a generated key are protected. */
+ * last-write-wins, only ON CONFLICT ABORT is protected. */
 BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
-                                                   bool is_key_generated,
                                                    enum node_insert_scope *scope,
                                                    struct base_err *err);
 /* Call it before the first write to a table that the current transaction has created. SQLite sends

@@ -314,15 +314,14 @@ static int lock_database_files(void *db, struct base_err *err)
     return BASE_OK;
 }
 
-int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, bool is_key_generated,
+int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
                                          enum node_insert_scope *scope, struct base_err *err)
 {
     struct vtabi_link *link = table->link;
     sqlite3 *db = table->host->db;
     *scope = NODE_INSERT_GUARDED;
     const bool is_checked_commit = !node_is_standalone(link->node) && !node_is_foreign(link->node);
-    const bool is_blind =
-        vtabi_table_is_blind(table) && !table->rejects_duplicates && !is_key_generated;
+    const bool is_blind = vtabi_table_is_blind(table) && !table->rejects_duplicates;
     if (sqlite3_get_autocommit(db)) {
         if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name))
             *scope = NODE_INSERT_ONLY_ROW;
@@ -392,13 +391,13 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 }
 
 /* Returns true if a table that takes part in the transaction stands for `schema`, or for the base
- * table of that view or claims table. */
+ * table of that view. */
 static bool is_written(const struct vtabi_link *link, const struct model_table *schema)
 {
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
     for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
         if (table->joined && table->link == link && table->binding &&
-            model_are_tables_related(table->binding->table->id, id))
+            base_uuid_equal(table->binding->table->id, id))
             return true;
     return false;
 }
@@ -460,8 +459,7 @@ static bool is_checked(void *arg, const struct model_table *schema)
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
     if (node_is_standalone(link->node) || model_table_has_counters(schema))
         return false;
-    if (schema->options.transactional || model_table_is_claims(schema) ||
-        model_table_has_uniques(schema) || model_table_is_computed(schema))
+    if (schema->options.transactional)
         return true;
 
     for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
@@ -484,11 +482,10 @@ static uint64_t get_busy_timeout_ns(void *arg)
 }
 
 /* Returns true if the running statement writes only `table`, and reads it with one cursor at
- * most. A write that needs claims reads several partitions, which could deadlock. */
+ * most. */
 static bool is_simple_write(const struct vtabi_table *table)
 {
     return table->joined && table->link->joined_count == 1 &&
-           !(table->binding && table->binding->unique_count) &&
            vtabi_is_simple_write(table->host->db, table->name);
 }
 
@@ -499,7 +496,6 @@ void vtabi_txn_choose_locks(const struct vtabi_table *table, bool is_by_key,
     if (link->isolation != NODE_ISOLATION_NONE || !sqlite3_get_autocommit(table->host->db))
         return;
 
-    is_by_key &= !table->binding->unique_count;
     if (is_by_key && history->write_isolation == NODE_ISOLATION_NONE)
         history->write_isolation =
             is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION : NODE_ISOLATION_LOCK_TABLES;

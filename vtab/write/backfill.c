@@ -104,28 +104,14 @@ static int fill_row(struct backfill *b, const struct model_live_row *live)
     struct base_slice value = {0};
     if (b->has_default)
         value = buffers->value.len ? base_buf_view(&buffers->value) : BASE_SLICE_LIT("");
-    const bool is_computed = b->write.binding->is_computed;
-    int rc = is_computed ? vtabi_compute_row(&b->write, live, b->column, value) : BASE_OK;
-    if (rc == BASE_OK && is_computed)
-        value = b->write.derived_values[b->column->id];
-
-    /* Nothing would evaluate the expressions again when a single value expires. */
-    const bool needs_write = adopt_row_times(b, &head, value);
-    if (rc == BASE_OK && is_computed && b->first_expiry_s < b->write.expires_s)
-        rc = base_err_set(b->write.err, BASE_E_INVALID,
-                          "%s: a value expires before its row, which " MODEL_SQL_COMPUTED_FEATURES
-                          " cannot follow; first run UPDATE with SET ringlet_ttl = ringlet_ttl",
-                          b->write.table->name);
-
-    /* The transaction may have corrected the row, so the second pass decides. */
-    if (rc != BASE_OK || !needs_write)
-        return rc == BASE_E_INVALID && b->has_written && !b->is_in_transaction ? BASE_OK : rc;
+    if (!adopt_row_times(b, &head, value))
+        return BASE_OK;
 
     base_buf_reset(&buffers->row);
     BASE_TRY(model_row_begin(&row, &buffers->row, b->write.ts));
     if (head.originals.len)
         BASE_TRY(model_row_put_originals(&row, head.originals));
-    BASE_TRY(vtabi_put_value_or_null(&b->write, &row, b->column, value));
+    BASE_TRY(vtabi_put_value(&b->write, &row, b->column, value));
     model_row_end(&row);
 
     BASE_TRY(model_mutation_put_row(&buffers->mutation, b->write.schema->id, live->pkey, live->ckey,
@@ -164,7 +150,7 @@ static int prepare_value(struct backfill *b, int column)
     const struct vtabi_default *clause = &declared->default_value;
     struct model_check_term term;
     b->has_default = clause->kind != VTABI_DEFAULT_NONE;
-    if (!b->has_default && (declared->generated.len || !declared->is_not_null))
+    if (!b->has_default && !declared->is_not_null)
         return BASE_OK;
 
     if (!b->has_default)
@@ -213,8 +199,7 @@ static int backfill(struct vtabi_table *table, uint32_t column_id, struct base_e
                          .has_written = has_written(table)};
     base_buf_reset(&table->writer.mutation);
     base_buf_reset(&table->writer.value);
-    if (!model_sql_is_index_column(b.column))
-        BASE_TRY(prepare_value(&b, binding->declared_by_id[column_id]));
+    BASE_TRY(prepare_value(&b, binding->declared_by_id[column_id]));
 
     /* A standalone transaction has no limit unless its table has one of these properties. Its
      * snapshot would not show the first pass. */

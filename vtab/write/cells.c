@@ -251,14 +251,6 @@ int vtabi_check_assignable(const struct vtabi_write *w)
             sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
             return vtabi_wrap_write_error(
                 w, column, base_err_set(w->err, BASE_E_INVALID, "the column was dropped"));
-
-        if (w->table->declared[i].generated.len &&
-            (w->insert ? sqlite3_value_type(w->argv[column]) != SQLITE_NULL
-                       : vtabi_is_assigned(w, column)))
-            return base_err_set(w->err, BASE_E_INVALID, "cannot %s generated column \"%.*s\"%s",
-                                w->insert ? "INSERT into" : "UPDATE",
-                                BASE_SLICE_ARG(vtabi_column_name(w->table, column)),
-                                w->insert ? "; list the other columns, or give it NULL" : "");
     }
     return check_no_search_column_assigned(w);
 }
@@ -282,10 +274,36 @@ bool vtabi_takes_default(const struct vtabi_write *w, int column)
             table->declared[column - table->first_user_column].is_hidden);
 }
 
-void vtabi_apply_affinity(const struct vtabi_write *w, int column, sqlite3_value *in,
-                          struct model_sql_value *out)
+int vtabi_prepare_defaults(struct vtabi_write *w)
 {
-    if (w->table->declared[column - w->table->first_user_column].format == VTABI_FORMAT_NUMBER)
+    for (int i = 0; i < w->table->column_count; i++) {
+        struct vtabi_default *clause = &w->table->declared[i].default_value;
+        const int column = w->table->first_user_column + i;
+        if (BASE_LIKELY(!vtabi_default_varies_by_row(clause->kind)) ||
+            !vtabi_write_get_column(w, column))
+            continue;
+
+        if (clause->kind == VTABI_DEFAULT_UUID)
+            base_uuid_print(vtabi_make_random_uuid(), clause->uuid);
+        else if (clause->kind == VTABI_DEFAULT_TIMEUUID)
+            base_uuid_print(vtabi_make_timeuuid(w->table->host, NULL), clause->uuid);
+        else if (vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column) &&
+                 vtabi_takes_default(w, column))
+            return vtabi_wrap_write_error(
+                w, column,
+                base_err_set(w->err, BASE_E_INVALID,
+                             "a partitioned table no longer evaluates this DEFAULT expression; "
+                             "supply a value, or use an ordinary table"));
+    }
+    return BASE_OK;
+}
+
+void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out)
+{
+    const struct vtabi_declared_column *declared =
+        &w->table->declared[column - w->table->first_user_column];
+    sqlite3_value *in = w->argv[column];
+    if (declared->format == VTABI_FORMAT_NUMBER)
         vtabi_value_get_numeric(in, out);
     else
         vtabi_value_get(in, out);
@@ -294,13 +312,6 @@ void vtabi_apply_affinity(const struct vtabi_write *w, int column, sqlite3_value
     if (out->kind == MODEL_SQL_REAL && vtabi_write_get_column(w, column) &&
         model_type_is_textual(vtabi_write_get_column(w, column)->type))
         *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
-}
-
-void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out)
-{
-    const struct vtabi_declared_column *declared =
-        &w->table->declared[column - w->table->first_user_column];
-    vtabi_apply_affinity(w, column, w->argv[column], out);
 
     /* A CSV file has an empty field for NULL, which an import passes as empty text. */
     if (out->kind == MODEL_SQL_TEXT && out->bytes.len == 0 && w->insert &&
@@ -308,9 +319,7 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_val
         out->kind = MODEL_SQL_NULL;
     if (BASE_LIKELY(out->kind != MODEL_SQL_NULL))
         return;
-    if (w->generated_key && column == w->table->sql_key_column)
-        *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = w->generated_key};
-    else if (declared->default_value.kind != VTABI_DEFAULT_NONE && vtabi_takes_default(w, column))
+    if (declared->default_value.kind != VTABI_DEFAULT_NONE && vtabi_takes_default(w, column))
         vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, &w->current_time,
                                out);
 }
@@ -385,12 +394,6 @@ int vtabi_put_value(struct vtabi_write *w, struct model_row_builder *row,
     struct model_cell cell = {.column = c->id, .ts = w->ts, .value = value};
     set_cell_expiry(w, &cell, expires_s);
     return is_multicell ? put_collection(w, row, c, cell) : model_row_put_cell(row, &cell);
-}
-
-int vtabi_put_value_or_null(struct vtabi_write *w, struct model_row_builder *row,
-                            const struct model_column *c, struct base_slice value)
-{
-    return value.data ? vtabi_put_value(w, row, c, value) : put_null(w, row, c);
 }
 
 /* Writes the increment that changes a counter from the value that the statement read to `count`. */
@@ -480,7 +483,7 @@ static int put_columns(struct vtabi_write *w, struct model_row_builder *row,
     return BASE_OK;
 }
 
-/* Writes all columns of one kind. Those that the statement does not assign are derived, or copied
+/* Writes all columns of one kind. Those that the statement does not assign are copied
  * from w->old, even if they were added after the virtual table was declared. */
 static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
                            enum model_column_kind kind, bool *wrote)
@@ -491,11 +494,9 @@ static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
         if (!c || c->kind != kind)
             continue;
 
-        if (w->is_derived && w->is_derived[id])
-            BASE_TRY(vtabi_put_value_or_null(w, row, c, w->derived_values[id]));
-        else if (column >= 0 && vtabi_is_assigned(w, column))
+        if (column >= 0 && vtabi_is_assigned(w, column))
             BASE_TRY(put_column(w, row, column, wrote));
-        else if (w->old)
+        else
             BASE_TRY(copy_cells(w, row, c, wrote));
     }
     return BASE_OK;
@@ -534,7 +535,7 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
     return BASE_OK;
 }
 
-static int build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
+int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
 {
     const bool is_whole = extent != VTABI_ASSIGNED_COLUMNS;
     struct model_row_builder row;
@@ -550,31 +551,16 @@ static int build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrot
     if (w->writer->originals.len)
         BASE_TRY(model_row_put_originals(&row, base_buf_view(&w->writer->originals)));
 
-    BASE_TRY(is_whole && (w->old || w->is_derived)
-                 ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
-                 : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
+    if (is_whole && w->old)
+        BASE_TRY(put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
+    else
+        BASE_TRY(put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote));
 
     model_row_end(&row);
     BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->writer->row), w->err));
     if (!*wrote)
         base_buf_reset(&w->writer->row);
     return BASE_OK;
-}
-
-int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
-{
-    if (BASE_LIKELY(!w->binding->is_computed) || extent == VTABI_ASSIGNED_COLUMNS)
-        return build_row(w, extent, wrote);
-
-    /* The expressions see a first version of the row. The second replaces the stored row, so that
-     * no merge can mix it with the cells of another write. */
-    w->is_derived = NULL;
-    BASE_TRY(build_row(w, VTABI_WHOLE_ROW, wrote));
-    const struct model_live_row live = {.pkey = base_buf_view(&w->writer->pkey),
-                                        .ckey = base_buf_view(&w->writer->ckey),
-                                        .row = base_buf_view(&w->writer->row)};
-    BASE_TRY(vtabi_compute_row(w, &live, NULL, (struct base_slice){0}));
-    return build_row(w, VTABI_REPLACING_ROW, wrote);
 }
 
 int vtabi_build_row_deletion(struct vtabi_write *w)

@@ -5,7 +5,7 @@
 
 #include "vtab/sqlite/statement.h"
 
-/* Returns INVALID if the INSERT stores a default or a generated value in a column that its
+/* Returns INVALID if the INSERT stores a default in a column that its
  * RETURNING clause uses. SQLite evaluates that clause on the values as supplied, and would return
  * NULL. */
 static int check_no_returned_default(const struct vtabi_write *w)
@@ -14,8 +14,7 @@ static int check_no_returned_default(const struct vtabi_write *w)
     struct base_slice clause = {0};
     for (int i = 0; i < table->column_count; i++) {
         const int column = table->first_user_column + i;
-        const bool is_generated = table->declared[i].generated.len > 0;
-        if ((table->declared[i].default_value.kind == VTABI_DEFAULT_NONE && !is_generated) ||
+        if (table->declared[i].default_value.kind == VTABI_DEFAULT_NONE ||
             sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
             continue;
 
@@ -26,31 +25,13 @@ static int check_no_returned_default(const struct vtabi_write *w)
 
         const struct base_slice name = vtabi_column_name(table, column);
         if (vtabi_may_return_column(clause, name) && vtabi_write_get_column(w, column) &&
-            (is_generated || vtabi_takes_default(w, column)))
+            vtabi_takes_default(w, column))
             return base_err_set(w->err, BASE_E_INVALID,
-                                "%s.%.*s: RETURNING cannot show the %s of a virtual table's "
-                                "column: %sSELECT it after the INSERT",
-                                table->name, BASE_SLICE_ARG(name),
-                                is_generated ? "generated value" : "default",
-                                is_generated ? "" : "supply the value, or ");
+                                "%s.%.*s: RETURNING cannot show the default of a virtual table's "
+                                "column: supply the value, or SELECT it after the INSERT",
+                                table->name, BASE_SLICE_ARG(name));
     }
     return BASE_OK;
-}
-
-int vtabi_check_no_returned_key(const struct vtabi_write *w)
-{
-    const struct vtabi_table *table = w->table;
-    const struct base_slice name = vtabi_column_name(table, table->sql_key_column),
-                            clause = vtabi_get_returning_clause(table->host->db, table->name);
-    if (!vtabi_may_return_column(clause, name) &&
-        !vtabi_may_return_column(clause, BASE_SLICE_LIT("last_insert_rowid")))
-        return BASE_OK;
-
-    return base_err_set(w->err, BASE_E_INVALID,
-                        "%s.%.*s: RETURNING cannot show the generated key of a virtual table: "
-                        "SELECT last_insert_rowid() after the INSERT, or insert the value "
-                        "ringlet_next_key('%s')",
-                        table->name, BASE_SLICE_ARG(name), table->name);
 }
 
 static bool is_from_changeset(struct vtabi_table *table)

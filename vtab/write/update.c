@@ -10,7 +10,7 @@
  * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
  *    names, with the expiry time of the row that the scan found. An UPDATE that sets ttl reads the
  *    row again and writes all of it. So does an UPDATE of the key, which also deletes the old row
- *    (docs/decisions/0082), and any UPDATE of a computed table (docs/decisions/0118).
+ *    (docs/decisions/0082).
  * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
  *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
@@ -63,7 +63,6 @@ static int check_not_null(struct vtabi_write *w)
     for (int i = 0; w->table->has_not_null && i < w->table->column_count; i++) {
         const int column = i + w->table->first_user_column;
         if (w->table->declared[i].is_not_null && w->binding->columns[column] &&
-            !w->table->declared[i].generated.len &&
             !(w->insert && column == w->table->sql_key_column &&
               strcmp(w->table->declared[i].sql_type, "INTEGER") == 0) &&
             vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
@@ -118,22 +117,12 @@ static bool is_serial(int consistency)
     return consistency == BASE_CL_SERIAL || consistency == BASE_CL_LOCAL_SERIAL;
 }
 
-static bool has_reserved_key(const struct vtabi_write *w)
+/* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK, and for a plain INSERT if the primary
+ * key has ON CONFLICT ABORT. The session extension too needs the error, to report a conflict. */
+static bool is_conditional_insert(const struct vtabi_write *w)
 {
-    const struct vtabi_table *table = w->table;
-    if (!table->first_reserved_key || w->has_writetime)
-        return false;
-
-    const int64_t key = sqlite3_value_int64(w->argv[table->sql_key_column]);
-    return key >= table->first_reserved_key && key <= table->last_reserved_key;
-}
-
-bool vtabi_is_conditional_insert(const struct vtabi_write *w)
-{
-    return w->generated_key ||
-           (w->insert && w->conflict != SQLITE_REPLACE &&
-            (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates || w->is_from_changeset ||
-             w->binding->unique_count || w->binding->is_computed || has_reserved_key(w)));
+    return w->insert && w->conflict != SQLITE_REPLACE &&
+           (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates || w->is_from_changeset);
 }
 
 /* Sets the write's consistency level from the value of the hidden column. */
@@ -141,7 +130,7 @@ static int set_explicit_consistency(struct vtabi_write *w, sqlite3_value *value)
 {
     const char *text = (const char *)sqlite3_value_text(value);
     int code = text ? base_consistency_parse(base_slice_str(text)) : -1;
-    if (code < 0 || (is_serial(code) && !vtabi_is_conditional_insert(w)))
+    if (code < 0 || (is_serial(code) && !is_conditional_insert(w)))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s.consistency: '%s' is not a valid consistency level for writes",
                             w->table->name, text ? text : "");
@@ -161,16 +150,10 @@ static int set_consistency(struct vtabi_write *w)
                        ? set_explicit_consistency(w, value)
                        : BASE_OK;
     /* A serial level chooses the Paxos quorum, and the row is committed to the same quorum. */
-    if (is_serial(w->consistency) && vtabi_is_conditional_insert(w)) {
+    if (is_serial(w->consistency) && is_conditional_insert(w)) {
         w->local_serial = w->consistency == BASE_CL_LOCAL_SERIAL;
         w->consistency = w->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM;
     }
-
-    if (w->local_serial && w->binding->unique_count && !node_is_standalone(w->table->link->node))
-        return base_err_set(w->err, BASE_E_INVALID,
-                            "%s: LOCAL_SERIAL cannot keep UNIQUE constraints across data centres; "
-                            "use SERIAL",
-                            w->table->name);
     return rc;
 }
 
@@ -247,12 +230,11 @@ static int put_key_value(struct vtabi_write *w, int column)
     vtabi_get_new_value(w, column, &sql);
     if (sql.kind == MODEL_SQL_NULL)
         return fail_missing_key(
-            w, fail_column(
-                   w, column,
-                   c->kind == MODEL_COLUMN_PARTITION_KEY
-                       ? "a partition key column cannot be NULL; supply a value, because only an "
-                         "INSERT generates an INTEGER PRIMARY KEY"
-                       : "a clustering column cannot be NULL; supply a value"));
+            w, fail_column(w, column,
+                           c->kind == MODEL_COLUMN_PARTITION_KEY
+                               ? "a partition key column cannot be NULL; supply a value. For "
+                                 "generated keys, " VTABI_KEY_ADVICE
+                               : "a clustering column cannot be NULL; supply a value"));
     int rc = vtabi_serialize_new_value(w, column, &sql);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
@@ -329,7 +311,6 @@ static int build_ckey(struct vtabi_write *w)
 static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
     struct vtabi_writer *b = w->writer;
-    BASE_TRY(vtabi_retire_key(w, pkey));
     if (b->static_row.len == 0)
         return model_mutation_put_row(&b->mutation, w->schema->id, pkey, ckey,
                                       base_buf_view(&b->row));
@@ -343,9 +324,6 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
  * so the buffer is reused. */
 static int submit_mutations(struct vtabi_write *w, size_t count)
 {
-    if (w->binding->unique_count && vtabi_affects_claims(w))
-        return vtabi_submit_with_claims(w, count);
-
     struct node_session *session = w->table->link->session;
     const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
@@ -369,7 +347,8 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
 
 /* INSERT. */
 
-int vtabi_fail_duplicate_key(struct vtabi_write *w)
+/* Returns the constraint error for a primary key that exists, with SQLite's message. */
+static int fail_duplicate_key(struct vtabi_write *w)
 {
     char names[512];
     size_t at = 0;
@@ -393,7 +372,7 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
     bool found = false;
     int rc = probe(w, pkey, ckey, 0, &live, &found);
     close_probe_read(w);
-    return rc == BASE_OK && found ? vtabi_fail_duplicate_key(w) : rc;
+    return rc == BASE_OK && found ? fail_duplicate_key(w) : rc;
 }
 
 /* Writes the mutation of a conditional INSERT. */
@@ -405,10 +384,10 @@ static int submit_if_absent(struct vtabi_write *w)
                                      .consistency = w->consistency,
                                      .local_serial = w->local_serial};
     enum node_insert_scope scope;
-    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, w->generated_key != 0, &scope, w->err));
+    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, &scope, w->err));
     table->wrote = true;
     int rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
-    return rc == BASE_E_CONDITION ? vtabi_fail_duplicate_key(w) : rc;
+    return rc == BASE_E_CONDITION ? fail_duplicate_key(w) : rc;
 }
 
 /* Returns true if the INSERT writes only the static row: the table has static columns, and all
@@ -458,8 +437,7 @@ static int check_replaceable(struct vtabi_write *w)
 /* Returns the extent of a row that an INSERT writes, or an UPDATE under a new key. */
 static enum vtabi_extent get_new_row_extent(const struct vtabi_write *w)
 {
-    return w->conflict == SQLITE_REPLACE && !w->generated_key ? VTABI_REPLACING_ROW
-                                                              : VTABI_WHOLE_ROW;
+    return w->conflict == SQLITE_REPLACE ? VTABI_REPLACING_ROW : VTABI_WHOLE_ROW;
 }
 
 static int insert(struct vtabi_write *w)
@@ -504,19 +482,28 @@ static int insert(struct vtabi_write *w)
                             "%s: INSERT requires the clustering columns or a static column",
                             w->table->name));
 
-    bool condition = vtabi_is_conditional_insert(w);
+    bool condition = is_conditional_insert(w);
     if (condition && w->has_writetime)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: a conditional INSERT chooses its own write time: remove writetime "
                             "or %s",
                             w->table->name,
-                            w->generated_key               ? "supply the key"
-                            : w->table->rejects_duplicates ? "use INSERT OR REPLACE"
-                                                           : "the OR clause");
+                            w->table->rejects_duplicates ? "use INSERT OR REPLACE"
+                                                         : "the OR clause");
 
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
-    return condition && (standalone || !w->binding->unique_count) ? submit_if_absent(w)
-                                                                  : submit_mutations(w, 1);
+    if (condition)
+        return submit_if_absent(w);
+    return submit_mutations(w, 1);
+}
+
+/* Returns true if the table's key is an INTEGER PRIMARY KEY, which the writer holds in `pk`. */
+static bool has_integer_key(const struct vtabi_write *w)
+{
+    const int index = w->table->sql_key_column - w->table->first_user_column;
+    return index >= 0 && w->table->declared[index].is_integer &&
+           w->schema->columns[0].type->kind == MODEL_TYPE_BIGINT &&
+           w->writer->pk.len == sizeof(int64_t);
 }
 
 /* Turns an error `rc` that OR IGNORE would suppress into a real error if the INSERT has a RETURNING
@@ -585,8 +572,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
     BASE_TRY(submit_mutations(w, 1));
 
     /* The buffer is empty if the session has taken it. The next row then begins the run. */
-    if (ckey.len && w->schema->clustering_count && !w->binding->unique_count &&
-        !w->schema->options.cdc)
+    if (ckey.len && w->schema->clustering_count && !w->schema->options.cdc)
         node_begin_deletion_run(w->table->link->session, base_buf_view(&w->writer->mutation));
     return BASE_OK;
 }
@@ -597,7 +583,7 @@ static bool extend_deletion_run(struct vtabi_table *table, sqlite3_value *key_ar
 {
     struct base_buf *key = &table->writer.old_key;
     if (!table->wrote || !table->link->session || table->hex_key_column < 0 ||
-        table->dropped_column_read || table->host->is_in_expression)
+        table->dropped_column_read)
         return false;
 
     base_buf_reset(key);
@@ -792,8 +778,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
                             "the key as it is stored",
                             w->table->name);
 
-    const bool is_whole = (w->has_ttl || changes_scale || w->binding->is_computed) &&
-                          !model_table_has_counters(w->schema);
+    const bool is_whole = (w->has_ttl || changes_scale) && !model_table_has_counters(w->schema);
     return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
 }
 
@@ -915,7 +900,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     BASE_TRY(split_row_image(w));
 
     if (w->conflict == SQLITE_REPLACE)
-        BASE_TRY(vtabi_compute_defaults(w));
+        BASE_TRY(vtabi_prepare_defaults(w));
     if (!sqlite3_value_nochange(new_key) ||
         !sqlite3_value_nochange(w->argv[w->table->row_key_column]))
         BASE_TRY(prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated));
@@ -932,8 +917,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
         return BASE_OK;
 
     w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
-    if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema) ||
-        w->binding->is_computed)
+    if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema))
         return update_after_read(w, pkey, ckey);
     BASE_TRY(vtabi_set_write_times(w));
     return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
@@ -975,12 +959,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
      * replaces the old value. */
     *rowid = sqlite3_last_insert_rowid(table->host->db);
     base_err_clear(&err);
-    int rc =
-        table->host->is_in_expression
-            ? base_err_set(&err, BASE_E_INVALID,
-                           "%s: a function in a table's definition cannot write a Ringlet table",
-                           table->name)
-            : vtabi_table_bind(table, &err);
+    int rc = vtabi_table_bind(table, &err);
     if (rc == BASE_OK && !table->wrote)
         rc = vtabi_txn_check_cluster_alias(table, &err);
     if (rc != BASE_OK)
@@ -1002,16 +981,14 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.writer->mutation);
 
-    /* A function of the host may read the table, and so bind it again. */
-    struct vtabi_binding *binding = vtabi_binding_acquire(table->binding);
     if (argc == 1)
         rc = delete_row(&w, argv[0]);
-    else if (w.insert && (rc = vtabi_compute_defaults(&w)) == BASE_OK)
-        rc = refuse_ignored_returning(&w, vtabi_insert_with_key(&w, insert, rowid));
+    else if (w.insert && (rc = vtabi_prepare_defaults(&w)) == BASE_OK)
+        rc = refuse_ignored_returning(&w, insert(&w));
     else if (!w.insert && (rc = update_row(&w, argv[0], argv[1])) != BASE_OK)
         undo_update_from(&w);
-    vtabi_free_defaults(&w);
-    vtabi_binding_release(binding);
+    if (rc == BASE_OK && w.insert && has_integer_key(&w))
+        *rowid = (int64_t)base_get_be64(w.writer->pk.data);
 
     table->link->has_updated = true;
     if (rc == BASE_OK)

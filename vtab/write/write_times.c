@@ -104,15 +104,11 @@ static int set_writetime(struct vtabi_write *w)
     if (!w->has_writetime)
         return BASE_OK;
 
-    if (w->schema->options.transactional || w->binding->unique_count || w->binding->is_computed)
+    if (w->schema->options.transactional)
         return base_err_set(w->err, BASE_E_INVALID,
-                            "%s.writetime: a %s orders writes by their commits; "
+                            "%s.writetime: a transactional table orders writes by their commits; "
                             "remove writetime, and compare a version column instead",
-                            w->table->name,
-                            w->binding->unique_count ? "table with UNIQUE"
-                            : w->binding->is_computed
-                                ? "table with a generated column or a general CHECK"
-                                : "transactional table");
+                            w->table->name);
     if (!get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);

@@ -1,7 +1,7 @@
 /* Batches from their encoding to the mutations that the server writes. Without these cases, a value
  * could change or reach another column on the way, a device could store what CQL refuses, or a late
  * tombstone could be purged before every replica has it. */
-#include "model/schema/unique.h"
+#include "model/schema/sql_definition.h"
 #include "model/type/key.h"
 #include "push/batch.h"
 #include "tests/lib/ck.h"
@@ -551,22 +551,6 @@ TEST(unsuitable_tables_are_refused)
     ck_assert_ptr_null(push_table_get_refusal(table("big")));
     ck_assert(strstr(push_table_get_refusal(table("n")), "counters"));
     ck_assert(strstr(push_table_get_refusal(table("tx")), "transactional"));
-    ck_assert(strstr(get_refusal_with(MODEL_SQL_SEQUENCE_KEY, "1000"), "generated"));
-    ck_assert(
-        strstr(get_refusal_with(MODEL_SQL_DEFINITION_KEY, MODEL_SQL_COMPUTED_MARK "id"), "SQL"));
-
-    static const char *const generated[] = {
-        "id INTEGER PRIMARY KEY, paid INTEGER", "paid INT,\n\"ID\"integer, PRIMARY KEY (id)",
-        "[id] /* the key */ -- of a sale\n INTEGER PRIMARY KEY"};
-    for (size_t i = 0; i < BASE_COUNT(generated); i++)
-        ck_assert_msg(strstr(get_refusal_with(MODEL_SQL_DEFINITION_KEY, generated[i]), "generated"),
-                      "%s", generated[i]);
     ck_assert_str_eq(
-        get_refusal_with(MODEL_SQL_DEFINITION_KEY, "id BIGINT PRIMARY KEY, paid INTEGER"), "none");
-
-    const struct model_unique unique = {1, .column_count = 1,
-                                        .columns = {&table("big")->columns[1]}};
-    model_unique_add(&sent, &unique);
-    OK(base_buf_put_u8(&sent, 0));
-    ck_assert(strstr(get_refusal_with(MODEL_SQL_UNIQUE_KEY, (const char *)sent.data), "UNIQUE"));
+        get_refusal_with(MODEL_SQL_DEFINITION_KEY, "id INTEGER PRIMARY KEY, paid INTEGER"), "none");
 }
