@@ -58,14 +58,11 @@ static void put_cache(struct admini_call *call, enum lsm_cache which)
     base_json_close_object(&call->json);
 }
 
-/* A node of an older release reports none of these caches. */
 static void show_caches(struct admini_renderer *l, struct base_slice json)
 {
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
         const struct base_slice cache = base_json_member(json, cache_names[i].key);
         char rate[32] = "NaN";
-        if (!cache.len)
-            continue;
         if (admini_get_number(cache, "requests") > 0)
             snprintf(rate, sizeof rate, "%.3f", admini_get_number(cache, "hit_rate"));
         admini_put(l,
@@ -79,13 +76,12 @@ static void show_caches(struct admini_renderer *l, struct base_slice json)
     }
 }
 
-/* A node of an older release does not report its last backup. */
 static void show_last_backup(struct admini_renderer *l, struct base_slice json)
 {
     const struct base_slice age = base_json_member(json, "last_backup_age_seconds");
     if (base_slice_equal(age, BASE_SLICE_LIT("null")))
         admini_put(l, "%-23s: never\n", "Last backup");
-    else if (age.len)
+    else
         admini_put(l, "%-23s: %.1f hours ago\n", "Last backup",
                    admini_get_number(json, "last_backup_age_seconds") / 3600);
 }

@@ -21,15 +21,6 @@ static const enum base_logger parents[] = {BASE_LOG_OF_root,
                                            BASE_LOGGERS(X)
 #undef X
 };
-/* The names that loggers had in earlier releases. They are accepted but never displayed. */
-static const struct {
-    const char *name;
-    enum base_logger logger;
-} aliases[] = {
-    {"node.backup", BASE_LOG_OF_backup},     {"node.cdc", BASE_LOG_OF_cdc},
-    {"node.foreign", BASE_LOG_OF_cassandra}, {"node.native", BASE_LOG_OF_server_native},
-    {"node.share", BASE_LOG_OF_node_ipc},
-};
 static const struct {
     const char *name;
     signed char level;
@@ -95,16 +86,10 @@ static bool matches_name(struct base_slice name, const char *full_name)
            (dot && base_slice_equal_nocase(name, base_slice_str(dot + 1)));
 }
 
-/* Looks up a logger by its name or alias. Fails with NOTFOUND, listing the valid names. */
+/* Looks up a logger by its name. Fails with NOTFOUND, listing the valid names. */
 static int find_logger(struct base_slice name, size_t *logger_id, struct base_err *err)
 {
     char valid_names[512] = "", known[32];
-    for (size_t i = 0; i < BASE_COUNT(aliases); i++)
-        if (matches_name(name, aliases[i].name)) {
-            *logger_id = aliases[i].logger;
-            return BASE_OK;
-        }
-
     for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
         format_logger_name(i, known);
         if (matches_name(name, known)) {

@@ -26,8 +26,7 @@ enum base_log_level {
  * list its path here with _ in place of /.
  *
  * Logger names appear in configuration files, so a name must keep controlling code that moves. A
- * directory that was split off has its former directory as its parent. A directory that was renamed
- * has an entry in the table of aliases in log.c. */
+ * directory that was split off has its former directory as its parent. */
 #define BASE_LOGGERS(X)                                                                            \
     X(lsm, root)                                                                                   \
     X(lsm_cdc, lsm)                                                                                \
@@ -88,7 +87,7 @@ void base_log_init(struct base_log *log, enum base_log_level level,
                                  const char *text));
 
 /* Sets the level of a logger, like nodetool setlogginglevel. `logger_id` is a name such as "ROOT",
- * "lsm" or "lsm.compaction", just a subdirectory ("compaction"), or a logger's former name. `level`
+ * "lsm" or "lsm.compaction", or just a subdirectory ("compaction"). `level`
  * is ALL, TRACE, DEBUG, INFO, WARN, ERROR or OFF, in any case. An empty level makes the logger
  * inherit from its parent, and resets ROOT to INFO. Fails with NOTFOUND or INVALID, listing the
  * valid names. */

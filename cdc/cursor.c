@@ -4,7 +4,6 @@
 #include "base/checksum.h"
 
 enum {
-    VERSION_WITHOUT_PLACEMENT = 1,
     VERSION = 2,
     FLAG_HAS_DELIVERED = 1,
     FLAG_HAS_MOVED = 2,
@@ -153,7 +152,7 @@ static int get_base64(struct base_slice text, struct base_buf *out)
     return count < 6 && !(bits & ((1u << count) - 1)) ? BASE_OK : BASE_E_INVALID;
 }
 
-static int get_fields(struct base_reader *in, uint8_t version, struct cdci_cursor *c)
+static int get_fields(struct base_reader *in, struct cdci_cursor *c)
 {
     uint64_t *const numbers[] = {
         &c->first_read_ns,   &c->truncated_epoch,   &c->schema_epoch,   &c->quorum,
@@ -162,19 +161,12 @@ static int get_fields(struct base_reader *in, uint8_t version, struct cdci_curso
     };
     struct base_slice id = {0};
 
-    for (size_t i = 0; i < BASE_COUNT(numbers) - (version == VERSION_WITHOUT_PLACEMENT); i++)
+    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         if (!base_get_varint(in, numbers[i]))
             return BASE_E_INVALID;
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
         (c->partial_events && !base_get_raw(in, sizeof c->partial_id.bytes, &id)))
         return BASE_E_INVALID;
-
-    /* Release 0.3.0 gave the logs of a leaving node to one member, and did not count them. Any
-     * member may thus have all copies of an unread write, until the cursor has caught up. */
-    if (version == VERSION_WITHOUT_PLACEMENT && c->quorum > c->lost_log_count) {
-        c->quorum = c->lost_log_count + 1;
-        c->recovery_position = 0;
-    }
 
     if (id.len)
         memcpy(c->partial_id.bytes, id.data, id.len);
@@ -206,8 +198,11 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
         !base_get_u8(&in, &version))
         return BASE_E_INVALID;
 
-    if (version != VERSION && version != VERSION_WITHOUT_PLACEMENT) {
-        *problem = "is from a later release; upgrade this program";
+    if (version != VERSION) {
+        *problem =
+            version < VERSION
+                ? "is from release 0.3.0; read from it with release 0.5.0, and use the new cursor"
+                : "is from a later release; upgrade this program";
         return BASE_E_INVALID;
     }
 
@@ -222,7 +217,7 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
 
     c->has_delivered = flags & FLAG_HAS_DELIVERED;
     c->has_moved = flags & FLAG_HAS_MOVED;
-    return get_fields(&in, version, c);
+    return get_fields(&in, c);
 }
 
 int cdci_cursor_decode(struct base_slice text, struct base_uuid table_id, struct cdci_cursor *out,

@@ -235,7 +235,7 @@ static int resolve_import_directories(struct cli_nodetool_arguments *arguments,
 }
 
 /* Prints what removenode or assassinate is about to lose. If the dry run fails, the command itself
- * fails for the same reason, unless the node has an older release. */
+ * fails for the same reason. */
 static void announce_removal(const struct cli_options *options, const char *name,
                              struct cli_nodetool_arguments *a)
 {

@@ -16,7 +16,7 @@
 
 #include "ring/ring_private.h"
 
-enum { FORMAT_VERSION = 2, FORMAT_WITHOUT_HOST_VERSION = 1, KIND_COUNT = RING_CHANGE_REBUILD + 1 };
+enum { FORMAT_VERSION = 2, KIND_COUNT = RING_CHANGE_REBUILD + 1 };
 
 /* Flags for the fields that a kind of change carries in addition to the host id. */
 enum {
@@ -172,10 +172,9 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
     uint8_t version, kind;
     uint64_t repaired = 0;
 
-    if (!base_get_u8(in, &version) || version < FORMAT_WITHOUT_HOST_VERSION ||
-        !base_get_u8(in, &kind))
+    if (!base_get_u8(in, &version) || version == 0 || !base_get_u8(in, &kind))
         return BASE_E_CORRUPT;
-    if (version > FORMAT_VERSION || kind >= KIND_COUNT)
+    if (version != FORMAT_VERSION || kind >= KIND_COUNT)
         return BASE_E_VERSION;
     if (!is_valid_kind(kind) || !base_get_uuid(in, &c->host_id))
         return BASE_E_CORRUPT;
@@ -192,7 +191,7 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
         BASE_TRY(ringi_get_text(in, arena, &c->address));
         BASE_TRY(ringi_get_text(in, arena, &c->dc));
         BASE_TRY(ringi_get_text(in, arena, &c->rack));
-        if (version > FORMAT_WITHOUT_HOST_VERSION && !base_get_u8(in, &c->version))
+        if (!base_get_u8(in, &c->version))
             return BASE_E_CORRUPT;
     }
     if (field_mask & HAS_TOKENS)

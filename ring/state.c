@@ -28,9 +28,6 @@ enum {
     VERSION = 6, /* the newest encoding; each older one is named after the feature that it lacks */
     VERSION_WITHOUT_LOSSES = 5,
     VERSION_WITHOUT_HISTORY = 4,
-    VERSION_WITHOUT_MEMBER_VERSION = 3,
-    VERSION_WITHOUT_REPAIRS = 2,
-    VERSION_WITHOUT_MOVES = 1,
     FLAG_VOTER = 1, /* the member is a Paxos acceptor of the metadata log */
     FLAG_GONE = 2,  /* the member has left, and the cluster does not wait for its data */
     /* the member is excluded from repair and must stream its data again */
@@ -470,8 +467,7 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
     return base_buf_end_or_undo(out, before);
 }
 
-static int get_member(struct base_reader *in, uint8_t version, struct base_arena *arena,
-                      struct ring_member *out)
+static int get_member(struct base_reader *in, struct base_arena *arena, struct ring_member *out)
 {
     uint8_t member_state, flags;
     uint64_t repaired = 0;
@@ -491,17 +487,14 @@ static int get_member(struct base_reader *in, uint8_t version, struct base_arena
     BASE_TRY(ringi_get_tokens(in, arena, &out->tokens, &token_count));
     out->token_count = (uint32_t)token_count;
 
-    out->version = 1;
-    if ((version > VERSION_WITHOUT_REPAIRS && !base_get_u64le(in, &repaired)) ||
-        (version > VERSION_WITHOUT_MEMBER_VERSION && !base_get_u8(in, &out->version)))
+    if (!base_get_u64le(in, &repaired) || !base_get_u8(in, &out->version))
         return BASE_E_CORRUPT;
     out->repaired_s = (int64_t)repaired;
     return BASE_OK;
 }
 
 /* Decodes the members and validates each one in isolation. */
-static int get_members(struct base_reader *in, uint8_t version, struct ring_state *state,
-                       struct base_err *err)
+static int get_members(struct base_reader *in, struct ring_state *state, struct base_err *err)
 {
     uint64_t count;
 
@@ -517,7 +510,7 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
         return base_err_no_memory(err, "ring");
 
     for (size_t i = 0; i < count; i++) {
-        int rc = get_member(in, version, &state->arena, &members[i]);
+        int rc = get_member(in, &state->arena, &members[i]);
         const char *problem = rc == BASE_OK ? validate_member(&members[i]) : "malformed record";
         if (rc == BASE_E_NOMEM)
             return base_err_set(err, rc, "ring: out of memory");
@@ -667,21 +660,20 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
 {
     struct base_reader in = base_reader(bytes);
     struct base_slice name;
-    uint8_t version;
+    uint8_t version = 0;
     const char *problem = NULL;
     bool distinct;
 
-    if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_MOVES || version > VERSION)
-        return base_err_set(err, version > VERSION ? BASE_E_VERSION : BASE_E_CORRUPT,
+    if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_HISTORY || version > VERSION)
+        return base_err_set(err, version ? BASE_E_VERSION : BASE_E_CORRUPT,
                             "ring: unsupported version %u (this program supports %d to %d)",
-                            version, VERSION_WITHOUT_MOVES, VERSION);
+                            version, VERSION_WITHOUT_HISTORY, VERSION);
     if (!base_get_varint(&in, &state->epoch) || !base_get_uuid(&in, &state->cluster_id) ||
         !base_get_bytes(&in, &name))
         return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
 
-    BASE_TRY(get_members(&in, version, state, err));
-    if (version > VERSION_WITHOUT_MOVES)
-        BASE_TRY(base_err_explain(err, get_all_moves(&in, state), "ring: pending ranges"));
+    BASE_TRY(get_members(&in, state, err));
+    BASE_TRY(base_err_explain(err, get_all_moves(&in, state), "ring: pending ranges"));
     if (version > VERSION_WITHOUT_HISTORY)
         BASE_TRY(get_history(&in, state, err));
     if (version > VERSION_WITHOUT_LOSSES &&

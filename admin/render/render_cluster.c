@@ -182,10 +182,7 @@ static void put_ownership_note(struct admini_renderer *l, struct base_slice json
  * tombstones. */
 static void put_repair_blockers(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_slice waits_for = base_json_member(json, "repair_waits_for");
-    if (waits_for.len == 0) /* older nodes do not report this */
-        return;
-    ADMINI_FOREACH (l, member, waits_for) {
+    ADMINI_FOREACH (l, member, base_json_member(json, "repair_waits_for")) {
         admini_put_members(
             l, member.value,
             "Note: tombstones are kept until {address:address}, down for {down_seconds:#} s, has "
@@ -196,10 +193,7 @@ static void put_repair_blockers(struct admini_renderer *l, struct base_slice jso
 
 static void put_warnings(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_slice warnings = base_json_member(json, "warnings");
-    if (warnings.len == 0) /* older nodes do not report this */
-        return;
-    ADMINI_FOREACH (l, warning, warnings)
+    ADMINI_FOREACH (l, warning, base_json_member(json, "warnings"))
         admini_put_members(l, warning.value, "Warning: {message}\n");
 }
 
@@ -319,8 +313,6 @@ static void put_messaging_versions(struct admini_renderer *l, struct base_slice 
 {
     struct base_slice versions = base_json_member(json, "messages_versions");
     size_t count = 0;
-    if (!versions.len) /* nodes older than 0.2.0 do not report this */
-        return;
     admini_put_members(l, json, "\tMessages version: {messages_version}\n");
     ADMINI_FOREACH (l, walk, versions)
         count++;
@@ -389,10 +381,8 @@ void admini_show_tpstats(struct admini_renderer *l, struct base_slice json)
                "Completed", "All time blocked", "Threads", "Max threads");
     ADMINI_FOREACH (l, walk, base_json_member(json, "pools")) {
         admini_put_members(l, walk.value,
-                           "{name:30} {active:#10} {pending:#10} {completed:#14} {blocked:#17}");
-        if (base_json_member(walk.value, "threads").len) /* older releases do not report them */
-            admini_put_members(l, walk.value, " {threads:#8} {max_threads:#12}");
-        admini_put(l, "\n");
+                           "{name:30} {active:#10} {pending:#10} {completed:#14} {blocked:#17} "
+                           "{threads:#8} {max_threads:#12}\n");
     }
     admini_put(l, "\n%-30s %10s\n", "Messages dropped", "Count");
     ADMINI_FOREACH (l, walk, base_json_member(json, "dropped"))
@@ -435,10 +425,8 @@ void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
             l, streams, "Streaming {ranges_moving:#} range{ranges_moving:s} between other nodes\n");
     else
         admini_put(l, "Not sending any streams.\n");
-    struct base_slice files = base_json_member(streams, "files");
-    if (files.len) /* older nodes do not report files */
-        ADMINI_FOREACH (l, walk, files)
-            show_stream(l, walk.value);
+    ADMINI_FOREACH (l, walk, base_json_member(streams, "files"))
+        show_stream(l, walk.value);
 
     admini_put_members(
         l, repair,

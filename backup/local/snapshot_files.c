@@ -15,12 +15,12 @@
 #define SCHEMA_CQL "schema.cql"
 #define FILE_SIZE_MAX ((size_t)64 << 20)
 #define DIGEST_FORMAT "-%016llx"
-enum { SCHEMA_FORMAT_WITHOUT_FILES = 1, SCHEMA_FORMAT = 2, CHECKSUM_SIZE = 8, DIGEST_DIGITS = 16 };
+enum { SCHEMA_FORMAT = 2, CHECKSUM_SIZE = 8, DIGEST_DIGITS = 16 };
 
 /* Names and whole files. */
 
 /* Returns true if `rest` is `extension`, with or without a digest before it. The names of release
- * 0.3.0 have no digests. */
+ * 0.3.0 have none, and its snapshots can still be listed and cleared. */
 static bool has_extension(const char *rest, const char *extension)
 {
     if (rest[0] == '-' && strspn(rest + 1, "0123456789abcdef") == DIGEST_DIGITS)
@@ -194,15 +194,14 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     if (base_get_le64(bytes.data + bytes.len) != base_checksum(bytes.data, bytes.len) ||
         !base_get_u8(&in, &format))
         return BASE_E_CORRUPT;
-    if (format != SCHEMA_FORMAT && format != SCHEMA_FORMAT_WITHOUT_FILES)
+    if (format != SCHEMA_FORMAT)
         return BASE_E_VERSION;
 
     if (!base_get_raw(&in, sizeof id.bytes, &id_bytes))
         return BASE_E_CORRUPT;
     memcpy(id.bytes, id_bytes.data, sizeof id.bytes);
     BASE_TRY(decode_owned_ranges(&in, out));
-    if (format == SCHEMA_FORMAT &&
-        (!base_get_bytes(&in, &out->files) || !is_json_array(out->files)))
+    if (!base_get_bytes(&in, &out->files) || !is_json_array(out->files))
         return BASE_E_CORRUPT;
 
     BASE_TRY(model_schema_decode(base_slice(in.next, base_reader_left(&in)), &out->schema, NULL));
@@ -224,25 +223,6 @@ static int note_schema_file(void *ctx, const char *name)
     return 0;
 }
 
-/* Takes the list of SSTables from the manifest, because the schema file of release 0.3.0 has
- * none. */
-static int read_files_from_manifest(struct base_fs *fs, const char *dir,
-                                    struct backupi_snapshot_schema *out, struct base_err *err)
-{
-    struct backupi_snapshot_manifest manifest;
-    const int rc = backupi_snapshot_read_manifest(fs, dir, &manifest, err);
-    base_buf_fini(&out->bytes);
-    out->bytes = manifest.text;
-    out->files = manifest.files;
-    if (rc != BASE_E_NOTFOUND)
-        return rc;
-    return base_err_set(err, BASE_E_INVALID,
-                        "%s is a snapshot of release 0.3.0 without " BACKUPI_SNAPSHOT_MANIFEST
-                        "; if no SSTable is missing, create that file with their names: "
-                        "{\"files\": [...], \"created_at\": null, \"expires_at\": null}",
-                        dir);
-}
-
 int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
                                  struct backupi_snapshot_schema *out, struct base_err *err)
 {
@@ -262,11 +242,16 @@ int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
 
     BASE_TRY(read_file(fs, backupi_join_path(path, dir, search.name), &out->bytes, err));
     const int rc = decode_schema(base_buf_view(&out->bytes), out);
+    if (rc == BASE_E_VERSION && out->bytes.data[0] < SCHEMA_FORMAT)
+        return base_err_set(err, rc,
+                            "%s is a snapshot of release 0.3.0; import it with release 0.5.0, and "
+                            "take a new snapshot",
+                            dir);
     if (rc != BASE_OK)
         base_err_set(err, rc, "cannot decode %s: %s", path,
                      rc == BASE_E_VERSION ? "a newer release has written it"
                                           : base_err_describe(rc));
-    return rc == BASE_OK && !out->files.len ? read_files_from_manifest(fs, dir, out, err) : rc;
+    return rc;
 }
 
 void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema)

@@ -51,7 +51,7 @@ struct backupi_snapshot_schema {
 };
 /* Reads the schema file. The caller calls backupi_snapshot_schema_fini(), also after a failure.
  * Returns NOTFOUND if the file is missing, CORRUPT if it is malformed, and VERSION if it is too
- * new. Returns INVALID if there are several, or if one of release 0.3.0 lacks its manifest. */
+ * old or too new. Returns INVALID if there are several. */
 BASE_MUST int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
                                            struct backupi_snapshot_schema *out,
                                            struct base_err *err);

@@ -175,9 +175,8 @@ static void warn_of_member(struct backup_source *s, const struct backup_member *
     s->warn(s->ctx, text);
 }
 
-/* Tells the members the time of the backup, which their own clocks might misstate. Returns false if
- * one has refused the step, as release 0.3.0 does. */
-static bool record_time(struct backup_source *s)
+/* Tells the members the time of the backup, which their own clocks might misstate. */
+static void record_time(struct backup_source *s)
 {
     char seconds[24];
     snprintf(seconds, sizeof seconds, "%lld", (long long)(s->backup->taken_us / 1000000));
@@ -185,19 +184,15 @@ static bool record_time(struct backup_source *s)
                                            .args = {"record", seconds},
                                            .timeout_ms = 2 * PROBE_TIMEOUT_MS,
                                            .ignores_cancellation = true};
-    bool is_recorded = backupi_source_run(s, &record, NULL) == BASE_OK;
-    for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
-        is_recorded &= m->is_left_out || (m->rc != BASE_E_SYNTAX && m->rc != BASE_E_INVALID);
-    return is_recorded;
+    (void)!backupi_source_run(s, &record, NULL);
 }
 
 static void end_checkpoints(struct backup_source *s, bool is_backed_up)
 {
-    const struct backupi_command end = {
-        .name = "checkpoint",
-        .args = {"end", s->backup->id, is_backed_up && !record_time(s) ? "--backed-up" : NULL},
-        .timeout_ms = 2 * PROBE_TIMEOUT_MS,
-        .ignores_cancellation = true};
+    const struct backupi_command end = {.name = "checkpoint",
+                                        .args = {"end", s->backup->id},
+                                        .timeout_ms = 2 * PROBE_TIMEOUT_MS,
+                                        .ignores_cancellation = true};
     /* A member that was left out because of a corrupt file or a full disk still responds. Its
      * checkpoint would pin disk space and count toward its limit until the lease ends. */
     const struct backupi_command discard = {.name = "checkpoint",
@@ -207,6 +202,8 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
                                             .is_for_left_out = true};
 
     char text[2 * BASE_ERR_TEXT_SIZE];
+    if (is_backed_up)
+        record_time(s);
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)
         return;

@@ -152,24 +152,6 @@ static void propose_rewrite(struct survey *s, struct lsm_sstable *sst)
         s->work.rewrite = sst;
 }
 
-/* Returns the SSTable's expiry statistics. For a file of an older release they are estimated, with
- * all expiry times spread evenly. The estimate can only cause one rewrite. */
-static struct lsm_expiry_stats get_expiry_stats(const struct lsm_sstable_info *info)
-{
-    if (info->expiry.is_known || info->local_s_min < 0 || info->local_s_min > info->local_s_max ||
-        info->local_s_max > MODEL_EXPIRES_MAX)
-        return info->expiry;
-    struct lsm_expiry_stats guess = {
-        .temporary_count = info->ttl_max ? 1 : info->tombstone_count,
-        .permanent_count = info->ttl_max ? 0 : info->cell_count,
-    };
-    for (int64_t i = 0; i < LSM_EXPIRY_QUANTILES; i++)
-        guess.quantiles_s[i] =
-            (uint32_t)(info->local_s_min +
-                       (info->local_s_max - info->local_s_min) * (i + 1) / LSM_EXPIRY_QUANTILES);
-    return guess;
-}
-
 /* Returns when the purgeable part of an SSTable will exceed tombstone_threshold, or NEVER_S. Only
  * the temporary elements from the time `from_s` on count, and only `share` (0 to 1) of them. */
 static int64_t find_threshold_time(const struct survey *s, const struct lsm_expiry_stats *stats,
@@ -199,7 +181,7 @@ static double estimate_share_below(const struct lsm_sstable_info *info, int64_t 
 static void survey_live_sstable(struct survey *s, struct lsm_sstable *sst)
 {
     const struct lsm_sstable_info *info = &sst->info;
-    const struct lsm_expiry_stats stats = get_expiry_stats(info);
+    const struct lsm_expiry_stats stats = info->expiry;
     if (!stats.temporary_count)
         return;
 

@@ -73,16 +73,6 @@ bool model_command_names_rows(const struct model_read *cmd)
     return cmd->pkey.len > 0;
 }
 
-bool model_command_has_extended_filters(const struct model_read *cmd)
-{
-    for (size_t i = 0; i < cmd->filter_count; i++)
-        if (cmd->filters[i].op > MODEL_FILTER_IN ||
-            (cmd->filters[i].analysis & MODEL_ANALYSIS_CASE_FOLD) ||
-            (cmd->filters[i].op == MODEL_FILTER_NE && cmd->filters[i].analysis))
-            return true;
-    return false;
-}
-
 static void put_key_range(const struct model_command *r, struct base_buf *out)
 {
     if (r->cmd.pkey.len) {

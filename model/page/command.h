@@ -67,8 +67,6 @@ void model_command_bind_rank(struct model_command *request, const struct model_t
 /* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static
  * row, so that the number of rows does not depend on the data. */
 bool model_command_names_rows(const struct model_read *cmd);
-/* Returns whether a filter of `cmd` may be sent only in message version 5 or later. */
-bool model_command_has_extended_filters(const struct model_read *cmd);
 /* Append the slices as a command encodes them, and decode and validate them into `arena`. The first
  * leaves its failure to base_buf_end(). The second returns CORRUPT or NOMEM. */
 void model_slices_put(const struct model_slices *slices, struct base_buf *out);

@@ -13,8 +13,6 @@ struct model_source;
 struct model_table;
 
 #define MODEL_TRANSACTION_PARTITIONS_MAX 2048
-/* The limit in a cluster that still has members of release 0.4.0 or earlier. */
-#define MODEL_TRANSACTION_PARTITIONS_MIXED_MAX 256
 
 struct model_transaction_partition {
     struct base_uuid table_id;

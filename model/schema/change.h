@@ -44,10 +44,6 @@ struct model_change {
     /* Distinguishes identical changes from different proposers. Zero on a standalone node. */
     struct base_uuid proposal;
 };
-/* Returns whether the definition in the change has a constraint, a mask, an annotation, a SASI
- * index or a long table name. A cluster may use these only after all of its members have been
- * upgraded. */
-bool model_change_has_attributes(const struct model_change *change);
 /* Encode and decode a metadata log entry (docs/formats/catalog.md). Encoding appends to `out`;
  * decoding allocates in `arena` and returns CORRUPT, VERSION or NOMEM on failure. A user type
  * inside a column or another type is encoded by name only, so it has no fields until

@@ -16,7 +16,7 @@ enum modeli_format {
     FORMAT_TRUNCATED_EPOCH = 5,
     FORMAT_INDEX_OPTIONS = 6,
     FORMAT_VECTOR_INDEXES = 7,
-    FORMAT_ATTRIBUTES = 8, /* model_change_has_attributes */
+    FORMAT_ATTRIBUTES = 8, /* constraints, masks, annotations, SASI indexes, long table names */
     FORMAT_UNIQUE = 9,     /* has no new parts; release 0.5.0 uses it for a table with UNIQUE */
     FORMAT_LATEST = FORMAT_UNIQUE,
 };

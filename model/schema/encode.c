@@ -214,11 +214,6 @@ enum modeli_format modeli_format_of_change(const struct model_change *c)
     }
 }
 
-bool model_change_has_attributes(const struct model_change *change)
-{
-    return modeli_format_of_change(change) >= FORMAT_ATTRIBUTES;
-}
-
 /* Encodes a view definition, or a single 0 byte if `view` is NULL. */
 static void put_view(struct base_buf *out, const struct model_view *view, enum modeli_format format)
 {

@@ -100,8 +100,6 @@ struct repli_peer {
 };
 /* The limit on a body that travels in pieces. It has room for the largest row. */
 #define REPLI_BODY_SIZE_MAX ((size_t)2047 << 20)
-/* Returns the limit on the body of a request or reply that all members accept. */
-size_t repli_get_body_size_max(const struct repl *repl);
 /* Returns the host ID and address of the member at index `member` of repl_ring(). */
 struct repli_peer repli_member_peer(const struct repl *repl, size_t member);
 /* Sends a request. Must be called inside an event, with `call->done` set and the call not pending.

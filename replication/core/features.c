@@ -17,7 +17,6 @@
  * log change needs the feature, add it to required_feature(). */
 #include "model/row/write_fence.h"
 #include "model/schema/change.h"
-#include "model/schema/index_options.h"
 #include "model/schema/sql_definition.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
@@ -26,21 +25,6 @@
 #include <stdio.h>
 
 const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
-    [REPL_FEATURE_REPLACED_TABLES] = {"restores that replace tables", 5},
-    [REPL_FEATURE_PIECES] = {"messages of more than 16 MiB", 5},
-    [REPL_FEATURE_PAGING_STAMPS] = {"paging states that detect a TRUNCATE", 5},
-    [REPL_FEATURE_CONTENT_DIGESTS] = {"digests of columnar blocks", 5},
-    [REPL_FEATURE_PENDING_READS] = {"reads of pending replicas", 5},
-    [REPL_FEATURE_RANK_LIMITS] = {"reads in the order of an index", 5},
-    [REPL_FEATURE_VECTOR_INDEXES] = {"vector indexes", 5},
-    [REPL_FEATURE_FILTER_OPS] = {"filters with NOT, LIKE or != on a map entry", 5},
-    [REPL_FEATURE_SCHEMA_ATTRIBUTES] =
-        {"constraints, masks, comments, labels, SASI indexes, table names over 48 characters "
-         "and views with negations or LIKE",
-         5},
-    [REPL_FEATURE_LOCAL_READS] = {"LOCAL_QUORUM reads that ignore unfinished conditional writes",
-                                  6},
-    [REPL_FEATURE_CHECKED_COMMITS] = {"transactions of more than 256 partitions", 6},
     [REPL_FEATURE_UNIQUE] = {"UNIQUE constraints", 6},
     [REPL_FEATURE_WRITE_FENCES] = {"migrations", 6},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
@@ -95,15 +79,9 @@ static enum repl_feature required_feature(const struct model_change *change)
 {
     if (model_table_get_fence(change->table_new).holder)
         return REPL_FEATURE_WRITE_FENCES;
-    if (change->kind == MODEL_CHANGE_TABLES_REPLACE)
-        return REPL_FEATURE_REPLACED_TABLES;
     if (change->table_new &&
         model_options_get(&change->table_new->options.extensions, MODEL_SQL_UNIQUE_KEY).len)
         return REPL_FEATURE_UNIQUE;
-    if (change->table_new && model_table_has_vector_index(change->table_new))
-        return REPL_FEATURE_VECTOR_INDEXES;
-    if (model_change_has_attributes(change))
-        return REPL_FEATURE_SCHEMA_ATTRIBUTES;
 
     const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;

@@ -28,12 +28,6 @@ struct repli_transfer {
     struct base_message last;
 };
 
-size_t repli_get_body_size_max(const struct repl *repl)
-{
-    return repl_has_feature(repl, REPL_FEATURE_PIECES) ? REPLI_BODY_SIZE_MAX
-                                                       : repl->config.message_size_max;
-}
-
 /* Encoding. */
 
 struct base_slice repli_piece_cut(const struct repl *repl, struct base_slice body, size_t offset)

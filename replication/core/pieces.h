@@ -22,7 +22,7 @@ static inline bool repli_needs_pieces(const struct repl *repl, unsigned verb,
                                       struct base_slice body)
 {
     return body.len > repl->config.message_size_max && verb >= REPL_VERB_WRITE &&
-           body.len <= repli_get_body_size_max(repl);
+           body.len <= REPLI_BODY_SIZE_MAX;
 }
 /* Returns the bytes of the piece of `body` that begins at `offset`, which must be inside it. */
 struct base_slice repli_piece_cut(const struct repl *repl, struct base_slice body, size_t offset);

@@ -295,20 +295,9 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_REPLACED_TABLES,   /* MODEL_CHANGE_TABLES_REPLACE */
-    REPL_FEATURE_PIECES,            /* messages that travel in pieces */
-    REPL_FEATURE_PAGING_STAMPS,     /* paging states that identify the table's contents */
-    REPL_FEATURE_CONTENT_DIGESTS,   /* digests of pages with columnar blocks */
-    REPL_FEATURE_PENDING_READS,     /* a pending replica serves READ */
-    REPL_FEATURE_RANK_LIMITS,       /* reads of the first rows in the order of an index */
-    REPL_FEATURE_VECTOR_INDEXES,    /* tables with a vector index */
-    REPL_FEATURE_FILTER_OPS,        /* the filter operators after MODEL_FILTER_IN */
-    REPL_FEATURE_SCHEMA_ATTRIBUTES, /* model_change_has_attributes() */
-    REPL_FEATURE_LOCAL_READS,       /* LOCAL_QUORUM reads do not wait for other data centres */
-    REPL_FEATURE_CHECKED_COMMITS,   /* large, local and paused transactions (decision 107) */
-    REPL_FEATURE_UNIQUE,            /* tables with UNIQUE constraints */
-    REPL_FEATURE_WRITE_FENCES,      /* model/row/write_fence.h */
-    REPL_FEATURE_TEST_ONLY,         /* for tests */
+    REPL_FEATURE_UNIQUE,       /* tables with UNIQUE constraints */
+    REPL_FEATURE_WRITE_FENCES, /* model/row/write_fence.h */
+    REPL_FEATURE_TEST_ONLY,    /* for tests */
     REPL_FEATURE_COUNT,
 };
 struct repl_feature_info {

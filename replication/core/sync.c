@@ -152,9 +152,7 @@ static void on_peer_synced(struct repl *repl, struct repli_call *call, int rc,
     else if (rc == BASE_E_TIMEOUT && host->doublings < DOUBLINGS_MAX)
         host->doublings++;
 
-    /* A member of release 0.4.0 or older does not know SYNC. Its acknowledgment is the most that it
-     * can offer, and waiting for more would block Paxos until it is upgraded. */
-    finish_sync(repl, host, rc == BASE_E_VERSION ? BASE_OK : rc, reply ? reply->generation : 0);
+    finish_sync(repl, host, rc, reply ? reply->generation : 0);
 }
 
 static void on_store_synced(struct repl_store_op *op)

@@ -618,7 +618,7 @@ static void replan_client(struct repl *repl, struct repli_timer *timer)
     BASE_ASSERT(repl->client_requests > 0);
     repl->client_requests--;
     client_free(repl, client);
-    route_write(repl, write, deadline_ns, repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS));
+    route_write(repl, write, deadline_ns, true);
 }
 
 /* Completes the client's write with the replica's result, and describes any error. */

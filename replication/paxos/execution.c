@@ -153,8 +153,6 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
     const bool is_large = requests > SMALL_REQUESTS_MAX, is_late = t->attempts > ORDINARY_ATTEMPTS;
     t->rank = REPLI_RANK_ORDINARY;
     t->lease_ns = REPLI_PAXOS_LEASE_NS;
-    if (!t->is_extended)
-        return;
 
     /* A transaction that has taken promises over insists too, because it would lose them. */
     t->insists = is_large || is_late || t->is_renewed;
@@ -303,7 +301,7 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_retry(t, REPLI_TXN_RETRY_NS);
         return;
     }
-    if (t->is_extended && !t->is_renewed && has_ageing_lease(t)) {
+    if (!t->is_renewed && has_ageing_lease(t)) {
         renew_promises(t);
         return;
     }
@@ -338,7 +336,7 @@ void repli_txn_on_promised(struct repli_txn *t)
 void repli_txn_finish_reading(struct repli_txn *t)
 {
     struct model_transaction *spec = t->client->spec;
-    if (!spec->pauses || !t->is_extended) {
+    if (!spec->pauses) {
         repli_txn_release(t, false);
         repli_txn_end(t, BASE_OK);
         return;
@@ -474,15 +472,12 @@ static int add_parts(struct repli_txn *t, const struct model_transaction *spec)
 static int admit(struct repl *repl, const struct model_transaction *spec, struct repli_txn **out,
                  struct base_err *err)
 {
-    const int count_max = repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS)
-                              ? MODEL_TRANSACTION_PARTITIONS_MAX
-                              : MODEL_TRANSACTION_PARTITIONS_MIXED_MAX;
     BASE_TRY(repli_write_check_allowed(repl, true, err));
-    if (spec->partition_count == 0 || spec->partition_count > (size_t)count_max)
+    if (spec->partition_count == 0 || spec->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return base_err_set(
             err, BASE_E_LIMIT,
-            "a transaction must involve 1 to %d partitions, but this one involves %zu", count_max,
-            spec->partition_count);
+            "a transaction must involve 1 to %d partitions, but this one involves %zu",
+            MODEL_TRANSACTION_PARTITIONS_MAX, spec->partition_count);
 
     /* The transaction must leave room for its own requests to the local acceptor. */
     size_t cost = PART_OVERHEAD_BYTES * (1 + spec->partition_count);
@@ -506,7 +501,7 @@ static int admit(struct repl *repl, const struct model_transaction *spec, struct
 
     t->has_all = true;
     t->level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
-    t->is_local = spec->local_serial && t->is_extended && !repli_txn_is_transactional(t);
+    t->is_local = spec->local_serial && !repli_txn_is_transactional(t);
     t->memory.granted = on_memory_granted;
     *out = t;
     return BASE_OK;

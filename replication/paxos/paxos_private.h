@@ -94,7 +94,7 @@ struct repli_value {
     struct base_reader partitions; /* decode with repli_value_next_partition() */
     size_t partition_count;        /* of the transaction, even if the value is linked */
 };
-/* The flags in the description of a transaction. The last two need REPL_FEATURE_CHECKED_COMMITS. */
+/* The flags in the description of a transaction. */
 enum { REPLI_PART_ABORTED = 0x01, REPLI_PART_LOCAL = 0x02, REPLI_PART_LINKED = 0x04 };
 /* The value of a lightweight transaction ends with the ballot under which it was first proposed.
  * Only one proposer gets a majority for a ballot, so this tells equal mutations apart. The top bit
@@ -228,8 +228,7 @@ enum {
      * that is still running. This coordinator aborts no transaction but its own, so it need not
      * wait. */
     REPLI_PREPARE_OWN_TRANSACTION = 0x20,
-    /* The length of the lease in milliseconds (varint) and its rank (u8) follow the timestamp. This
-     * flag and the next need REPL_FEATURE_CHECKED_COMMITS. */
+    /* The length of the lease in milliseconds (varint) and its rank (u8) follow the timestamp. */
     REPLI_PREPARE_LEASE = 0x40,
     /* The transaction has raised its ballot in this partition while it holds leases in others.
      * Waiting for a transaction that does the same could deadlock. Behind a rank that is at least

@@ -20,8 +20,8 @@ void repli_txn_begin_resolution(struct repli_txn *t)
     if (!repli_txn_plan(t))
         return;
 
-    t->insists = t->is_extended;
-    t->rank = t->is_extended ? REPLI_RANK_RESOLVER : REPLI_RANK_ORDINARY;
+    t->insists = true;
+    t->rank = REPLI_RANK_RESOLVER;
     t->lease_ns = REPLI_PAXOS_LEASE_NS + repli_paxos_get_allowance_ns(t->total);
     repli_txn_enter(t, PHASE_RESOLVE);
 }
@@ -60,7 +60,7 @@ static int classify_promises(struct repli_txn *t, struct repli_part *part, bool 
  * finds no part, and proposes abort records too. */
 static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 {
-    const uint64_t allowance_ns = t->is_extended ? repli_paxos_get_allowance_ns(t->total) : 0;
+    const uint64_t allowance_ns = repli_paxos_get_allowance_ns(t->total);
     if (repli_precise_now(repl) - t->proposed_ns <
         repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS + allowance_ns))
         return true;
@@ -218,7 +218,6 @@ static void start_resolver(struct repl *repl, const struct repli_value *value, b
     t->total = value->partition_count;
     t->has_all = !value->is_linked;
     t->is_local = is_local;
-    t->is_extended |= value->is_linked || value->is_local;
     t->may_be_accepted = true;
     if (add_listed_parts(t, value) != BASE_OK ||
         (value->is_linked && add_linked_parts(t, value) != BASE_OK)) {

@@ -41,7 +41,6 @@
 /* The number of partitions that may await a majority at once. More would exhaust the acceptors'
  * admission limits and delay other requests. */
 #define OPEN_PARTS_MAX 256u
-#define BACKOFF_MAX 6u /* a delay of 320 to 640 ms */
 /* A transaction that starts so soon after the previous commit belongs to a series. */
 #define SERIES_GAP_NS UINT64_C(2000000)
 
@@ -423,7 +422,7 @@ bool repli_txn_plan(struct repli_txn *t)
 
 int repli_txn_describe(struct repli_txn *t, struct repli_part *part, bool is_aborted)
 {
-    const bool is_linked = t->is_extended && (is_aborted || part != &t->parts[part->head]);
+    const bool is_linked = is_aborted || part != &t->parts[part->head];
     const unsigned flags = (is_aborted ? REPLI_PART_ABORTED : 0u) |
                            (t->is_local ? REPLI_PART_LOCAL : 0u) |
                            (is_linked ? REPLI_PART_LINKED : 0u);
@@ -457,7 +456,7 @@ static unsigned get_prepare_flags(const struct repli_txn *t, const struct repli_
         return REPLI_PREPARE_CONFIRM;
 
     const unsigned flags =
-        (t->is_extended ? REPLI_PREPARE_LEASE : 0u) | (part->is_held ? REPLI_PREPARE_CONFIRM : 0u) |
+        REPLI_PREPARE_LEASE | (part->is_held ? REPLI_PREPARE_CONFIRM : 0u) |
         (part->repetitions && t->rank != REPLI_RANK_ORDINARY ? REPLI_PREPARE_INSISTS : 0u);
     if (t->phase == PHASE_RESOLVE)
         return flags | REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWN_TRANSACTION : 0u);
@@ -491,8 +490,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     /* Only a request for a new promise may have to wait for rivals (invariant 7). */
     const bool waits = t->phase == PHASE_PREPARE && !part->is_held;
     const uint64_t limit_ns = repli_precise_now(repl) + t->timeout_ns;
-    r->deadline_ns =
-        (waits && t->is_extended) || t->deadline_ns < limit_ns ? t->deadline_ns : limit_ns;
+    r->deadline_ns = waits || t->deadline_ns < limit_ns ? t->deadline_ns : limit_ns;
     part->sent_ns = repli_now(repl);
     part->is_pending = true;
     if (!is_preparing(t) && t->phase != PHASE_CONFIRM)
@@ -547,13 +545,9 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
     const bool is_outranked = t->insists && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) > 0;
     const bool is_outbid = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !is_outranked &&
                            !r->outdated && !t->may_be_accepted;
-    const uint64_t delay_ns = (REPLI_TXN_RETRY_NS << t->backoff) +
-                              (is_outranked ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
+    const uint64_t delay_ns =
+        REPLI_TXN_RETRY_NS + (is_outranked ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
 
-    /* Without leases, as beside a member of release 0.4.0, only backing off lets one of several
-     * resolvers finish. */
-    if (t->may_be_accepted && !t->is_extended && t->backoff < BACKOFF_MAX)
-        t->backoff++;
     repli_txn_retry(t, is_outbid ? 0 : delay_ns + base_random_u64(repl->ports.random) % delay_ns);
 }
 
@@ -653,7 +647,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
     }
 
     part->is_pending = false;
-    if (is_agreed && t->is_extended && t->phase == PHASE_PREPARE && !part->is_held &&
+    if (is_agreed && t->phase == PHASE_PREPARE && !part->is_held &&
         repli_now(repl) - part->sent_ns > t->timeout_ns) {
         part->is_held = true; /* invariant 7 */
         repeat_request(t, part);
@@ -714,7 +708,6 @@ struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
         return NULL;
     }
 
-    t->is_extended = repl_has_feature(repl, REPL_FEATURE_CHECKED_COMMITS);
     t->is_in_series = repli_now(repl) < subsystem->series_until_ns;
     t->deadline.fired = on_deadline;
     t->retry_timer.fired = on_retry;

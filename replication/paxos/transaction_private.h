@@ -64,10 +64,9 @@ struct repli_txn {
     struct repli_part *parts;
     struct model_transaction_partition *partitions;
     size_t part_count, total;
-    bool has_all;     /* only partitions of dropped tables are missing */
-    bool is_extended; /* all members support REPL_FEATURE_CHECKED_COMMITS */
-    bool is_local;    /* majorities are those of LOCAL_SERIAL */
-    int level;        /* consistency level for invariant 6 */
+    bool has_all;  /* only partitions of dropped tables are missing */
+    bool is_local; /* majorities are those of LOCAL_SERIAL */
+    int level;     /* consistency level for invariant 6 */
 
     /* The current phase. Requests are sent to the parts in order. */
     enum repli_txn_phase phase;
@@ -83,7 +82,6 @@ struct repli_txn {
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
     unsigned attempts;    /* begun for the client */
-    unsigned backoff;     /* how often the delay after a rejection has been doubled */
     bool is_in_series;    /* it began right after a commit, and no partition is contended */
     bool is_renewed;      /* the current attempt has renewed its promises */
     bool may_be_accepted; /* some acceptor may have accepted a part */

@@ -20,21 +20,16 @@
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
 #include "replication/read/read_private.h"
-#include "replication/replication.h"
 
 #define ROW_KEYS_BYTES_MAX ((size_t)4 << 20)
 
 /* Choosing the filters. */
 
 /* Returns how many lookups in indexes the command's filters allow. Adjacent bounds on a column are
- * one lookup. There is none if some member could not decode the filters. */
-static size_t count_lookups(const struct repl *repl, const struct model_table *table,
-                            const struct model_read *cmd)
+ * one lookup. */
+static size_t count_lookups(const struct model_table *table, const struct model_read *cmd)
 {
     size_t n = 0;
-    if (cmd->filter_count && !repl_has_feature(repl, REPL_FEATURE_FILTER_OPS) &&
-        model_command_has_extended_filters(cmd))
-        return 0;
     for (size_t i = 0; i < cmd->filter_count && !cmd->no_index; i++)
         n += model_index_can_narrow(table, cmd, &cmd->filters[i]) &&
              !(i && model_index_bounds_same_column(&cmd->filters[i - 1], &cmd->filters[i]));
@@ -63,13 +58,13 @@ static bool can_push_with(const struct repli_fetch *f, const struct model_filter
             column->kind == MODEL_COLUMN_PARTITION_KEY);
 }
 
-bool repli_can_push_all_filters(const struct repl *repl, const struct model_table *table,
-                                const struct model_read *cmd, unsigned required)
+bool repli_can_push_all_filters(const struct model_table *table, const struct model_read *cmd,
+                                unsigned required)
 {
     bool is_one_filter = true;
     for (size_t i = 1; i < cmd->filter_count; i++)
         is_one_filter &= model_index_bounds_same_column(&cmd->filters[0], &cmd->filters[i]);
-    return (is_one_filter || required == 1) && count_lookups(repl, table, cmd) > 0;
+    return (is_one_filter || required == 1) && count_lookups(table, cmd) > 0;
 }
 
 int repli_select_replica_filters(struct repli_fetch *f)
@@ -87,7 +82,7 @@ int repli_select_replica_filters(struct repli_fetch *f)
         return BASE_OK;
     }
 
-    if (!count_lookups(f->repl, f->table, cmd))
+    if (!count_lookups(f->table, cmd))
         return BASE_OK;
     if (!reserve_filters(f))
         return BASE_E_NOMEM;
@@ -110,14 +105,14 @@ int repli_select_replica_filters(struct repli_fetch *f)
 
 bool repli_uses_index(const struct repli_fetch *f)
 {
-    return count_lookups(f->repl, f->table, &f->request.cmd) > 0;
+    return count_lookups(f->table, &f->request.cmd) > 0;
 }
 
 bool repli_needs_index_choice(const struct repli_fetch *f)
 {
     return f->index_choice == SIZE_MAX && repli_fetch_compares(f) && f->member_count &&
            !f->request.rank.count && f->request.cmd.filter_count > 1 &&
-           count_lookups(f->repl, f->table, &f->request.cmd) > 1;
+           count_lookups(f->table, &f->request.cmd) > 1;
 }
 
 int repli_index_choice_encode_request(struct repli_fetch *f)

@@ -11,19 +11,17 @@
  * one of them, no replica returns the row. Only an approximate search, which may miss rows anyway,
  * sends such filters with its limit. The rows that it returns are current nevertheless. */
 #include "replication/read/read_private.h"
-#include "replication/replication.h"
 
-bool repli_rank_can_send(const struct repl *repl, const struct model_read *cmd, bool compares)
+bool repli_rank_can_send(const struct model_read *cmd, bool compares)
 {
     const struct model_table *table = cmd->rank->table;
     const struct model_order *order = &cmd->rank->order;
 
-    if (cmd->no_index || !repl_has_feature(repl, REPL_FEATURE_RANK_LIMITS))
+    if (cmd->no_index)
         return false;
     if (!order->nearest)
-        return !cmd->filter_count ||
-               (repli_can_push_all_filters(repl, table, cmd, compares ? 2 : 1) &&
-                (!compares || cmd->filters[0].column == order->column));
+        return !cmd->filter_count || (repli_can_push_all_filters(table, cmd, compares ? 2 : 1) &&
+                                      (!compares || cmd->filters[0].column == order->column));
 
     const bool needs_key_filters = compares && !model_order_is_approximate(order);
     for (size_t i = 0; needs_key_filters && i < cmd->filter_count; i++) {
@@ -41,7 +39,7 @@ void repli_rank_prepare_fetch(struct repli_fetch *f, uint32_t count)
 {
     const bool compares = repli_fetch_compares(f);
     base_buf_reset(&f->horizon);
-    if (!count || !repli_rank_can_send(f->repl, &f->request.cmd, compares))
+    if (!count || !repli_rank_can_send(&f->request.cmd, compares))
         return;
     if (compares)
         count = repli_rank_add_spare_rows(count);

@@ -41,15 +41,14 @@ static void move_quorums_to_front(struct repli_fetch *f, const struct repli_requ
  * spans data centres (repli_round_must_write_first()). The rule for LOCAL_QUORUM tests the read set
  * instead. That gains a second data centre only when streaming has ended, and streaming waits for
  * the values that were acknowledged without having been written. */
-bool repli_read_skips_paxos_wait(const struct repl *repl, const struct repl_read *read,
+bool repli_read_skips_paxos_wait(const struct repl_read *read,
                                  const struct ring_placement *placement,
                                  const struct ring_range *range)
 {
     if (read->copies || read->cmd->unrepaired_s)
         return false;
     if (read->consistency == BASE_CL_LOCAL_QUORUM)
-        return repli_spans_dcs(placement, &range->read) && !read->table->options.transactional &&
-               repl_has_feature(repl, REPL_FEATURE_LOCAL_READS);
+        return repli_spans_dcs(placement, &range->read) && !read->table->options.transactional;
     return read->consistency == BASE_CL_ONE || read->consistency == BASE_CL_LOCAL_ONE;
 }
 
@@ -64,7 +63,7 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
     f->member_count = 0;
     f->repaired_s = placement->repaired_s;
     f->each_dc = need->each_dc;
-    f->skips_paxos_wait = repli_read_skips_paxos_wait(repl, read, placement, range);
+    f->skips_paxos_wait = repli_read_skips_paxos_wait(read, placement, range);
 
     if (!repli_fetch_reserve_members(f, range->write.count)) /* leaves room for pending replicas */
         return BASE_E_NOMEM;

@@ -140,8 +140,7 @@ static bool is_filtered_by_replicas(const struct read_state *s)
     const struct ring_placement *placement;
     struct repli_requirement need;
     int rc = repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, NULL);
-    return rc == BASE_OK &&
-           repli_can_push_all_filters(s->repl, read->table, read->cmd, need.required);
+    return rc == BASE_OK && repli_can_push_all_filters(read->table, read->cmd, need.required);
 }
 
 /* Returns the number of live rows wanted for this page. */

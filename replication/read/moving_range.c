@@ -33,8 +33,7 @@ void repli_fetch_plan_move(struct repli_fetch *f, const struct repl_read *read,
                            const struct ring_placement *placement, const struct ring_move *move)
 {
     f->move = NULL;
-    if (!move || !move->lacking.count || !must_be_monotonic(read) ||
-        !repl_has_feature(f->repl, REPL_FEATURE_PENDING_READS))
+    if (!move || !move->lacking.count || !must_be_monotonic(read))
         return;
     /* At these levels a write need not reach half of the future replicas either. */
     if ((need->consistency == BASE_CL_TWO || need->consistency == BASE_CL_THREE) &&

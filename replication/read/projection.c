@@ -7,17 +7,15 @@
  * This file also decides whether a page may contain columnar blocks (docs/decisions/0068). Replicas
  * with equal data have different blocks, so they compare content digests (docs/decisions/0092). */
 #include "replication/read/read_private.h"
-#include "replication/replication.h"
 
 /* A content digest of rows costs more than a digest of their bytes, so this many pages go without
  * one after a page that had no blocks. */
 #define ROW_PAGES 3
 
-/* Returns whether the replicas can compare pages with blocks, and the read may yield any. */
+/* Returns whether the read may yield blocks that the replicas can compare. */
 static bool can_compare_blocks(const struct repli_fetch *f)
 {
-    return repl_has_feature(f->repl, REPL_FEATURE_CONTENT_DIGESTS) &&
-           f->table->clustering_count > 0 && f->row_page_count == 0 &&
+    return f->table->clustering_count > 0 && f->row_page_count == 0 &&
            !model_command_names_rows(&f->request.cmd) && !repli_uses_index(f);
 }
 

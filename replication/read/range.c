@@ -245,7 +245,7 @@ static void combine_ranges(struct slot *slot, const struct ring_placement *place
         BASE_ASSERT(next < placement->ranges + placement->range_count);
         if (need->each_dc || range->avoids_combining || range->read->dc_count || at->move ||
             next->move ||
-            repli_read_skips_paxos_wait(range->repl, range->read, placement, next) !=
+            repli_read_skips_paxos_wait(range->read, placement, next) !=
                 slot->fetch->skips_paxos_wait ||
             intersect_candidates(slot->fetch, &next->read, false) < need->required) {
             slot->upto = at->upto;

@@ -266,7 +266,7 @@ void repli_fetches_free(struct repl *repl); /* frees the free lists */
 /* Returns whether the range's replicas answer the read without waiting for the outcome of Paxos
  * values that they have accepted. That holds at ONE and LOCAL_ONE, and at LOCAL_QUORUM if the
  * outcome may depend on another data centre (docs/decisions/0101). */
-bool repli_read_skips_paxos_wait(const struct repl *repl, const struct repl_read *read,
+bool repli_read_skips_paxos_wait(const struct repl_read *read,
                                  const struct ring_placement *placement,
                                  const struct ring_range *range);
 /* Fills `members` and `member_count` with the range's live replicas that count towards the
@@ -326,8 +326,8 @@ BASE_MUST int repli_index_choice_encode_request(struct repli_fetch *fetch);
 void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *response);
 /* Returns whether the replicas evaluate all of the command's filters. The result is an estimate,
  * used to decide how many rows to request. */
-bool repli_can_push_all_filters(const struct repl *repl, const struct model_table *table,
-                                const struct model_read *cmd, unsigned required);
+bool repli_can_push_all_filters(const struct model_table *table, const struct model_read *cmd,
+                                unsigned required);
 
 /* Collects the union of the keys in the contacts' pages, up to the smallest page end, into
  * fetch->row_keys, and stores that end in `row_keys_end` (by_index.c). Returns LIMIT if there are
@@ -384,7 +384,7 @@ static inline uint32_t repli_rank_add_spare_rows(uint32_t count)
 enum { REPLI_RANK_GROWTH = 8 };
 /* Returns whether replicas may apply the command's rank limit, and with it all of its filters.
  * `compares` says whether the result is merged from several of them. */
-bool repli_rank_can_send(const struct repl *repl, const struct model_read *cmd, bool compares);
+bool repli_rank_can_send(const struct model_read *cmd, bool compares);
 /* Offers to `top` the rank of each row of a valid page that counts towards cmd->rank, followed by
  * its pkey and ckey if `adds_keys` is set. Fails like model_rank_put(). */
 BASE_MUST int repli_rank_collect(const struct model_read *cmd, struct base_slice page,

@@ -437,12 +437,6 @@ static void begin_page(struct repl *repl, struct repli_replica_read *r)
         limits.bytes_max > throttled_max)
         limits.bytes_max = throttled_max;
 
-    const size_t size_max = repli_get_body_size_max(repl);
-    if (r->page.len_max != size_max) {
-        base_buf_fini(&r->page);
-        base_buf_init(&r->page, size_max);
-    }
-
     model_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                      &limits, &r->page);
     if (request->is_projected)

@@ -243,7 +243,7 @@ static bool choose_nodes(struct repli_survey *s, struct repli_fetch *plan)
         const unsigned required = repli_count_required_for_read(s->repl, &need, placement, at);
         if (repli_check_alive(s->repl, &need, placement, at, false, &outcome) != BASE_OK ||
             repli_fetch_select_candidates(plan, read, &need, placement, at) != BASE_OK ||
-            !repli_rank_can_send(s->repl, cmd, required > 1) || !cover_range(s, plan, required))
+            !repli_rank_can_send(cmd, required > 1) || !cover_range(s, plan, required))
             return false;
         is_split |= need.each_dc || at->move || s->pending > required;
         if (at->upto >= cmd->token_upto)

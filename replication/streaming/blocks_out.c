@@ -47,13 +47,13 @@ struct repli_blocks_out {
 /* Sends the reply, if one is due, and frees the task. */
 static void finish_task(struct repl_store_op *op);
 
-static struct task *task_new(struct repl *repl, struct repl_inbound *in)
+static struct task *task_new(struct repl_inbound *in)
 {
     struct task *task = calloc(1, sizeof *task);
     if (!task)
         return NULL;
     task->in = in;
-    base_buf_init(&task->body, repli_get_body_size_max(repl));
+    base_buf_init(&task->body, REPLI_BODY_SIZE_MAX);
     base_buf_init(&task->next, 1 << 20);
     task->blocks =
         (struct repl_blocks){.spans = task->spans, .piece = &task->body, .next = &task->next};
@@ -80,7 +80,7 @@ static void close_export(struct repl *repl, uint64_t number)
     if (open_export)
         *at = open_export->next;
     free(open_export);
-    struct task *task = repl->closing ? NULL : task_new(repl, NULL);
+    struct task *task = repl->closing ? NULL : task_new(NULL);
     if (!task)
         return;
     task->blocks.step = REPL_BLOCKS_EXPORT_CLOSE;
@@ -244,7 +244,7 @@ static size_t piece_size(const struct repl *repl, uint64_t wanted)
 static void execute_request(struct repl *repl, struct repl_inbound *in,
                             const struct repli_blocks_request *request)
 {
-    struct task *task = task_new(repl, in);
+    struct task *task = task_new(in);
     if (!task) {
         repli_refuse(repl, in, BASE_E_NOMEM, "export SSTable blocks: out of memory");
         return;

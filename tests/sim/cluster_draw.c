@@ -210,8 +210,8 @@ static void draw_operators(struct run *r, const struct settings *s, uint64_t see
     r->world.upgrades = rng_one_in(&rng, 4);
     if (r->world.upgrades)
         r->world.config.versions.greatest = BASE_VERSION_LEAST;
-    /* Some runs with small pages also send messages in pieces, which older versions cannot. */
-    if (r->world.config.page_size_bytes % 4 == 1 && !r->world.upgrades)
+    /* Some runs with small pages also send messages in pieces. */
+    if (r->world.config.page_size_bytes % 4 == 1)
         r->world.config.message_size_max = 1024;
     if (rng_one_in(&rng, 4))
         r->world.config.clock_fail_ns = (200 + rng_below(&rng, 15000)) * CLUSTER_MS;

@@ -464,8 +464,7 @@ static bool check_atom(struct cm_model *m, struct atom_checker *j, const struct 
         return complain(j, complaint, "it has expired", o);
     if (j->least.any && compare(&e, &j->least) < 0 && !may_be_purged_before(j, found->op))
         return complain(j, complaint, "it is old", o);
-    if (!j->read->look && !j->read->given_up && !j->read->omits_future_replicas &&
-        j->read->begin >= m->cut_tick)
+    if (!j->read->look && !j->read->given_up && j->read->begin >= m->cut_tick)
         note_seen(m, j, found);
     return true;
 }

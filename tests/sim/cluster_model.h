@@ -172,9 +172,6 @@ struct cm_read {
     /* This is an inspection of one replica's store, which does not constrain later reads. */
     bool look;
     bool given_up; /* A quorum recovery removed the coordinator, so the read may miss any write. */
-    /* The read omitted the future replicas of a moving range, because the cluster has a member of
-     * release 0.3.0 (docs/decisions/0094). It does not constrain later reads. */
-    bool omits_future_replicas;
 };
 struct cm_view { /* of one partition */
     struct cm_observed atoms[CM_ATOMS_MAX];

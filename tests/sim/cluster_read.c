@@ -551,9 +551,6 @@ static void check_read_result(struct cl_client *c)
     char complaint[512];
     cm_see_clocks(&load->model, load->w);
     c->checked_read.given_up = cl_is_given_up(load, c->node);
-    c->checked_read.omits_future_replicas =
-        !repl_has_feature(c->node->repl, REPL_FEATURE_PENDING_READS) &&
-        !ring_is_stable(repl_ring(c->node->repl));
     for (unsigned p = 0; p < c->of->partition_count; p++) {
         if (!partition_asked(c, p))
             continue;

@@ -122,11 +122,6 @@ static const uint64_t storage_regressions[] = {
     /* A node that stopped during a series of transactions crashed
      * (replication/paxos/transaction.c). */
     281,
-    /* During an upgrade, six resolvers of one transaction outbid each other forever
-     * (replication/paxos/transaction.c). */
-    2566,
-    /* The checker expected monotonic reads of a moving range beside a member of release 0.3.0. */
-    3867,
 };
 
 #endif

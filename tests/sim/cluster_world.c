@@ -486,8 +486,8 @@ static void take_program(struct cluster_node *node)
         if (w->nodes[i].versions.greatest > node->versions.greatest)
             node->versions.greatest = w->nodes[i].versions.greatest;
     if (node->coordinator_only)
-        node->versions.greatest = BASE_VERSION_GREATEST;
-    else if (node->generation > 1 && node->versions.greatest < BASE_VERSION_GREATEST)
+        node->versions.greatest = BASE_VERSION_GREATEST + 1;
+    else if (node->generation > 1 && node->versions.greatest <= BASE_VERSION_GREATEST)
         node->versions.greatest++;
 }
 

@@ -115,7 +115,7 @@ struct cluster_options {
     bool stores;
     /* Nodes believe that rows are large and are sometimes congested, so reads wait for memory. */
     bool lacks_read_memory;
-    bool upgrades;         /* each restart raises the node's version, up to the latest */
+    bool upgrades;         /* each restart raises the node's version, up to the next release's */
     unsigned done_percent; /* percentage of port calls that complete synchronously */
     /* messages */
     uint64_t delay_min_ns, delay_max_ns;

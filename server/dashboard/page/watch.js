@@ -92,7 +92,7 @@ async function pollMembers() {
     if (status.epoch !== cluster.epoch) await pollRing(); /* the ring's tokens refer to nodes by index */
     else updateNodes(status.nodes, gossip);
     cluster.repairWaitsFor = status.repair_waits_for;
-    cluster.warnings = status.warnings ?? []; /* older nodes report none */
+    cluster.warnings = status.warnings;
 }
 
 /* Sends a read-only request to those of `nodes` that are up. Returns a Map from the address of each that
@@ -196,7 +196,7 @@ function prepend(history, recorded) {
     for (const [name, values] of Object.entries(history)) values.unshift(...older.map(point => point[name]));
 }
 
-/* Fills in the time before the page was opened. Members of version 0.3.0 keep no history. */
+/* Fills in the time before the page was opened. */
 async function loadHistories() {
     const now = () => Date.now() / 1000;
     const recorded = await askMembers(cluster.nodes, 'history', response => intervals(response, now()));

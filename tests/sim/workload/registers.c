@@ -185,8 +185,7 @@ static void start_compare_and_set(struct wl_client *client, bool local)
     memcpy(own->from, own->eras[client->era].known[own->k], sizeof own->from);
     registers_next_value(&state->history, own->to);
     add_row(client, 0, own->to, cluster_node_timestamp(base->node));
-    if (repl_has_feature(base->node->repl, REPL_FEATURE_CHECKED_COMMITS) &&
-        rng_one_in(&client->run->w->rng, 3)) {
+    if (rng_one_in(&client->run->w->rng, 3)) {
         start_transaction(client, local);
         return;
     }

@@ -48,12 +48,10 @@ static struct model_change compile_ddl(struct wl_run *run, const struct cm_table
     return ddl.change;
 }
 
-/* Vector indexes are listed last. They do not count if members may be too old for them. */
-static size_t count_indexes(const struct wl_run *run, const struct wl_table *spec)
+static size_t count_indexes(const struct wl_table *spec)
 {
     size_t count = 0;
-    while (count < WL_INDEXES_MAX && spec->indexes[count] &&
-           !(run->w->options.upgrades && strstr(spec->indexes[count], "similarity_function")))
+    while (count < WL_INDEXES_MAX && spec->indexes[count])
         count++;
     return count;
 }
@@ -97,7 +95,7 @@ void wl_create_tables(struct wl_mix *mix)
             if (table->is_view && mix->options.ddl_percent && rng_one_in(&run->w->rng, 2))
                 continue; /* A client creates it later, so that it has to be built. */
             apply_ddl(run, i, table->definition, &arena);
-            const size_t index_count = count_indexes(run, table);
+            const size_t index_count = count_indexes(table);
             for (size_t k = 0; index_count > 1 && k < index_count; k++) {
                 char text[STATEMENT_SIZE];
                 format_create_index(table, k, text);
@@ -115,7 +113,7 @@ static void draw_statement(struct wl_run *run, size_t index, const struct model_
     const struct wl_table *spec = &run->workload->tables[index];
     const struct model_table *table = find_table(schema, &run->tables[index]);
     struct rng *rng = &run->w->rng;
-    const size_t index_count = count_indexes(run, spec);
+    const size_t index_count = count_indexes(spec);
     const size_t chosen = index_count > 1 ? rng_below(rng, index_count) : 0;
     char name[NAME_SIZE];
     format_index_name(spec, chosen, name);

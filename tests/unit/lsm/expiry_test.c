@@ -171,6 +171,7 @@ TEST_LOOP(test_one_permanent_row_prevents_the_drop, 0, 2)
     }
     idle(2 * DAY_S);
     ck_assert_uint_eq(get_stats().expired_sstables, 0);
+    OK(lsm_upgrade_sstables(w.table, false, NULL, &w.s.err));
     ck_assert_uint_eq(store_merges(&w), 1);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 1);
     ck_assert_str_eq(store_get(&w, 100), "x");

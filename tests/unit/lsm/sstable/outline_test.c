@@ -200,7 +200,7 @@ TEST_LOOP(projected_reads_keep_rows_times_and_needed_values, 0, BASE_COUNT(shape
     }
 }
 
-TEST(files_for_older_releases_have_no_outlines)
+TEST(outlines_are_optional)
 {
     struct fixture f;
     const struct model_read cmd = make_projection(&columns[4]);

@@ -777,7 +777,6 @@ TEST(each_annotation_survives_both_encodings)
         base_buf_init_in_arena(&bytes, &arena, 1 << 20);
         *cases[i / 2].text = S(is_set ? "marker" : "");
         change->expected_epoch = schema->epoch;
-        ck_assert(model_change_has_attributes(change) == is_set);
         ck_assert_int_eq(model_change_encode(change, &bytes), BASE_OK);
         ck_assert_uint_eq(bytes.data[0], is_set ? 15 : 1);
         for (size_t len = 0; len <= bytes.len; len++)

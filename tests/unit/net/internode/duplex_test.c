@@ -99,7 +99,7 @@ TEST(small_posts_use_the_exchange)
     ck_assert_uint_eq(a.undelivered + a.unanswered, 0);
 }
 
-TEST(earlier_release_gets_ordinary_posts)
+TEST(server_without_duplex_gets_ordinary_posts)
 {
     b.internode->config.accepts_duplex = false;
     for (int i = 0; i < 4 * NETI_DUPLEX_AFTER_POSTS; i++)

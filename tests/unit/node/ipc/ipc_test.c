@@ -642,7 +642,8 @@ TEST(malformed_requests_are_refused)
         for (size_t j = 0; j < len; j++)
             request[j] = (uint8_t)rand_r(&seed);
         if (len)
-            request[0] = (uint8_t)(i % 9); /* ADMIN is skipped: it could have an effect */
+            request[0] = (uint8_t)(i % 2 ? NODEI_REQUEST_PAGE
+                                         : i % 9); /* ADMIN is skipped: it could have an effect */
         if (len && request[0] == NODEI_REQUEST_ADMIN)
             continue;
         ck_assert_int_eq(nodei_handle_request(&answerer, base_slice(request, len), &answer), 0);
@@ -651,6 +652,42 @@ TEST(malformed_requests_are_refused)
     ck_assert_int_eq(fixture_count(fixture.session), 10);
     base_buf_fini(&answer);
     nodei_handler_fini(&answerer);
+    fixture_close();
+}
+
+/* Requests 2 and 10 were the reads of release 0.3.0, and 14 was the commit of release 0.4.0. */
+TEST(old_client_is_told_to_restart)
+{
+    static const uint8_t requests[][2] = {{2}, {10}, {14}, {NODEI_REQUEST_COMMIT_SPILL, 1}};
+    struct base_buf response;
+    own();
+    base_buf_init(&response, 1 << 16);
+
+    for (size_t i = 0; i < BASE_COUNT(requests); i++) {
+        const struct base_slice request = {requests[i], sizeof requests[i]};
+        OK(nodei_handle_locally(fixture.node, &request, 1, &response, &fixture.err));
+        ck_assert_int_eq(response.data[0], BASE_E_CONFIG);
+        ck_assert_ptr_nonnull(memmem(response.data, response.len, "before 0.5.0", 12));
+    }
+    base_buf_fini(&response);
+    fixture_close();
+}
+
+TEST_LOOP(old_owner_is_refused, 0, 2)
+{
+    own();
+    if (_i == 0)
+        fixture.node->shared_state->has_floors = 0;
+    else
+        fixture.node->shared_state->is_cluster_member = NODEI_CLUSTER_IS_TOO_OLD;
+
+    struct node *client = calloc(1, sizeof *client);
+    client->dir = fixture.node->dir;
+    client->shared_state = &client->own_shared_state;
+    ck_fails(nodei_attach(client, &fixture.err), BASE_E_VERSION, fixture.err);
+    ck_assert_ptr_nonnull(strstr(fixture.err.text, "0.5.0"));
+    nodei_detach(client);
+    free(client);
     fixture_close();
 }
 

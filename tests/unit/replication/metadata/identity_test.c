@@ -104,11 +104,11 @@ TEST_GROUP(.timeout_s = 120);
 /* With _i == 1 the nodes are upgraded at the same time. */
 TEST_LOOP(all_nodes_move, 0, 2)
 {
-    begin_with(7, 1000, _i ? BASE_VERSION_LEAST : BASE_VERSION_GREATEST);
+    begin_with(7, 1000, BASE_VERSION_GREATEST);
     stop_range(0, 7);
     for (size_t i = 0; i < 7; i++) {
         move_to(i, 100 + i);
-        NODE(i)->versions = BASE_VERSIONS;
+        NODE(i)->versions.greatest = (uint8_t)(BASE_VERSION_GREATEST + _i);
     }
     start_range(0, 7);
     expect_connected(7);

@@ -79,37 +79,6 @@ TEST(rolling_upgrade_enables_features_last)
     log_world_end();
 }
 
-TEST_LOOP(schema_attributes_wait_for_version_5, 0, 3)
-{
-    struct cluster_options o;
-    cluster_options_init(&o);
-    o.nodes = 2;
-    o.seeds = 1;
-    log_world_begin(&o, false);
-    lw.w.nodes[0].versions = (struct base_versions){1, 4};
-    log_start(0);
-    log_start(1);
-    log_run_until_all_serve(30 * CLUSTER_S);
-    log_run_until_done(log_create(1, "lab"));
-    struct model_table *table = make_table(&lw.arena, "lab", "t", "p k int");
-    if (_i == 0)
-        table->label = BASE_SLICE_LIT("x");
-    else if (_i == 1)
-        table->name = BASE_SLICE_LIT("a123456789012345678901234567890123456789012345678");
-    else
-        table->options.has_comment_statement = true;
-    for (int is_upgraded = 0; is_upgraded <= 1; is_upgraded++) {
-        if (is_upgraded)
-            restart_as(0, first);
-        struct model_change what = make_create_table(repl_schema(lw.w.nodes[1].repl), table);
-        struct log_change *c = log_change(1, &what);
-        log_run_until_done(c);
-        ck_assert_int_eq(c->change.outcome.rc, is_upgraded ? BASE_OK : BASE_E_INVALID);
-        ck_assert(is_upgraded || strstr(c->change.outcome.err.text, "require message version 5"));
-    }
-    log_world_end();
-}
-
 /* A node does not join while a member is below the oldest supported version. It joins when that
  * member has been upgraded, and replays the older entries. */
 TEST(joining_waits_for_an_unsupported_member)
@@ -127,7 +96,7 @@ TEST(joining_waits_for_an_unsupported_member)
         log_start(i);
     cluster_run(&lw.w, 10 * CLUSTER_S);
     const char *text = repl_stage_text(lw.w.nodes[2].repl);
-    ck_assert_msg(strstr(text, "release 0.3.0") && strstr(text, lw.w.nodes[1].address), "%s", text);
+    ck_assert_msg(strstr(text, "release 0.5.0") && strstr(text, lw.w.nodes[1].address), "%s", text);
     ck_assert_uint_eq(repl_ring(lw.w.nodes[0].repl)->member_count, 2);
     restart_as(1, first);
     ck_assert_int_eq(repl_stage(lw.w.nodes[2].repl), REPL_MEMBER);

@@ -227,30 +227,6 @@ TEST(parts_take_linear_space)
     wt_end();
 }
 
-static void run_older_release(struct cluster_options *o)
-{
-    o->config.versions.greatest =
-        (uint8_t)(repl_features[REPL_FEATURE_CHECKED_COMMITS].version - 1);
-}
-
-TEST(mixed_cluster_keeps_the_old_format_and_limit)
-{
-    enum { COUNT = MODEL_TRANSACTION_PARTITIONS_MIXED_MAX };
-    start_cluster((struct wt_options){.nodes = 3, .rf = 3, .tune = run_older_release});
-    begin(make(jobs, 0, 0, COUNT + 1, 1));
-    ck_assert_int_eq(finish(jobs), BASE_E_LIMIT);
-
-    make(jobs, 0, 0, 1, 2)->spec.pauses = true;
-    run_ok(jobs);
-    ck_assert_uint_eq(jobs->spec.hold, 0);
-
-    begin(make(jobs, 0, 0, COUNT, 1));
-    step_until_sent(REPL_VERB_PAXOS_ACCEPT, 2 * COUNT);
-    ck_assert_uint_gt(count_accepted_bytes(0), 16 * COUNT * COUNT);
-    finish_ok(jobs);
-    wt_end();
-}
-
 /* Small transactions keep writing other rows of some of the partitions, and in the odd runs a
  * second large transaction competes too. All of them succeed. */
 TEST_LOOP(rivals_starve_nobody, 0, 2)

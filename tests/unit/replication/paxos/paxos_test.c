@@ -367,11 +367,6 @@ TEST_GROUP(.name = "data_centres", .timeout_s = 120);
  * coordinator-only node. */
 enum { DC_NODES = 6, DC_CLIENT = 6 };
 
-static void use_version_5(struct cluster_options *o)
-{
-    o->config.versions = (struct base_versions){BASE_VERSION_LEAST, 5};
-}
-
 static void use_periodic_sync(struct cluster_options *o)
 {
     o->lsm.sync = LSM_SYNC_PERIODIC;
@@ -487,16 +482,6 @@ TEST_LOOP(local_read_sees_the_write_after_a_power_cut, 0, 5)
         wt_start(node);
     cluster_run(&w, 30 * CLUSTER_S);
     ck_assert_str_eq(wt_look(0, 1, BASE_CL_LOCAL_QUORUM), "a");
-    wt_end();
-}
-
-/* A member of the previous version acknowledges a conditional write before it is written, so reads
- * must wait as long as the cluster may have such a coordinator. */
-TEST(local_reads_wait_until_all_members_are_upgraded)
-{
-    begin_two_dcs(1, use_version_5);
-    strand_value();
-    ck_assert_int_eq(try_look(0, BASE_CL_LOCAL_QUORUM), BASE_E_TIMEOUT);
     wt_end();
 }
 

@@ -39,10 +39,9 @@ TEST_LOOP(other_values_are_omitted_and_rows_stay_live, 0, 4)
     rw_fini(&world);
 }
 
-TEST_LOOP(comparing_blocks_needs_version_5, 0, 3)
+TEST_LOOP(comparing_blocks_needs_a_content_digest, 0, 2)
 {
     rw_init(&world, &three, 1);
-    world.nodes[0].repl->version = _i == 2 ? 5 : 4;
     struct repli_fetch fetch = {
         .repl = world.nodes[0].repl,
         .request = {.cmd = rw_command(&world, 0), .limits = MODEL_PAGE_LIMITS_NONE},
@@ -50,9 +49,8 @@ TEST_LOOP(comparing_blocks_needs_version_5, 0, 3)
         .required = _i ? 2 : 1};
     fetch.request.cmd.takes_batches = true;
     repli_choose_page_form(&fetch);
-    ck_assert(fetch.request.has_content_digest == (_i == 2));
-    ck_assert_int_eq(fetch.request.blocks,
-                     _i != 1 ? MODEL_PAGE_BLOCKS_ANY : MODEL_PAGE_BLOCKS_NONE);
+    ck_assert(fetch.request.has_content_digest == (_i == 1));
+    ck_assert_int_eq(fetch.request.blocks, MODEL_PAGE_BLOCKS_ANY);
     rw_fini(&world);
 }
 
@@ -126,8 +124,6 @@ TEST(random_reads_match_the_complete_rows)
                                             .operand = values[below(&rng, 3)]};
         struct rw_result r;
         rw_init(&world, &options, rng_u64(&rng));
-        for (size_t i = 0; i < world.count; i++)
-            world.nodes[i].repl->version = repl_features[REPL_FEATURE_CONTENT_DIGESTS].version;
         write_random_mutations(&rng, below(&rng, 2));
         struct model_read cmd =
             rw_command(&world, below(&rng, 2) ? below(&rng, LIB_PARTITIONS) : LIB_PARTITIONS);

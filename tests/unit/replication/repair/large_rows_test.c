@@ -286,28 +286,22 @@ TEST(progress_postpones_the_deadline)
     end();
 }
 
-static void without_pieces(struct cluster_options *o)
-{
-    scale_down(o);
-    o->config.versions.greatest = (uint8_t)(repl_features[REPL_FEATURE_PIECES].version - 1);
-}
-
-/* Before all members are upgraded, a large row cannot be repaired. */
+/* A large row cannot be repaired if its pieces are lost. */
 TEST_LOOP(repair_skips_and_reports_a_bad_partition, 0, 3)
 {
-    begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = without_pieces});
+    begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = scale_down});
     write_without(2, false);
+    w.options.lost_verb = REPL_VERB_PIECE;
     const struct repl_outcome outcome = repair((size_t)_i, false);
     const int64_t a = model_token_get(model[0].pkey.data), b = model_token_get(model[1].pkey.data);
     char expected[100];
     snprintf(expected, sizeof expected, "wt.large: tokens (%" PRId64 ", %" PRId64 "]",
              (a < b ? a : b) - 1, a < b ? a : b);
-    ck_assert_int_eq(outcome.rc, BASE_E_LIMIT);
+    ck_assert_int_eq(outcome.rc, BASE_E_TIMEOUT);
     ck_assert_msg(strstr(outcome.err.text, expected), "%s", outcome.err.text);
     for (size_t k = 0; k < PARTITIONS; k++)
         ck_assert_msg(is_stored(2, k) == (k >= LARGE_PARTITIONS), "partition %zu", k);
-    ck_assert_int_eq(repair((size_t)_i, false).rc, BASE_E_LIMIT); /* it was not marked repaired */
-    ck_assert_uint_eq(w.net.by_verb[REPL_VERB_PIECE], 0);
+    ck_assert_int_eq(repair((size_t)_i, false).rc, BASE_E_TIMEOUT); /* it was not marked repaired */
     end();
 }
 
