@@ -74,8 +74,8 @@ libmodel_la_SOURCES = \
 	model/row/times.h \
 	model/row/transaction.c \
 	model/row/transaction.h \
-	model/row/write_fence.c \
-	model/row/write_fence.h \
+	model/row/old_migration.c \
+	model/row/old_migration.h \
 	model/row/overwrite/apply.c \
 	model/row/overwrite/lists.c \
 	model/row/overwrite/lists.h \

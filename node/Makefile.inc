@@ -120,8 +120,8 @@ libnode_la_SOURCES = \
 	node/query/blocking.c \
 	node/query/create_table.c \
 	node/query/create_table.h \
-	node/query/edits.c \
-	node/query/edits.h \
+	node/query/alter_table.c \
+	node/query/alter_table.h \
 	node/query/disk_usage.c \
 	node/query/guardrails.c \
 	node/query/guardrails.h \
@@ -129,8 +129,6 @@ libnode_la_SOURCES = \
 	node/query/internal.c \
 	node/query/keyspace.c \
 	node/query/keyspace.h \
-	node/query/migration.c \
-	node/query/migration.h \
 	node/query/otlp.c \
 	node/query/otlp.h \
 	node/query/owned_tables.c \
@@ -151,9 +149,7 @@ libnode_la_SOURCES = \
 	node/session/ddl.c \
 	node/session/ddl.h \
 	node/session/deletion_runs.c \
-	node/session/fence.c \
 	node/session/deletion_runs.h \
-	node/session/fence.h \
 	node/session/guards.c \
 	node/session/held_reads.c \
 	node/session/held_reads.h \
@@ -167,8 +163,6 @@ libnode_la_SOURCES = \
 	node/session/outcome.h \
 	node/session/overwrite.c \
 	node/session/pages.c \
-	node/session/past_reads.c \
-	node/session/past_reads.h \
 	node/session/pool.c \
 	node/session/read.c \
 	node/session/read_record.c \

@@ -35,8 +35,6 @@ libreplication_la_SOURCES = \
 	replication/core/topology.c \
 	replication/core/trace.c \
 	replication/core/verbs.h \
-	replication/core/write_fences.c \
-	replication/core/write_fences.h \
 	replication/counter/coordinator.c \
 	replication/counter/counter.h \
 	replication/counter/counter_private.h \
@@ -58,7 +56,6 @@ libreplication_la_SOURCES = \
 	replication/metadata/acceptor.c \
 	replication/metadata/apply.c \
 	replication/metadata/client_reports.c \
-	replication/metadata/fence_expiry.c \
 	replication/metadata/snapshot.c \
 	replication/metadata/coordinator_only.c \
 	replication/metadata/discovery.c \

@@ -3,13 +3,13 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "model/row/old_migration.h"
 #include "replication/cdc/cdc.h"
 #include "replication/core/core.h"
 #include "replication/core/fences.h"
 #include "replication/core/pieces.h"
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
-#include "replication/core/write_fences.h"
 #include "replication/counter/counter.h"
 #include "replication/gossip/gossip.h"
 #include "replication/lwt/lwt.h"
@@ -163,6 +163,9 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
     } else if (verb >= BASE_COUNT(verbs) || !verbs[verb].subsystem) {
         snprintf(text, sizeof text, "this node does not support message type %u; upgrade this node",
                  verb);
+    } else if (verb == REPL_VERB_ECHO && in->message.body.len) {
+        /* A member of 0.5.0 asks for the confirmation without which its migration cannot begin. */
+        snprintf(text, sizeof text, MODEL_OLD_MIGRATION_REFUSAL);
     } else {
         verbs[verb].subsystem->handle(repl, in);
         return;
@@ -177,8 +180,7 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
  *     for a while without asking. The request waits until this node knows that its own schema is
  *     current.
  *  3. The reply to an ECHO tells the sender that a schema change has taken effect here. It waits
- *     until the leases that this node granted for earlier epochs have expired. After the
- *     sealing of a write fence, it also waits until this node is settled.
+ *     until the leases that this node granted for earlier epochs have expired.
  *  4. A node that has just started may have missed a TRUNCATE, and would discard the writes that it
  *     has acknowledged once it learns of it. Writes wait until it has caught up with its peers. */
 static bool must_wait(struct repl *repl, const struct repl_inbound *in)
@@ -191,8 +193,7 @@ static bool must_wait(struct repl *repl, const struct repl_inbound *in)
         return repli_freshness_await_schema(repl, repli_now(repl), false, &ignored_ns);
     }
     if (verb == REPL_VERB_ECHO)
-        return repli_now(repl) < repli_lease_get_outdated_end(repl) ||
-               (in->message.body.len && !repli_is_settled(repl));
+        return repli_now(repl) < repli_lease_get_outdated_end(repl);
     return (verb == REPL_VERB_WRITE || verb == REPL_VERB_WRITE_BATCH) &&
            !repli_gossip_allows_writes(repl);
 }
@@ -290,12 +291,7 @@ void repl_write_start(struct repl *repl, struct repl_write *write)
 {
     BASE_ASSERT(write->done);
     repli_event_begin(repl);
-    repli_write_reset_outcome(write);
-    const int rc =
-        repli_fences_admit(repl, write->spec.mutations, &write->admission, &write->outcome.err);
-    if (rc != BASE_OK)
-        repli_write_refuse(repl, write, rc);
-    else if (repli_is_counter_write(repl, write))
+    if (repli_is_counter_write(repl, write))
         repli_counter_start(repl, write);
     else if (write->spec.condition.len)
         repli_lwt_start(repl, write);
@@ -370,7 +366,6 @@ static const struct repli_subsystem *const subsystems[] = {
     &repli_reachability_subsystem,
     &repli_join_subsystem,
     &repli_locator_subsystem,
-    &repli_fence_expiry_subsystem,
     &repli_hints_subsystem,
     &repli_batchlog_subsystem,
     &repli_view_build_subsystem,

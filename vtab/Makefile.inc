@@ -99,13 +99,9 @@ libvtab_la_SOURCES = \
 	vtab/table/access.c \
 	vtab/table/binding.c \
 	vtab/table/define.c \
-	vtab/table/edits.c \
-	vtab/table/edits.h \
-	vtab/table/fence.c \
-	vtab/table/fence.h \
+	vtab/table/drops.c \
+	vtab/table/drops.h \
 	vtab/table/host.c \
-	vtab/table/migration.c \
-	vtab/table/migration.h \
 	vtab/table/mirror.c \
 	vtab/table/mirror.h \
 	vtab/table/mixed.c \
@@ -119,7 +115,6 @@ libvtab_la_SOURCES = \
 	vtab/table/table.h \
 	vtab/table/slow_log.c \
 	vtab/table/txn.c \
-	vtab/write/backfill.c \
 	vtab/write/cells.c \
 	vtab/write/insert_checks.c \
 	vtab/write/update.c \

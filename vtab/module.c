@@ -8,18 +8,18 @@
  *    definition's text or the shadow table, and the first use reports the error. DROP, RENAME and
  *    .schema work without the node.
  * 2. xDestroy never removes data, because a ROLLBACK may restore the table. An owned table is
- *    removed after the commit (vtab/table/owned.c), and one of a cluster by the commit, if at all
- *    (vtab/table/migration.c). Any other is only detached.
+ *    removed after the commit (vtab/table/owned.c), and one of a mirror by the commit
+ *    (vtab/table/drops.c). Any other is only detached.
  * 3. Columns are declared in the order that they had when the table was created, which the
  *    definition or the shadow table records. Columns that were added later follow
  *    (vtabi_list_columns). */
 #include "vtab/module.h"
 #include "admin/admin.h"
-#include "model/row/write_fence.h"
+#include "model/row/old_migration.h"
 #include "model/schema/database.h"
+#include "node/query/alter_table.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
-#include "node/session/fence.h"
 #include "vtab/backup/backup.h"
 #include "vtab/database/vfs.h"
 #include "vtab/definition/alter.h"
@@ -28,7 +28,7 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/migration.h"
+#include "vtab/table/drops.h"
 #include "vtab/table/mirror.h"
 #include "vtab/table/mixed.h"
 #include "vtab/table/partitioned.h"
@@ -133,15 +133,6 @@ static bool can_own_table(const struct vtabi_table *table,
            (file && file[0] && lacks_implied_keyspace(table, definition));
 }
 
-/* Returns true if the CREATE of the definition can be part of a migration in a cluster. Beside a
- * replicated database only that of the mirror can, because enlisting may make SQLite reload temp,
- * and so free a table that it is creating there. */
-static bool is_migrated(const struct vtabi_table *table)
-{
-    return (table->is_mirrored || !(table->attached || table->host->partitioned)) &&
-           !table->is_renamable && vtabi_can_migrate(table->link);
-}
-
 /* Creates the CQL table of a definition that does not own it, or checks that the existing one
  * matches. */
 static int create_or_compare(struct vtabi_table *table, const struct vtabi_definition *definition,
@@ -156,14 +147,12 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
     if (table->is_mirrored) {
         cql.sql_name = table->name;
         cql.sql_options = vtabi_definition_get_own_options(definition);
-        BASE_TRY(vtabi_mirror_check_members(table->host, err));
         if (!cql.refusal)
             BASE_TRY(admin_create_keyspace(table->link->session, table->host->keyspace, err));
     }
 
     bool exists;
-    BASE_TRY(is_migrated(table) ? vtabi_migration_create(table, cql, &exists, err)
-                                : node_create_table(table->link->session, &cql, &exists, err));
+    BASE_TRY(node_create_table(table->link->session, &cql, &exists, err));
     if (!exists)
         return BASE_OK;
     if (table->is_mirrored && !vtabi_is_running(table->host->db, "CREATE VIRTUAL TABLE IF"))
@@ -197,10 +186,9 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
     if (owns)
         return vtabi_owned_create(table, &definition, err);
 
-    if (table->is_anonymous && !table->is_mirrored && !is_migrated(table))
+    if (table->is_anonymous && !table->is_mirrored)
         BASE_TRY(vtabi_owned_prepare_attach(table, err));
-    if (!is_migrated(table))
-        BASE_TRY(vtabi_owned_check_alias(table, err));
+    BASE_TRY(vtabi_owned_check_alias(table, err));
     if (definition.attach)
         return BASE_OK;
 
@@ -226,8 +214,6 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
         return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
 
     BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
-    if (table->link->migration && is_migrated(table))
-        BASE_TRY(vtabi_migration_connect(table, err));
     if (!table->is_owned && can_own_table(table, definition))
         BASE_TRY(vtabi_owned_find_lost_record(table, err));
 
@@ -411,7 +397,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
 
     BASE_TRY(table->attached ? vtabi_shadow_create(table, err)
                              : vtabi_create_declared_indexes(table, err));
-    if (table->is_mirrored && table->host->partitioned && !table->attached && !table->is_pending)
+    if (table->is_mirrored && table->host->partitioned && !table->attached)
         BASE_TRY(vtabi_partitioned_remember(table, definition.arguments, err));
     if (table->definition_to_store.len)
         vtabi_store_definition(table);
@@ -443,6 +429,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
     }
 
     table->is_new = create;
+    table->host->has_failed_rebuild &= !create;
     (void)sqlite3_vtab_config(db, SQLITE_VTAB_CONSTRAINT_SUPPORT, 1);
     if (table->is_direct_only) {
         (void)sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
@@ -473,8 +460,18 @@ static int module_disconnect(sqlite3_vtab *vtab)
     return SQLITE_OK;
 }
 
+/* Returns INVALID for the RENAME of a table in the cluster `link`. After a DROP it is the last step
+ * of a rebuild, whose other steps must then not commit. */
+static int refuse_rename(const struct vtabi_table *table, struct vtabi_link *link,
+                         struct base_err *err)
+{
+    link->has_refused_rebuild |= link->has_dropped;
+    return base_err_set(err, BASE_E_INVALID, "cannot rename table %s: " VTABI_NO_REBUILD,
+                        table->name);
+}
+
 /* Renames an owned table, or drops it if `name` is NULL. This works without the store. In a cluster
- * DROP only detaches the table, and RENAME is a migration. */
+ * DROP only detaches the table, and RENAME is refused. */
 static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
 {
     struct vtabi_link *link;
@@ -483,9 +480,11 @@ static int change_owned_table(struct vtabi_table *table, const char *name, struc
                          vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
                          vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
     const bool is_cluster = link->location || (is_open && !node_is_standalone(link->node));
+    if (is_cluster && name)
+        return refuse_rename(table, link, err);
     if (is_cluster)
-        return name ? base_err_set(err, BASE_E_STALE, "the store has joined a cluster; try again")
-                    : vtabi_owned_detach(table, err);
+        return vtabi_owned_detach(table, err);
+
     const bool may_change = is_open && vtabi_check_files_writable(link, NULL) == BASE_OK;
     return vtabi_owned_change(table, may_change ? link : NULL, name, err);
 }
@@ -497,18 +496,16 @@ static int module_destroy(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    bool is_recorded, is_deleted;
-    vtabi_txn_note_drop(table->host);
-    int rc = vtabi_migration_drop(table, &is_recorded, &is_deleted, &err);
-    if (rc == BASE_OK && table->joined && table->wrote && !is_recorded &&
+    if (table->joined && table->wrote && !table->is_mirrored &&
         !(table->is_owned && node_is_standalone(table->link->node)))
         return SQLITE_LOCKED;
 
-    if (rc == BASE_OK)
-        rc = vtabi_txn_prepare_drop(table, &err);
-    if (rc == BASE_OK && table->is_owned)
+    int rc = vtabi_txn_prepare_drop(table, &err);
+    if (rc == BASE_OK && table->is_mirrored)
+        rc = vtabi_drops_add(table, &err);
+    else if (rc == BASE_OK && table->is_owned)
         rc = change_owned_table(table, NULL, &err);
-    else if (rc == BASE_OK && table->is_anonymous && !is_deleted)
+    else if (rc == BASE_OK && table->is_anonymous)
         rc = vtabi_owned_detach(table, &err);
     if (rc == BASE_OK)
         rc = vtabi_shadow_drop(table, &err);
@@ -517,6 +514,8 @@ static int module_destroy(sqlite3_vtab *vtab)
         sqlite3_log(SQLITE_ERROR, "%s", err.text);
         return rc == BASE_E_EXISTS ? SQLITE_CONSTRAINT_VTAB : vtabi_sqlite_code(rc);
     }
+
+    vtabi_txn_note_drop(table->host);
     table_free(table);
     return SQLITE_OK;
 }
@@ -525,14 +524,12 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    bool is_recorded = false;
-    int rc = vtabi_partitioned_check_name(table, name, &err);
-    if (rc == BASE_OK && !table->is_renamable)
-        rc = vtabi_migration_rename(table, name, &is_recorded, &err);
-    if (rc != BASE_OK)
-        return vtabi_report_status(vtab, rc, &err);
+    struct vtabi_link *link = table->link;
+    if (!table->is_renamable && link &&
+        (link->location || (link->node && !node_is_standalone(link->node))))
+        return vtabi_report_status(vtab, refuse_rename(table, link, &err), &err);
 
-    if (!table->is_renamable && !table->is_owned && !is_recorded) {
+    if (!table->is_renamable && !table->is_owned) {
         base_err_set(&err, BASE_E_INVALID,
                      "%s is named after %.*s.%.*s: to use another name, create it with "
                      "table='%.*s' or attach "
@@ -546,9 +543,12 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     char *copy = sqlite3_mprintf("%s", name);
     if (!copy)
         return SQLITE_NOMEM;
-    if (!is_recorded)
-        rc = table->is_owned ? change_owned_table(table, name, &err)
-                             : vtabi_shadow_rename(table, name, &err);
+
+    int rc;
+    if (table->is_owned)
+        rc = change_owned_table(table, name, &err);
+    else
+        rc = vtabi_shadow_rename(table, name, &err);
     if (rc != BASE_OK) {
         sqlite3_free(copy);
         return vtabi_report_status(vtab, rc, &err);
@@ -559,28 +559,29 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     return SQLITE_OK;
 }
 
-static bool is_fenced_by_another(const struct vtabi_table *table)
+/* Removes the mark that a migration of release 0.5.0 has left on the struct vtabi_table at `arg`,
+ * because processes of that release still obey it. Returns BUSY while the migration is running. */
+static int end_old_migration(void *arg, struct base_err *err)
 {
-    const struct model_table *bound = table->binding->table;
-    return model_table_get_fence(bound).holder && !node_is_foreign(table->link->node) &&
-           node_fence_check(table->link->session, bound, NULL) != BASE_OK;
+    struct vtabi_table *table = arg;
+    BASE_TRY(vtabi_table_bind(table, err));
+    const struct node_alteration none = {.table = table->binding->table};
+    if (model_has_old_migration(none.table) && !node_is_foreign(table->link->node))
+        BASE_TRY(node_alter_table(table->link->session, &none, err)); /* any change removes it */
+    return vtabi_table_bind(table, err);
 }
 
-/* Waits for the migration of another connection, before the statement reads anything. Refuses a
- * write through a read-only connection. SQLite has checked PRAGMA query_only and the
+/* Refuses a write through a read-only connection. SQLite has checked PRAGMA query_only and the
  * database that holds the table, but that may be `temp` or an in-memory schema. */
 static int prepare_for_writes(struct vtabi_table *table, struct base_err *err)
 {
     BASE_TRY(vtabi_table_bind(table, err));
     BASE_TRY(vtabi_check_files_writable(table->link, err));
     BASE_TRY(node_enable_writes(table->link->node, err));
-    if (BASE_UNLIKELY(table->link->migration != NULL) && !table->is_pending)
-        BASE_TRY(vtabi_owned_check_cql(table->link, table->binding->table->name, err));
-
-    while (BASE_UNLIKELY(is_fenced_by_another(table))) {
-        BASE_TRY(node_fence_await(table->link->session, table->binding->table->id, false, err));
-        BASE_TRY(vtabi_table_bind(table, err));
-    }
+    if (BASE_UNLIKELY(table->link->drops != NULL))
+        BASE_TRY(vtabi_owned_check_alias(table, err));
+    if (BASE_UNLIKELY(model_has_old_migration(table->binding->table)))
+        BASE_TRY(vtabi_host_retry_while_busy(table->host, end_old_migration, table, err));
 
     if (BASE_UNLIKELY(table->binding->has_unusable_constraints))
         BASE_TRY(vtabi_load_constraints(table, table->binding, err));

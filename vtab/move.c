@@ -6,7 +6,6 @@
 #include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
-#include "node/query/edits.h"
 #include "node/query/keyspace.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/mirror.h"
@@ -103,7 +102,6 @@ static int plan_store(struct vtab_move_plan *plan, const struct vtabi_host *targ
     struct model_schema *store = node_schema(node_session_node(plan->from));
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, &plan->arena, VTABI_BUF_MAX);
-    node_omit_pending_columns(&store);
     int rc = model_schema_encode(store, &bytes);
     if (rc == BASE_OK)
         rc = model_schema_decode(base_buf_view(&bytes), &plan->schema, err);

@@ -19,7 +19,7 @@ struct node_read;
  * target rebuilds their rows from the base table. */
 bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
                                     const struct model_table *table);
-/* Returns the source's schema without the columns that are being added. The caller releases it. */
+/* Returns the source's schema. The caller releases it. */
 struct model_schema *backupi_copy_get_source_schema(const struct backup_copy_job *job);
 /* Returns NOTFOUND unless every name of the job is a keyspace or table of the source's `schema`. */
 BASE_MUST int backupi_copy_check_names(const struct backup_copy_job *job,

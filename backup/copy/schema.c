@@ -12,7 +12,6 @@
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/query/create_table.h"
-#include "node/query/edits.h"
 #include "node/query/owned_tables.h"
 
 /* a cassandra:// client refreshes its schema once a second (cassandra/schema.c) */
@@ -57,10 +56,7 @@ struct model_schema *backupi_copy_get_source_schema(const struct backup_copy_job
 {
     if (job->schema)
         return model_schema_acquire(job->schema);
-
-    struct model_schema *schema = node_schema(job->from.node);
-    node_omit_pending_columns(&schema);
-    return schema;
+    return node_schema(job->from.node);
 }
 
 int backupi_copy_check_names(const struct backup_copy_job *job, const struct model_schema *schema,

@@ -6,11 +6,10 @@
 
 #include "backup/target/target_private.h"
 #include "model/row/merge.h"
-#include "model/row/write_fence.h"
 #include "model/schema/database.h"
+#include "model/schema/schema.h"
 #include "node/core/parts.h"
 #include "node/os/testing.h"
-#include "node/query/edits.h"
 #include "node/session/sync.h"
 
 struct restore {
@@ -21,8 +20,7 @@ struct restore {
     struct node_session *session;
     struct base_arena *arena;
     bool is_copy;
-    bool has_migration; /* the backup was taken during one */
-    bool is_changed;    /* the target has a part of the backup */
+    bool is_changed; /* the target has a part of the backup */
     struct backup_load_notes notes;
     uint64_t recovered_count, role_count;
     uint64_t row_count; /* of the table that is being loaded */
@@ -180,18 +178,16 @@ static int check_copied_timestamps(struct restore *r, struct base_err *err)
                         (newest_us - now_us) / 1000000 + 1);
 }
 
-/* Ends the migrations in the staged store, and writes the recovered mutations to it. The store of a
+/* Writes the recovered mutations to the staged store. The store of a
  * cluster's only node would otherwise lack them for as long as it is used as an embedded store. */
 static int complete_copy(struct restore *r, struct base_err *err)
 {
     const struct model_table *roles = r->selection.roles;
     int rc = open_copy(r, err);
-    if (rc == BASE_OK)
-        rc = node_abandon_migrations(r->session, err);
 
-    for (size_t i = 0; rc == BASE_OK && r->recovered_count && i < r->selection.table_count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < r->selection.table_count; i++)
         rc = load_table(r, &r->selection.tables[i], err);
-    if (rc == BASE_OK && r->recovered_count && roles) {
+    if (rc == BASE_OK && roles) {
         struct backup_target_table t = {
             .from = roles, .keyspace = roles->keyspace, .name = roles->name};
         rc = load_table(r, &t, err);
@@ -207,7 +203,7 @@ static int restore_by_copy(struct restore *r, struct base_err *err)
     BASE_TRY(fetch_files(r, err));
     if (!r->request.keeps_timestamps)
         BASE_TRY(check_copied_timestamps(r, err));
-    if (r->recovered_count > 0 || r->has_migration)
+    if (r->recovered_count > 0)
         BASE_TRY(complete_copy(r, err));
     return backup_restore_publish(r->files, err);
 }
@@ -332,9 +328,6 @@ static int restore_by_load(struct restore *r, struct base_err *err)
 static int run_restore(struct restore *r, struct base_err *err)
 {
     const struct backup_target_request *q = &r->request;
-    r->has_migration = node_omit_pending_columns(&q->backup->schema) ||
-                       model_schema_get_fence_bound(q->backup->schema) == UINT64_MAX;
-
     BASE_TRY(backup_check_coverage(q->backup, r->target->warn, r->target->ctx, err));
     BASE_TRY(backupi_select(r->target, q, r->arena, &r->selection, err));
     BASE_TRY(backupi_read_registry(r->arena, &r->selection, err));

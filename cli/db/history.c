@@ -123,7 +123,8 @@ static int list_partitioned(struct job *job, struct base_err *err)
         if (!job->path && sqlite3_exec(job->past_sql, probe, NULL, NULL, NULL) == SQLITE_OK)
             rc = base_err_set(
                 err, BASE_E_EXISTS,
-                "that commit has an ordinary table %s; first rename the partitioned one", name);
+                "that commit has an ordinary table %s; first copy and drop the partitioned one",
+                name);
     }
     base_json_close_array(&job->output.json);
     if (has_tables && !job->path)

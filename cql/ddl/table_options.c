@@ -9,7 +9,7 @@
 #include "base/compress.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
-#include "model/row/write_fence.h"
+#include "model/row/old_migration.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
 #include "model/schema/tombstone_gc.h"
@@ -433,10 +433,10 @@ static int extensions(const struct option *o, union model_table_option_ref at)
         if (base_slice_equal(map.items[i].key, LIT(MODEL_TOMBSTONE_GC_KEY)))
             BASE_TRY(check_tombstone_gc(o, map.items[i].value));
 
-    /* A statement cannot change a write fence, which could make the cluster drop the table. */
-    const size_t fence = cqli_map_find(&map, LIT(MODEL_WRITE_FENCE_KEY));
-    if (fence < map.count)
-        map.items[fence] = map.items[--map.count];
+    /* A statement cannot set this mark, which could make a member of 0.5.0 drop the table. */
+    const size_t mark = cqli_map_find(&map, LIT(MODEL_OLD_MIGRATION_KEY));
+    if (mark < map.count)
+        map.items[mark] = map.items[--map.count];
 
     for (size_t i = 0; i < at.map->count; i++) {
         const struct model_option *old = &at.map->items[i];

@@ -108,8 +108,8 @@ static inline bool model_table_has_dropped_name(const struct model_table *table,
     return model_table_has_sql_item(table, MODEL_SQL_DROPPED_KEY, name);
 }
 
-/* The names that migrations use (docs/decisions/0114). A pending column is being added. An orphan
- * is being added or dropped by a commit, and may hold the only copy of its values. */
+/* An interrupted migration of release 0.5.0 leaves columns with the first two prefixes. They may
+ * hold the only copy of their values, so SQL hides them and never drops them. */
 #define MODEL_SQL_PENDING_PREFIX "ringlet_pending_"
 #define MODEL_SQL_ORPHAN_PREFIX "ringlet_orphan_"
 #define MODEL_SQL_INDEX_PREFIX "ringlet_"
@@ -143,13 +143,6 @@ static inline bool model_table_has_computed_mark(const struct model_table *table
 static inline bool model_sql_is_own_index(const struct model_index *index)
 {
     return model_sql_has_prefix(index->name, MODEL_SQL_INDEX_PREFIX);
-}
-
-/* Adds the name that the column `id`, which SQL calls `name`, has as an orphan. */
-static inline void model_sql_put_orphan_name(uint32_t id, struct base_slice name,
-                                             struct base_buf *out)
-{
-    base_buf_addf(out, MODEL_SQL_ORPHAN_PREFIX "%u_%.*s", (unsigned)id, BASE_SLICE_ARG(name));
 }
 
 #endif

@@ -1,69 +1,10 @@
-/* Changes of several tables at once (table_changes.h). */
+/* Changes to a table's extensions (table_changes.h). */
 #include "model/schema/table_changes.h"
 
-#include "model/schema/change.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 
 #define FIRST_TYPES_KEY MODEL_SQL_KEY_PREFIX "first_types"
-
-void model_table_changes_init(struct model_table_changes *changes, struct base_arena *arena,
-                              const struct model_schema *schema)
-{
-    *changes = (struct model_table_changes){.arena = arena, .epoch = schema->epoch};
-    base_buf_init_in_arena(&changes->parts, arena, SIZE_MAX / 2);
-}
-
-static int append_part(struct model_table_changes *changes, enum model_change_kind kind,
-                       const struct model_table *table)
-{
-    const struct model_change part = {.kind = kind,
-                                      .expected_epoch = changes->epoch,
-                                      .keyspace = table->keyspace,
-                                      .name = table->name,
-                                      .table_new = kind == MODEL_CHANGE_TABLE_DROP ? NULL : table,
-                                      .table_id = table->id};
-    return base_buf_put(&changes->parts, &part, sizeof part);
-}
-
-int model_table_changes_drop(struct model_table_changes *changes, const struct model_table *table)
-{
-    for (size_t i = 0; i < table->view_count; i++)
-        BASE_TRY(append_part(changes, MODEL_CHANGE_TABLE_DROP, table->views[i]));
-    return append_part(changes, MODEL_CHANGE_TABLE_DROP, table);
-}
-
-struct model_table *model_table_changes_alter(struct model_table_changes *changes,
-                                              const struct model_table *table,
-                                              struct base_slice name)
-{
-    struct model_table *draft = base_arena_alloc(changes->arena, sizeof *draft);
-    if (!draft)
-        return NULL;
-
-    *draft = *table;
-    draft->name = name;
-    changes->renames |= !base_slice_equal(name, table->name);
-    return append_part(changes, MODEL_CHANGE_TABLE_ALTER, draft) == BASE_OK ? draft : NULL;
-}
-
-int model_table_changes_end(const struct model_table_changes *changes, struct model_change *out)
-{
-    const size_t count = changes->parts.len / sizeof *out;
-    struct model_change *parts = base_arena_alloc(changes->arena, (count + 1) * sizeof *parts);
-    if (!parts)
-        return BASE_E_NOMEM;
-    if (count)
-        memcpy(parts, changes->parts.data, changes->parts.len);
-
-    *out = count == 1 && !changes->renames
-               ? parts[0]
-               : (struct model_change){.kind = MODEL_CHANGE_TABLES_REPLACE,
-                                       .expected_epoch = changes->epoch,
-                                       .parts = parts,
-                                       .part_count = count};
-    return BASE_OK;
-}
 
 int model_options_set(struct base_arena *arena, struct model_options *options,
                       struct base_slice key, struct base_slice value)

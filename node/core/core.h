@@ -147,7 +147,6 @@ struct nodei_savepoint { /* the state that ROLLBACK TO restores */
      * lazily, has received the first `len` bytes of the buffer. */
     uint64_t overlay_mark;
     struct node_write_totals tally;
-    bool is_passed; /* a later write has been sent (nodei_txn_send_selected()) */
 };
 
 /* A buffered mutation that a condition on its row protects (node/session/guards.c). */
@@ -229,7 +228,6 @@ struct nodei_txn {
      * timestamps of the buffered writes, so that they supersede the stored data. */
     uint64_t read_shift_us;
     bool has_stored_chunk; /* in unlogged mode */
-    bool has_sent;         /* nodei_txn_send_selected() has sent a write */
     bool aborted;          /* a write was rejected: the transaction can only be rolled back */
 };
 
@@ -283,7 +281,6 @@ struct node_session {
     struct nodei_txn txn;
     bool is_timestamp_given;  /* the write that nodei_write() is accepting keeps its timestamps */
     struct nodei_order order; /* describes the write that the backend is executing */
-    uint64_t admitted_epoch;  /* of the oldest unsent write (node/session/fence.h), or 0 */
     struct nodei_write_checks checks; /* cached results for the checks of buffered writes */
 
     /* The members from here on belong to one process. A forked child zeroes them. */
@@ -293,7 +290,6 @@ struct node_session {
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     struct nodei_commit *commit;       /* standalone: the running commit, which holds locks */
     struct nodei_store_txn *store_txn; /* the owner's record of `txn_state`, or NULL */
-    struct nodei_fences *fences;       /* the write fences that it holds, or NULL */
     size_t open_reads;
     struct nodei_read_group read_group;
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */

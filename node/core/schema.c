@@ -50,7 +50,6 @@
 #include "cql/cql.h"
 #include "lsm/lsm.h"
 #include "model/row/index_terms.h"
-#include "model/row/write_fence.h"
 #include "model/schema/outbox.h"
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
@@ -104,7 +103,6 @@ static struct model_schema *swap_schema(struct node *node, struct model_schema *
         has_feeds = has_feeds || schema->tables_by_id[i]->options.cdc;
         has_outboxes = has_outboxes || model_table_get_outbox(schema, schema->tables_by_id[i]);
     }
-    atomic_store(&node->write_fence_bound, model_schema_get_fence_bound(schema));
     atomic_store(&node->has_feeds, has_feeds);
     atomic_store(&node->has_outboxes, has_outboxes);
     atomic_store(&node->transactional, transactional);
@@ -701,8 +699,8 @@ static int record_and_apply(struct node *node, const struct model_change *change
 
     /* Wait for the sessions that still use the old schema. They may be accessing a dropped table,
      * or writing to a base table without updating its new view, which must not be built before
-     * those writes have finished. The holder of a write fence must see their writes too. */
-    if (drops || new_view || model_change_seals_fence(change))
+     * those writes have finished. */
+    if (drops || new_view)
         nodei_wait_for_sessions(node, after->epoch);
     if (drops)
         drop_from_store(node, before, after);

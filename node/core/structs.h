@@ -194,10 +194,9 @@ struct node {
     int shared_state_fd;
     /* `schema` has a transactional table; if not, lookups are skipped */
     _Atomic bool transactional;
-    _Atomic uint64_t conflict_digest;   /* what the last checked commit that failed had expected */
-    _Atomic bool has_feeds;             /* likewise for a table with cdc = true */
-    _Atomic bool has_outboxes;          /* likewise for a table that is being pushed */
-    _Atomic uint64_t write_fence_bound; /* model_schema_get_fence_bound() of the schema */
+    _Atomic uint64_t conflict_digest; /* what the last checked commit that failed had expected */
+    _Atomic bool has_feeds;           /* likewise for a table with cdc = true */
+    _Atomic bool has_outboxes;        /* likewise for a table that is being pushed */
     LIST_HEAD(, node_session) sessions;
     struct nodei_guardrails guardrails;
 

@@ -12,7 +12,6 @@
 #include "model/page/command.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
-#include "model/row/write_fence.h"
 #include "model/schema/change.h"
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
@@ -425,7 +424,6 @@ int nodei_handle_request(struct nodei_handler *handler, struct base_slice reques
     BASE_TRY(base_buf_put_u8(out, BASE_OK));
 
     struct node_session *session = handler->session;
-    session->admitted_epoch = MODEL_UNADMITTED_EPOCH;
 
     struct base_reader in = base_reader(request);
     int rc;

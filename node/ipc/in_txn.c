@@ -2,8 +2,9 @@
  * locks and use the session's snapshot (node/conflict/conflict.h).
  *
  * The request consists of:
- *  - the id of the client process, the busy timeout in nanoseconds and the session's
- *    admitted_epoch, as varints
+ *  - the id of the client process and the busy timeout in nanoseconds, as varints
+ *  - a varint that is ignored. The value 0 makes an owner of release 0.5.0 check a write against its
+ *    running migrations. Without a head, it would refuse every table that it has ever migrated.
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
  *    in the order of list_numbers(), and the read set (varint length, bytes).
  *  - a request of another type, or nothing for node_backend.update_txn
@@ -18,7 +19,6 @@
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/ipc/call.h"
-#include "node/session/session.h"
 
 enum { NUMBER_COUNT = 9, TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
 
@@ -109,9 +109,8 @@ int nodei_handle_in_txn(struct nodei_handler *handler, struct base_reader *in, s
     uint8_t has_state;
     if (!base_get_varint(in, &session->client_id) || !session->client_id ||
         !base_get_varint(in, &session->busy_timeout_ns) ||
-        session->busy_timeout_ns > UINT64_MAX / 2 ||
-        !base_get_varint(in, &session->admitted_epoch) || !base_get_u8(in, &has_state) ||
-        (has_state && !get_state(in, &state)))
+        session->busy_timeout_ns > UINT64_MAX / 2 || !base_get_varint(in, &(uint64_t){0}) ||
+        !base_get_u8(in, &has_state) || (has_state && !get_state(in, &state)))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed request");
     atomic_store(&handler->client_id, session->client_id);
 
@@ -138,13 +137,12 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
     const struct nodei_attachment *a = session->node->attachment;
     uint64_t numbers[NUMBER_COUNT];
     uint8_t *p = head;
-    if (!a || !(state || node_is_standalone(session->node) ||
-                (session->admitted_epoch && nodei_has_checked_commits(session->node))))
+    if (!a)
         return base_slice(head, 0);
 
     *p++ = NODEI_REQUEST_IN_TXN;
     p = base_put_varint(base_put_varint(p, a->client_id), timeout_ns);
-    p = base_put_varint(p, session->admitted_epoch);
+    p = base_put_varint(p, 0);
     *p++ = state != NULL;
     if (state) {
         list_numbers(state, numbers);
@@ -163,7 +161,7 @@ static int attempt(const struct nodei_txn_call *call, uint64_t timeout_ns, bool 
     uint8_t head[NODEI_TXN_HEAD_MAX];
     struct base_slice parts[PARTS_MAX] = {
         nodei_put_txn_head(call->session, state, timeout_ns, head)};
-    /* The errors of a member are final. It gets a head only for the sake of the epoch. */
+    /* The errors of a member are final. It gets a head only in case it runs release 0.5.0. */
     *has_head = parts[0].len > 0 && (state || node_is_standalone(call->session->node));
     if (state && *has_head)
         parts[1] = state->reads;

@@ -275,8 +275,8 @@ static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin
                         : node_run_ddl(session, analyze_change, &change, &admin->err);
         if (admin->rc == BASE_OK && cql_statement_kind(admin->statement) == CQL_CREATE_INDEX &&
             admin->result->kind == CQL_RESULT_SCHEMA_CHANGE)
-            admin->rc = nodei_await_indexes(session, admin->result->keyspace, admin->result->name,
-                                            &admin->err);
+            admin->rc = node_await_indexes(session, admin->result->keyspace, admin->result->name,
+                                           &admin->err);
     }
     return CQL_DONE;
 }

@@ -20,7 +20,6 @@
 #include "node/query/keyspace.h"
 #include "node/query/owned_tables.h"
 #include "node/session/ddl.h"
-#include "node/session/fence.h"
 
 #define STATEMENT_SIZE_MAX (64u << 20)
 
@@ -311,8 +310,6 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
 
     if (!model_uuid_is_zero(d->id))
         table->id = d->id;
-    if (d->is_private)
-        BASE_TRY(node_fence_make_private(session, arena, table, err));
     if (d->owning_db &&
         node_set_owning_db(arena, table, d->owning_db, d->is_uncommitted) != BASE_OK)
         return base_err_no_memory(err, NULL);

@@ -19,7 +19,6 @@ struct node_definition {
     const char *owning_db;
     struct base_uuid id;
     bool is_uncommitted;
-    bool is_private; /* a new table belongs to the session's transaction (node/session/fence.h) */
 };
 
 /* Creates the table, whose times are spelled as in SQLite. If the name is taken, it only sets

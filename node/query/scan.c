@@ -326,15 +326,9 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     /* The workers make the reads. This only enters the table in the transaction's record. */
     struct model_read cmd = {.table_id = table->id};
     struct nodei_recorder *recorder;
-    nodei_announce_read(scan->session, table);
     rc = nodei_begin_recording(scan->session, table, &cmd, scan->options.consistency, NULL,
                                &recorder, err);
-    scan->is_recorded =
-        recorder &&
-        nodei_has_recorded(scan->session, table->view ? table->view->table_id : table->id,
-                           (struct base_slice){0});
-    if (recorder)
-        nodei_recorder_add_command(recorder, NULL);
+    scan->is_recorded = recorder != NULL;
     nodei_recorder_free(recorder);
     return rc;
 }

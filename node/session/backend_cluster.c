@@ -289,8 +289,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
         return base_err_no_memory(err, "write");
 
     base_buf_reset(&call->current);
-    call->write = (struct repl_write){
-        .admission.epoch = session->admitted_epoch, .timeout_ns = timeout_ns, .done = write_done};
+    call->write = (struct repl_write){.timeout_ns = timeout_ns, .done = write_done};
     BASE_TRY(retain_write_bytes(&call->write, spec, err));
     call->write.spec.is_synced |= session->policy.is_synced;
 

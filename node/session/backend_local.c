@@ -22,8 +22,8 @@
 #include "model/row/condition.h"
 #include "model/row/counter_add.h"
 #include "model/row/mutation.h"
+#include "model/row/old_migration.h"
 #include "model/row/transaction.h"
-#include "model/row/write_fence.h"
 #include "model/schema/change.h"
 #include "model/schema/guardrails.h"
 #include "node/client.h"
@@ -32,7 +32,6 @@
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/commit_order.h"
-#include "node/session/fence.h"
 #include "node/session/outbox.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
@@ -111,9 +110,7 @@ static int write_group(struct node_session *session, const struct model_write *s
         }
 
         atomic_fetch_add(&node->shared_state->write_count, 1);
-        int rc = nodei_check_admitted(session, NULL, spec->mutations, err);
-        if (BASE_LIKELY(rc == BASE_OK))
-            rc = lsm_write_at(node->store, session->write_epoch, spec->mutations,
+        int rc = lsm_write_at(node->store, session->write_epoch, spec->mutations,
                               spec->mutation_count, durability, slice, err);
         node_leave_store(session);
         if (BASE_LIKELY(rc == BASE_OK))
@@ -468,21 +465,13 @@ static int write_with_retry(struct node_session *session, const struct model_tab
 
 /* Makes a written load part of the store. ddl_mutex keeps the schema and the store's owner from
  * changing between the checks and the commit. */
-static int commit_load(struct node_session *session, struct lsm_load *load,
-                       const struct lsm_spill *spill, struct base_err *err)
+static int commit_load(struct node *node, struct lsm_load *load, const struct lsm_spill *spill,
+                       struct base_err *err)
 {
-    struct node *node = session->node;
-    size_t count;
-    const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
-
     pthread_mutex_lock(&node->ddl_mutex);
     int rc = node->backend == &nodei_backend_local
                  ? nodei_spill_check_tables(node, node->schema, spill, err)
                  : base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
-    for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = nodei_check_admitted(session, model_schema_table_by_id(node->schema, runs[i].table_id),
-                                  (struct base_slice){0}, err);
-
     atomic_fetch_add(&node->shared_state->write_count, 1);
     if (rc == BASE_OK)
         rc = lsm_load_commit(load, err);
@@ -507,7 +496,7 @@ static int commit_load_in_order(struct node_session *session, struct lsm_load *l
     if (rc == BASE_OK)
         rc = lsm_changes_order_load(load, node_timestamp(node), &wait, err);
     if (rc == BASE_OK)
-        rc = commit_load(session, load, spill, err);
+        rc = commit_load(node, load, spill, err);
 
     nodei_order_end_load(node, spill);
     return rc;
@@ -814,9 +803,9 @@ static int change_schema_now(struct node *node, const struct model_change *reque
             ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
             : model_change_check_guardrails(node->schema, change,
                                             nodei_settings_forbidden_changes(&node->settings), err);
-
     if (rc == BASE_OK)
-        rc = model_check_truncate_fence(node->schema, change, err);
+        rc = model_refuse_old_migration(change, err);
+
     /* A migration copies values and then drops or truncates their source, which may be a column, a
      * table or a keyspace. A schema change is durable at once, so the copies must be too. */
     if (rc == BASE_OK && !node->temporary && model_change_can_remove_data(change))

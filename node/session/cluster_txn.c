@@ -213,8 +213,7 @@ static void write_as_transaction(struct node_cluster *cluster, struct repl_write
         return;
     }
 
-    p->transaction = (struct repl_transaction){
-        .spec = &p->spec, .admission = write->admission, .done = transaction_done};
+    p->transaction = (struct repl_transaction){.spec = &p->spec, .done = transaction_done};
     p->spec = (struct model_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
                                          .consistency = write->spec.consistency,
                                          .decide = supply_mutations,
@@ -312,9 +311,8 @@ int nodei_transact_in_cluster(struct node_session *session, struct model_transac
                               struct base_err *err)
 {
     for (bool is_retry = false;; is_retry = true) {
-        struct transaction_call call = {
-            .loop.task.run = call_start,
-            .repl = {.spec = spec, .admission.epoch = session->admitted_epoch, .done = call_done}};
+        struct transaction_call call = {.loop.task.run = call_start,
+                                        .repl = {.spec = spec, .done = call_done}};
         run_call(session, &call);
 
         /* A node that shuts down may have proposed the writes, so nobody may send them again. */

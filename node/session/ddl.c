@@ -2,11 +2,11 @@
  * applied only if that snapshot is still current. */
 #include "node/session/ddl.h"
 #include "lsm/index/admin.h"
+#include "model/row/old_migration.h"
 #include "model/schema/change.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/fence.h"
 #include "node/session/isolation.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
@@ -57,8 +57,6 @@ int node_run_ddl(struct node_session *session, node_ddl_fn *analyze, void *ctx,
     struct node *node = session->node;
     BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
     for (int tries = 0;; tries++) {
-        nodei_fences_await_renewal(session);
-
         struct base_arena arena;
         struct model_change change = {0};
         bool nothing = false;
@@ -69,6 +67,8 @@ int node_run_ddl(struct node_session *session, node_ddl_fn *analyze, void *ctx,
             rc = create_default_keyspace(session, schema, err);
         if (rc == BASE_OK && !nothing)
             rc = node_prepare_write(session, err);
+        if (rc == BASE_OK && !nothing)
+            rc = model_end_old_migration(&arena, &change, node_wall_us(), err);
         if (rc == BASE_OK && !nothing)
             rc = node->backend->change(node, &change, err);
         if (rc == BASE_OK)
@@ -81,8 +81,8 @@ int node_run_ddl(struct node_session *session, node_ddl_fn *analyze, void *ctx,
     }
 }
 
-int nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
-                        struct base_slice name, struct base_err *err)
+int node_await_indexes(struct node_session *session, struct base_slice keyspace,
+                       struct base_slice name, struct base_err *err)
 {
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     struct model_schema *schema = node_schema(session->node);

@@ -7,7 +7,7 @@
 
 /* Waits until a table's indexes are built, if this process owns a standalone store. After an error
  * or an interrupt, the indexes still exist and the build continues in the background. */
-BASE_MUST int nodei_await_indexes(struct node_session *session, struct base_slice keyspace,
-                                  struct base_slice name, struct base_err *err);
+BASE_MUST int node_await_indexes(struct node_session *session, struct base_slice keyspace,
+                                 struct base_slice name, struct base_err *err);
 
 #endif

@@ -219,8 +219,6 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
     cmd->takes_batches &= !own && !stream->raw;
 
     int rc = request_next(session, table, cmd, consistency, stream, err);
-    if (rc == BASE_OK && stream->recorder)
-        nodei_recorder_add_command(stream->recorder, cmd);
 
     if (rc == BASE_OK) {
         stream->pages->node = session->node;

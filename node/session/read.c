@@ -16,7 +16,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/fence.h"
 #include "node/session/held_reads.h"
 #include "node/session/isolation.h"
 #include "node/session/lookup.h"
@@ -232,19 +231,6 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     if (needs_validation && !read->cmd.pkey.len && node_session_is_batch_unlogged(session))
         needs_validation = node_is_standalone(node) || node_is_foreign(session->node);
 
-    /* No other client can write what the session has fenced, so a cluster need not check it. */
-    bool is_checked = !node_is_standalone(node);
-    if (BASE_UNLIKELY(session->fences != NULL) && is_checked) {
-        const enum node_holding holding = node_fence_get_holding(session, table->id);
-        consistency = nodei_fence_get_read_level(session, table->id, consistency);
-        is_checked =
-            holding == NODE_HOLDS_NOTHING || (holding == NODE_HOLDS_FENCE && read->cmd.pkey.len);
-        needs_validation &= is_checked;
-    }
-
-    if (is_checked)
-        nodei_announce_read(session, table);
-
     const struct node_backend *backend = node->backend;
     /* A stream that was inherited across fork() belongs to the parent's store, whose threads do not
      * exist here. Abandon it without closing it. */
@@ -266,7 +252,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
         return rc;
     }
 
-    if (is_checked) {
+    if (!node_is_standalone(node)) {
         BASE_TRY(nodei_begin_recording(session, table, &read->cmd, consistency, trail,
                                        &read->recorder, err));
         read->stream.recorder = read->recorder;

@@ -27,8 +27,6 @@
 #include "model/view/view.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/fence.h"
-#include "node/session/past_reads.h"
 #include "node/session/row_digests.h"
 #include "node/session/session.h"
 
@@ -42,10 +40,7 @@ static const struct base_slice only_row_key = {(const uint8_t[]){MODEL_KEY_AT}, 
 /* What a digest covers. The struct is compared bytewise from `has_times` on. */
 struct nodei_columns {
     struct nodei_columns *next;
-    struct base_uuid table_id; /* of the base table */
     size_t count;
-    /* The last of the later columns that the transaction has added and filled, or 0. */
-    uint32_t filled_id;
     bool has_times, is_view;
     /* The regular column of the base table that is in the view's key, or 0. A view has only the
      * timestamp of its cell. */
@@ -92,8 +87,6 @@ struct nodei_recorder {
     const struct model_read *range_cmd;     /* the command if its range is recorded, or NULL */
     bool has_begun, has_ended;              /* the range */
     uint64_t sum;
-    bool may_be_repeated;         /* its commands become past reads */
-    struct nodei_past_read *past; /* that of the current source, or NULL */
     struct base_buf last_ckey;
     struct base_arena scratch;
 };
@@ -109,10 +102,6 @@ struct nodei_record {
     struct base_hash_table contents; /* the same ranges, to find duplicates */
     struct nodei_row_digests rows;
     bool has_weak_read;
-    struct nodei_past_read *past_reads; /* the latest first */
-    size_t past_size_bytes;
-    bool lacks_past_reads;
-    bool is_filling; /* the session's writes are those of node_txn_set_filling() */
     /* Why a read could not be recorded. Only a write to a table that was read fails for it. */
     struct base_err failure;
 };
@@ -157,8 +146,7 @@ uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
         is_live = true;
         if (cell.column == MODEL_COLUMN_VIEW_LIVENESS || cell.column == set->moving_id)
             digest += mix_times(0, 0, 0, cell.ts);
-        else if (cell.column < set->count ? set->is_wanted[cell.column]
-                                          : !set->filled_id || cell.column > set->filled_id)
+        else if (cell.column >= set->count || set->is_wanted[cell.column])
             digest += mix_times(mix(mix(0, cell.path), cell.value), cell.column, expires_s,
                                 set->has_times * cell.ts);
     }
@@ -179,7 +167,6 @@ static const struct nodei_columns *find_columns(const struct nodei_recorder *r,
     struct nodei_columns *set = calloc(1, sizeof *set + count);
     if (!set)
         return NULL;
-    set->table_id = (r->base ? r->base : table)->id;
     set->count = count;
     set->has_times = cmd->times;
     set->is_view = r->base != NULL;
@@ -202,8 +189,7 @@ static const struct nodei_columns *find_columns(const struct nodei_recorder *r,
 
     const size_t len = sizeof *set - offsetof(struct nodei_columns, has_times) + count;
     for (const struct nodei_columns *known = r->record->column_sets; known; known = known->next)
-        if (known->count == count && base_uuid_equal(known->table_id, set->table_id) &&
-            memcmp(&known->has_times, &set->has_times, len) == 0) {
+        if (known->count == count && memcmp(&known->has_times, &set->has_times, len) == 0) {
             free(set);
             return known;
         }
@@ -303,7 +289,7 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
 {
     struct nodei_row_digests *rows = get_destination(r);
     uint64_t partition = r->partition;
-    if (!rows && !r->past)
+    if (!rows)
         return BASE_OK;
 
     if (r->base) {
@@ -320,12 +306,7 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
     const struct nodei_row_digest entry = {hash_row(partition, ckey), digest | 1,
                                            r->reading.columns};
     r->sum += digest;
-    if (r->past && digest && r->past->row_count < r->past->row_count_max) {
-        r->past->row_count++;
-        r->past->digest += mix_times(partition, 0, 0, (int64_t)digest);
-    }
-
-    if (!rows || (!digest && ckey.len))
+    if (!digest && ckey.len)
         return BASE_OK;
     if (!r->is_in_transaction)
         return nodei_digests_add(rows, entry, err);
@@ -343,8 +324,6 @@ static int pass_partition(struct model_source *source, struct model_partition *o
     BASE_TRY(r->stored->ops->partition(r->stored, out, err));
     r->has_ended |= !r->has_begun && !out->pkey.len;
     r->has_begun = true;
-    if (r->past)
-        r->past->has_ended |= !out->pkey.len;
     if (!out->pkey.len)
         return BASE_OK;
 
@@ -359,8 +338,6 @@ static int pass_item(struct model_source *source, struct model_item *out, struct
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
     BASE_TRY(r->stored->ops->next(r->stored, out, err));
     r->has_ended |= out->kind == MODEL_ITEM_END;
-    if (r->past)
-        r->past->has_ended |= out->kind == MODEL_ITEM_END && r->past->cmd.pkey.len;
     if (out->kind != MODEL_ITEM_ROW)
         return BASE_OK;
 
@@ -376,8 +353,7 @@ static int pass_batch(struct model_source *source, const struct model_batch_limi
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
     *out = (struct model_batch){0};
-    return get_destination(r) || r->past ? BASE_OK
-                                         : r->stored->ops->batch(r->stored, limits, out, err);
+    return get_destination(r) ? BASE_OK : r->stored->ops->batch(r->stored, limits, out, err);
 }
 
 static void close_source(struct model_source *source)
@@ -419,42 +395,6 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
     return r;
 }
 
-struct nodei_recorder *nodei_recorder_new_for_repeat(struct node_session *session,
-                                                     const struct model_table *table,
-                                                     struct nodei_past_read *read)
-{
-    struct nodei_recorder *r = new_recorder(session, table);
-    if (r) {
-        r->reading = (struct reading){table->id, read->columns, read->cmd.now_s, false};
-        r->past = read;
-    }
-    return r;
-}
-
-void nodei_recorder_add_command(struct nodei_recorder *r, const struct model_read *cmd)
-{
-    struct nodei_record *record = r->record;
-    if (!r->may_be_repeated)
-        return;
-
-    r->past = cmd && record->past_size_bytes < RANGES_BYTES_MAX
-                  ? nodei_past_read_new(&record->arena, cmd, &record->past_size_bytes)
-                  : NULL;
-    record->lacks_past_reads |= !r->past;
-    if (r->past) {
-        r->past->columns = r->reading.columns;
-        r->past->earlier = record->past_reads;
-        record->past_reads = r->past;
-    }
-}
-
-const struct nodei_past_read *nodei_list_past_reads(const struct node_session *session,
-                                                    bool *is_complete)
-{
-    *is_complete = !session->record || !session->record->lacks_past_reads;
-    return session->record ? session->record->past_reads : NULL;
-}
-
 void nodei_recorder_free(struct nodei_recorder *r)
 {
     if (!r)
@@ -488,12 +428,6 @@ static bool join_transaction(struct nodei_recorder *r, struct model_read *cmd, i
            add_range(record, table, table, (struct nodei_observation){0});
 }
 
-void nodei_announce_read(struct node_session *session, const struct model_table *table)
-{
-    if (session->tracker && nodei_has_checked_commits(session->node))
-        (void)session->tracker->choose(session->tracker_ctx, table);
-}
-
 int nodei_begin_recording(struct node_session *session, const struct model_table *table,
                           struct model_read *cmd, int consistency, struct node_trail **trail,
                           struct nodei_recorder **out, struct base_err *err)
@@ -502,20 +436,12 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     *out = NULL;
     if (node_is_foreign(session->node))
         return BASE_OK;
-
-    const bool is_checked =
-        session->must_record || (tracker && tracker->is_checked(session->tracker_ctx, table));
-    if (!is_checked && !tracker)
+    if (!session->must_record && (!tracker || !tracker->is_checked(session->tracker_ctx, table)))
         return BASE_OK;
 
-    const enum node_tracking tracking =
-        session->must_record ? NODE_TRACK_LOCKED : tracker->choose(session->tracker_ctx, table);
-    const bool may_write = is_checked && tracking != NODE_TRACK_NONE,
-               may_be_repeated = tracking == NODE_TRACK_RECORDED &&
-                                 node_fence_get_holding(session, table->id) == NODE_HOLDS_NOTHING;
-    if (!is_checked && !may_be_repeated)
-        return BASE_OK;
-    if (is_checked && !may_write && !trail)
+    const bool may_write =
+        session->must_record || tracker->choose(session->tracker_ctx, table) != NODE_TRACK_NONE;
+    if (!may_write && !trail)
         return BASE_OK;
 
     struct nodei_recorder *r = *out = new_recorder(session, table);
@@ -523,11 +449,6 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
         r->reading = (struct reading){table->id, find_columns(r, cmd), cmd->now_s, cmd->reversed};
     if (!r || !r->reading.columns || (may_write && !join_transaction(r, cmd, consistency)))
         return base_err_no_memory(err, "read");
-
-    r->may_be_repeated = may_be_repeated;
-    cmd->takes_batches &= !may_be_repeated;
-    if (!is_checked)
-        return BASE_OK;
 
     if (trail && !*trail) {
         if (!(*trail = calloc(1, sizeof **trail)))
@@ -639,8 +560,7 @@ static void free_unused(struct node_session *session)
         free(trail);
     }
 
-    if (record->ranges.count || record->past_reads || record->lacks_past_reads ||
-        !LIST_EMPTY(&record->trails) || !LIST_EMPTY(&record->recorders))
+    if (record->ranges.count || !LIST_EMPTY(&record->trails) || !LIST_EMPTY(&record->recorders))
         return;
     for (struct nodei_columns *set; (set = record->column_sets) != NULL; free(set))
         record->column_sets = set->next;
@@ -802,18 +722,6 @@ static void forget_row(struct nodei_record *record, uint64_t key)
     nodei_digests_remove(&record->rows, key);
 }
 
-void node_txn_set_filling(struct node_session *session, struct base_uuid table_id,
-                          uint32_t column_id)
-{
-    struct nodei_record *record = session->record;
-    if (!record || !(record->is_filling = column_id != 0))
-        return;
-
-    for (struct nodei_columns *set = record->column_sets; set; set = set->next)
-        if (base_uuid_equal(set->table_id, table_id) && column_id > set->filled_id)
-            set->filled_id = column_id;
-}
-
 void nodei_forget_written(struct node_session *session, struct base_slice mutations)
 {
     struct nodei_record *record = session->record;
@@ -822,8 +730,7 @@ void nodei_forget_written(struct node_session *session, struct base_slice mutati
     struct model_mutation m;
     struct nodei_recorder *r;
 
-    while (record && !record->is_filling && base_reader_left(&in) &&
-           model_mutation_decode(&in, &m)) {
+    while (record && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         const uint64_t partition = nodei_hash_partition(m.table_id, m.pkey);
         for (uint64_t i = 0; i < m.row_count && model_mutation_next_row(&m.rows, &ckey, &row); i++)
             forget_row(record, hash_row(partition, ckey));
@@ -852,8 +759,7 @@ void nodei_discard_record(struct node_session *session)
         return;
 
     LIST_FOREACH (r, &record->recorders, link) {
-        r->is_in_transaction = r->may_be_repeated = false;
-        r->past = NULL;
+        r->is_in_transaction = false;
         r->range_cmd = NULL;
     }
     LIST_FOREACH (trail, &record->trails, link)
@@ -864,9 +770,8 @@ void nodei_discard_record(struct node_session *session)
     base_arena_fini(&record->arena);
     base_arena_init(&record->arena);
     nodei_digests_fini(&record->rows);
-    record->size_bytes = record->past_size_bytes = 0;
-    record->has_weak_read = record->lacks_past_reads = false;
-    record->past_reads = NULL;
+    record->size_bytes = 0;
+    record->has_weak_read = false;
     base_err_clear(&record->failure);
     free_unused(session);
 }

@@ -10,7 +10,6 @@
 struct node_session;
 struct node_trail;
 struct nodei_columns;
-struct nodei_past_read;
 struct nodei_recorder;
 
 /* Unlogged mode commits at most this many partitions at once, and this many rows of an UPDATE or a
@@ -33,9 +32,6 @@ struct nodei_observation {
 uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
                           struct base_slice ckey, struct base_slice row);
 
-/* Tells the tracker of a read from a cluster, even of a table whose reads are not recorded, because
- * a migration must not replace a table that it has read without a fence. */
-void nodei_announce_read(struct node_session *session, const struct model_table *table);
 /* Decides whether a write may depend on the read `cmd`, and if so sets *out to a recorder for the
  * read's stream and adapts `cmd` to it. Otherwise *out is NULL. `trail` is as for
  * node_read_open_with_trail(). The caller frees *out after it has closed the stream. Returns NOMEM
@@ -49,18 +45,6 @@ void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
  * taken from it. A recorder serves one such source at a time. */
 struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
                                          struct model_source *stored);
-/* Must be called with the command of each such source before it is wrapped, so that a migration can
- * repeat the read (past_reads.h). `cmd` is NULL for a read that other sessions make. */
-void nodei_recorder_add_command(struct nodei_recorder *recorder, const struct model_read *cmd);
-/* Returns the latest of the transaction's past reads, or NULL. Sets *is_complete unless the list
- * lacks some reads. */
-const struct nodei_past_read *nodei_list_past_reads(const struct node_session *session,
-                                                    bool *is_complete);
-/* Returns a recorder that only adds the rows of its source to `read`, or NULL if memory is
- * exhausted. */
-struct nodei_recorder *nodei_recorder_new_for_repeat(struct node_session *session,
-                                                     const struct model_table *table,
-                                                     struct nodei_past_read *read);
 /* Must be called with each page of the source. Returns NOMEM on failure. */
 BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
                                       struct base_err *err);

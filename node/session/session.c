@@ -23,7 +23,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/fence.h"
 
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {
@@ -41,7 +40,6 @@ void node_session_free(struct node_session *session)
         return;
     struct node *node = session->is_external ? session->node : NULL;
     nodei_txn_fini(session);
-    node_fences_release(session, true);
     nodei_write_call_free(session->write_call);
     node_session_internal_free(session);
     if (node)

@@ -37,13 +37,6 @@ BASE_MUST int nodei_txn_open_source(struct node_session *session, const struct m
                                     struct model_source **out, struct base_err *err);
 /* Commits the buffered writes of a transaction in unlogged mode, which then continues. */
 BASE_MUST int nodei_txn_send_chunk(struct node_session *session, struct base_err *err);
-/* Sends the buffered writes to the tables that `selects` chooses, without atomicity, and removes
- * them from the transaction of a cluster. It is aborted by a failure, and by a later rollback to a
- * savepoint that precedes one of them. */
-BASE_MUST int nodei_txn_send_selected(struct node_session *session,
-                                      bool (*selects)(const struct node_session *session,
-                                                      struct base_uuid table_id),
-                                      int consistency, struct base_err *err);
 /* Returns false if the transaction has written to no partition with the token of `pkey`. */
 bool nodei_may_have_written(struct node_session *session, struct base_slice pkey);
 /* Must be called whenever the transaction's buffer is cut to `len` bytes. */
@@ -55,7 +48,6 @@ void nodei_txn_fini(struct node_session *session);
 struct nodei_suspended_txn {
     bool open;
     size_t count;
-    uint64_t admitted_epoch;
 };
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
 void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);

@@ -29,7 +29,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/fence.h"
 #include "node/session/isolation.h"
 #include "node/session/outcome.h"
 #include "node/session/read_record.h"
@@ -88,8 +87,9 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
     return BASE_OK;
 }
 
-/* Discards what has been derived from the buffer for reads. */
-static void discard_overlay(struct node_session *session)
+/* Empties the buffer, and frees its memory if that exceeds `keep_bytes`. Savepoints move to its
+ * start, but keep their counts. */
+static void clear_buffer(struct node_session *session, size_t keep_bytes)
 {
     struct nodei_txn *txn = &session->txn;
     nodei_truncate_written_tokens(session, 0);
@@ -97,14 +97,6 @@ static void discard_overlay(struct node_session *session)
         lsm_overlay_release(txn->overlay);
     txn->overlay = NULL;
     txn->overlay_upto = 0;
-}
-
-/* Empties the buffer, and frees its memory if that exceeds `keep_bytes`. Savepoints move to its
- * start, but keep their counts. */
-static void clear_buffer(struct node_session *session, size_t keep_bytes)
-{
-    struct nodei_txn *txn = &session->txn;
-    discard_overlay(session);
     release_first_write(txn);
     txn->guard_count = txn->given_count = 0;
     txn->tally = (struct node_write_totals){0};
@@ -246,95 +238,6 @@ void node_txn_prefer_spill(struct node_session *session)
         clear_buffer(session, NODEI_KEEP_BYTES);
 }
 
-/* Sending some writes early. */
-
-enum { PIECE_LEN = 256 << 10, PIECE_COUNT_MAX = 1000, PIECE_TRIES = 5 };
-
-/* Sends and empties a piece of `*count` mutations. A long copy should survive a slow moment. */
-static int send_piece(struct node_session *session, struct base_buf *piece, size_t *count,
-                      int consistency, struct base_err *err)
-{
-    const struct model_write spec = {.mutations = base_buf_view(piece),
-                                     .mutation_count = *count,
-                                     .consistency = consistency,
-                                     .keeps_timestamps = !session->txn.counts};
-    int rc = nodei_txn_send(session, &spec, err);
-    for (int tries = 1; rc == BASE_E_TIMEOUT && spec.keeps_timestamps && tries < PIECE_TRIES;
-         tries++) {
-        base_err_clear(err);
-        rc = nodei_txn_send(session, &spec, err);
-    }
-
-    base_buf_reset(piece);
-    *count = 0;
-    return rc;
-}
-
-int nodei_txn_send_selected(struct node_session *session,
-                            bool (*selects)(const struct node_session *session,
-                                            struct base_uuid table_id),
-                            int consistency, struct base_err *err)
-{
-    struct nodei_txn *txn = &session->txn;
-    BASE_TRY(nodei_check_not_aborted(session, err));
-    if (copy_first_to_buffer(txn) != BASE_OK)
-        return base_err_no_memory(err, NULL);
-
-    /* The other writes move to the front of the buffer, and the savepoints follow them. */
-    struct base_reader in = base_reader(base_buf_view(&txn->buf));
-    struct base_buf piece;
-    size_t piece_count = 0, kept_len = 0, kept_count = 0, given_count = 0, next = 0, passed = 0;
-    int rc = BASE_OK;
-    base_buf_init(&piece, SIZE_MAX / 2);
-    for (size_t i = 0; rc == BASE_OK; i++) {
-        for (; next < txn->savepoint_count && txn->savepoints[next].count == i; next++)
-            txn->savepoints[next] =
-                (struct nodei_savepoint){.level = txn->savepoints[next].level,
-                                         .len = kept_len,
-                                         .count = kept_count,
-                                         .is_passed = txn->savepoints[next].is_passed};
-
-        const uint8_t *start = in.next;
-        struct model_mutation m;
-        if (i == txn->count || !model_mutation_decode(&in, &m))
-            break;
-        const size_t len = (size_t)(in.next - start);
-        if (selects(session, m.table_id)) {
-            passed = next;
-            txn->has_sent = true;
-            rc = base_err_explain(err, base_buf_put(&piece, start, len), "write");
-            if (rc == BASE_OK && (++piece_count == PIECE_COUNT_MAX || piece.len >= PIECE_LEN))
-                rc = send_piece(session, &piece, &piece_count, consistency, err);
-            continue;
-        }
-
-        memmove(txn->buf.data + kept_len, start, len);
-        if (i < txn->given_count)
-            txn->given[given_count++] = txn->given[i];
-        kept_len += len;
-        kept_count++;
-    }
-    if (rc == BASE_OK && piece_count)
-        rc = send_piece(session, &piece, &piece_count, consistency, err);
-    base_buf_fini(&piece);
-
-    if (rc != BASE_OK) {
-        nodei_abort_transaction(session, BASE_E_CONFLICT, base_err_message(err, rc));
-        discard_writes(session);
-        return rc;
-    }
-
-    while (passed > 0)
-        txn->savepoints[--passed].is_passed = true;
-    discard_overlay(session);
-    nodei_written_index_discard(session);
-    txn->buf.len = kept_len;
-    txn->count = kept_count;
-    txn->given_count = given_count;
-    txn->tally = (struct node_write_totals){.is_checked = txn->tally.is_checked};
-    return BASE_OK;
-}
-
 /* Buffering writes. */
 
 /* Spills the buffer if a write of `len` bytes to `table` requires it. */
@@ -391,8 +294,6 @@ static int append_write(struct node_session *session, const struct model_table *
         return base_err_set(
             err, BASE_E_INVALID,
             "a transaction cannot modify both counter and non-counter tables; commit in between");
-    if (BASE_UNLIKELY(session->fences != NULL))
-        BASE_TRY(nodei_fence_make_room(session, table->id, spec->mutations.len, err));
     if (BASE_UNLIKELY(txn->guard_count))
         BASE_TRY(nodei_check_guarded_partition(session, spec->mutations, err));
     if (session->is_timestamp_given &&
@@ -516,8 +417,7 @@ static int check_write_allowed(struct node_session *session, const struct model_
         return model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
 
     const struct model_table *only = spec->mutation_count > 1 ? NULL : table;
-    BASE_TRY(node_check_not_dropping(session->node, only, spec->mutations, err));
-    return nodei_admit_write(session, table, spec->mutations, err);
+    return node_check_not_dropping(session->node, only, spec->mutations, err);
 }
 
 int nodei_write(struct node_session *session, const struct model_table *table,
@@ -592,7 +492,6 @@ int nodei_transact(struct node_session *session, struct model_transaction *spec,
     BASE_TRY(nodei_reject_unvalidated_read(session, NULL, "CQL BEGIN TRANSACTION", err));
     BASE_TRY(nodei_check_not_aborted(session, err));
     BASE_TRY(node_check_not_dropping(session->node, NULL, spec->footprint, err));
-    BASE_TRY(nodei_admit_write(session, NULL, spec->footprint, err));
     return nodei_transact_now(session, spec, err);
 }
 
@@ -630,8 +529,7 @@ int node_txn_begin(struct node_session *session, struct base_err *err)
 
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session)
 {
-    const struct nodei_suspended_txn suspended = {session->txn.open, session->txn.count,
-                                                  session->admitted_epoch};
+    const struct nodei_suspended_txn suspended = {session->txn.open, session->txn.count};
     session->txn.open = false;
     session->txn.count = 0;
     return suspended;
@@ -641,7 +539,6 @@ void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn s
 {
     session->txn.open = suspended.open;
     session->txn.count = suspended.count;
-    session->admitted_epoch = suspended.admitted_epoch;
 }
 
 int node_txn_savepoint(struct node_session *session, int level, struct base_err *err)
@@ -672,9 +569,6 @@ void node_txn_rollback_to(struct node_session *session, int level)
 {
     struct nodei_txn *txn = &session->txn;
     node_txn_savepoint_release(session, level + 1);
-    if (txn->savepoint_count ? txn->savepoints[txn->savepoint_count - 1].is_passed : txn->has_sent)
-        nodei_abort_transaction(session, BASE_E_INVALID,
-                                "the rows of a large new table cannot be rolled back in part");
 
     if (txn->savepoint_count == 0) {
         discard_writes(session);
@@ -725,7 +619,7 @@ int node_txn_prepare_barrier(struct node_session *session, bool checks_servers,
                              struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
-    if (txn->spill || txn->has_sent || txn->has_stored_chunk)
+    if (txn->spill || txn->has_stored_chunk)
         return base_err_set(err, BASE_E_LIMIT, "its rows exceed one batch; use two transactions");
     txn->consistency = stronger_consistency(txn->consistency, BASE_CL_LOCAL_QUORUM);
 
@@ -768,8 +662,7 @@ void node_txn_end(struct node_session *session)
     txn->savepoint_count = 0;
     discard_writes(session);
     txn->open = txn->aborted = txn->has_given_timestamps = txn->sets_writetime = false;
-    txn->needs_empty_table = txn->has_sent = txn->has_stored_chunk = false;
-    session->admitted_epoch = 0;
+    txn->needs_empty_table = txn->has_stored_chunk = false;
     node_txn_discard_reads(session);
 }
 

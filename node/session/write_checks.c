@@ -18,7 +18,6 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
-#include "node/session/fence.h"
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 
@@ -28,7 +27,7 @@
 
 /* Aborted transactions. */
 
-void nodei_abort_transaction(struct node_session *session, int code, const char *cause)
+static void abort_transaction(struct node_session *session, int code, const char *cause)
 {
     (void)base_err_set(&session->checks.abort_cause, code, "%s", cause);
     session->txn.aborted = true;
@@ -37,14 +36,14 @@ void nodei_abort_transaction(struct node_session *session, int code, const char 
 void node_forbid_resending(struct node_session *session, int rc, const struct base_err *err)
 {
     if (session->txn.open && session->txn.count && node_session_is_batch_unlogged(session))
-        nodei_abort_transaction(session, BASE_E_UNKNOWN, base_err_message(err, rc));
+        abort_transaction(session, BASE_E_UNKNOWN, base_err_message(err, rc));
 }
 
 int nodei_reject_write(struct node_session *session, int rc, struct base_err *err)
 {
     const bool aborts = rc == BASE_E_LIMIT || rc == BASE_E_NOMEM || rc == BASE_E_UNAVAILABLE;
     if (aborts && session->txn.open && !node_session_is_batch_unlogged(session))
-        nodei_abort_transaction(session, rc, base_err_message(err, rc));
+        abort_transaction(session, rc, base_err_message(err, rc));
     return rc;
 }
 
@@ -278,8 +277,6 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
     const size_t len = session->txn.buf.len;
     int rc = BASE_OK;
     for (seek(&walk, tally.len); counts_partitions && next_mutation(&walk);) {
-        if (node_fence_get_holding(session, walk.table->id) == NODE_HOLDS_PRIVATE_TABLE)
-            continue; /* it is sent separately */
         tally.transactional = tally.transactional || walk.table->options.transactional;
         count_partition(checks, &tally, &walk.mutation);
     }

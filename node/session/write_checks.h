@@ -36,8 +36,6 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
 int nodei_report_size_exceeded(const struct node *node, struct base_err *err, const char *format,
                                ...) __attribute__((format(printf, 3, 4)));
 
-/* Makes further writes and the commit of the open transaction fail with `code`. */
-void nodei_abort_transaction(struct node_session *session, int code, const char *cause);
 /* Records that a write failed with `rc`, which *err describes, and returns `rc`. If the cause is a
  * limit, memory or unavailability rather than the statement itself, an open logged transaction is
  * aborted: it cannot write or commit any more, even after a rollback to a savepoint. */

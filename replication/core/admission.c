@@ -84,7 +84,7 @@ static void finish_store_op(struct repl *repl, struct repl_store_op *op)
     repl->store_writes -= op->kind == REPL_STORE_WRITE;
     repl->writes_before_move -=
         op->kind == REPL_STORE_WRITE && op->epoch < repl->ring->placement_epoch;
-    repl->writes_before_epoch -= op->kind == REPL_STORE_WRITE && op->epoch < repl_epoch(repl);
+    repl->writes_before_views -= op->kind == REPL_STORE_WRITE && op->epoch < repl->views_epoch;
     op->done = op->submitter_done;
     repli_release_reservation(repl, &op->memory);
     if (BASE_UNLIKELY(repl->undecided) && op->kind == REPL_STORE_WRITE && op->rc == BASE_OK)

@@ -346,10 +346,11 @@ struct repl {
     /* Pending store operations: all of them, the writes, and the writes submitted before range
      * ownership last changed (`ring->placement_epoch`). */
     size_t store_ops, store_writes, writes_before_move;
-    /* Pending writes submitted before the current epoch. Its schema may have a view that they do
-     * not update, or a write fence. */
-    size_t writes_before_epoch;
-    uint64_t write_fence_bound; /* model_schema_get_fence_bound() of `schema` */
+    /* Pending writes submitted before the current schema, which may have a view that they do not
+     * update. */
+    size_t writes_before_views;
+    uint64_t views_epoch;    /* epoch of the latest schema that has materialized views */
+    uint64_t unmarked_epoch; /* an epoch at which release 0.5.0 was migrating no table */
     /* Votes and log entries being written to disk, plus peers' requests that wait for the metadata
      * log. */
     size_t meta_ops;
@@ -413,7 +414,6 @@ struct repl {
     struct repli_old_copy *old_copy;
     struct repli_paxos *paxos;
     struct repli_syncs *syncs;
-    struct repli_fence_expiry *fence_expiry;
     struct repli_coordinator_only *coordinator_only;
     struct repli_client_reports *client_reports;
     /* The schema leases that this member has granted. A lease lets another node rely on the schema
@@ -469,6 +469,10 @@ void repli_liveness_changed(struct repl *repl, size_t member, bool alive);
 /* Returns INVALID if the change needs a feature that some member does not support. */
 BASE_MUST int repli_check_change_supported(const struct repl *repl,
                                            const struct model_change *change, struct base_err *err);
+/* Returns OVERLOADED if a client of release 0.5.0 is migrating a table of the encoded mutations
+ * (model/row/old_migration.h). A coordinator calls it whenever it sends a client's write. */
+BASE_MUST int repli_yield_to_old_migration(struct repl *repl, struct base_slice mutations,
+                                           struct base_err *err);
 /* Returns VERSION if the cluster uses a later version than this program supports. */
 BASE_MUST int repli_check_cluster_version(const struct repl *repl, struct base_err *err);
 /* Returns VERSION if a member has an earlier version than this program supports. */

@@ -295,9 +295,8 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_UNIQUE,       /* tables with UNIQUE constraints */
-    REPL_FEATURE_WRITE_FENCES, /* model/row/write_fence.h */
-    REPL_FEATURE_TEST_ONLY,    /* for tests */
+    REPL_FEATURE_UNIQUE,    /* tables with UNIQUE constraints */
+    REPL_FEATURE_TEST_ONLY, /* for tests */
     REPL_FEATURE_COUNT,
 };
 struct repl_feature_info {
@@ -563,18 +562,11 @@ struct repl_outcome {
     struct base_err err; /* message that names the problem, its location and the remedy */
 };
 
-/* When a write was admitted past the write fences of its tables (model/row/write_fence.h). */
-struct repl_admission {
-    uint64_t epoch; /* at which a session has admitted it, or 0 if the coordinator must do so */
-    bool is_direct; /* the coordinator has done so; private to it */
-};
-
 /* A write request. The caller must keep it valid until `done`, which may be called before
  * repl_write_start() returns. */
 struct repl_write {
     /* Its bytes must remain valid until `done`. */
     struct model_write spec;
-    struct repl_admission admission;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_write *write);
     struct repl_outcome outcome;
@@ -590,7 +582,6 @@ struct repl_write {
  * applied. */
 struct repl_transaction {
     struct model_transaction *spec;
-    struct repl_admission admission;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_transaction *transaction);
     struct repl_outcome outcome;

@@ -36,8 +36,6 @@ struct repli_subsystem {
     /* Called when the store's fences (key ranges in which it may have lost data, see fences.h) have
      * changed. Also called before `start` if there are any. */
     void (*on_fences)(struct repl *repl);
-    /* Returns true while the subsystem keeps this member from being settled (write_fences.h). */
-    bool (*has_earlier_writes)(const struct repl *repl);
     /* Called before a request is admitted. */
     void (*on_request)(struct repl *repl);
     /* Adds the subsystem's degraded states (base/health/degraded.h). Called once a second, on

@@ -5,7 +5,6 @@
  * epoch since which no further repair has been recorded, so that no more tombstones have become
  * purgeable. */
 #include "base/health/degraded.h"
-#include "model/row/write_fence.h"
 #include "model/schema/tombstone_gc.h"
 #include "replication/core/addresses.h"
 #include "replication/core/core.h"
@@ -48,9 +47,7 @@ int repli_self_index(const struct repl *repl)
 
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
 {
-    return epoch < repl->ring->placement_epoch ||
-           model_schema_truncated_since(repl->schema, epoch) ||
-           (epoch < repl->write_fence_bound && model_schema_sealed_since(repl->schema, epoch));
+    return epoch < repl->ring->placement_epoch || model_schema_truncated_since(repl->schema, epoch);
 }
 
 /* Returns STALE if the sender's `epoch` is before `horizon_epoch`. The sender may have been
@@ -117,8 +114,8 @@ int64_t repli_gc_before(struct repl *repl, const struct model_table *table, int6
 }
 
 /* Installs new snapshots, takes over both references, and notifies the subsystems. Also records how
- * many store writes are still pending from before an ownership change or the new epoch, so
- * that streaming, view builds and write fences can wait for them. */
+ * many store writes are still pending from before an ownership change or a schema with views, so
+ * that streaming and view builds can wait for them. */
 void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring)
 {
@@ -132,10 +129,11 @@ void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
         repl->writes_before_move = repl->store_writes;
     if (ring_repaired_s(ring) != ring_repaired_s(old_ring))
         repl->horizon_epoch = ring->epoch;
-    if (ring->epoch > old_ring->epoch)
-        repl->writes_before_epoch = repl->store_writes;
+    if (schema->view_count) {
+        repl->writes_before_views = repl->store_writes;
+        repl->views_epoch = schema->epoch;
+    }
 
-    repl->write_fence_bound = model_schema_get_fence_bound(schema);
     repl->schema = schema;
     repl->ring = ring;
     repl->version = ring_cluster_version(ring);

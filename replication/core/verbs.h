@@ -70,9 +70,7 @@ enum repl_verb {
     REPL_VERB_FENCES =
         80, /* table id, key → whether it is fenced or lost, and how far that holds */
     REPL_VERB_SALVAGE = 81, /* as READ, but returns what is left inside fences */
-    /* Empty → empty; confirms that a peer is up before marking it alive. With a body of one byte,
-     * the reply waits until the peer is settled (write_fences.h). */
-    REPL_VERB_ECHO = 50,
+    REPL_VERB_ECHO = 50, /* empty → empty; confirms that a peer is up before marking it alive */
 };
 
 #endif

@@ -34,7 +34,6 @@ struct repli_counter_update {
     bool has_only_increments; /* the mutation has no deletions, so it can be merged with others */
     int consistency;
     bool is_synced; /* model_write.is_synced */
-    uint64_t epoch; /* of its coordinator */
     uint64_t deadline_ns;
     size_t admitted; /* bytes charged to admission control */
     /* The requester: a peer (`in`) or a local client (`task`). `task` becomes NULL if the client is

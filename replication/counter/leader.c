@@ -29,7 +29,6 @@
 #include "base/consistency.h"
 #include "model/row/counter_add.h"
 #include "model/row/read.h"
-#include "replication/core/write_fences.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
@@ -332,12 +331,6 @@ static enum repl_progress advance_round(struct repl *repl, struct round *r)
             return REPL_DONE;
         }
 
-        for (const struct repli_counter_update *u = r->updates; u; u = u->next)
-            if (repli_fences_check_epoch(repl, u->mutation, u->epoch, &outcome.err) != BASE_OK) {
-                fail_round(repl, r, BASE_E_STALE, false, outcome.err.text);
-                return REPL_DONE;
-            }
-
         if (!is_outdated(repl, r))
             return submit_write(repl, r);
         r->stage = STAGE_BEGIN;
@@ -501,7 +494,6 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     struct model_mutation m;
     struct repli_counter_result result = {.required = 1};
 
-    update->epoch = update->in ? update->in->message.epoch : repl_epoch(repl);
     if (!model_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !model_mutation_check(&m)) {
         result.rc = BASE_E_CORRUPT;
         result.text = BASE_SLICE_LIT("a counter update must consist of exactly one valid mutation");

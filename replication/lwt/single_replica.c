@@ -36,7 +36,6 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/core.h"
-#include "replication/core/write_fences.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
@@ -349,10 +348,6 @@ static enum repl_progress submit_write_or_finish(struct repl *repl, struct reque
     if (rc == BASE_OK && request->epoch < repl->ring->placement_epoch)
         rc = base_err_set(&request->store_op.err, BASE_E_STALE,
                           "range ownership changed during the request");
-    if (rc == BASE_OK)
-        rc = repli_fences_check_epoch(repl, request->mutation,
-                                      request->in ? request->in->message.epoch : request->epoch,
-                                      &request->store_op.err);
     if (rc == BASE_OK && request->evaluation.holds)
         return submit_write(repl, request);
     if (rc == BASE_OK && request->evaluation.is_stored)
@@ -817,7 +812,7 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
 
     write->outcome.write_type = REPL_WRITE_CAS;
     if (rc == BASE_OK)
-        rc = repli_fences_recheck(repl, write->spec.mutations, &write->admission, err);
+        rc = repli_yield_to_old_migration(repl, write->spec.mutations, err);
     /* Paxos syncs what it accepts, whereas WRITE_IF does not. */
     if (rc == BASE_OK && !needs_paxos && !write->spec.is_synced)
         rc = find_replica(repl, write, &replica);

@@ -283,7 +283,7 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
     change->epoch = 0;
     change->state = NULL;
 
-    if (repli_agreement_reject(repl, change)) {
+    if (repli_agreement_reject_truncate(repl, change)) {
         change->done(change);
         return;
     }

@@ -124,6 +124,5 @@ extern const struct repli_subsystem repli_join_subsystem;
 extern const struct repli_subsystem repli_locator_subsystem;
 extern const struct repli_subsystem repli_reachability_subsystem;
 extern const struct repli_subsystem repli_divergence_subsystem;
-extern const struct repli_subsystem repli_fence_expiry_subsystem;
 
 #endif

@@ -342,9 +342,9 @@ struct repli_proposal_message_id { /* identifies a received META_PROPOSE, to det
  * `done`. */
 struct repli_agreement;
 bool repli_agreement_begin(struct repl *repl, struct repl_change *change);
-/* Returns true, and sets the outcome to UNAVAILABLE, if the change is a TRUNCATE or the sealing of
- * a write fence, and must not be proposed because a member that has to confirm it is down. */
-bool repli_agreement_reject(struct repl *repl, struct repl_change *change);
+/* Returns true, and sets the outcome to UNAVAILABLE, if the change is a client's TRUNCATE that must
+ * not be proposed because a replica of the table is down. */
+bool repli_agreement_reject_truncate(struct repl *repl, struct repl_change *change);
 /* Ends all waits for schema agreement immediately and calls their `done` callbacks. */
 void repli_agreements_close(struct repl *repl);
 

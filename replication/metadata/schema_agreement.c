@@ -10,15 +10,10 @@
  * and acknowledges writes that it will discard (docs/decisions/0006-truncate-by-epoch.md). As in
  * Cassandra, it succeeds only if every replica has confirmed it.
  *
- * The sealing of a write fence must be confirmed by every member, once it is settled
- * (replication/core/write_fences.h). Even one that is no replica may have hints.
- *
  * Invariant: every agreement has an RPC or its timer pending, and ends in the event that completes
  * the last of them. All RPCs have timeouts. */
 #include "base/consistency.h"
-#include "model/row/write_fence.h"
-#include "replication/core/write_fences.h"
-#include "replication/gossip/gossip.h"
+#include "model/schema/schema.h"
 #include "replication/metadata/metadata_private.h"
 #include "ring/members.h"
 
@@ -38,7 +33,6 @@ struct repli_agreement {
     uint64_t deadline_ns;
     size_t pending; /* outstanding RPCs, plus one for the lease timer */
     struct repli_timer lease_timer;
-    bool is_unsettled; /* this member itself has yet to confirm a sealing */
     LIST_ENTRY(repli_agreement) link;
     size_t count;
     struct probe probes[];
@@ -50,24 +44,13 @@ static bool is_truncate(const struct repl_change *change)
     return change->agreed && change->change->kind == MODEL_CHANGE_TABLE_TRUNCATE;
 }
 
-static bool is_sealing(const struct repl_change *change)
-{
-    return change->agreed && model_change_seals_fence(change->change);
-}
-
-/* Returns true if the change fails unless other members confirm it. */
-static bool needs_confirmation(const struct repl_change *change)
-{
-    return is_truncate(change) || is_sealing(change);
-}
-
 /* Returns true if a member has applied the change. If `agreement` is NULL, assumes that every live
  * member will. */
 static bool has_applied(const struct repl *repl, const struct repli_agreement *agreement,
                         struct base_uuid host_id)
 {
     if (repli_is_self(repl, host_id))
-        return !agreement || !agreement->is_unsettled;
+        return true;
     if (!agreement)
         return repl_is_alive(repl, host_id);
 
@@ -77,8 +60,8 @@ static bool has_applied(const struct repl *repl, const struct repli_agreement *a
     return false;
 }
 
-/* Returns a member that keeps the change from succeeding, or NULL. If there is one, fills in the
- * replica counts of a TRUNCATE's outcome for its range. */
+/* Returns a replica that keeps the TRUNCATE from succeeding, or NULL. If there is one, fills in the
+ * replica counts of the change's outcome for its range. */
 static const struct ring_member *find_blocking_replica(struct repl *repl,
                                                        struct repl_change *change,
                                                        const struct repli_agreement *agreement)
@@ -90,14 +73,10 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
 
     bool is_applied[RING_MEMBERS_MAX];
-    for (size_t i = 0; i < repl->ring->member_count; i++) {
-        const struct ring_member *member = &repl->ring->members[i];
-        is_applied[i] = has_applied(repl, agreement, member->host_id);
-        if (!is_applied[i] && !member->gone && is_sealing(change))
-            return member;
-    }
+    for (size_t i = 0; i < repl->ring->member_count; i++)
+        is_applied[i] = has_applied(repl, agreement, repl->ring->members[i].host_id);
 
-    for (size_t r = 0; is_truncate(change) && placement && r < placement->range_count; r++) {
+    for (size_t r = 0; placement && r < placement->range_count; r++) {
         const struct ring_range *range = &placement->ranges[r];
         const struct ring_member *blocking = NULL;
         unsigned applied = 0;
@@ -120,31 +99,28 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
     return NULL;
 }
 
-bool repli_agreement_reject(struct repl *repl, struct repl_change *change)
+bool repli_agreement_reject_truncate(struct repl *repl, struct repl_change *change)
 {
-    if (!needs_confirmation(change) || change->change->expected_epoch != repl_epoch(repl))
+    if (!is_truncate(change) || change->change->expected_epoch != repl_epoch(repl))
         return false;
     const struct ring_member *replica = find_blocking_replica(repl, change, NULL);
     if (replica)
         change->outcome.rc = base_err_set(
             &change->outcome.err, BASE_E_UNAVAILABLE,
-            is_sealing(change)
-                ? "a migration needs every member of the cluster, but %.*s is down; start or "
-                  "remove it and retry"
-                : "Cannot TRUNCATE: every replica of the table must be up, but %.*s is down. "
-                  "Nothing was truncated; start or remove it and retry",
+            "Cannot TRUNCATE: every replica of the table must be up, but %.*s is down. "
+            "Nothing was truncated; start or remove it and retry",
             BASE_SLICE_ARG(repli_member_address(repl, replica->host_id)));
     return replica != NULL;
 }
 
-/* Turns the outcome of a committed change into a timeout if it lacks a confirmation that it needs.
+/* Turns the outcome of a committed TRUNCATE into a timeout unless all replicas confirmed it.
  * `agreement` is NULL if the members could not be queried. */
-static void check_confirmed(struct repl *repl, struct repl_change *change,
-                            const struct repli_agreement *agreement)
+static void check_truncate(struct repl *repl, struct repl_change *change,
+                           const struct repli_agreement *agreement)
 {
     struct base_slice name = BASE_SLICE_LIT("other replicas");
 
-    if (!needs_confirmation(change))
+    if (!is_truncate(change))
         return;
 
     if (agreement && !repl->closing) {
@@ -154,17 +130,14 @@ static void check_confirmed(struct repl *repl, struct repl_change *change,
         name = repli_member_address(repl, replica->host_id);
     }
 
-    change->outcome.rc = base_err_set(
-        &change->outcome.err, BASE_E_TIMEOUT,
-        is_sealing(change)
-            ? "a migration must wait until %.*s responds and has delivered its hints and batches; "
-              "retry later"
-            : "TRUNCATE was not confirmed by %.*s. It has taken effect on the replicas that "
-              "responded, and the rest will follow; repeat it before writing to the table",
-        BASE_SLICE_ARG(name));
+    change->outcome.rc =
+        base_err_set(&change->outcome.err, BASE_E_TIMEOUT,
+                     "TRUNCATE was not confirmed by %.*s. It has taken effect on the replicas that "
+                     "responded, and the rest will follow; repeat it before writing to the table",
+                     BASE_SLICE_ARG(name));
 }
 
-/* Frees the agreement and calls its change's `done`, after checking its confirmations. */
+/* Frees the agreement and calls its change's `done`, after checking the outcome of a TRUNCATE. */
 static void agreement_end(struct repli_agreement *agreement)
 {
     struct repl *repl = agreement->repl;
@@ -173,7 +146,7 @@ static void agreement_end(struct repli_agreement *agreement)
     for (size_t i = 0; i < agreement->count; i++)
         repli_call_cancel(repl, &agreement->probes[i].call);
     repli_timer_disarm(repl, &agreement->lease_timer);
-    check_confirmed(repl, change, agreement);
+    check_truncate(repl, change, agreement);
     free(agreement);
     repl->client_requests--;
     change->done(change);
@@ -182,7 +155,7 @@ static void agreement_end(struct repli_agreement *agreement)
 static void send_echo(struct repl *repl, struct probe *probe, size_t member)
 {
     repli_call_start(repl, &probe->call, repli_member_peer(repl, member), REPL_LANE_GOSSIP,
-                     REPL_VERB_ECHO, base_slice("\1", is_sealing(probe->agreement->change)),
+                     REPL_VERB_ECHO, (struct base_slice){0},
                      probe->agreement->deadline_ns - repli_now(repl));
 }
 
@@ -194,7 +167,7 @@ static void on_echo_response(struct repl *repl, struct repli_call *call, int rc,
     int member = ring_member_find(repl->ring, probe->host_id);
     const bool is_down = rc == BASE_E_UNAVAILABLE && !reply;
     probe->has_applied = rc == BASE_OK;
-    if (rc != BASE_OK && !is_down && needs_confirmation(agreement->change) && !probe->retried &&
+    if (rc != BASE_OK && !is_down && is_truncate(agreement->change) && !probe->retried &&
         member >= 0 && !repl->closing && repli_now(repl) < agreement->deadline_ns) {
         /* The connection may have broken although the member is up. */
         probe->retried = true;
@@ -209,10 +182,8 @@ static void on_echo_response(struct repl *repl, struct repli_call *call, int rc,
 static void leases_expired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_agreement *agreement = BASE_CONTAINER(timer, struct repli_agreement, lease_timer);
-    agreement->is_unsettled = agreement->is_unsettled && !repli_is_settled(repl);
-    if (agreement->is_unsettled && repli_now(repl) < agreement->deadline_ns)
-        repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
-    else if (--agreement->pending == 0)
+    (void)repl;
+    if (--agreement->pending == 0)
         agreement_end(agreement);
 }
 
@@ -225,7 +196,7 @@ static bool needs_probe(const struct repl *repl, size_t member)
 bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
 {
     if (repl->closing) {
-        check_confirmed(repl, change, NULL);
+        check_truncate(repl, change, NULL);
         return false;
     }
 
@@ -233,32 +204,29 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
     for (size_t i = 0; i < repl->ring->member_count; i++)
         count += needs_probe(repl, i);
     const uint64_t lease_end_ns = repli_lease_get_outdated_end(repl);
-    const bool waits_locally = repli_now(repl) < lease_end_ns || is_sealing(change);
+    const bool has_leases = repli_now(repl) < lease_end_ns;
     struct repli_agreement *agreement =
-        count || waits_locally ? calloc(1, sizeof *agreement + count * sizeof agreement->probes[0])
-                               : NULL;
+        count || has_leases ? calloc(1, sizeof *agreement + count * sizeof agreement->probes[0])
+                            : NULL;
     if (!agreement) {
-        check_confirmed(repl, change,
-                        count || is_sealing(change) ? NULL : &(struct repli_agreement){0});
+        check_truncate(repl, change, count ? NULL : &(struct repli_agreement){0});
         return false;
     }
 
-    /* Such a change waits for only half of the timeout. If a coordinator-only node forwarded it,
+    /* A TRUNCATE waits for only half of the timeout. If a coordinator-only node forwarded it,
      * the error that names the missing replica then arrives before that node's own request times
      * out. */
     uint64_t timeout_ns =
         change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns;
-    agreement->deadline_ns =
-        repli_now(repl) + (needs_confirmation(change) ? timeout_ns / 2 + 1 : WAIT_NS);
+    agreement->deadline_ns = repli_now(repl) + (is_truncate(change) ? timeout_ns / 2 + 1 : WAIT_NS);
 
     agreement->repl = repl;
     agreement->change = change;
     agreement->count = count;
-    agreement->is_unsettled = is_sealing(change);
-    agreement->pending = count + waits_locally;
+    agreement->pending = count + has_leases;
     agreement->lease_timer.fired = leases_expired;
 
-    if (waits_locally)
+    if (has_leases)
         repli_timer_arm(repl, &agreement->lease_timer, lease_end_ns);
     LIST_INSERT_HEAD(&repl->metadata->agreements, agreement, link);
     repl->client_requests++;

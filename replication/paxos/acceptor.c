@@ -35,7 +35,6 @@
 #include "model/type/key.h"
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
-#include "replication/core/write_fences.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -801,8 +800,6 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
     if (!request->accept && request->epoch < table->truncated_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "the table was truncated after the request was planned");
-    BASE_TRY(repli_fences_check_epoch(
-        repl, request->accept ? request->value.mutation : request->mutation, request->epoch, err));
     if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
 

@@ -15,7 +15,6 @@
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "replication/core/request_counts.h"
-#include "replication/core/write_fences.h"
 #include "replication/paxos/transaction_private.h"
 #include "replication/write/write.h"
 
@@ -313,7 +312,7 @@ void repli_txn_on_promised(struct repli_txn *t)
         rc = spec->decide(spec, &err);
     model_transaction_close_rows(spec);
     if (rc == BASE_OK)
-        rc = repli_fences_recheck(t->repl, spec->mutations, &t->client->admission, &err);
+        rc = repli_yield_to_old_migration(t->repl, spec->mutations, &err);
     if (rc == BASE_OK && spec->mutation_count)
         rc = build_part_values(t, spec, &err);
 
@@ -545,9 +544,7 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
     spec->hold = 0;
     client->is_in_series = false;
     client->outcome = (struct repl_outcome){.write_type = REPL_WRITE_CAS};
-    client->outcome.rc =
-        repli_fences_admit(repl, spec->footprint, &client->admission, &client->outcome.err);
-    if (!only_releases && client->outcome.rc == BASE_OK)
+    if (!only_releases)
         client->outcome.rc = admit(repl, spec, &t, &client->outcome.err);
 
     if (t) {

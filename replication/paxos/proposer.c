@@ -32,7 +32,6 @@
 #include "model/type/key.h"
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
-#include "replication/core/write_fences.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -435,7 +434,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
                waits = proposes && !majority_promised && rc == BASE_OK;
     p->holds = evaluation.holds;
     if (rc == BASE_OK && proposes && majority_promised)
-        rc = repli_fences_recheck(repl, p->mutation, &p->write->admission, &err);
+        rc = repli_yield_to_old_migration(repl, p->mutation, &err);
     if (rc == BASE_OK && proposes && majority_promised && !p->may_be_accepted)
         rc = make_value(p, &mutation, &err);
 

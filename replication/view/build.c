@@ -357,7 +357,7 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
         }
     }
 
-    if (view && repl->writes_before_epoch > 0)
+    if (view && repl->writes_before_views > 0)
         schedule_step(repl, OLDER_WRITES_POLL_NS);
     else if (view)
         begin_page(repl, view);

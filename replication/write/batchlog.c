@@ -31,17 +31,14 @@
 #include "base/log.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
-#include "model/row/write_fence.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
-#include "replication/core/write_fences.h"
 #include "replication/replication.h"
 #include "replication/write/batchlog_private.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
 #define ENTRIES_MAX 262144u /* maximum number of local entries; more are rejected */
-#define SEALED_REPLAY_NS UINT64_C(500000000) /* leaves time for the usual BATCH_DONE */
 #define SCAN_RETRY_NS (UINT64_C(5) * 1000000000u)
 #define ID_LEN REPLI_BATCH_ID_LEN
 #define OP_COST 512u
@@ -88,7 +85,6 @@ static struct repli_batchlog_entry *entry_new(struct repl *repl, const uint8_t i
     BASE_ASSERT(!find_entry(subsystem, id));
     base_hash_insert(&subsystem->entries, &entry->by_id, base_get_le64(id));
     repl->stats.batches_kept = subsystem->entries.count;
-    entry->epoch = repl_epoch(repl);
     return entry;
 }
 
@@ -324,16 +320,12 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
 {
     const struct base_slice body = in->message.body;
     const size_t head = REPLI_BATCH_HEADER_LEN;
-    struct base_err err = {0};
     size_t count;
     int rc;
 
     if (body.len <= head ||
         !repli_mutations_check(base_slice(body.data + head, body.len - head), &count)) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "malformed batch");
-    } else if (repli_fences_check_epoch(repl, base_slice(body.data + head, body.len - head),
-                                        in->message.epoch, &err) != BASE_OK) {
-        repli_refuse(repl, in, BASE_E_STALE, err.text);
     } else if (!repli_admit(repl, body.len + OP_COST)) {
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
     } else if ((rc = store_batch(repl, body, count, in, NULL)) != BASE_OK) {
@@ -430,14 +422,12 @@ static void finish_scan(struct repl_store_op *store_op)
         struct repli_batchlog_entry *entry = entry_new(repl, scan->ids.data + at);
         if (entry) {
             entry->stored = true;
-            entry->epoch = 0;
             repli_batchlog_schedule_replay(repl, entry);
         } else {
             rc = BASE_E_NOMEM;
         }
     }
 
-    subsystem->is_scanned |= rc == BASE_OK;
     if (rc != BASE_OK && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);
@@ -467,28 +457,6 @@ static void batchlog_on_fences(struct repl *repl)
 {
     if (repli_table_has_fence(repl, repl_batches_table_id))
         repli_timer_arm_after(repl, &repl->batchlog->scan_timer, SCAN_RETRY_NS);
-}
-
-static bool has_earlier_entries(const struct repl *repl)
-{
-    BASE_HASH_FOREACH (const struct repli_batchlog_entry, entry, &repl->batchlog->entries, by_id)
-        if (entry->epoch < repl_epoch(repl))
-            return true;
-    return !repl->batchlog->is_scanned;
-}
-
-/* Brings the replays forward if the sealing of a write fence waits for them. */
-static void batchlog_on_epoch(struct repl *repl)
-{
-    const uint64_t due_ns = repli_now(repl) + SEALED_REPLAY_NS;
-    if (!repl->batchlog || !model_schema_sealed_since(repl->schema, repl_epoch(repl) - 1))
-        return;
-
-    struct repli_batchlog_entry *entry;
-    TAILQ_FOREACH (entry, &repl->batchlog->replay_list, replay_link)
-        entry->due_ns = entry->due_ns < due_ns ? entry->due_ns : due_ns;
-    repli_timer_disarm(repl, &repl->batchlog->timer);
-    repli_batchlog_arm_replay_timer(repl);
 }
 
 /* Subsystem lifecycle. */
@@ -535,7 +503,5 @@ const struct repli_subsystem repli_batchlog_subsystem = {
     .start = batchlog_start,
     .close = batchlog_close,
     .handle = batchlog_handle,
-    .on_epoch = batchlog_on_epoch,
     .on_fences = batchlog_on_fences,
-    .has_earlier_writes = has_earlier_entries,
 };

@@ -13,7 +13,6 @@ struct repli_batchlog_entry {
     TAILQ_ENTRY(repli_batchlog_entry) replay_link;
     uint8_t id[REPLI_BATCH_ID_LEN];
     uint64_t stored_ns;     /* when this process wrote it, or 0 */
-    uint64_t epoch;         /* at which this process received it, or 0 */
     uint64_t due_ns;        /* when it is replayed */
     uint64_t applied_epoch; /* epoch at which its mutations were written together with it, or 0 */
     bool listed;            /* it is in the replay list */
@@ -27,7 +26,6 @@ struct repli_batchlog {
     struct base_hash_table entries;                 /* all entries, by id */
     TAILQ_HEAD(, repli_batchlog_entry) replay_list; /* ascending by due_ns */
     unsigned replays;                               /* replays in progress */
-    bool is_scanned; /* `entries` includes those of earlier processes */
     /* These start the next replay and the next scan, respectively. */
     struct repli_timer timer, scan_timer;
 };

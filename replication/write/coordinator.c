@@ -22,7 +22,6 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "replication/core/request_counts.h"
-#include "replication/core/write_fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
@@ -713,8 +712,8 @@ static int admit_write(struct repl *repl, struct repl_write *write, enum origin 
     const size_t cost = write->spec.mutations.len + REPLI_WRITE_OP_COST;
 
     BASE_TRY(repli_write_check_allowed(repl, origin == ORIGIN_CLIENT, err));
-    if (is_replanned && origin == ORIGIN_CLIENT)
-        BASE_TRY(repli_fences_recheck(repl, write->spec.mutations, &write->admission, err));
+    if (origin == ORIGIN_CLIENT)
+        BASE_TRY(repli_yield_to_old_migration(repl, write->spec.mutations, err));
     if (is_replanned && deferred_us && !repli_may_replay(repl, write, deferred_us))
         return base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
 
@@ -758,8 +757,8 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         }
         if (deadline_ns) { /* an earlier attempt may have been sent */
             rc = base_err_wrap(&write->outcome.err, BASE_E_TIMEOUT,
-                               "write: range ownership or the table changed while the write was in "
-                               "flight, so it may have taken effect; retrying is safe");
+                               "write: range ownership changed while the write was in flight, so "
+                               "it may have taken effect; retrying is safe");
             write->outcome.repeat_safe = true;
         }
         repli_write_refuse(repl, write, rc);
@@ -933,14 +932,6 @@ static void writes_drain(struct repl *repl)
     arm_give_up_timer(repl);
 }
 
-static bool has_earlier_ops(const struct repl *repl)
-{
-    const struct repli_write_op *op = LIST_FIRST(&repl->writes->ops);
-    while (op && op->epoch == repl_epoch(repl))
-        op = LIST_NEXT(op, link);
-    return op != NULL;
-}
-
 /* Subsystem lifecycle. */
 
 static int writes_open(struct repl *repl, struct base_err *err)
@@ -996,5 +987,4 @@ const struct repli_subsystem repli_writes_subsystem = {
     .close = writes_close,
     .handle = repli_writes_handle,
     .on_epoch = writes_on_epoch,
-    .has_earlier_writes = has_earlier_ops,
 };

@@ -14,7 +14,6 @@
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "replication/core/fences.h"
-#include "replication/core/write_fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/hints_private.h"
@@ -481,13 +480,7 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
     memcpy(hint.host_id.bytes, id.data, 16);
     hint.mutations = base_slice(reader.next, base_reader_left(&reader));
     hint.deferred_us = (int64_t)deferred_us;
-
-    /* At ANY the hint would acknowledge a write that the holder of a fence has not seen. */
-    struct model_mutation first;
-    if (in->message.verb == REPL_VERB_HINT && model_mutation_decode(&reader, &first) &&
-        repli_fences_check_epoch(repl, hint.mutations, first.epoch, &err) != BASE_OK)
-        repli_refuse(repl, in, BASE_E_STALE, err.text);
-    else if (repli_is_self(repl, hint.host_id)) /* the sender considers this node down */
+    if (repli_is_self(repl, hint.host_id)) /* the sender considers this node down */
         repli_replica_write(repl, in, hint.mutations, NULL); /* apply it directly */
     else
         store_forwarded_hint(repl, in, hint);
@@ -661,13 +654,6 @@ static void hints_on_fences(struct repl *repl)
         repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_RETRY_NS);
 }
 
-/* The age of a stored hint is not known without reading it, so all hints count. */
-static bool has_hints(const struct repl *repl)
-{
-    return !repl->hints->scanned || repl->hints->pending_bytes || repl->stats.hints_bytes ||
-           !LIST_EMPTY(&repl->hints->forwarded);
-}
-
 /* Subsystem lifecycle. */
 
 static int hints_open(struct repl *repl, struct base_err *err)
@@ -744,5 +730,4 @@ const struct repli_subsystem repli_hints_subsystem = {
     .on_epoch = repli_hints_on_epoch,
     .on_alive = repli_hints_on_alive,
     .on_fences = hints_on_fences,
-    .has_earlier_writes = has_hints,
 };

@@ -17,7 +17,6 @@
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "replication/core/write_fences.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
@@ -149,8 +148,6 @@ static int validate_mutations(struct repl *repl, const struct repl_inbound *in,
     if (in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
-    if (is_older_epoch && !is_hint_or_repair_message)
-        BASE_TRY(repli_fences_check_epoch(repl, body, in->message.epoch, err));
 
     const struct model_table *table = NULL;
     const struct model_keyspace *keyspace = NULL;

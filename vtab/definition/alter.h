@@ -12,11 +12,9 @@ struct vtabi_index {
     struct base_slice body; /* what follows the table's name, such as "(a, b DESC) WHERE a > 0" */
     bool is_unique;
     /* The remaining members follow from `body`. */
-    struct base_slice terms, condition; /* the text in its parentheses, and its WHERE clause */
-    struct base_slice *columns;         /* the name in each term; empty for an expression */
+    const struct base_slice *columns; /* the name in each term; empty for an expression */
     size_t column_count;
-    struct base_slice expressions; /* the other terms, each after a comma and without its order */
-    bool has_collation;            /* a term has COLLATE, other than BINARY */
+    bool is_plain; /* it names one column, and says nothing else but ASC */
     struct vtabi_index *next;
 };
 
@@ -27,7 +25,6 @@ enum vtabi_statement_kind {
     VTABI_RENAME_TABLE,
     VTABI_CREATE_INDEX,
     VTABI_DROP_INDEX,
-    VTABI_REINDEX,
 };
 
 /* A statement of ringlet_alter. Its names have no quotes, and end in NUL. */
@@ -59,8 +56,7 @@ void vtabi_index_put(const struct vtabi_index *index, struct base_buf *out);
 /* Returns the column that has this name in SQL, where case does not matter, or NULL. */
 const struct model_column *vtabi_find_sql_column(const struct model_table *table,
                                                  struct base_slice name);
-/* Returns INVALID if the name of a new column has a prefix that would hide it from SQL. A later
- * migration could then drop it. */
+/* Returns INVALID if the name of a new column has a prefix that would hide it from SQL. */
 BASE_MUST int vtabi_check_visible(const struct vtabi_declared_column *column, struct base_err *err);
 
 /* rewrite.c. The functions that change a definition replace it with the result of parsing the new

@@ -56,32 +56,25 @@ static bool is_at_term_end(const struct vtabi_parser *p)
     return vtabi_parser_is_at_end(p) || vtabi_parser_is_at(p, ")");
 }
 
-/* Parses one term of an index. Returns the name of its column, or else nothing, and then adds the
- * term to `expressions`. */
-static struct base_slice parse_term(struct vtabi_parser *p, struct vtabi_index *index,
-                                    struct base_buf *expressions)
+/* Parses one term of an index. Returns the name of its column, or nothing for an expression. */
+static struct base_slice parse_term(struct vtabi_parser *p, struct vtabi_index *index)
 {
-    const uint8_t *from = p->token.data, *end = from;
     struct base_slice name = {0};
     require(p, !is_at_term_end(p));
     if (vtabi_is_name(p->token))
         name = parse_name(p);
+    vtabi_parser_accept(p, "asc");
+    index->is_plain = is_at_term_end(p);
+
     if (vtabi_parser_accept(p, "collate"))
-        index->has_collation |= !vtabi_token_is(parse_name(p), "binary");
+        parse_name(p);
     if (!vtabi_parser_accept(p, "asc"))
         vtabi_parser_accept(p, "desc");
 
     for (int depth = 0; p->token.len && (depth || !is_at_term_end(p)); name.len = 0) {
         const struct base_slice token = vtabi_parser_take(p);
         depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
-        index->has_collation |= vtabi_token_is(token, "collate");
-        if (depth || !is_at_term_end(p) ||
-            !(vtabi_token_is(token, "asc") || vtabi_token_is(token, "desc")))
-            end = token.data + token.len;
     }
-
-    if (!name.len)
-        VTABI_PARSER_PRINT(p, expressions, ", %.*s", (int)(end - from), (const char *)from);
     return name;
 }
 
@@ -90,23 +83,22 @@ static int parse_body(struct base_arena *arena, struct vtabi_index *index, struc
 {
     struct vtabi_definition unused = {0};
     struct vtabi_parser p;
+    struct base_slice *columns = NULL;
     size_t cap = 0;
     vtabi_parser_init(&p, arena, index->body, &unused, err);
 
     require(&p, vtabi_parser_accept(&p, "("));
-    const uint8_t *from = p.token.data;
     do {
-        const struct base_slice name = parse_term(&p, index, &p.columns);
-        if (vtabi_parser_check(&p, base_arena_array_reserve(arena, (void **)&index->columns, &cap,
+        const struct base_slice name = parse_term(&p, index);
+        if (vtabi_parser_check(&p, base_arena_array_reserve(arena, (void **)&columns, &cap,
                                                             index->column_count + 1, sizeof name)))
-            index->columns[index->column_count++] = name;
+            columns[index->column_count++] = name;
     } while (vtabi_parser_accept(&p, ","));
-
-    index->terms = base_slice(from, (size_t)(p.token.data - from));
-    index->condition = p.rest;
-    index->expressions = base_buf_view(&p.columns);
     require(&p, vtabi_parser_accept(&p, ")"));
     require(&p, !p.token.len || vtabi_parser_is_at(&p, "where"));
+
+    index->columns = columns;
+    index->is_plain &= index->column_count == 1 && !p.token.len;
     return p.rc;
 }
 
@@ -244,12 +236,9 @@ int vtabi_statement_parse(struct base_arena *arena, struct base_slice text,
         out->kind = VTABI_DROP_INDEX;
         out->is_conditional = vtabi_parser_accept(&p, "if exists");
         out->index.name = parse_qualified_name(&p, out);
-    } else if (vtabi_parser_accept(&p, "reindex")) {
-        out->kind = VTABI_REINDEX;
-        out->table = (const char *)parse_qualified_name(&p, out).data;
     } else {
         vtabi_parser_fail(&p, BASE_E_SYNTAX,
-                          "ringlet_alter takes ALTER TABLE, CREATE INDEX, DROP INDEX or REINDEX; "
+                          "ringlet_alter takes ALTER TABLE, CREATE INDEX or DROP INDEX; "
                           "run other statements directly");
     }
 

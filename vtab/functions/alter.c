@@ -1,16 +1,15 @@
 /* The SQL function ringlet_alter, and its statements on columns (docs/decisions/0114).
  *
- * A statement runs inside a savepoint of its own. It adds edits to the transaction
- * (vtab/table/edits.h), rewrites the table's row in sqlite_schema, and makes SQLite connect the
- * table again. SQLite rolls all of that back together. */
+ * A statement on a partitioned table has three steps:
+ *  1. It derives the schema change, and rewrites sqlite_schema in a transaction of its own.
+ *  2. It makes that one change in the store or the cluster. This is the commit point.
+ *  3. It declares the table again, and commits the database file.
+ * An altered table obeys its stored definition, so it is complete even if step 3 is lost. */
 #include "vtab/functions/alter.h"
 
-#include <stdarg.h>
-
-#include "base/consistency.h"
-#include "base/hex.h"
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
+#include "node/session/ddl.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/write/write.h"
@@ -119,38 +118,25 @@ static int reload(struct vtabi_alter *a)
                               sqlite3_errmsg(a->host->db));
 }
 
-int vtabi_alter_reopen(struct vtabi_alter *a, const struct vtabi_table_name *name)
+/* Declares the table again, and binds it. */
+static int reopen(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
     BASE_TRY(reload(a));
     BASE_TRY(vtabi_alter_open(a, name));
-    return a->table ? vtabi_table_bind(a->table, a->err)
-                    : base_err_set(a->err, BASE_E_CONFLICT, "table %s was replaced; try again",
-                                   name->name);
+    if (!a->table)
+        return base_err_set(a->err, BASE_E_CONFLICT, "table %s was replaced; try again",
+                            name->name);
+    return vtabi_table_bind(a->table, a->err);
 }
 
-/* Edits. */
+/* The schema change. */
 
-int vtabi_alter_edit(struct vtabi_alter *a, enum node_edit_kind kind, uint32_t id,
-                     struct base_slice name, enum vtabi_edit_role role)
+int vtabi_alter_set_entry(struct vtabi_alter *a, const char *key, struct base_buf *value)
 {
-    const struct node_edit edit = {.kind = kind, .table_id = a->found->id, .id = id, .name = name};
-    return vtabi_edits_add(a->table->link, edit, role, a->err);
-}
-
-int vtabi_alter_set_entry(struct vtabi_alter *a, const char *key, struct base_buf *value,
-                          uint32_t indexed_column)
-{
-    BASE_TRY(base_err_explain(a->err, base_buf_end(value), "ringlet_alter"));
-
-    const struct node_edit edit = {.kind = NODE_EDIT_SET_ENTRY,
-                                   .table_id = a->found->id,
-                                   .id = indexed_column,
-                                   .name = base_slice_str(key),
-                                   .old_value =
-                                       model_options_get(&a->found->options.extensions, key),
-                                   .value = base_buf_view(value)};
-    return vtabi_edits_add(a->table->link, edit,
-                           indexed_column ? VTABI_EDIT_INDEX : VTABI_EDIT_PLAIN, a->err);
+    BASE_ASSERT(a->change.entry_count < NODE_ALTERATION_ENTRIES_MAX);
+    a->change.entries[a->change.entry_count++] =
+        (struct model_option){base_slice_str(key), base_buf_view(value)};
+    return base_err_explain(a->err, base_buf_end(value), "ringlet_alter");
 }
 
 static struct base_buf make_buffer(struct vtabi_alter *a)
@@ -160,18 +146,11 @@ static struct base_buf make_buffer(struct vtabi_alter *a)
     return buf;
 }
 
-int vtabi_alter_run_cql(struct vtabi_alter *a, const char *format, ...)
+int vtabi_alter_take_text(struct vtabi_alter *a, char *text, const char **out)
 {
-    struct base_buf result = make_buffer(a);
-    va_list arguments;
-    va_start(arguments, format);
-    char *text = sqlite3_vmprintf(format, arguments);
-    va_end(arguments);
-
-    const int rc = text ? node_cql(a->table->link->session, base_slice_str(text), &result, a->err)
-                        : base_err_no_memory(a->err, NULL);
+    *out = text ? base_arena_strdup(&a->arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
-    return rc;
+    return *out ? BASE_OK : base_err_no_memory(a->err, NULL);
 }
 
 /* Stores the new definition, and adds the old one to those that a CREATE may state. */
@@ -180,13 +159,13 @@ static int store_definition(struct vtabi_alter *a, const struct vtabi_definition
 {
     struct base_buf text = make_buffer(a), history = make_buffer(a), none = make_buffer(a);
     base_buf_add_slice(&text, changed->stored_text);
-    BASE_TRY(vtabi_alter_set_entry(a, MODEL_SQL_DEFINITION_KEY, &text, 0));
+    BASE_TRY(vtabi_alter_set_entry(a, MODEL_SQL_DEFINITION_KEY, &text));
 
     base_buf_add_slice(&history,
                        model_options_get(&a->found->options.extensions, MODEL_SQL_HISTORY_KEY));
     model_sql_put_item(base_slice_str(vtabi_definition_hash(old).text), &history);
-    BASE_TRY(vtabi_alter_set_entry(a, MODEL_SQL_HISTORY_KEY, &history, 0));
-    return vtabi_alter_set_entry(a, MODEL_SQL_DROPPED_KEY, &none, 0);
+    BASE_TRY(vtabi_alter_set_entry(a, MODEL_SQL_HISTORY_KEY, &history));
+    return vtabi_alter_set_entry(a, MODEL_SQL_DROPPED_KEY, &none);
 }
 
 /* Makes the Arrow type that a frame has recorded for a column follow it to its new name, or removes
@@ -217,7 +196,9 @@ static int move_arrow_type(struct vtabi_alter *a, struct base_slice name,
     }
 
     base_buf_add_str(&json, json.len ? "}" : "{}");
-    return is_found ? vtabi_alter_set_entry(a, MODEL_SQL_ARROW_TYPES_KEY, &json, 0) : BASE_OK;
+    if (!is_found)
+        return BASE_OK;
+    return vtabi_alter_set_entry(a, MODEL_SQL_ARROW_TYPES_KEY, &json);
 }
 
 /* The database file. */
@@ -312,9 +293,9 @@ static int alter_stand_in(struct vtabi_alter *a, const struct schema_row *row, c
     return vtabi_exec(db, a->err, "%s\n; DROP TABLE \"%w\".\"%w\"", text, schema, name);
 }
 
-/* Makes the row state the new definition, and declares the table accordingly. */
-static int update_file(struct vtabi_alter *a, const struct vtabi_table_name *name,
-                       const struct schema_row *row, const struct vtabi_definition *definition)
+/* Makes the row state the new definition. */
+static int update_file(struct vtabi_alter *a, const struct schema_row *row,
+                       const struct vtabi_definition *definition)
 {
     struct base_buf arguments = make_buffer(a), sql = make_buffer(a);
     vtabi_definition_put_arguments(definition, &row->own, &arguments);
@@ -326,13 +307,17 @@ static int update_file(struct vtabi_alter *a, const struct vtabi_table_name *nam
                       BASE_SLICE_ARG(base_buf_view(&arguments)));
     BASE_TRY(base_err_explain(a->err, base_buf_end(&sql), "ringlet_alter"));
 
-    BASE_TRY(write_schema_row(a, row, "table", a->table->name, base_buf_view(&sql)));
-    BASE_TRY(vtabi_alter_reopen(a, name));
-    BASE_TRY(vtabi_shadow_drop(a->table, a->err));
-    return vtabi_shadow_create(a->table, a->err);
+    return write_schema_row(a, row, "table", a->table->name, base_buf_view(&sql));
 }
 
 /* Columns. */
+
+/* Returns the way to make a change that ringlet_alter cannot make. */
+static const char *get_remedy(const struct vtabi_alter *a)
+{
+    return node_is_standalone(a->table->link->node) ? "rebuild the table, or use copy and switch"
+                                                    : "use copy and switch";
+}
 
 /* Returns INVALID unless `column`, which may be NULL, can have this name. */
 static int check_new_name(const struct vtabi_alter *a, const struct model_column *column,
@@ -345,40 +330,9 @@ static int check_new_name(const struct vtabi_alter *a, const struct model_column
                : BASE_OK;
 }
 
-int vtabi_alter_create_column(struct vtabi_alter *a, struct vtabi_definition added, uint32_t *id)
-{
-    char text[sizeof MODEL_SQL_PENDING_PREFIX + 12] = MODEL_SQL_PENDING_PREFIX;
-    base_hex_print(base_slice(vtabi_make_random_uuid().bytes, 6), text + strlen(text));
-    const struct base_slice pending = base_slice_str(text), name = added.declared->name;
-    struct base_slice cql;
-    BASE_TRY(vtabi_definition_rename(&a->arena, &added, name, pending, a->err));
-    added.keyspace = a->found->keyspace;
-    added.table = a->found->name;
-    BASE_TRY(vtabi_definition_resolve_types(&a->arena, &added, a->schema, &cql, a->err));
-
-    BASE_TRY(vtabi_alter_run_cql(a, "ALTER TABLE \"%.*w\".\"%.*w\" ADD %.*s",
-                                 BASE_SLICE_ARG(a->found->keyspace), BASE_SLICE_ARG(a->found->name),
-                                 BASE_SLICE_ARG(cql)));
-    struct model_schema *schema = node_schema(a->table->link->node);
-    const struct model_table *table = model_schema_table_by_id(schema, a->found->id);
-    const struct model_column *column = table ? model_table_column(table, pending) : NULL;
-    *id = column ? column->id : 0;
-    model_schema_release(schema);
-    if (!*id)
-        return base_err_set(a->err, BASE_E_CONFLICT, "another connection has altered %s; try again",
-                            a->table->name);
-
-    BASE_TRY(vtabi_alter_edit(a, NODE_EDIT_RENAME_COLUMN, *id, name, VTABI_EDIT_NEW_COLUMN));
-    return added.declared->metric
-               ? vtabi_create_vector_index(a->table, a->found, added.declared, a->err)
-               : BASE_OK;
-}
-
-/* Sets *fill_id to the id of the new column if the existing rows must be filled or checked. */
-static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition, uint32_t *fill_id)
+static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition)
 {
     struct vtabi_definition added;
-    uint32_t id;
     BASE_TRY(check_new_name(a, NULL, a->statement.column));
     if (!a->statement.has_type)
         return base_err_set(a->err, BASE_E_INVALID,
@@ -390,31 +344,34 @@ static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition
                           : added.declared->key_position ? "Cannot add a PRIMARY KEY column"
                           : added.generator_error        ? added.generator_error
                                                          : added.ignored_text_error;
+    if (problem)
+        return base_err_set(a->err, BASE_E_INVALID, "%s", problem);
     if (added.removed_constraint)
         return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL,
                             added.removed_constraint);
-    if (problem)
-        return base_err_set(a->err, BASE_E_INVALID, "%s", problem);
     BASE_TRY(vtabi_check_visible(added.declared, a->err));
+
+    /* Even an empty table may be receiving rows from clients that do not know the column. */
+    if (added.declared->is_not_null || added.declared->default_value.kind != VTABI_DEFAULT_NONE)
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "cannot add column %.*s with DEFAULT or NOT NULL, because existing "
+                            "rows would have NULL; omit that, or %s",
+                            BASE_SLICE_ARG(a->statement.column), get_remedy(a));
+
     BASE_TRY(vtabi_definition_add(&a->arena, definition, a->statement.text, a->err));
 
-    /* A row that another connection is about to insert would lack the value. */
-    const bool needs_value =
-        added.declared->is_not_null || added.declared->default_value.kind != VTABI_DEFAULT_NONE;
-    if (needs_value)
-        BASE_TRY(vtabi_edits_raise_fence(a->table, a->err));
-    BASE_TRY(vtabi_alter_create_column(a, added, &id));
-    *fill_id = needs_value ? id : 0;
-    return BASE_OK;
-}
+    struct base_slice cql;
+    added.keyspace = a->found->keyspace;
+    added.table = a->found->name;
+    BASE_TRY(vtabi_definition_resolve_types(&a->arena, &added, a->schema, &cql, a->err));
+    if (added.declared->metric)
+        BASE_TRY(vtabi_alter_take_text(a, vtabi_format_vector_index(a->found, added.declared),
+                                       &a->change.create_index));
 
-int vtabi_alter_hide_column(struct vtabi_alter *a, const struct model_column *column)
-{
-    struct base_buf orphan = make_buffer(a);
-    model_sql_put_orphan_name(column->id, column->name, &orphan);
-    BASE_TRY(base_err_explain(a->err, base_buf_end(&orphan), "ringlet_alter"));
-    return vtabi_alter_edit(a, NODE_EDIT_HIDE_COLUMN, column->id, base_buf_view(&orphan),
-                            VTABI_EDIT_PLAIN);
+    char *text =
+        sqlite3_mprintf("ALTER TABLE \"%.*w\".\"%.*w\" ADD %.*s", BASE_SLICE_ARG(added.keyspace),
+                        BASE_SLICE_ARG(added.table), BASE_SLICE_ARG(cql));
+    return vtabi_alter_take_text(a, text, &a->change.add_column);
 }
 
 static int drop_column(struct vtabi_alter *a, struct vtabi_definition *definition,
@@ -422,9 +379,8 @@ static int drop_column(struct vtabi_alter *a, struct vtabi_definition *definitio
 {
     const struct base_slice name = a->statement.column,
                             index = vtabi_alter_find_dependent_index(a, column);
-    if (model_column_is_key(column) || (index.data && !index.len))
-        return base_err_set(a->err, BASE_E_INVALID, "cannot drop %s column: \"%.*s\"",
-                            model_column_is_key(column) ? "PRIMARY KEY" : "UNIQUE",
+    if (model_column_is_key(column))
+        return base_err_set(a->err, BASE_E_INVALID, "cannot drop PRIMARY KEY column: \"%.*s\"",
                             BASE_SLICE_ARG(name));
     if (index.len || vtabi_definition_uses_column(definition, name))
         return base_err_set(a->err, BASE_E_INVALID,
@@ -432,17 +388,17 @@ static int drop_column(struct vtabi_alter *a, struct vtabi_definition *definitio
                             index.len ? "index" : "table",
                             BASE_SLICE_ARG(index.len ? index : base_slice_str(a->table->name)),
                             BASE_SLICE_ARG(name));
-    if (!node_can_drop_column(a->found, column))
+    if (a->found->view_count || a->found->options.compact ||
+        (column->type->kind == MODEL_TYPE_UDT && !column->type->frozen))
         return base_err_set(
             a->err, BASE_E_INVALID,
             "cannot drop column %.*s, because it is a user type that is not frozen, "
-            "or its table has materialized views or COMPACT STORAGE; rebuild the "
-            "table",
-            BASE_SLICE_ARG(name));
+            "or its table has materialized views or COMPACT STORAGE; %s",
+            BASE_SLICE_ARG(name), get_remedy(a));
 
     BASE_TRY(vtabi_definition_rename(&a->arena, definition, name, BASE_SLICE_LIT(""), a->err));
-    BASE_TRY(move_arrow_type(a, column->name, BASE_SLICE_LIT("")));
-    return vtabi_alter_hide_column(a, column);
+    a->change.column = column;
+    return move_arrow_type(a, column->name, BASE_SLICE_LIT(""));
 }
 
 static int rename_column(struct vtabi_alter *a, struct vtabi_definition *definition,
@@ -467,16 +423,15 @@ static int rename_column(struct vtabi_alter *a, struct vtabi_definition *definit
         index->body = base_buf_view(&body);
         vtabi_index_put(index, &list);
     }
-    BASE_TRY(vtabi_alter_set_entry(a, MODEL_SQL_INDEXES_KEY, &list, 0));
+    BASE_TRY(vtabi_alter_set_entry(a, MODEL_SQL_INDEXES_KEY, &list));
 
-    const struct base_slice cql_name = definition->declared[position].name;
-    BASE_TRY(move_arrow_type(a, column->name, cql_name));
-    return vtabi_alter_edit(a, NODE_EDIT_RENAME_COLUMN, column->id, cql_name, VTABI_EDIT_PLAIN);
+    a->change.column = column;
+    a->change.new_name = definition->declared[position].name;
+    return move_arrow_type(a, column->name, a->change.new_name);
 }
 
-/* Executes ADD, DROP or RENAME COLUMN, whose text is `text`. */
-static int alter_columns(struct vtabi_alter *a, const struct vtabi_table_name *name,
-                         const char *text)
+/* Implements step 1 for ADD, DROP or RENAME COLUMN, whose text is `text`. */
+static int alter_columns(struct vtabi_alter *a, const char *text)
 {
     const struct vtabi_statement *s = &a->statement;
     struct schema_row row = {0};
@@ -489,86 +444,101 @@ static int alter_columns(struct vtabi_alter *a, const struct vtabi_table_name *n
     BASE_TRY(vtabi_definition_complete(&a->arena, a->schema, a->found, &definition, a->err));
 
     const struct model_column *column = vtabi_find_sql_column(a->found, s->column);
-    uint32_t fill_id = 0;
     if (s->kind == VTABI_ADD_COLUMN) {
-        BASE_TRY(add_column(a, &definition, &fill_id));
+        BASE_TRY(add_column(a, &definition));
     } else if (!column) {
         return base_err_set(a->err, BASE_E_INVALID, "no such column: \"%.*s\"",
                             BASE_SLICE_ARG(s->column));
     } else {
-        BASE_TRY(s->kind == VTABI_DROP_COLUMN ? drop_column(a, &definition, column)
-                                              : rename_column(a, &definition, column));
+        if (s->kind == VTABI_DROP_COLUMN)
+            BASE_TRY(drop_column(a, &definition, column));
+        else
+            BASE_TRY(rename_column(a, &definition, column));
         BASE_TRY(alter_stand_in(a, &row, text));
     }
 
     BASE_TRY(store_definition(a, &old, &definition));
-    BASE_TRY(update_file(a, name, &row, &definition));
-    return fill_id ? vtabi_backfill(a->table, fill_id, a->err) : BASE_OK;
+    return update_file(a, &row, &definition);
 }
 
 /* Statements. */
 
-/* Returns INVALID if the open table cannot be altered, or READONLY. */
+/* Returns INVALID if the open table cannot be altered now, or READONLY. */
 static int check_alterable(const struct vtabi_alter *a)
 {
-    const struct vtabi_link *link = a->table->link;
-    const char *reason = a->found->view ? "it is a materialized view"
-                         : node_is_foreign(link->node)
-                             ? "cassandra:// cannot change its stored definition; connect with "
-                               "http://, or use ringlet_cql"
-                             : NULL;
-    return reason ? base_err_set(a->err, BASE_E_INVALID, "cannot alter table %s: %s",
-                                 a->table->name, reason)
-                  : node_prepare_write(link->session, a->err);
+    const char *reason;
+    if (!sqlite3_get_autocommit(a->host->db))
+        reason = "ringlet_alter cannot change a partitioned table inside a transaction; COMMIT "
+                 "first, or use an ordinary table";
+    else if (!vtabi_is_select_without_table(a->host->db))
+        reason = "a statement uses a table; finish the other statements, and call ringlet_alter in "
+                 "a SELECT without FROM";
+    else if (a->statement.kind == VTABI_RENAME_TABLE)
+        return BASE_OK; /* xRename decides */
+    else if (a->found->view)
+        reason = "it is a materialized view";
+    else if (node_is_foreign(a->table->link->node))
+        reason = "cassandra:// cannot change its stored definition; connect with http://, or use "
+                 "ringlet_cql";
+    else
+        return node_prepare_write(a->table->link->session, a->err);
+
+    return base_err_set(a->err, BASE_E_INVALID, "cannot alter table %s: %s", a->table->name,
+                        reason);
 }
 
-/* Executes the statement on a Ringlet table, inside the savepoint. */
-static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *name, const char *text)
+/* Implements steps 1 and 2. */
+static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *name,
+                        const char *text)
 {
-    sqlite3 *db = a->host->db;
-    struct vtabi_link *link = a->table->link;
-
     /* A change of the schema locks the file, and makes its other connections declare their tables
-     * again after the commit. The second savepoint tells the link how deep the statement is. */
-    BASE_TRY(vtabi_exec(db, a->err,
+     * again after the commit. */
+    BASE_TRY(vtabi_exec(a->host->db, a->err,
                         "CREATE VIEW \"%w\".ringlet_notify AS SELECT 1; "
                         "DROP VIEW \"%w\".ringlet_notify",
                         name->schema, name->schema));
-    BASE_TRY(vtabi_txn_enlist(link, a->err));
-    BASE_TRY(check_alterable(a));
-    BASE_TRY(vtabi_exec(db, a->err, "SAVEPOINT ringlet_edit"));
-    BASE_TRY(node_refresh_schema(link->session, true, a->err));
-    BASE_TRY(vtabi_alter_reopen(a, name));
+    BASE_TRY(node_refresh_schema(a->table->link->session, true, a->err));
+    BASE_TRY(reopen(a, name));
 
-    if (a->statement.kind == VTABI_REINDEX)
-        return BASE_OK;
-    if (a->statement.kind < VTABI_RENAME_TABLE)
-        return alter_columns(a, name, text);
-    BASE_TRY(a->statement.kind == VTABI_CREATE_INDEX ? vtabi_alter_create_index(a)
-                                                     : vtabi_alter_drop_index(a));
-    return vtabi_alter_reopen(a, name);
+    a->change.table = a->found;
+    if (a->statement.kind == VTABI_CREATE_INDEX)
+        BASE_TRY(vtabi_alter_create_index(a));
+    else if (a->statement.kind == VTABI_DROP_INDEX)
+        BASE_TRY(vtabi_alter_drop_index(a));
+    else
+        BASE_TRY(alter_columns(a, text));
+
+    BASE_TRY(vtabi_shadow_drop(a->table, a->err));
+    BASE_TRY(vtabi_txn_lock_files(a->host, a->err));
+    return node_alter_table(a->table->link->session, &a->change, a->err);
 }
 
-static int alter_in_savepoint(struct vtabi_alter *a, const struct vtabi_table_name *name,
-                              const char *text)
+/* Implements step 3. */
+static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
-    sqlite3 *db = a->host->db;
-    const bool commits = sqlite3_get_autocommit(db);
-    if (!vtabi_is_select_without_table(db))
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "cannot alter table %s while a statement uses a table; finish the other "
-            "statements, and call ringlet_alter in a SELECT without FROM",
-            name->name);
-    BASE_TRY(vtabi_exec(db, a->err, "SAVEPOINT ringlet_alter"));
+    BASE_TRY(reopen(a, name));
+    BASE_TRY(vtabi_shadow_create(a->table, a->err));
+    return vtabi_exec(a->host->db, a->err, "RELEASE ringlet_alter");
+}
 
-    int rc = alter_table(a, name, text);
-    if (rc == BASE_OK)
-        rc = vtabi_exec(db, a->err, "RELEASE ringlet_alter");
+/* Executes the statement on the open partitioned table. */
+static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *name, const char *text)
+{
+    BASE_ASSERT(sqlite3_get_autocommit(a->host->db));
+    BASE_TRY(vtabi_exec(a->host->db, a->err, "SAVEPOINT ringlet_alter"));
+
+    /* After step 2, the error's code must not invite a retry. */
+    int rc = change_table(a, name, text);
+    if (rc == BASE_OK && commit_file(a, name) != BASE_OK)
+        rc =
+            base_err_wrap(a->err, BASE_E_UNKNOWN,
+                          "table %s is altered, but its database file was not updated", name->name);
     if (rc != BASE_OK)
-        (void)!vtabi_exec(db, NULL, "%s",
-                          commits ? "ROLLBACK"
-                                  : "ROLLBACK TO ringlet_alter; RELEASE ringlet_alter");
+        (void)!vtabi_exec(a->host->db, NULL, "ROLLBACK");
+
+    if (rc == BASE_OK && a->change.create_index)
+        rc =
+            node_await_indexes(a->table->link->session, a->found->keyspace, a->found->name, a->err);
     return rc;
 }
 
@@ -598,8 +568,7 @@ static int check_index_name(struct vtabi_alter *a, const char *schema, bool *is_
 }
 
 /* Takes the write locks of the files that the statement may change, before it reads them. SQLite
- * does not call the busy handler for a transaction that has read. A local main database is always
- * among them because of vtabi_txn_enlist(). Errors other than BUSY are left to the statement. */
+ * does not call the busy handler for a transaction that has read. Errors other than BUSY are left to the statement. */
 static int lock_files(struct vtabi_alter *a)
 {
     sqlite3 *db = a->host->db;
@@ -612,7 +581,6 @@ static int lock_files(struct vtabi_alter *a)
             continue;
 
         const bool may_change =
-            (i == 0 && !a->host->partitioned) ||
             (s->schema ? sqlite3_stricmp(schema, s->schema) == 0
                        : !s->table || !sqlite3_table_column_metadata(db, schema, s->table, NULL,
                                                                      NULL, NULL, NULL, NULL, NULL));
@@ -637,7 +605,7 @@ static int run_statement(struct vtabi_alter *a, const char *text)
 
     if (s->kind == VTABI_DROP_INDEX) {
         BASE_TRY(vtabi_alter_find_index(a, s->schema, &name));
-    } else if (s->kind != VTABI_RENAME_TABLE) {
+    } else {
         BASE_TRY(vtabi_alter_list_tables(a, s->schema, s->table, &tables));
         name = tables;
     }
@@ -647,13 +615,13 @@ static int run_statement(struct vtabi_alter *a, const char *text)
         return BASE_OK;
 
     BASE_TRY(vtabi_alter_open(a, name));
-    if (a->table && s->kind == VTABI_REINDEX && !sqlite3_get_autocommit(a->host->db))
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "REINDEX cannot run in a transaction; COMMIT first");
     if (a->table)
-        return alter_in_savepoint(a, name, text);
+        BASE_TRY(check_alterable(a));
+    if (a->table && s->kind != VTABI_RENAME_TABLE)
+        return alter_table(a, name, text);
 
     /* SQLite does the rest itself, or reports that the table or the index does not exist. */
+    close_table(a);
     const int rc = vtabi_exec(a->host->db, a->err, "%s", text);
     return rc != BASE_OK && sqlite3_extended_errcode(a->host->db) == SQLITE_CONSTRAINT_UNIQUE
                ? BASE_E_CONDITION

@@ -1,8 +1,8 @@
 /* ringlet_alter's CREATE INDEX and DROP INDEX, and the table-valued function ringlet_indexes.
  *
- * A table stores its SQL indexes as they were declared. Each is served by a CQL index of its first column, which all
- * SQL indexes that start with that column share. It is created unless the column has one or cannot
- * have one, and is dropped with the last of them (vtab/table/edits.c). */
+ * A table stores its SQL indexes as they were declared. Each is served by a CQL index, which all SQL
+ * indexes of that column share, and which is dropped with the last of them. An index of release
+ * 0.5.0 may have further terms and a condition, which have no effect. */
 #include "vtab/functions/alter.h"
 
 #include <stdio.h>
@@ -10,7 +10,6 @@
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/owned_tables.h"
-#include "vtab/write/write.h"
 
 /* Finding indexes. */
 
@@ -44,7 +43,7 @@ static const struct model_table *find_possible_holder(const struct vtabi_alter *
         if (is_found)
             return table;
     }
-    return vtabi_edits_list_index(a->table->link, name) ? a->found : NULL;
+    return NULL;
 }
 
 /* Moves the table that is named after `holder`, if any, to the front of the list at *at. */
@@ -113,7 +112,7 @@ struct base_slice vtabi_alter_find_dependent_index(const struct vtabi_alter *a,
 
 /* Statements. */
 
-/* Stores the list of indexes without `removed` and with `added`. One of them is NULL. */
+/* Stores the list of indexes without `removed` and with `added`. Either may be NULL. */
 static int store_indexes(struct vtabi_alter *a, const struct vtabi_index *removed,
                          const struct vtabi_index *added)
 {
@@ -124,87 +123,89 @@ static int store_indexes(struct vtabi_alter *a, const struct vtabi_index *remove
             vtabi_index_put(index, &list);
     if (added)
         vtabi_index_put(added, &list);
-
-    const struct model_column *first =
-        vtabi_find_sql_column(a->found, (added ? added : removed)->columns[0]);
-    return vtabi_alter_set_entry(a, MODEL_SQL_INDEXES_KEY, &list, first ? first->id : 0);
+    return vtabi_alter_set_entry(a, MODEL_SQL_INDEXES_KEY, &list);
 }
 
-/* Gives a column a CQL index at once, unless it has one or cannot have one. */
-static int create_cql_index(struct vtabi_alter *a, const struct model_column *column)
+/* Returns INVALID unless a CQL index of `column` does all that the statement asks for. */
+static int check_index(const struct vtabi_alter *a, const struct model_column *column)
 {
-    const struct model_table *table = a->found;
-    bool is_needed = model_index_is_valid_target(table, column, MODEL_INDEX_VALUE) &&
-                     !model_table_has_counters(table) && column->type->kind != MODEL_TYPE_VECTOR;
-    for (size_t i = 0; i < table->index_count; i++)
-        is_needed &= table->indexes[i].column != column->id || table->indexes[i].analysis;
-    if (!is_needed)
+    const struct vtabi_index *index = &a->statement.index;
+    const char *reason;
+    if (index->is_unique)
+        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL, "a UNIQUE index");
+
+    if (!index->is_plain)
+        reason = "an index of a partitioned table has one column, and no expression, COLLATE, DESC "
+                 "or WHERE; index a single column";
+    else if (!column)
+        return base_err_set(a->err, BASE_E_INVALID, "no such column: %.*s",
+                            BASE_SLICE_ARG(index->columns[0]));
+    else if (column->type->kind == MODEL_TYPE_VECTOR || model_type_is_multicell(column->type))
+        reason =
+            "a vector or a collection needs an index of its own kind; create it with ringlet_cql";
+    else if (model_table_has_counters(a->found) ||
+             !model_index_is_valid_target(a->found, column, MODEL_INDEX_VALUE))
+        reason = "the whole partition key, a duration and a counter table cannot be indexed; omit "
+                 "the index";
+    else
         return BASE_OK;
 
-    char stem[MODEL_SHORT_NAME_LEN_MAX];
-    snprintf(stem, sizeof stem, MODEL_SQL_INDEX_PREFIX "%.32s", a->statement.index.name.data);
-    const struct node_cql_name name = node_make_provisional_name(stem, vtabi_make_random_uuid());
-
-    /* CQL knows the column by the name that it had before the transaction's edits. */
-    struct model_schema *schema = node_schema(a->table->link->node);
-    const struct model_table *stored = model_schema_table_by_id(schema, table->id);
-    const struct model_column *target =
-        stored ? model_table_column_by_id(stored, column->id) : NULL;
-    const int rc =
-        vtabi_alter_run_cql(a, "CREATE INDEX %s ON \"%.*w\".\"%.*w\" (\"%.*w\")", name.text,
-                            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
-                            BASE_SLICE_ARG((target ? target : column)->name));
-    model_schema_release(schema);
-    return rc;
+    return base_err_set(a->err, BASE_E_INVALID,
+                        "cannot create index %.*s: %s, or use an ordinary table",
+                        BASE_SLICE_ARG(index->name), reason);
 }
 
 int vtabi_alter_create_index(struct vtabi_alter *a)
 {
+    const struct model_table *table = a->found;
     const struct vtabi_index *index = &a->statement.index;
-    uint32_t *ids = base_arena_zalloc(&a->arena, index->column_count * sizeof *ids);
-    if (!ids)
-        return base_err_no_memory(a->err, NULL);
-    if (index->is_unique)
-        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL, "a UNIQUE index");
+    const struct model_column *column = vtabi_find_sql_column(table, index->columns[0]);
+    if (find_sql_index(a) && a->statement.is_conditional)
+        return BASE_OK;
     if (find_sql_index(a))
-        return a->statement.is_conditional
-                   ? BASE_OK
-                   : base_err_set(a->err, BASE_E_EXISTS, "index %.*s already exists",
-                                  BASE_SLICE_ARG(index->name));
-
-    for (size_t i = 0; i < index->column_count; i++) {
-        const struct model_column *column = vtabi_find_sql_column(a->found, index->columns[i]);
-        if (!column && index->columns[i].len)
-            return base_err_set(a->err, BASE_E_INVALID, "no such column: %.*s",
-                                BASE_SLICE_ARG(index->columns[i]));
-        ids[i] = column ? column->id : 0;
-    }
-
-    /* SQLite checks the expressions and the condition, which only a UNIQUE index evaluates. */
-    sqlite3_stmt *query;
-    BASE_TRY(vtabi_prepare(a->host->db, &query, a->err,
-                           "SELECT 1 FROM \"%w\".\"%w\" %.*s ORDER BY %.*s", a->table->schema,
-                           a->table->name, BASE_SLICE_ARG(index->condition),
-                           BASE_SLICE_ARG(index->terms)));
-    sqlite3_finalize(query);
-
+        return base_err_set(a->err, BASE_E_EXISTS, "index %.*s already exists",
+                            BASE_SLICE_ARG(index->name));
+    BASE_TRY(check_index(a, column));
     BASE_TRY(store_indexes(a, NULL, index));
-    return ids[0] ? create_cql_index(a, model_table_column_by_id(a->found, ids[0])) : BASE_OK;
+
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].column == column->id && !table->indexes[i].analysis)
+            return BASE_OK;
+
+    char stem[MODEL_SHORT_NAME_LEN_MAX];
+    snprintf(stem, sizeof stem, MODEL_SQL_INDEX_PREFIX "%.32s", index->name.data);
+    const struct node_cql_name name = node_make_provisional_name(stem, vtabi_make_random_uuid());
+    char *text = sqlite3_mprintf("CREATE INDEX %s ON \"%.*w\".\"%.*w\" (\"%.*w\")", name.text,
+                                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
+                                 BASE_SLICE_ARG(column->name));
+    return vtabi_alter_take_text(a, text, &a->change.create_index);
+}
+
+/* Returns the CQL index that exists only to serve `index`, or NULL. */
+static const struct model_index *find_unshared_index(const struct vtabi_alter *a,
+                                                     const struct vtabi_index *index)
+{
+    const struct model_table *table = a->found;
+    const struct model_column *column = vtabi_find_sql_column(table, index->columns[0]);
+    for (const struct vtabi_index *other = a->indexes; other; other = other->next)
+        if (other != index && vtabi_find_sql_column(table, other->columns[0]) == column)
+            return NULL;
+
+    for (size_t i = 0; column && i < table->index_count; i++)
+        if (table->indexes[i].column == column->id && model_sql_is_own_index(&table->indexes[i]))
+            return &table->indexes[i];
+    return NULL;
 }
 
 int vtabi_alter_drop_index(struct vtabi_alter *a)
 {
-    const struct base_slice name = a->statement.index.name;
     const struct vtabi_index *index = find_sql_index(a);
-    const struct model_index *cql = find_cql_index(a);
-    if (!index && cql)
-        return vtabi_alter_edit(a, NODE_EDIT_DROP_INDEX, cql->id, name, VTABI_EDIT_PLAIN);
-    if (!index)
-        return a->statement.is_conditional
-                   ? BASE_OK
-                   : base_err_set(a->err, BASE_E_INVALID, "no such index: %.*s",
-                                  BASE_SLICE_ARG(name));
+    const struct model_index *cql = index ? find_unshared_index(a, index) : find_cql_index(a);
+    if (!index && !cql && !a->statement.is_conditional)
+        return base_err_set(a->err, BASE_E_INVALID, "no such index: %.*s",
+                            BASE_SLICE_ARG(a->statement.index.name));
 
+    a->change.dropped_index_id = cql ? cql->id : 0;
     return store_indexes(a, index, NULL);
 }
 
@@ -218,35 +219,24 @@ struct index_cursor {
     const struct vtabi_index *index; /* the current row */
 };
 
-/* Adds an index that no CREATE INDEX of SQL has declared at *end, and advances that. */
-static int append_index(struct vtabi_alter *a, struct vtabi_index ***end, struct vtabi_index index,
-                        const struct model_column *const *columns)
+/* Adds the indexes that CQL has created to a->indexes. */
+static int append_cql_indexes(struct vtabi_alter *a)
 {
-    index.columns = base_arena_alloc(&a->arena, index.column_count * sizeof *index.columns);
-    if (!index.columns || !(**end = base_arena_alloc(&a->arena, sizeof index)))
-        return base_err_no_memory(a->err, NULL);
-
-    for (size_t i = 0; i < index.column_count; i++)
-        index.columns[i] = columns[i]->name;
-    ***end = index;
-    *end = &(**end)->next;
-    return BASE_OK;
-}
-
-/* Adds the UNIQUE constraints of the definition and the indexes of CQL to a->indexes. */
-static int append_other_indexes(struct vtabi_alter *a)
-{
-    const struct model_table *table = a->found;
     struct vtabi_index **end = &a->indexes;
     while (*end)
         end = &(*end)->next;
 
-    for (const struct model_index *i = table->indexes; i < table->indexes + table->index_count;
-         i++) {
-        const struct model_column *column = model_table_column_by_id(table, i->column);
-        if (!model_sql_is_own_index(i) && !model_sql_is_hidden_column(column))
-            BASE_TRY(append_index(a, &end, (struct vtabi_index){.name = i->name, .column_count = 1},
-                                  &column));
+    for (size_t i = 0; i < a->found->index_count; i++) {
+        const struct model_index *index = &a->found->indexes[i];
+        const struct model_column *column = model_table_column_by_id(a->found, index->column);
+        if (model_sql_is_own_index(index) || model_sql_is_hidden_column(column))
+            continue;
+
+        if (!(*end = base_arena_alloc(&a->arena, sizeof **end)))
+            return base_err_no_memory(a->err, NULL);
+        **end =
+            (struct vtabi_index){.name = index->name, .columns = &column->name, .column_count = 1};
+        end = &(*end)->next;
     }
     return BASE_OK;
 }
@@ -270,7 +260,9 @@ static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct ba
 {
     struct index_cursor *c = cursor;
     BASE_TRY(vtabi_alter_open_argument(&c->alter, &c->base, argc, argv, err));
-    return c->alter.table ? append_other_indexes(&c->alter) : BASE_OK;
+    if (!c->alter.table)
+        return BASE_OK;
+    return append_cql_indexes(&c->alter);
 }
 
 static int advance_listing(void *cursor, struct base_err *err)
@@ -321,7 +313,7 @@ static int get_listing_column(void *cursor, sqlite3_context *context, int column
     } else if (column == COLUMN_UNIQUE) {
         sqlite3_result_int(context, index->is_unique);
     } else if (column == COLUMN_ORIGIN) {
-        base_buf_add_str(out, index->body.len ? "c" : index->is_unique ? "u" : "cql");
+        base_buf_add_str(out, index->body.len ? "c" : "cql");
     } else if (column == COLUMN_COLUMNS) {
         put_columns(c, out);
     } else if (index->body.len) {
@@ -342,7 +334,7 @@ static int get_listing_column(void *cursor, sqlite3_context *context, int column
 
 /** `ringlet_indexes(table [, schema])`: Lists the indexes of a Ringlet table, with the columns
  * `name`, `unique`, `origin`, `columns` (a JSON array) and `sql`. The origin is `c` for CREATE
- * INDEX, `u` for a UNIQUE of the definition, which has no name, and `cql` for an index of CQL. */
+ * INDEX, and `cql` for an index of CQL. */
 const struct vtabi_table_function vtabi_indexes_function = {
     .name = "ringlet_indexes",
     .allows_restricted = true,

@@ -167,21 +167,6 @@ int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
                       node_spec.len ? (const char *)node_spec.data : "");
 }
 
-int vtabi_registry_has_mark(sqlite3 *db, const char *schema, const struct base_uuid *id,
-                            struct base_slice node_spec, bool *found, struct base_err *err)
-{
-    sqlite3_stmt *statement;
-    BASE_TRY(test_registry_exists(db, schema, found, err));
-    if (!*found)
-        return BASE_OK;
-
-    const int rc = vtabi_prepare(
-        db, &statement, err, "SELECT 1 FROM \"%w\"." REGISTRY " WHERE node = '%.*q' AND id %s %Q",
-        schema, BASE_SLICE_ARG(node_spec), id ? "=" : "<>", id ? format_id(*id).text : "");
-    *found = rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW;
-    return vtabi_finalize(db, statement, rc, err);
-}
-
 static struct base_uuid make_detached_id(struct base_slice name, struct base_slice node_spec)
 {
     struct base_uuid id;

@@ -48,12 +48,6 @@ BASE_MUST int vtabi_registry_forget(sqlite3 *db, const char *schema, const char 
 BASE_MUST int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
                                    struct base_slice node_spec, struct base_err *err);
 
-/* Sets *found to whether there is a record of a dropped table with this `node_spec`, and with the
- * ID *id unless that is NULL. Migrations in a cluster keep their marks in such records. */
-BASE_MUST int vtabi_registry_has_mark(sqlite3 *db, const char *schema, const struct base_uuid *id,
-                                      struct base_slice node_spec, bool *found,
-                                      struct base_err *err);
-
 /* A DROP that leaves the CQL table `name` of the store `node_spec` is recorded, so that a CREATE
  * can refuse to bring its rows back. Such a record has an ID that no table has. Only the newest
  * record is certain to be kept when there are more than a thousand. */

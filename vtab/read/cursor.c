@@ -24,7 +24,7 @@
 
 #include "base/consistency.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/migration.h"
+#include "vtab/table/drops.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
@@ -814,12 +814,8 @@ static int bind_for_read(struct cursor *c, struct base_err *err)
     struct vtabi_table *table = get_table(c);
     BASE_TRY(cursor_bind(c, err));
 
-    if (c->link->joined_count && !node_is_standalone(c->link->node)) {
-        BASE_TRY(vtabi_migration_prepare_read(table, c->plan.kind == VTABI_PLAN_SCAN, err));
-        if (c->binding != table->binding)
-            BASE_TRY(cursor_bind(c, err));
-    }
-
+    if (c->link->joined_count && table->is_mirrored)
+        vtabi_drops_note_read(table);
     return vtabi_txn_check_cluster_alias(table, err);
 }
 

@@ -9,9 +9,8 @@
 #include "base/checksum.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/owned_tables.h"
-#include "node/session/fence.h"
 #include "vtab/definition/times.h"
-#include "vtab/table/edits.h"
+#include "vtab/table/table.h"
 
 #define OPEN_ERROR_LIFETIME_US 1000000 /* a statement that runs later tries to connect again */
 
@@ -162,8 +161,6 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
 
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
-    if (table->is_pending)
-        return node_fence_check(table->link->session, NULL, err);
     if (table->is_owned && node_is_standalone(table->link->node))
         return vtabi_owned_fail_not_found(table, err);
     const int rc = base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
@@ -176,8 +173,6 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
 static const struct model_table *find_in_schema(const struct vtabi_table *table,
                                                 const struct model_schema *schema)
 {
-    if (table->is_pending)
-        return model_schema_table_by_id(schema, table->id);
     return table->is_owned ? vtabi_owned_find(table, table->link, schema)
                            : model_schema_table(schema, table->keyspace, table->cql_name);
 }
@@ -196,7 +191,7 @@ int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **s
 
     if (!*found)
         return fail_table_not_found(table, err);
-    return table->link->edits ? vtabi_edits_preview(table->link, schema, found, err) : BASE_OK;
+    return BASE_OK;
 }
 
 /* Finds the table's link again and checks access to it, because ringlet_open or ringlet_connect may

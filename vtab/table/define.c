@@ -297,8 +297,18 @@ void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
 
 /* Vector indexes. */
 
-int vtabi_create_vector_index(const struct vtabi_table *table, const struct model_table *found,
-                              const struct vtabi_declared_column *declared, struct base_err *err)
+char *vtabi_format_vector_index(const struct model_table *found,
+                                const struct vtabi_declared_column *declared)
+{
+    return sqlite3_mprintf(
+        "CREATE CUSTOM INDEX IF NOT EXISTS ON \"%.*w\".\"%.*w\" (\"%.*w\") USING "
+        "'StorageAttachedIndex' WITH OPTIONS = {'similarity_function': '%s'}",
+        BASE_SLICE_ARG(found->keyspace), BASE_SLICE_ARG(found->name),
+        BASE_SLICE_ARG(declared->name), model_metric_get_name(declared->metric));
+}
+
+static int create_vector_index(const struct vtabi_table *table, const struct model_table *found,
+                               const struct vtabi_declared_column *declared, struct base_err *err)
 {
     const struct model_column *column = model_table_column(found, declared->name);
     const struct model_index *index = column ? model_index_find_vector(found, column->id) : NULL;
@@ -311,12 +321,7 @@ int vtabi_create_vector_index(const struct vtabi_table *table, const struct mode
     if (index)
         return BASE_OK;
 
-    char *cql =
-        sqlite3_mprintf("CREATE CUSTOM INDEX IF NOT EXISTS ON \"%.*w\".\"%.*w\" (\"%.*w\") USING "
-                        "'StorageAttachedIndex' WITH OPTIONS = {'similarity_function': '%s'}",
-                        BASE_SLICE_ARG(found->keyspace), BASE_SLICE_ARG(found->name),
-                        BASE_SLICE_ARG(declared->name), model_metric_get_name(declared->metric));
-
+    char *cql = vtabi_format_vector_index(found, declared);
     struct base_buf result;
     base_buf_init(&result, VTABI_BUF_MAX);
     const int rc = cql ? node_cql(table->link->session, base_slice_str(cql), &result, err)
@@ -333,7 +338,7 @@ int vtabi_create_declared_indexes(const struct vtabi_table *table, struct base_e
     int rc = vtabi_table_look_up(table, &schema, &found, err);
     for (int i = 0; rc == BASE_OK && i < table->column_count; i++)
         if (table->declared[i].metric)
-            rc = vtabi_create_vector_index(table, found, &table->declared[i], err);
+            rc = create_vector_index(table, found, &table->declared[i], err);
     model_schema_release(schema);
     return rc;
 }

@@ -105,7 +105,7 @@ static void link_free(struct vtabi_link *link)
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++)
         sqlite3_free(link->options[i]);
     vtabi_owned_free(link);
-    base_buf_fini(&link->unfenced_reads);
+    base_buf_fini(&link->copied_ids);
     sqlite3_free(link->participant);
     sqlite3_free(link->location);
     sqlite3_free(link->dir);
@@ -243,7 +243,7 @@ static int add_link(struct vtabi_host *host, const char *dir, const struct node_
                                 .host = host,
                                 .dir = sqlite3_mprintf("%s", dir),
                                 .location = location ? sqlite3_malloc64(sizeof *location) : NULL};
-    base_buf_init(&link->unfenced_reads, VTABI_BUF_MAX);
+    base_buf_init(&link->copied_ids, VTABI_BUF_MAX);
     if (!link->dir || (location && !link->location)) {
         link_free(link);
         return base_err_no_memory(err, NULL);

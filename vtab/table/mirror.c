@@ -9,16 +9,11 @@
 
 #include "backup/backup.h"
 #include "base/checksum.h"
-#include "model/row/write_fence.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/keyspace.h"
 #include "vtab/sqlite/token.h"
-#include "vtab/table/migration.h"
 #include "vtab/table/partitioned.h"
-
-#define ORPHAN_PATTERN "orphan_*_" HEX_4 HEX_4 HEX_4
-#define HEX_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 
 /* Names. */
 
@@ -38,10 +33,8 @@ static struct node_cql_name copy_cql_name(const struct model_table *table)
  * name does not count once a restore has given the table another. */
 static struct base_slice get_sql_name(const struct model_table *table)
 {
-    const struct node_cql_name cql = copy_cql_name(table);
     const struct base_slice recorded = get_entry(table, NODE_SQL_NAME_KEY);
-    if (model_is_database_table(table->name) ||
-        model_table_get_fence(table).kind != MODEL_FENCE_SHARED)
+    if (model_is_database_table(table->name))
         return BASE_SLICE_LIT("");
 
     char *text = recorded.len ? vtabi_strdup(recorded) : NULL;
@@ -52,8 +45,7 @@ static struct base_slice get_sql_name(const struct model_table *table)
 
     const bool is_staged =
         backup_get_mark(table).len && model_sql_has_prefix(table->name, BACKUP_STAGED_PREFIX);
-    return is_staged || sqlite3_strglob(ORPHAN_PATTERN, cql.text) == 0 ? BASE_SLICE_LIT("")
-                                                                       : table->name;
+    return is_staged ? BASE_SLICE_LIT("") : table->name;
 }
 
 /* Returns the table that SQL calls `name`, or NULL. Of several tables whose names differ only in
@@ -374,14 +366,4 @@ int vtabi_mirror_connect(struct vtabi_host *host, const struct node_location *lo
     snprintf(host->keyspace, sizeof host->keyspace, "%s", keyspace);
     node_session_use_keyspace(host->default_link->session, keyspace);
     return vtabi_mirror_refresh(host, &has_changed, err);
-}
-
-int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *err)
-{
-    return vtabi_can_migrate(host->default_link) || node_is_foreign(host->default_link->node)
-               ? BASE_OK
-               : base_err_set(err, BASE_E_INVALID,
-                              "cannot change the tables of keyspace %s while a member of the "
-                              "cluster runs release 0.4.0; upgrade it",
-                              host->keyspace);
 }

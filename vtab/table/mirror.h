@@ -50,7 +50,5 @@ BASE_MUST int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_defin
 /* Returns the CQL name of the keyspace's table that SQL calls `sql_name`, or the name for a new
  * one. All clients choose the same name, so only one of them can create the table. */
 struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, const char *sql_name);
-/* Returns INVALID if a member of the cluster cannot create, drop or rename tables for a mirror. */
-BASE_MUST int vtabi_mirror_check_members(const struct vtabi_host *host, struct base_err *err);
 
 #endif

@@ -2,8 +2,6 @@
 #include "vtab/table/mixed.h"
 
 #include "node/session/sync.h"
-#include "vtab/table/edits.h"
-#include "vtab/table/migration.h"
 #include "vtab/table/open.h"
 
 #define BOTH_KINDS "a transaction that writes both ordinary and partitioned tables is not atomic"
@@ -53,7 +51,7 @@ int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct 
 
 static int check_link(const struct vtabi_link *link, bool checks_servers, struct base_err *err)
 {
-    if (vtabi_migration_drops_rows(link) || vtabi_edits_drop_column(link))
+    if (link->drops)
         return refuse(true, err);
     if (link->host->unlogged && (link->has_updated || link->has_cql_write))
         return refuse(false, err);
@@ -77,11 +75,10 @@ int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct ba
         BASE_TRY(vtabi_file_confirm_turn(changed, err));
 
     node_session_set_synced(link->session, changed != NULL);
-    const int rc = link->migration ? vtabi_migration_commit(link, apply, err) : apply(link, err);
+    const int rc = apply(link, err);
     node_session_set_synced(link->session, false);
 
-    const bool has_altered = rc == BASE_OK && (link->edits || link->migration);
-    for (int at = -1; (link->has_stored || has_altered) && (file = next_file(db, &at));)
+    for (int at = -1; link->has_stored && (file = next_file(db, &at));)
         vtabi_file_note_committed_rows(file);
     return rc == BASE_OK && changed ? node_sync(link->session, err) : rc;
 }

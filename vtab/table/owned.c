@@ -24,7 +24,7 @@
 #include "vtab/owned/reconcile.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/token.h"
-#include "vtab/table/migration.h"
+#include "vtab/table/drops.h"
 
 #define KEYSPACE BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)
 
@@ -213,11 +213,13 @@ static int check_table_settled(const struct vtabi_owned_changes *changes,
                : check_name_unused(text, table->name, err);
 }
 
-int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
-                          struct base_err *err)
+int vtabi_owned_check_cql(struct vtabi_link *link, struct base_slice text, struct base_err *err)
 {
-    int rc =
-        link->migration ? vtabi_migration_check_names(link, text, check_name_unused, err) : BASE_OK;
+    BASE_TRY(vtabi_drops_update(link, err));
+    for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier)
+        BASE_TRY(check_name_unused(text, base_slice_str(drop->cql_name), err));
+
+    int rc = BASE_OK;
     for (const struct vtabi_owned_changes *c = link->owned_changes; c && rc == BASE_OK;
          c = c->next) {
         if (sqlite3_txn_state(link->host->db, c->schema) < 0)
@@ -240,7 +242,9 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
 
 int vtabi_owned_check_alias(const struct vtabi_table *table, struct base_err *err)
 {
-    if (table->is_owned || !base_slice_equal(table->keyspace, KEYSPACE))
+    const struct base_slice keyspace =
+        table->link->drops ? base_slice_str(table->host->keyspace) : KEYSPACE;
+    if (table->is_owned || !base_slice_equal(table->keyspace, keyspace))
         return BASE_OK;
     const int rc = vtabi_owned_check_cql(table->link, table->cql_name, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "table %s", table->name);

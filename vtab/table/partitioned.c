@@ -207,7 +207,7 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
             return base_err_set(
                 err, BASE_E_EXISTS,
                 "%s is the name of both an ordinary and a partitioned table; outside "
-                "a transaction, rename or drop main.%s or " VTABI_PARTITIONED ".%s",
+                "a transaction, rename or drop main.%s, or drop " VTABI_PARTITIONED ".%s",
                 names + at, names + at, names + at);
     return BASE_OK;
 }
@@ -244,7 +244,7 @@ int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *na
     if (rc != BASE_E_STALE)
         return rc;
 
-    /* Recent versions of SQLite reload no schema inside xCreate or xRename. The transaction cannot
+    /* Recent versions of SQLite reload no schema inside xCreate. The transaction cannot
      * have changed a stale one, and the query has locked the file, so that is up to date. */
     struct base_buf names = {.len_max = VTABI_BUF_MAX};
     char *condition = sqlite3_mprintf(IS_TABLE " AND name = %Q COLLATE NOCASE", name);

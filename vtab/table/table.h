@@ -51,6 +51,10 @@ SQLITE_EXTENSION_INIT3
     "if this database is a copy, make it with ringlet_backup(), because SQLite's own commands "    \
     "omit the rows"
 
+#define VTABI_NO_REBUILD                                                                           \
+    "a cluster cannot rename or rebuild a partitioned table; use copy and switch "                 \
+    "(docs/migrations.md)"
+
 /* The options of ringlet_connect: secret_file=, cacert=, cert=, key= and password=. */
 enum {
     VTABI_CONNECT_SECRET,
@@ -101,9 +105,9 @@ struct vtabi_link {
     bool has_guarded_insert; /* it is explicit, and COMMIT must test an inserted key again */
     /* In the transaction, a copy has failed; a table has been dropped after that. */
     bool has_failed_copy, must_roll_back;
-    bool has_stored; /* its COMMIT has stored rows */
-    /* The IDs of the tables of a cluster that the transaction has read without a fence. */
-    struct base_buf unfenced_reads;
+    /* In the transaction, a table has been dropped; a cluster has refused a RENAME after that. */
+    bool has_dropped, has_refused_rebuild;
+    bool has_stored; /* its COMMIT has stored rows or deleted a table */
     /* Reads of transactional tables (txn.c). */
     enum node_read_scope
         /* how long the reads that the session has recorded for validation must be kept */
@@ -113,9 +117,9 @@ struct vtabi_link {
     struct vtabi_table *participant;
     enum node_isolation isolation; /* of the reads while it is joined; NONE until the first */
     struct vtabi_owned_changes *owned_changes; /* DDL that has yet to reach the store (owned.c) */
-    struct vtabi_migration *migration;         /* the same for a cluster (migration.c), or NULL */
-    struct vtabi_edits *edits; /* the schema edits of the transaction (edits.h), or NULL */
-    bool is_recovered;         /* vtabi_owned_recover() has run */
+    struct vtabi_drop *drops;   /* the tables of a mirror that COMMIT deletes (drops.h) */
+    struct base_buf copied_ids; /* array of struct base_uuid: those that it has ever copied */
+    bool is_recovered;          /* vtabi_owned_recover() has run */
 };
 
 /* What the executions of a plan have found out. It only saves time, so it may be forgotten. */
@@ -146,11 +150,12 @@ struct vtabi_host {
     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
     uint64_t mirrored_epoch, mirrored_hash;
     struct vtabi_partitioned *partitioned; /* NULL unless the main database is replicated */
-    bool is_in_vfs;         /* a method of a file is running, so the connection must run no SQL */
-    bool confined;          /* by vtab_confine: SQL can reach only the default link */
-    bool is_restricted;     /* see vtabi_restrict() */
-    bool is_listing_tables; /* prevents recursion in access.c */
-    bool has_stale_plans;   /* a prepared statement may have a plan that cannot run */
+    bool is_in_vfs;          /* a method of a file is running, so the connection must run no SQL */
+    bool confined;           /* by vtab_confine: SQL can reach only the default link */
+    bool is_restricted;      /* see vtabi_restrict() */
+    bool is_listing_tables;  /* prevents recursion in access.c */
+    bool has_stale_plans;    /* a prepared statement may have a plan that cannot run */
+    bool has_failed_rebuild; /* a CREATE or a copy has failed since the last successful CREATE */
     /* The connection's default consistency levels (BASE_CL_*). */
     int consistency, serial_consistency;
     bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
@@ -255,9 +260,6 @@ struct vtabi_table {
     bool is_owned;
     bool has_other_key; /* it found a table by name whose primary key is not the definition's */
     struct base_uuid id;
-    /* In a cluster (migration.c): the transaction has created or renamed it, so it is found by
-     * `id`; this connection has created it and committed no write to it. */
-    bool is_pending, is_unfilled;
     bool is_anonymous; /* it lists columns, and names neither a keyspace nor a table */
     bool is_mirrored;  /* it is in a database that mirrors a keyspace (mirror.h) */
     bool is_temporary; /* in temp, and kept in the temporary store by default */
@@ -455,11 +457,10 @@ void vtabi_store_definitions(const struct vtabi_link *link, const char *schema);
 /* Creates the vector indexes that a new definition declares, unless its CQL table has them. Returns
  * EXISTS if one of them has another metric, or the error of CREATE INDEX. */
 BASE_MUST int vtabi_create_declared_indexes(const struct vtabi_table *table, struct base_err *err);
-/* Creates such an index for a column of `found`, which CQL knows by the declared name. */
-BASE_MUST int vtabi_create_vector_index(const struct vtabi_table *table,
-                                        const struct model_table *found,
-                                        const struct vtabi_declared_column *declared,
-                                        struct base_err *err);
+/* Returns the CQL statement that creates such an index for a column of `found`, or NULL if memory is
+ * exhausted. The caller frees it with sqlite3_free(). */
+char *vtabi_format_vector_index(const struct model_table *found,
+                                const struct vtabi_declared_column *declared);
 /* Returns the kind of the column with this declared index, or VTABI_HIDDEN_KINDS if it has none. */
 enum vtabi_hidden_column vtabi_get_hidden_kind(const struct vtabi_table *table, int column);
 /* Returns true for a hidden column that says how to read, and restricts no rows. */
@@ -590,7 +591,7 @@ BASE_MUST int vtabi_owned_cancel_drop(struct vtabi_table *table, struct base_err
 void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed);
 /* Returns INVALID if the CQL text contains a name that the open transaction has dropped or
  * reassigned. Until COMMIT, that name would mean different tables in CQL and in SQL. */
-BASE_MUST int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
+BASE_MUST int vtabi_owned_check_cql(struct vtabi_link *link, struct base_slice text,
                                     struct base_err *err);
 /* Applies vtabi_owned_check_cql() to the name of a table that finds its CQL table by name. Writes
  * through it could otherwise go to a table that the commit deletes. */
@@ -625,9 +626,9 @@ static inline bool vtabi_table_is_blind(const struct vtabi_table *table)
     return (table->last_write_wins || table->host->last_write_wins) &&
            !table->binding->table->options.transactional;
 }
-/* Returns true if the transaction has read a table of a cluster while others could write it. The
- * reads of a statement that writes the same table do not count, because its writes are checked. */
-bool vtabi_txn_has_unfenced_read(const struct vtabi_link *link, struct base_uuid table_id);
+/* Takes the exclusive locks that SQLite needs to commit its files, so that no reader can make it
+ * fail later. Returns BUSY after the busy timeout. */
+BASE_MUST int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err);
 /* Notes that a CREATE of the table, or a statement that copies rows from or to it, has failed.
  * SQLite's own tables would not have failed, so a script may go on to drop the original. */
 void vtabi_txn_note_failed_copy(const struct vtabi_table *table);

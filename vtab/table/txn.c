@@ -26,13 +26,12 @@
 #include "vtab/table/table.h"
 
 #include "base/consistency.h"
-#include "node/session/fence.h"
+#include "model/row/old_migration.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/edits.h"
-#include "vtab/table/migration.h"
+#include "vtab/table/drops.h"
 #include "vtab/table/mixed.h"
 #include "vtab/table/partitioned.h"
 
@@ -41,7 +40,6 @@ static void discard_reads(struct vtabi_link *link)
 {
     if (link->session && !node_is_forked(link->node))
         node_txn_discard_reads(link->session);
-    base_buf_reset(&link->unfenced_reads);
     link->recorded_scope = NODE_READS_SEPARATE;
 }
 
@@ -191,8 +189,8 @@ void vtabi_txn_leave(struct vtabi_table *table)
         link->synced_count--;
     if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
         node_txn_end(link->session);
-        vtabi_migration_end(link);
-        base_buf_reset(&link->unfenced_reads);
+        vtabi_drops_clear(link);
+        link->has_dropped = link->has_refused_rebuild = false;
         link->has_failed_copy = link->must_roll_back = link->has_stored = false;
         link->recorded_scope = NODE_READS_SEPARATE;
     }
@@ -235,6 +233,7 @@ int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
 void vtabi_txn_note_failed_copy(const struct vtabi_table *table)
 {
     struct vtabi_link *link = table->link;
+    table->host->has_failed_rebuild = true;
     if (!link || !link->node || node_is_forked(link->node) ||
         sqlite3_get_autocommit(table->host->db))
         return;
@@ -262,19 +261,26 @@ int vtabi_txn_note_result(const struct vtabi_table *table, int sqlite_rc)
 
 void vtabi_txn_note_drop(struct vtabi_host *host)
 {
-    for (struct vtabi_link *link = host->links; link; link = link->next)
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
         link->must_roll_back |= link->has_failed_copy;
+        link->has_dropped = link->joined_count > 0;
+    }
 }
 
-/* Returns CONFLICT if vtabi_txn_note_drop() has forbidden the commit. */
-static int check_copies(const struct vtabi_host *host, struct base_err *err)
+/* Refuses to commit the DROP of a rebuild of which another step has failed, or will fail. */
+static int check_rebuilds(const struct vtabi_host *host, struct base_err *err)
 {
-    for (const struct vtabi_link *link = host->links; link; link = link->next)
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        if (link->has_refused_rebuild)
+            return base_err_set(err, BASE_E_INVALID, "nothing was committed: " VTABI_NO_REBUILD);
+        if (link->drops)
+            BASE_TRY(vtabi_drops_prepare_commit(link, err));
         if (link->must_roll_back)
             return base_err_set(err, BASE_E_CONFLICT,
                                 "the transaction has dropped a table after a CREATE or "
                                 "a copy had failed, which could lose rows; nothing was committed: "
                                 "run the transaction again");
+    }
     return BASE_OK;
 }
 
@@ -312,6 +318,11 @@ static int lock_database_files(void *db, struct base_err *err)
                                 sqlite3_errstr(code));
     }
     return BASE_OK;
+}
+
+int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err)
+{
+    return vtabi_host_retry_while_busy(host, lock_database_files, host->db, err);
 }
 
 int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
@@ -416,40 +427,6 @@ static enum node_tracking choose_tracking(void *arg, const struct model_table *s
     if (!link->joined_count && !host->sentinel.is_set)
         watch_for_end(link);
     return NODE_TRACK_RECORDED;
-}
-
-bool vtabi_txn_has_unfenced_read(const struct vtabi_link *link, struct base_uuid table_id)
-{
-    const struct base_buf *ids = &link->unfenced_reads;
-    for (size_t at = 0; at < ids->len; at += sizeof table_id)
-        if (memcmp(ids->data + at, &table_id, sizeof table_id) == 0)
-            return true;
-    return ids->failure != BASE_OK; /* the list is incomplete */
-}
-
-/* Returns true if the target of the running statement stands for the CQL table. */
-static bool is_target(const struct vtabi_link *link, struct base_uuid id)
-{
-    for (const struct vtabi_table *t = link->host->tables; t; t = t->next)
-        if (t->joined && t->link == link && t->binding &&
-            base_uuid_equal(t->binding->table->id, id) && vtabi_writes_to(t->host->db, t->name))
-            return true;
-    return false;
-}
-
-/* Implements node_tracker.choose. */
-static enum node_tracking track_read(void *arg, const struct model_table *schema)
-{
-    struct vtabi_link *link = arg;
-    const enum node_tracking tracking = choose_tracking(link, schema);
-    if (tracking != NODE_TRACK_RECORDED || !schema)
-        return tracking;
-
-    const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
-    if (!vtabi_txn_has_unfenced_read(link, id) &&
-        node_fence_get_holding(link->session, id) == NODE_HOLDS_NOTHING && !is_target(link, id))
-        base_buf_add(&link->unfenced_reads, &id, sizeof id);
-    return tracking;
 }
 
 /* Implements node_tracker.is_checked. */
@@ -557,7 +534,7 @@ static bool is_local_serial(void *arg)
 }
 
 const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolation,
-                                               .choose = track_read,
+                                               .choose = choose_tracking,
                                                .get_busy_timeout_ns = get_busy_timeout_ns,
                                                .is_checked = is_checked,
                                                .is_local_serial = is_local_serial};
@@ -647,7 +624,26 @@ static int order_commits(struct vtabi_link *link, struct base_err *err)
                                                              : node_sync(link->session, err);
 }
 
-/* Returns CONFLICT if another table of a cluster has taken the place of one that was written. */
+/* Returns true if another table has taken the place of `bound` in a cluster, or if a client of
+ * release 0.5.0 has migrated it since. */
+static bool is_replaced(struct node *node, const struct model_table *bound)
+{
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *now = model_schema_table_by_id(schema, bound->id);
+    bool result;
+    if (now)
+        result = !base_slice_equal(
+            model_options_get(&now->options.extensions, MODEL_OLD_MIGRATION_KEY),
+            model_options_get(&bound->options.extensions, MODEL_OLD_MIGRATION_KEY));
+    else
+        result =
+            !node_is_standalone(node) && model_schema_table(schema, bound->keyspace, bound->name);
+
+    model_schema_release(schema);
+    return result;
+}
+
+/* Returns CONFLICT if a table that was written has been replaced. */
 static int check_not_replaced(const struct vtabi_link *link, struct base_err *err)
 {
     for (const struct vtabi_table *t = link->host->tables; t; t = t->next) {
@@ -655,12 +651,7 @@ static int check_not_replaced(const struct vtabi_link *link, struct base_err *er
             t->binding->schema->epoch == node_schema_epoch(link->node))
             continue;
 
-        const struct model_table *bound = t->binding->table;
-        struct model_schema *schema = node_schema(link->node);
-        const bool is_replaced = !model_schema_table_by_id(schema, bound->id) &&
-                                 model_schema_table(schema, bound->keyspace, bound->name);
-        model_schema_release(schema);
-        if (is_replaced)
+        if (is_replaced(link->node, t->binding->table))
             return base_err_set(err, BASE_E_CONFLICT,
                                 "table %s has been replaced; nothing was written: run the "
                                 "statement or the transaction again",
@@ -671,16 +662,20 @@ static int check_not_replaced(const struct vtabi_link *link, struct base_err *er
 
 static int apply_writes(struct vtabi_link *link, struct base_err *err)
 {
-    /* The replicas would also refuse a write that a migration has overtaken, but its outcome would
+    /* The replicas would also refuse a write to a replaced table, but its outcome would
      * then be unknown. */
-    if (link->has_updated && vtabi_can_migrate(link)) {
+    if (link->has_updated && !node_is_foreign(link->node)) {
         BASE_TRY(node_refresh_schema(link->session, false, err));
         BASE_TRY(check_not_replaced(link, err));
     }
 
     const bool has_writes = node_txn_has_writes(link->session);
-    BASE_TRY(link->edits ? vtabi_edits_commit(link, err) : node_txn_apply(link->session, err));
+    BASE_TRY(node_txn_apply(link->session, err));
     link->has_stored |= has_writes;
+
+    /* The writes come first, because they may hold the rows of a table that is dropped. */
+    if (link->drops)
+        return vtabi_drops_commit(link, err);
     return BASE_OK;
 }
 
@@ -699,9 +694,9 @@ static int explain_failed_commit(const struct vtabi_host *host, int rc, struct b
 /* Commits the link's writes. It runs when the last joined table gets its xSync. */
 static int commit_link(struct vtabi_link *link, struct base_err *err)
 {
-    BASE_TRY(check_copies(link->host, err));
+    BASE_TRY(check_rebuilds(link->host, err));
     BASE_TRY(vtabi_owned_prepare_commit(link, err));
-    BASE_TRY(vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, err));
+    BASE_TRY(vtabi_txn_lock_files(link->host, err));
 
     BASE_TRY(vtabi_mixed_commit(link, apply_writes, err));
 
@@ -740,11 +735,8 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
  * while the transaction still has its locks. */
 static void leave_ended_transaction(struct vtabi_table *table, bool is_committed)
 {
-    if (table->joined && table->link->joined_count == 1 && table->link->edits)
-        vtabi_edits_end(table->link, is_committed);
     if (table->joined && table->link->joined_count == 1)
         vtabi_owned_end_transaction(table->link, is_committed);
-    table->is_unfilled &= !(is_committed && table->wrote);
     table->is_new &= !(is_committed && table->wrote);
     vtabi_txn_leave(table);
 }
@@ -791,8 +783,6 @@ int vtabi_txn_release(sqlite3_vtab *vtab, int level)
     if (link->savepoint_count > level)
         link->savepoint_count = level;
     node_txn_savepoint_release(link->session, level);
-    if (link->edits)
-        vtabi_edits_release(link, level);
     return SQLITE_OK;
 }
 
@@ -805,8 +795,6 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
     if (link->savepoint_count > level + 1)
         link->savepoint_count = level + 1;
     node_txn_rollback_to(link->session, level);
-    if (link->edits)
-        vtabi_edits_rollback_to(link, level);
     return SQLITE_OK;
 }
 

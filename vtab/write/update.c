@@ -29,7 +29,6 @@
 #include "model/type/key.h"
 #include "node/session/deletion_runs.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/migration.h"
 
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
 
@@ -993,6 +992,6 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     table->link->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;
-    int sqlite_rc = vtabi_report_status(vtab, vtabi_migration_explain(table->link, rc, &err), &err);
+    int sqlite_rc = vtabi_report_status(vtab, rc, &err);
     return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
 }

@@ -98,14 +98,6 @@ sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hi
  * INVALID if the statement gives ttl or writetime a value that is not allowed. */
 BASE_MUST int vtabi_set_write_times(struct vtabi_write *w);
 
-/* backfill.c. */
-
-/* Gives every row of the bound table the default or the derived value of a column that the
- * transaction has added. The table must be fenced. Returns INVALID, with SQLite's message, if a row
- * would violate a constraint or need a default that is not constant. It also does if the table is
- * computed, and a value expires before its row. */
-BASE_MUST int vtabi_backfill(struct vtabi_table *table, uint32_t column_id, struct base_err *err);
-
 /* insert_checks.c. */
 
 /* Returns INVALID if a default would be missing from the INSERT's RETURNING clause. Sets

@@ -15,7 +15,6 @@ c_tests += \
 	tests/unit/node/query/tracing_test \
 	tests/unit/node/session/conditional_test \
 	tests/unit/node/session/counters_test \
-	tests/unit/node/session/fence_test \
 	tests/unit/node/session/index_test \
 	tests/unit/node/session/session_test \
 	tests/unit/node/session/transaction_test \
@@ -42,7 +41,6 @@ threaded_tests += \
 	tests/unit/node/query/tracing_test \
 	tests/unit/node/session/conditional_test \
 	tests/unit/node/session/counters_test \
-	tests/unit/node/session/fence_test \
 	tests/unit/node/session/session_test \
 	tests/unit/node/session/transaction_test \
 	tests/unit/node/system/system_cluster_test \

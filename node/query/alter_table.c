@@ -1,0 +1,253 @@
+/* The schema changes of SQL statements (alter_table.h). A table is copied to a draft, which
+ * model_schema_apply() later validates. */
+#include "node/query/alter_table.h"
+
+#include <stdlib.h>
+
+#include "cql/cql.h"
+#include "model/schema/change.h"
+#include "model/schema/sql_definition.h"
+#include "model/schema/table_changes.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/query/owned_tables.h"
+#include "node/query/statements.h"
+#include "node/session/ddl.h"
+
+/* Drafts. */
+
+/* Returns a copy of an array with the capacity for one more item, or NULL. */
+static void *copy_array(struct base_arena *arena, const void *items, size_t count, size_t size)
+{
+    void *copy = base_arena_alloc(arena, (count + 1) * size);
+    if (copy && count)
+        memcpy(copy, items, count * size);
+    return copy;
+}
+
+/* Removes the index `index_id` and those of the column `column_id`. No id is 0. */
+static int remove_indexes(struct base_arena *arena, struct model_table *draft, uint32_t index_id,
+                          uint32_t column_id)
+{
+    struct model_index *indexes =
+        copy_array(arena, draft->indexes, draft->index_count, sizeof *indexes);
+    size_t count = 0;
+    if (!indexes)
+        return BASE_E_NOMEM;
+
+    for (size_t i = 0; i < draft->index_count; i++)
+        if (indexes[i].id != index_id && indexes[i].column != column_id)
+            indexes[count++] = indexes[i];
+    draft->indexes = indexes;
+    draft->index_count = count;
+    return BASE_OK;
+}
+
+/* Orders the columns outside the primary key as struct model_table requires. */
+static int compare_columns(const void *a, const void *b)
+{
+    const struct model_column *x = a, *y = b;
+    return x->kind != y->kind ? (int)x->kind - (int)y->kind : base_slice_compare(x->name, y->name);
+}
+
+/* Renames or drops a->column. */
+static int change_column(struct node *node, struct base_arena *arena,
+                         const struct node_alteration *a, struct model_table *draft)
+{
+    struct model_column *columns =
+        copy_array(arena, draft->columns, draft->column_count, sizeof *columns);
+    struct model_dropped_column *dropped =
+        copy_array(arena, draft->dropped, draft->dropped_count, sizeof *dropped);
+    if (!columns || !dropped)
+        return BASE_E_NOMEM;
+
+    /* A column that CQL has dropped and added again already has a record, which must have the
+     * column's name. */
+    struct model_column *column = &columns[a->column - a->table->columns];
+    size_t at = 0;
+    BASE_ASSERT(column->id == a->column->id);
+    while (at < draft->dropped_count && dropped[at].id != column->id)
+        at++;
+
+    if (a->new_name.len) {
+        column->name = dropped[at].name = a->new_name;
+    } else {
+        /* The record gets another name, so that a later column may have any type. */
+        struct base_buf name;
+        base_buf_init_in_arena(&name, arena, SIZE_MAX / 2);
+        base_buf_addf(&name, MODEL_SQL_ORPHAN_PREFIX "%u_%.*s", (unsigned)column->id,
+                      BASE_SLICE_ARG(column->name));
+        BASE_TRY(base_buf_end(&name));
+        BASE_TRY(remove_indexes(arena, draft, 0, column->id));
+
+        dropped[at] =
+            (struct model_dropped_column){.id = column->id,
+                                          .name = base_buf_view(&name),
+                                          .type = column->type,
+                                          .is_static = column->kind == MODEL_COLUMN_STATIC,
+                                          .dropped_us = node_table_timestamp(node, draft->id),
+                                          .was_masked = column->mask.len > 0};
+        draft->dropped_count += at == draft->dropped_count;
+        draft->static_count -= dropped[at].is_static;
+        *column = columns[--draft->column_count];
+    }
+
+    const size_t key_count = draft->partition_key_count + draft->clustering_count;
+    qsort(columns + key_count, draft->column_count - key_count, sizeof *columns, compare_columns);
+    draft->columns = columns;
+    draft->columns_by_id = NULL;
+    draft->dropped = dropped;
+    return model_record_first_types(arena, a->table, draft);
+}
+
+/* Applies the parts of the alteration that are not CQL statements. Returns NOMEM on failure. */
+static int edit_draft(struct node *node, struct base_arena *arena, const struct node_alteration *a,
+                      struct model_table *draft)
+{
+    BASE_TRY(remove_indexes(arena, draft, a->dropped_index_id, 0));
+    if (a->column)
+        BASE_TRY(change_column(node, arena, a, draft));
+
+    for (size_t i = 0; i < a->entry_count; i++)
+        BASE_TRY(model_options_set(arena, &draft->options.extensions, a->entries[i].key,
+                                   a->entries[i].value));
+    return BASE_OK;
+}
+
+/* Altering. */
+
+struct request {
+    const struct node_alteration *alteration;
+    struct model_schema *scratch; /* the result of its CQL statements, or NULL */
+};
+
+/* Returns true if `now`, which may be NULL, has the name, the columns and the indexes of `old`. */
+static bool is_unchanged(const struct model_table *old, const struct model_table *now)
+{
+    if (!now || !base_slice_equal(now->name, old->name) || now->column_count != old->column_count ||
+        now->index_count != old->index_count || now->view_count != old->view_count)
+        return false;
+
+    for (size_t i = 0; i < old->column_count; i++)
+        if (now->columns[i].id != old->columns[i].id ||
+            !base_slice_equal(now->columns[i].name, old->columns[i].name))
+            return false;
+
+    const char *const keys[] = {MODEL_SQL_DEFINITION_KEY, MODEL_SQL_DROPPED_KEY,
+                                MODEL_SQL_INDEXES_KEY};
+    for (size_t i = 0; i < BASE_COUNT(keys); i++)
+        if (!base_slice_equal(model_options_get(&now->options.extensions, keys[i]),
+                              model_options_get(&old->options.extensions, keys[i])))
+            return false;
+    return true;
+}
+
+/* Replaces *schema with the snapshot that the CQL statement `text` would produce. The request owns
+ * that snapshot. */
+static int simulate_cql(struct node *node, struct base_arena *arena, struct request *request,
+                        const char *text, const struct model_schema **schema, struct base_err *err)
+{
+    const struct cql_context context = node_cql_context(node, "", *schema);
+    struct cql_statement *statement;
+    struct cql_ddl ddl = {0};
+    struct model_schema *next;
+    BASE_TRY(cql_parse(arena, base_slice_str(text), &statement, err));
+    BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
+    if (ddl.nothing)
+        return BASE_OK;
+    BASE_TRY(model_schema_apply(*schema, &ddl.change, &next, err));
+
+    model_schema_release(request->scratch);
+    *schema = request->scratch = next;
+    return BASE_OK;
+}
+
+/* Implements node_ddl_fn for the request at `ctx`. */
+static int analyze_alteration(struct node_session *session, struct base_arena *arena,
+                              const struct model_schema *schema, void *ctx,
+                              struct model_change *change, bool *nothing, struct base_err *err)
+{
+    struct request *request = ctx;
+    const struct node_alteration *a = request->alteration;
+    *nothing = false;
+    if (!is_unchanged(a->table, model_schema_table_by_id(schema, a->table->id)))
+        return base_err_set(err, BASE_E_CONFLICT,
+                            "another connection has altered table %.*s.%.*s; try again",
+                            BASE_SLICE_ARG(a->table->keyspace), BASE_SLICE_ARG(a->table->name));
+
+    const struct model_schema *edited = schema;
+    if (a->add_column)
+        BASE_TRY(simulate_cql(session->node, arena, request, a->add_column, &edited, err));
+    if (a->create_index)
+        BASE_TRY(simulate_cql(session->node, arena, request, a->create_index, &edited, err));
+
+    struct model_table *draft =
+        node_begin_alter(arena, schema, model_schema_table_by_id(edited, a->table->id), change);
+    if (!draft || edit_draft(session->node, arena, a, draft) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
+}
+
+int node_alter_table(struct node_session *session, const struct node_alteration *alteration,
+                     struct base_err *err)
+{
+    struct request request = {.alteration = alteration};
+    const int rc = node_run_ddl(session, analyze_alteration, &request, err);
+    model_schema_release(request.scratch);
+    return rc;
+}
+
+/* Dropping. */
+
+struct removal {
+    const struct base_uuid *ids;
+    size_t count;
+};
+
+static bool is_removed(const struct removal *removal, const struct model_table *table)
+{
+    for (size_t i = 0; i < removal->count; i++)
+        if (base_uuid_equal(removal->ids[i], table->id) ||
+            (table->view && base_uuid_equal(removal->ids[i], table->view->table_id)))
+            return true;
+    return false;
+}
+
+/* Implements node_ddl_fn for the removal at `ctx`. */
+static int analyze_removal(struct node_session *session, struct base_arena *arena,
+                           const struct model_schema *schema, void *ctx,
+                           struct model_change *change, bool *nothing, struct base_err *err)
+{
+    struct model_change *parts = base_arena_alloc(arena, (schema->table_count + 1) * sizeof *parts);
+    size_t count = 0;
+    (void)session;
+    if (!parts)
+        return base_err_no_memory(err, NULL);
+
+    /* The first pass takes the views, which must be dropped before their base tables. */
+    for (int pass = 0; pass < 2; pass++)
+        for (size_t i = 0; i < schema->table_count; i++) {
+            const struct model_table *table = schema->tables_by_id[i];
+            if ((table->view != NULL) == (pass == 0) && is_removed(ctx, table))
+                parts[count++] = (struct model_change){.kind = MODEL_CHANGE_TABLE_DROP,
+                                                       .expected_epoch = schema->epoch,
+                                                       .keyspace = table->keyspace,
+                                                       .name = table->name,
+                                                       .table_id = table->id};
+        }
+
+    *nothing = count == 0;
+    *change = (struct model_change){.kind = MODEL_CHANGE_TABLES_REPLACE,
+                                    .expected_epoch = schema->epoch,
+                                    .parts = parts,
+                                    .part_count = count};
+    if (count == 1)
+        *change = parts[0];
+    return BASE_OK;
+}
+
+int node_drop_tables(struct node_session *session, const struct base_uuid *ids, size_t count,
+                     struct base_err *err)
+{
+    return node_run_ddl(session, analyze_removal, &(struct removal){ids, count}, err);
+}

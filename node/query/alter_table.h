@@ -1,0 +1,38 @@
+/* The schema changes of SQL's ALTER TABLE, DROP TABLE and index statements (docs/decisions/0114).
+ * Each function makes one atomic and durable change. It blocks, and runs on the session's thread.
+ * After UNKNOWN or TIMEOUT, the change may have been made. */
+#ifndef NODE_QUERY_ALTER_TABLE_H
+#define NODE_QUERY_ALTER_TABLE_H
+
+#include "model/schema/schema.h"
+
+struct node_session;
+
+enum { NODE_ALTERATION_ENTRIES_MAX = 5 };
+
+/* The parts of a change to one table, in the order in which they apply. A part that is zero is
+ * omitted. All pointers are borrowed. */
+struct node_alteration {
+    const struct model_table *table;       /* the version from which the parts were derived */
+    const char *add_column, *create_index; /* CQL statements */
+    uint32_t dropped_index_id;
+    /* This column of `table` gets the name `new_name`. If that is empty, the column is dropped with
+     * its indexes. */
+    const struct model_column *column;
+    struct base_slice new_name;
+    /* New entries of `extensions`. An empty value removes the entry. */
+    struct model_option entries[NODE_ALTERATION_ENTRIES_MAX];
+    size_t entry_count;
+};
+
+/* Applies an alteration. Returns CONFLICT if another client has changed the table's name, columns or
+ * indexes since that version, or the error of a CQL statement. */
+BASE_MUST int node_alter_table(struct node_session *session,
+                               const struct node_alteration *alteration, struct base_err *err);
+
+/* Drops the tables with these IDs and their materialized views. It skips those that do not exist.
+ * The session must not use cassandra://. */
+BASE_MUST int node_drop_tables(struct node_session *session, const struct base_uuid *ids,
+                               size_t count, struct base_err *err);
+
+#endif
