@@ -28,7 +28,6 @@ script_tests += \
 	tests/proc/foreign_replies_test \
 	tests/proc/foreign_schema_test \
 	tests/proc/fork_test \
-	tests/proc/generated_keys_test \
 	tests/proc/grants_test \
 	tests/proc/guardrails_test \
 	tests/proc/handover_test \
@@ -60,7 +59,6 @@ script_tests += \
 	tests/proc/timestamp_floors_test \
 	tests/proc/tombstones_test \
 	tests/proc/transaction_model_test \
-	tests/proc/unique_test \
 	tests/proc/untrusted_directory_test \
 	tests/proc/untrusted_file_test \
 	tests/proc/wear_test \
@@ -72,7 +70,7 @@ slow_script_tests += \
 	tests/proc/bank_test \
 	tests/proc/bootstrap_test \
 	tests/proc/checked_commits_test \
-	tests/proc/computed_test \
+	tests/proc/constraints_test \
 	tests/proc/rebuild_test \
 	tests/proc/cluster_cli_test \
 	tests/proc/cluster_sql_test \

@@ -9,7 +9,6 @@ EXTRA_DIST += \
 	tests/transactions/checker.py \
 	tests/transactions/clients.py \
 	tests/transactions/liveness.py \
-	tests/transactions/members.py \
 	tests/transactions/rules.py \
 	tests/transactions/run \
 	tests/transactions/serial.py \

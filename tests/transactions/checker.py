@@ -7,7 +7,6 @@ import threading
 import fixture
 from clients import BUSY, COMMITTED, CONFLICT, UNKNOWN, Client, describe
 from liveness import check_errors
-from members import Members
 from rules import apply_rule_1, apply_rule_2
 from serial import check_order
 from statements import Generator
@@ -46,12 +45,6 @@ class Checker:
                     error.add_note(f"\nSeed {seed}, round {number}. {self.target.describe_clients()}")
                     error.add_note(f"The round began with {self.initial_rows}.\n{describe(self.history)}")
                     raise
-
-    def run_members(self, seed, operations, has_faults=False, **options):
-        """Runs the workload of members.py. Raises Violation."""
-        members = Members(self.target, seed, **options)
-        members.run(operations, self.injecting_faults() if has_faults else contextlib.nullcontext())
-        self.counts.update(members.counts)
 
     @contextlib.contextmanager
     def injecting_faults(self):

@@ -117,16 +117,10 @@ class SqliteUnderRule2(Sqlite):
 
 
 class Ringlet(Target):
-    """`connect` is the statement that opens the store or the cluster. `creator` is the layout that defines the tables."""
+    """`connect` is the statement that opens the store or the cluster."""
 
     def make_layout(self, name, path, *setup, is_shared=False):
         return Layout(name, path, EXTENSION, [self.connect, "SELECT ringlet_allow_filtering(1)", *setup], is_shared)
-
-    def attach(self, client, table):
-        """Returns the statements that make a new table visible to a client that is already connected."""
-        if client.layout.path == ":memory:":
-            return ["SELECT ringlet_import('public')"]
-        return [f"CREATE VIRTUAL TABLE IF NOT EXISTS {table} USING ringlet(public.{table})"]
 
     def choose_layout(self, name):
         """Returns a layout that shares no database file with other connections."""
@@ -147,14 +141,14 @@ class Embedded(Ringlet):
     def start(self):
         journal, path = self.rng.choice(("WAL", "DELETE")), self.directory + "/app.db"
         self.connect = f"SELECT ringlet_open('{path}-ringlet', 'transaction_size_max={TRANSACTION_SIZE_MAX // 1024}KiB')"
-        self.creator = self.make_layout(f"the defining {journal} file", path, is_shared=True)
+        self.shared = self.make_layout(f"the defining {journal} file", path, is_shared=True)
         self.shared_fraction = self.rng.choice((0, 0.4, 0.4, 1))
 
-        self.create_tables(self.creator, [f"PRAGMA journal_mode = {journal}", BALLAST_DEFINITION,
-                                          *(sql for table in TABLES for sql in table.define_in_ringlet())])
+        self.create_tables(self.shared, [f"PRAGMA journal_mode = {journal}", BALLAST_DEFINITION,
+                                         *(sql for table in TABLES for sql in table.define_in_ringlet())])
 
     def choose_layout(self, name):
-        return self.creator if self.rng.random() < self.shared_fraction else super().choose_layout(name)
+        return self.shared if self.rng.random() < self.shared_fraction else super().choose_layout(name)
 
 
 def import_chaos():
@@ -185,8 +179,8 @@ class Cluster(Ringlet):
 
         url = "http://" + ",".join(f"{node.host}:{fixture.PORT}" for node in self.nodes)
         self.connect = f"SELECT ringlet_connect('{url}', 'secret_file={self.cluster.secret_file}')"
-        self.creator = self.make_layout("creator", self.directory + "/app.db")
-        self.create_tables(self.creator, [sql for table in TABLES for sql in table.define_in_ringlet()])
+        self.create_tables(self.make_layout("creator", ":memory:"),
+                           [sql for table in TABLES for sql in table.define_in_ringlet()])
 
     def wait_up(self):
         """Unlike the fixture, this does not need the CQL ports, which are closed to other namespaces."""

@@ -40,7 +40,7 @@ class Alterations:
         text = rng.choice([f"ALTER TABLE {table} ADD {rng.choice(['', 'COLUMN'])} {self.draw_column(new)}"] * 3 + [
             f"ALTER TABLE {table} DROP COLUMN {old}", f"ALTER TABLE {table} DROP {old}",
             f"ALTER TABLE {table} RENAME {old} TO {self.spell(new)}",
-            f"CREATE {rng.choice(['', 'UNIQUE'])} INDEX {rng.choice(['', 'IF NOT EXISTS'])} {index} ON alt ({terms})",
+            f"CREATE INDEX {rng.choice(['', 'IF NOT EXISTS'])} {index} ON alt ({terms})",
             f"DROP INDEX {rng.choice(['', 'IF EXISTS'])} {index}"])
         return ACTION, either(f"SELECT ringlet_alter({literal(text)})", text)
 

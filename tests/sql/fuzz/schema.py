@@ -336,7 +336,9 @@ class Schema:
             sql_names.append(name.strip('"[]`'))
             type_name = rng.choice(SQLITE_TYPE_NAMES.get(column.type.name, [column.type.name]))
             if type_name == "INTEGER" and [column] == table.key:
-                type_name = "BIGINT"  # keys.py tests generated keys.
+                type_name = "BIGINT"  # INTEGER would set last_insert_rowid(), unlike the reference.
+            if type_name == "FLOAT" and column.check:
+                type_name = "REAL"  # The constants need not fit 32 bits.
             default = "" if column.default is None else f" DEFAULT {literal(column.default)}"
             items.append(f"{name} {type_name}{' STATIC' * column.static}{' NOT NULL' * column.not_null}{default}")
             if column.check:  # After a comma, it is a table constraint.

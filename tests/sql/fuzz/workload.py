@@ -3,15 +3,12 @@ import random
 import re
 
 from alterations import Alterations
-from computed import ComputedTable
-from keys import KeyTable
 from migrations import Migrations
 from queries import Source
 from schema import COUNTERS, LOCAL, MATERIALIZED, PLAIN, STATIC, TRANSACTIONAL, VIEW, Schema, Table, cql, names
 from script import ACTION, CONTENTS, DEFAULT_KEYSPACE, DEFINE, FEED, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step
 from script import optional, ringlet_only
 from strict import generate_comparisons
-from unique import UniqueTable
 from values import literal
 from vectors import VectorTable
 from wide import WideTable
@@ -59,9 +56,6 @@ class Workload:
         self.migrating = []  # The tables of `migrations` that are in schema.tables.
         self.wide = WideTable(seed, features) if seed % WIDE_EVERY == 1 and not self.schema.disconnects else None
         self.vectors = VectorTable(seed) if not self.wide and not self.schema.disconnects else None
-        self.keys = KeyTable(seed, harness) if not features.uses_cql and not self.schema.disconnects else None
-        self.unique = UniqueTable(seed, harness, features) if self.keys else None
-        self.computed = ComputedTable(seed, harness) if self.keys else None
         self.comparisons = generate_comparisons(seed)
         has_alterations = not features.uses_cql and seed % 2 == 1 and not self.schema.disconnects
         self.alterations = Alterations(random.Random(f"alterations {seed}"), harness) if has_alterations else None
@@ -125,10 +119,6 @@ class Workload:
         yield from self.check_tables(self.stored, 0)
         yield from self.check_migrations(0)
         yield from self.check_feeds(0)
-        if self.keys:
-            yield from self.keys.generate()
-            yield from self.unique.generate()
-            yield from self.computed.generate()
             yield from self.comparisons
         if self.alterations:
             yield from self.alterations.run(ALTERATION_STEPS)

@@ -24,8 +24,7 @@ DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql
                "ringlet_nodetool('flush')", "ringlet_import('lab')", "ringlet_close()", "ringlet_open('app.db-ringlet')",
                "ringlet_allow_filtering()", "ringlet_backup('copy.db')", "ringlet_changes_cursor('lab.t')", "ringlet_location()",
                "ringlet_changes_trim('lab.t', ringlet_changes_cursor('lab.t'))",
-               "ringlet_next_key('t')", "ringlet_last_write_wins()",
-               "ringlet_lock('t', NULL)", "ringlet_errcode('')", "ringlet_last_error()",
+               "ringlet_last_write_wins()", "ringlet_errcode('')", "ringlet_last_error()",
                "ringlet_serial_consistency()", "ringlet_connect('http://127.0.0.1', 'nonsense')", "ringlet_restrict()"]
 NEED_A_PUSH = ["ringlet_push('cassandra://127.0.0.1:1', 't')", "ringlet_push_forget('t')"]
 LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers", "ringlet_pushes",
@@ -239,13 +238,6 @@ class Integrity(unittest.TestCase):
         with open(self.sstable, "r+b") as file:
             file.seek(50000)
             file.write(bytes(16))
-        self.assert_reports("corrupt or missing")
-
-    def test_missing_file_of_claims(self):
-        self.run_sql("SELECT ringlet_alter('CREATE UNIQUE INDEX u ON t(k)'); SELECT ringlet_nodetool('flush')")
-        self.assert_reports("^ok$")
-        claims, = set(glob.glob("app.db-ringlet/store/sst/*.sst")) - {self.sstable}
-        os.remove(claims)
         self.assert_reports("corrupt or missing")
 
     def test_corrupt_manifest(self):

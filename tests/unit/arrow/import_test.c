@@ -247,19 +247,6 @@ TEST(constraints_are_enforced)
     expect_import(EINVAL, "is not in the frame");
 }
 
-TEST(table_with_a_unique_constraint_is_refused)
-{
-    expect_cql("CREATE KEYSPACE IF NOT EXISTS public WITH replication = {'class': "
-               "'SimpleStrategy', 'replication_factor': 1}",
-               "");
-    expect_cql("CREATE TABLE public.t (k bigint PRIMARY KEY, t text) WITH extensions = "
-               "{'sqlite_unique': '1 0 0 0 0: 1:t;'}",
-               "");
-    set_children(ROOT, KEY, TEXT);
-    expect_import(EINVAL, "cannot keep its UNIQUE constraints");
-    expect_cql("SELECT * FROM public.t", "[]");
-}
-
 TEST(duplicate_is_found_in_the_temporary_file)
 {
     make_frame(200000);
