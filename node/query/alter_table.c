@@ -10,9 +10,9 @@
 #include "model/schema/table_changes.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/owned_tables.h"
 #include "node/query/statements.h"
-#include "node/session/ddl.h"
 
 /* Drafts. */
 

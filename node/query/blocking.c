@@ -14,6 +14,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/os/os.h"
 #include "node/query/administer.h"
 #include "node/query/guardrails.h"

@@ -16,10 +16,10 @@
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/administer.h"
 #include "node/query/keyspace.h"
 #include "node/query/owned_tables.h"
-#include "node/session/ddl.h"
 
 #define STATEMENT_SIZE_MAX (64u << 20)
 

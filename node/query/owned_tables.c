@@ -23,8 +23,8 @@
 #include "model/schema/table_changes.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/keyspace.h"
-#include "node/session/ddl.h"
 
 #define OWNING_DB_KEY "sqlite_owner"
 #define RESTORED_KEY "sqlite_restored_as" /* its value is the name that the restore chose */

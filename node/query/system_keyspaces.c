@@ -18,9 +18,9 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/query/administer.h"
 #include "node/query/query.h"
-#include "node/session/ddl.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

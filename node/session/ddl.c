@@ -6,6 +6,7 @@
 #include "model/schema/change.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/parts.h"
 #include "node/session/backend.h"
 #include "node/session/isolation.h"
 #include "node/session/session.h"

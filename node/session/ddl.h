@@ -1,9 +1,10 @@
-/* Schema changes (DDL), applied one at a time. Connects the statements (node/query/create_table.c)
- * with the node's schema (node/core/schema.c). */
+/* The work that follows a schema change. node_run_ddl() (node/core/parts.h) makes the change. */
 #ifndef NODE_SESSION_DDL_H
 #define NODE_SESSION_DDL_H
 
-#include "node/core/parts.h"
+#include "base/bytes.h"
+
+struct node_session;
 
 /* Waits until a table's indexes are built, if this process owns a standalone store. After an error
  * or an interrupt, the indexes still exist and the build continues in the background. */

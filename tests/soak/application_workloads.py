@@ -122,13 +122,10 @@ class Wallets(SqlWorkload, Bounded):
     threads = 3
     think = 0.5
     WRITERS, WALLETS = range(2), range(2, 8)  # both are keys
-    ADD_COLUMN = "SELECT ringlet_alter('ALTER TABLE wallets ADD extra INT NOT NULL DEFAULT 7')"
-    REBUILD = f"""CREATE VIRTUAL TABLE new_wallets USING ringlet({COLUMNS}); INSERT INTO new_wallets SELECT k, n FROM wallets;
-                  DROP TABLE wallets; ALTER TABLE new_wallets RENAME TO wallets"""
 
     def __init__(self, client):
         super().__init__(client)
-        self.rebuilds = 0
+        self.migrations = 0
         for k in (*self.WRITERS, *self.WALLETS):
             self.application.retry("INSERT OR IGNORE INTO wallets (k, n) VALUES (?, 0)", k)
 
@@ -148,14 +145,11 @@ class Wallets(SqlWorkload, Bounded):
         self.least[thread] += 1
 
     def migrate(self):
-        """Adds a column with a DEFAULT, or rebuilds the table without it."""
+        """Adds a column, or drops it again."""
         with self.application.session() as db:
             has_extra = rows(db, "SELECT 1 FROM ringlet_columns('wallets') WHERE name = 'extra'")
-            if has_extra:
-                extras = rows(db, "SELECT DISTINCT extra FROM wallets")
-                require(extras == [(7,)], f"the added column has the values {extras}")
-            db.executescript(f"BEGIN; {self.REBUILD if has_extra else self.ADD_COLUMN}; COMMIT")
-        self.rebuilds += bool(has_extra)
+            rows(db, "SELECT ringlet_alter(?)", "ALTER TABLE wallets " + ("DROP extra" if has_extra else "ADD extra INT"))
+        self.migrations += 1
 
     def audit(self, *writers):
         """A cluster has no snapshots, so the audit writes every row that it reads. Its COMMIT then checks them."""
@@ -173,14 +167,14 @@ class Wallets(SqlWorkload, Bounded):
 
     def step(self, thread, rng):
         if thread not in self.WRITERS:
-            return self.migrate() if rng.random() < 0.05 or not self.rebuilds else False
+            return self.migrate() if rng.random() < 0.05 or not self.migrations else False
         return self.audit(thread) if rng.random() < 0.2 else self.transfer(thread, rng)
 
     def settle(self):
         wait_until("the last transfer", lambda: [self.audit()])
 
     def check(self):
-        require(self.rebuilds, "no rebuild has succeeded")
+        require(self.migrations, "no migration has succeeded")
         wait_until("the audit", lambda: [self.audit(*self.WRITERS)])
 
 

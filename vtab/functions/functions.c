@@ -860,8 +860,8 @@ static const struct function {
      * returned as a JSON array. */
     {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE, cql_function,
      CONSOLE_SQL},
-    /** `ringlet_alter(statement)`: Runs SQLite's `ALTER TABLE`, `CREATE INDEX`, `DROP INDEX` or
-     * `REINDEX` on a Ringlet table or an ordinary one, and returns NULL. */
+    /** `ringlet_alter(statement)`: Runs SQLite's `ALTER TABLE`, `CREATE INDEX` or `DROP INDEX`,
+     * and returns NULL. On a partitioned table it makes one atomic change, outside transactions. */
     {"ringlet_alter", 1, SQLITE_DIRECTONLY, alter_function, APPLICATION_SQL},
     /** `ringlet_source(file)`: Runs a file of CQL statements. */
     {"ringlet_source", 1, SQLITE_DIRECTONLY, source_function, TRUSTED_SQL},

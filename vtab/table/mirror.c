@@ -1,7 +1,7 @@
 /* A database that mirrors a keyspace (mirror.h).
  *
  * The rows of sqlite_schema are written directly, so a table costs nothing but its text until a
- * statement uses it. The connection's own CREATE, DROP and RENAME change those rows as in any
+ * statement uses it. The connection's own CREATE and DROP change those rows as in any
  * database. A refresh replaces them all, and never calls xDestroy. */
 #include "vtab/table/mirror.h"
 

@@ -1,7 +1,7 @@
 /* A database that mirrors a keyspace of a cluster. It is the main one (docs/decisions/0116), or is
  * attached to a replicated one (partitioned.h). It is in memory, and
- * its sqlite_schema has a row for each table of the keyspace. Any such connection may create,
- * rename and drop these tables, with the steps of vtab/table/migration.h. */
+ * its sqlite_schema has a row for each table of the keyspace. Any such connection may create
+ * and drop these tables (drops.h). */
 #ifndef VTAB_TABLE_MIRROR_H
 #define VTAB_TABLE_MIRROR_H
 

@@ -17,7 +17,7 @@ bool vtabi_writes_database(const struct vtabi_host *host);
 BASE_MUST int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes,
                                       struct base_err *err);
 
-/* Commits the link's migration, and its other changes with `apply`. A mixed transaction is synced,
+/* Commits the link's changes with `apply`. A mixed transaction is synced,
  * or is refused if any link breaks a rule; with CONFIG if its writes cannot be made durable. */
 typedef int vtabi_apply_fn(struct vtabi_link *link, struct base_err *err);
 BASE_MUST int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply,

@@ -1,4 +1,4 @@
-"""A table whose columns and indexes change through ringlet_alter, among writes, in transactions and savepoints.
+"""A table whose columns and indexes change through ringlet_alter, between writes, transactions and savepoints.
 
 The reference runs the same statements directly, and tells which columns exist, so a rollback needs no model."""
 from script import ACTION, CONTENTS, DEFINE, KEYSPACE, ORDERED, ROWS, WRITE, Step, either
@@ -26,22 +26,20 @@ class Alterations:
     def draw_column(self, name):
         rng = self.rng
         type_ = rng.choice(list(VALUES))
-        value = literal(rng.choice(VALUES[type_]))
         return f"{self.spell(name)} {type_}" + rng.choice(
-            ["", "", f" DEFAULT {value}", f" NOT NULL DEFAULT {value}", " NOT NULL"]) + rng.choice(
             ["", "", f" CHECK ({self.spell(name)} <> {literal(rng.choice(VALUES[type_]))})"])
 
     def alter(self, columns):
         rng = self.rng
         old, new = self.spell(rng.choice(columns)[0]), rng.choice(COLUMNS)
         table, index = rng.choice(["alt", '"ALT"', "main.alt"]), self.spell(rng.choice(INDEXES))
-        terms = ", ".join(self.spell(column[0]) + rng.choice(["", "", " DESC"])
-                          for column in rng.sample(columns, min(len(columns), rng.choice([1, 1, 2]))))
         text = rng.choice([f"ALTER TABLE {table} ADD {rng.choice(['', 'COLUMN'])} {self.draw_column(new)}"] * 3 + [
             f"ALTER TABLE {table} DROP COLUMN {old}", f"ALTER TABLE {table} DROP {old}",
             f"ALTER TABLE {table} RENAME {old} TO {self.spell(new)}",
-            f"CREATE INDEX {rng.choice(['', 'IF NOT EXISTS'])} {index} ON alt ({terms})",
+            f"CREATE INDEX {rng.choice(['', 'IF NOT EXISTS'])} {index} ON alt ({old})",
             f"DROP INDEX {rng.choice(['', 'IF EXISTS'])} {index}"])
+        if "CREATE" in text and old.strip('"`[]') == columns[0][0]:  # the partition key cannot be indexed
+            return self.query(columns)
         return ACTION, either(f"SELECT ringlet_alter({literal(text)})", text)
 
     def write(self, columns):
@@ -87,10 +85,9 @@ class Alterations:
                 text = rng.choice(control)
                 savepoints += text.startswith("SAVEPOINT") - text.startswith("RELEASE")
                 yield Step(ACTION, text, None, connection)
-                if text.startswith("ROLLBACK"):  # SQLite 3.40 can keep the columns of an ordinary table from before it
-                    yield Step(ACTION, either("SELECT 1", "PRAGMA writable_schema = RESET"), None, connection)
             else:
-                draw = self.alter if chance < 0.45 else self.write if chance < 0.85 else self.query
+                may_alter = not self.harness.in_transaction(connection)
+                draw = self.alter if chance < 0.6 and may_alter else self.write if chance < 0.85 else self.query
                 yield Step(*draw(self.find_columns(connection)), None, connection)
             if chance < 0.45:
                 yield from self.check(rng.choice([connection, connection, 1 - connection]))
