@@ -150,7 +150,7 @@ static const struct verb {
 static void dispatch(struct repl *repl, struct repl_inbound *in)
 {
     uint8_t verb = in->message.verb;
-    char text[100];
+    char text[128];
 
     if (repli_divergence_check(repl, &in->message) && !is_allowed_after_divergence(verb)) {
         repli_divergence_reject(repl, in);

@@ -71,7 +71,8 @@ static const struct model_table *find_table(const struct model_schema *schema,
     return NULL;
 }
 
-struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, const char *sql_name)
+/* Returns the CQL name of the table that SQL calls `sql_name`, or the one that it would get. */
+static struct node_cql_name get_cql_name(const struct vtabi_host *host, const char *sql_name)
 {
     struct model_schema *schema = node_schema(host->default_link->node);
     const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
@@ -99,7 +100,7 @@ int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_definition *def
         return BASE_OK;
 
     BASE_TRY(node_refresh_schema(host->default_link->session, false, err));
-    const struct node_cql_name name = vtabi_mirror_get_cql_name(host, table->name);
+    const struct node_cql_name name = get_cql_name(host, table->name);
     if (definition->node_spec.len ||
         (definition->names_table &&
          !base_slice_equal(definition->table, base_slice_str(name.text))) ||

@@ -47,8 +47,5 @@ bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
  * definition. Returns INVALID if the definition names others, or has node=. */
 BASE_MUST int vtabi_mirror_resolve(struct vtabi_table *table, struct vtabi_definition *definition,
                                    struct base_err *err);
-/* Returns the CQL name of the keyspace's table that SQL calls `sql_name`, or the name for a new
- * one. All clients choose the same name, so only one of them can create the table. */
-struct node_cql_name vtabi_mirror_get_cql_name(const struct vtabi_host *host, const char *sql_name);
 
 #endif
