@@ -342,13 +342,9 @@ static int add_column(struct vtabi_alter *a, struct vtabi_definition *definition
     BASE_TRY(vtabi_definition_parse_columns(&a->arena, a->statement.text, &added, a->err));
     const char *problem = added.elements->next           ? "near \",\": syntax error"
                           : added.declared->key_position ? "Cannot add a PRIMARY KEY column"
-                          : added.generator_error        ? added.generator_error
                                                          : added.ignored_text_error;
     if (problem)
         return base_err_set(a->err, BASE_E_INVALID, "%s", problem);
-    if (added.removed_constraint)
-        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL,
-                            added.removed_constraint);
     BASE_TRY(vtabi_check_visible(added.declared, a->err));
 
     /* Even an empty table may be receiving rows from clients that do not know the column. */
@@ -440,6 +436,13 @@ static int alter_columns(struct vtabi_alter *a, const char *text)
     BASE_TRY(vtabi_definition_parse_stored(&a->arena, a->found, &old, a->err));
     if (!old.column_count && !a->table->attached)
         BASE_TRY(vtabi_definition_parse_columns(&a->arena, row.own.stored_text, &old, a->err));
+
+    /* The new text would silently lack a constraint of release 0.5.0. */
+    if (old.removed_constraint || (a->table->removed_constraint && !a->table->follows_stored))
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "cannot alter table %s: first convert it with `ringlet upgrade`",
+                            a->table->name);
+
     definition = old;
     BASE_TRY(vtabi_definition_complete(&a->arena, a->schema, a->found, &definition, a->err));
 
@@ -462,6 +465,23 @@ static int alter_columns(struct vtabi_alter *a, const char *text)
 }
 
 /* Statements. */
+
+/* Returns INVALID if the statement adds what no partitioned table can have. This precedes the other
+ * checks, whose remedies would not help. */
+static int check_supported(struct vtabi_alter *a)
+{
+    const struct vtabi_statement *s = &a->statement;
+    struct vtabi_definition added = {0};
+    if (s->kind == VTABI_ADD_COLUMN && s->has_type)
+        BASE_TRY(vtabi_definition_parse_columns(&a->arena, s->text, &added, a->err));
+
+    const char *constraint = s->index.is_unique ? "a UNIQUE index" : added.removed_constraint;
+    if (constraint)
+        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL, constraint);
+    if (added.generator_error)
+        return base_err_set(a->err, BASE_E_INVALID, "%s", added.generator_error);
+    return BASE_OK;
+}
 
 /* Returns INVALID if the open table cannot be altered now, or READONLY. */
 static int check_alterable(const struct vtabi_alter *a)
@@ -611,10 +631,13 @@ static int run_statement(struct vtabi_alter *a, const char *text)
     }
     if (name && s->kind == VTABI_CREATE_INDEX)
         BASE_TRY(check_index_name(a, name->schema, &is_done));
+
+    BASE_TRY(vtabi_alter_open(a, name));
+    if (a->table)
+        BASE_TRY(check_supported(a));
     if (is_done)
         return BASE_OK;
 
-    BASE_TRY(vtabi_alter_open(a, name));
     if (a->table)
         BASE_TRY(check_alterable(a));
     if (a->table && s->kind != VTABI_RENAME_TABLE)

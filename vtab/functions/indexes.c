@@ -131,8 +131,6 @@ static int check_index(const struct vtabi_alter *a, const struct model_column *c
 {
     const struct vtabi_index *index = &a->statement.index;
     const char *reason;
-    if (index->is_unique)
-        return base_err_set(a->err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL, "a UNIQUE index");
 
     if (!index->is_plain)
         reason = "an index of a partitioned table has one column, and no expression, COLLATE, DESC "
