@@ -457,8 +457,7 @@ BASE_MUST int cassi_next(struct node_stream *stream, struct model_live_row *out,
                          struct base_err *err);
 BASE_MUST int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
                                       struct base_err *err);
-BASE_MUST int cassi_write(struct node_session *session, const struct model_table *table,
-                          const struct model_write *spec, bool durable, struct base_buf *current,
+BASE_MUST int cassi_write(struct node_session *session, const struct node_write_request *write,
                           struct base_err *err);
 BASE_MUST int cassi_query(struct node_session *session, struct base_slice text,
                           struct cql_exec *exec);

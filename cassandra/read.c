@@ -388,6 +388,7 @@ int cassi_read(struct node_session *session, const struct model_table *table,
                struct model_read *cmd, int consistency, struct node_stream *stream,
                struct base_err *err)
 {
-    BASE_TRY(cassi_check_buffered_writes(session, err));
+    if (stream->txn)
+        BASE_TRY(cassi_check_buffered_writes(session, err));
     return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }

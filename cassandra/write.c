@@ -810,10 +810,11 @@ int cassi_check_conditional(struct node_session *session, const struct model_wri
     return rc;
 }
 
-int cassi_write(struct node_session *session, const struct model_table *table,
-                const struct model_write *spec, bool durable, struct base_buf *current,
+int cassi_write(struct node_session *session, const struct node_write_request *write,
                 struct base_err *err)
 {
+    const struct model_write *spec = write->spec;
+
     /* The table may have been replaced since a transaction buffered these mutations. */
     BASE_TRY(cassi_refresh_schema(node_session_node(session), session, false, err));
     struct base_err local_err = {0};
@@ -827,7 +828,6 @@ int cassi_write(struct node_session *session, const struct model_table *table,
                             .err = &local_err};
 
     struct base_reader in = base_reader(spec->mutations);
-    (void)durable, (void)current;
     base_arena_init(&w.arena);
     int rc = BASE_OK;
     if (spec->condition.len)
@@ -847,7 +847,7 @@ int cassi_write(struct node_session *session, const struct model_table *table,
     /* The batches of a replicated database travel together, so that they share the replicas' syncs.
      * It repeats a write that has failed, and need not learn which part was stored. */
     const bool is_pipelined =
-        table && model_is_database_table(table->name) && w.count <= PIPELINED_MAX;
+        write->table && model_is_database_table(write->table->name) && w.count <= PIPELINED_MAX;
     if (rc == BASE_OK && w.conditions)
         rc = send_conditional(&w);
     else if (rc == BASE_OK && w.count && (spec->logged || is_pipelined))

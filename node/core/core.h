@@ -163,20 +163,6 @@ struct nodei_written_tokens {
     size_t upto;       /* bytes of the buffer that have been added */
 };
 
-/* How a standalone store orders a commit (node/session/commit_order.h). A zeroed struct keeps all
- * its timestamps. The flags are sent to the owner beside those of NODEI_REQUEST_WRITE. */
-enum {
-    NODEI_ORDER_BY_CLOCK = 32,     /* the timestamps are from the clock, except as `given` says */
-    NODEI_ORDER_RESENT = 64,       /* an owner that has died may have written the commit */
-    NODEI_ORDER_NEEDS_EMPTY = 128, /* see NODE_WRITE_EMPTY_TABLE */
-};
-struct nodei_order {
-    uint8_t flags;
-    /* One byte for each mutation, which is 1 if it keeps its timestamps. Trailing zeros may be
-     * omitted. The runs of a spill have a flag of their own instead. */
-    struct base_slice given;
-};
-
 /* The last mutation of a transaction's buffer, if it may take more tombstones
  * (node/session/deletion_runs.h). The offsets and lengths are in bytes of that buffer. */
 struct nodei_deletion_run {
@@ -224,9 +210,6 @@ struct nodei_txn {
     bool was_raised;             /* the latest chunk of unlogged mode got the time of its commit */
     struct node_write_totals tally;
     struct nodei_deletion_run run;
-    /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
-     * timestamps of the buffered writes, so that they supersede the stored data. */
-    uint64_t read_shift_us;
     bool has_stored_chunk; /* in unlogged mode */
     bool aborted;          /* a write was rejected: the transaction can only be rolled back */
 };
@@ -252,15 +235,13 @@ struct node_session {
     void *tracker_ctx;
     struct nodei_record *record;       /* what has been read from a cluster, or NULL */
     struct nodei_held *held;           /* the Paxos promises of its statement, or NULL */
-    bool must_record;                  /* the current read joins it, whatever the tracker says */
+    bool records_all_reads;            /* the session scans on behalf of another's transaction */
     struct nodei_read_values *values;  /* what SQL has read for guards, or NULL */
     struct nodei_isolation *isolation; /* node/session/isolation.c; NULL until it is needed */
     struct nodei_txn_state *txn_state; /* set while the session uses a snapshot (node/conflict/) */
     uint64_t busy_timeout_ns;          /* applies if there is no tracker */
     uint64_t client_id;                /* of the process that the session serves, or 0 */
     bool opens_store;                  /* it may enter the store before the backend is switched */
-    bool skips_tracking;               /* the current read is not of the store */
-    bool is_testing_existence;         /* the current read is that of a conditional insert */
     struct node_read *existence_read;  /* for conditional inserts; kept for reuse */
     LIST_ENTRY(node_session) in_node;  /* links in node->sessions */
     char keyspace[MODEL_NAME_LEN_MAX + 1]; /* set by USE */
@@ -279,8 +260,6 @@ struct node_session {
     bool needs_flush; /* a write since `txn` began may have bypassed the commit log */
     struct node_request_policy policy;
     struct nodei_txn txn;
-    bool is_timestamp_given;  /* the write that nodei_write() is accepting keeps its timestamps */
-    struct nodei_order order; /* describes the write that the backend is executing */
     struct nodei_write_checks checks; /* cached results for the checks of buffered writes */
 
     /* The members from here on belong to one process. A forked child zeroes them. */

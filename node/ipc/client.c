@@ -207,23 +207,26 @@ static struct nodei_txn_call describe_write(struct node_session *session,
                                    .response = response};
 }
 
-/* Returns how the owner is to order a write of `mutation_count` mutations. */
-static struct nodei_order describe_order(const struct node_session *session, size_t mutation_count)
+/* Returns how the owner is to order a write. */
+static struct nodei_order describe_order(const struct node_session *session,
+                                         const struct node_write_request *write)
 {
-    const struct base_slice given = session->order.given;
-    const bool keeps_all = given.len == mutation_count && !memchr(given.data, 0, given.len);
+    const struct base_slice given = write->order.given;
+    const bool keeps_all =
+        given.len == write->spec->mutation_count && !memchr(given.data, 0, given.len);
 
     if (!node_is_standalone(session->node) || keeps_all)
-        return (struct nodei_order){.flags = session->order.flags & NODEI_ORDER_NEEDS_EMPTY};
-    return session->order;
+        return (struct nodei_order){.flags = write->order.flags & NODEI_ORDER_NEEDS_EMPTY};
+    return write->order;
 }
 
 /* Implements node_backend.write. */
-static int write_at_owner(struct node_session *session, const struct model_table *table,
-                          const struct model_write *what, bool durable, struct base_buf *current,
+static int write_at_owner(struct node_session *session, const struct node_write_request *write,
                           struct base_err *err)
 {
-    const struct nodei_order order = describe_order(session, what->mutation_count);
+    const struct model_table *table = write->table;
+    const struct model_write *what = write->spec;
+    const struct nodei_order order = describe_order(session, write);
     uint8_t type[1 + BASE_VARINT_LEN_MAX], head[2 + 2 * BASE_VARINT_LEN_MAX], *p = head;
     struct base_buf response;
     struct base_slice body = {0};
@@ -235,7 +238,8 @@ static int write_at_owner(struct node_session *session, const struct model_table
     const uint8_t *type_end =
         order.given.len ? base_put_varint(type + 1, order.given.len) : type + 1;
     *p++ = (uint8_t)what->consistency;
-    *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |
+    *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) |
+                     (write->durable ? NODEI_WRITE_DURABLE : 0) |
                      (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
                      (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0) | order.flags);
     p = base_put_varint(p, what->mutation_count);
@@ -265,7 +269,8 @@ static int write_at_owner(struct node_session *session, const struct model_table
             rc = nodei_report_unknown_outcome(session->node, err);
     }
 
-    if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
+    if (rc == BASE_E_CONDITION && write->current &&
+        base_buf_put_slice(write->current, body) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
                           "nothing was written; out of memory while returning the current values "
                           "for the condition");
@@ -273,13 +278,18 @@ static int write_at_owner(struct node_session *session, const struct model_table
     return rc;
 }
 
-/* Implements nodei_txn_call.send for the spill in `ctx`, which may be NULL. If the owner exits
- * meanwhile, the next one gets the request, unless the commit depends on reads. One part of the
- * request is the session's order.flags. */
+struct spill_request {
+    struct lsm_spill *spill; /* may be NULL */
+    uint8_t order_flags;     /* is one of the parts that are sent */
+};
+
+/* Implements nodei_txn_call.send for the struct spill_request in `ctx`. If the owner exits
+ * meanwhile, the next one gets the request, unless the commit depends on reads. */
 static int send_spill(const struct nodei_txn_call *in_txn, const struct base_slice *parts,
                       size_t count, struct base_slice *body, struct base_err *err)
 {
     struct node_session *session = in_txn->session;
+    struct spill_request *load = in_txn->ctx;
     struct nodei_ipc_call call = {.node = session->node,
                                   .session = session,
                                   .parts = parts,
@@ -291,25 +301,26 @@ static int send_spill(const struct nodei_txn_call *in_txn, const struct base_sli
         if (!call.conn) /* Without a connection, this process has become the owner. */
             return base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
 
-        rc = nodei_send_spill(session, &call.conn->channel, in_txn->ctx, in_txn->response, err);
+        rc = nodei_send_spill(session, &call.conn->channel, load->spill, in_txn->response, err);
         nodei_conn_free(session->node->attachment, call.conn);
-        if (rc == BASE_E_CLOSED && in_txn->ctx)
-            session->order.flags |= NODEI_ORDER_RESENT;
+        if (rc == BASE_E_CLOSED && load->spill)
+            load->order_flags |= NODEI_ORDER_RESENT;
     } while (rc == BASE_E_CLOSED && !in_txn->state);
 
     if (rc == BASE_E_CLOSED)
         return nodei_report_unknown_outcome(session->node, err);
     if (rc == BASE_OK)
         rc = nodei_parse_response(in_txn->response, body, err);
-    return rc == BASE_E_BUSY && session->order.flags & NODEI_ORDER_RESENT
+    return rc == BASE_E_BUSY && load->order_flags & NODEI_ORDER_RESENT
                ? nodei_report_unknown_outcome(session->node, err)
                : rc;
 }
 
 /* Implements node_backend.commit_spill. */
 static int commit_spill_at_owner(struct node_session *session, struct lsm_spill *spill,
-                                 struct base_err *err)
+                                 uint8_t order_flags, struct base_err *err)
 {
+    struct spill_request load = {spill, order_flags};
     struct node *node = session->node;
     uint8_t request[1 + BASE_VARINT_LEN_MAX] = {NODEI_REQUEST_COMMIT_SPILL};
     struct base_buf given, response;
@@ -325,13 +336,13 @@ static int commit_spill_at_owner(struct node_session *session, struct lsm_spill 
 
     const struct base_slice parts[] = {
         {request, (size_t)(base_put_varint(request + 1, run_count) - request)},
-        {&session->order.flags, 1},
+        {&load.order_flags, 1},
         base_buf_view(&given)};
     struct nodei_txn_call call = describe_write(session, parts, BASE_COUNT(parts), &response);
     call.state = spill ? call.state : NULL;
     call.is_costly = true;
     call.send = send_spill;
-    call.ctx = spill;
+    call.ctx = &load;
     if (rc == BASE_OK)
         rc = nodei_call_in_txn(&call, &body, err);
     if (rc == BASE_E_VERSION && !node_is_standalone(node))
@@ -832,7 +843,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     /* The transaction's buffered writes are merged into the pages in this process, and can change
      * which rows match a filter or fall within a limit. The owner therefore applies the
      * statement's limits only if there are none, and the filters only if `no_index` is not set. */
-    const bool filtered = cmd->filter_count > 0, has_buffered_writes = session->txn.count > 0;
+    const bool filtered = cmd->filter_count > 0,
+               has_buffered_writes = stream->txn && stream->txn->count;
     if (!p)
         return base_err_no_memory(err, "read");
 
@@ -862,7 +874,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     /* A request that moves the snapshot is answered before any other is sent. So is one to a node,
      * because the read needs a snapshot if that node has died. An error that is not the
      * transaction's comes again, for take_page() to handle. */
-    p->uses_snapshot = session->txn_state && !session->skips_tracking;
+    p->uses_snapshot = session->txn_state && !stream->ignores_snapshot;
     const bool follows_in_group = session->read_group.is_open && session->open_reads;
     if (p->uses_snapshot ? session->txn_state->flags != 0
                          : !node_is_standalone(session->node) && !follows_in_group) {

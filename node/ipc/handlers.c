@@ -196,14 +196,16 @@ static int check_mutations(const struct model_schema *schema, const struct model
     return *table ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
 }
 
-static int handle_write(struct nodei_handler *handler, bool has_shards, struct base_reader *in,
+static int handle_write(struct nodei_handler *handler, uint8_t type, struct base_reader *in,
                         struct base_buf *out, struct base_err *err)
 {
     struct model_write spec = {0};
-    const struct model_table *table;
+    const struct model_table *table = NULL;
     uint8_t consistency, flags;
     uint64_t count;
-    if (!base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
+    struct base_slice given = {0};
+    if ((type == NODEI_REQUEST_WRITE_MIXED && !base_get_bytes(in, &given)) ||
+        !base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
         !base_get_varint(in, &count) || !base_get_bytes(in, &spec.condition))
         return base_err_set(err, BASE_E_CORRUPT, "write: truncated request");
 
@@ -218,12 +220,13 @@ static int handle_write(struct nodei_handler *handler, bool has_shards, struct b
     struct model_schema *schema = node_schema(handler->node);
     int rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK && model_table_has_counters(table))
-        spec.keeps_timestamps = has_shards;
+        spec.keeps_timestamps = type == NODEI_REQUEST_WRITE_SHARDS;
 
-    handler->session->order.flags = flags;
+    const struct node_write_request write = {table, &spec, .current = out,
+                                             .durable = flags & NODEI_WRITE_DURABLE,
+                                             .order = {flags, given}};
     if (rc == BASE_OK)
-        rc = handler->backend->write(handler->session, table, &spec, flags & NODEI_WRITE_DURABLE,
-                                     out, err);
+        rc = handler->backend->write(handler->session, &write, err);
     model_schema_release(schema);
     return rc;
 }
@@ -383,11 +386,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
         return handle_page(handler, spec == NODEI_REQUEST_COUNTED_PAGE, in, out, err);
     case NODEI_REQUEST_WRITE:
     case NODEI_REQUEST_WRITE_SHARDS:
-        return handle_write(handler, spec == NODEI_REQUEST_WRITE_SHARDS, in, out, err);
     case NODEI_REQUEST_WRITE_MIXED:
-        return base_get_bytes(in, &handler->session->order.given)
-                   ? handle_write(handler, false, in, out, err)
-                   : base_err_set(err, BASE_E_CORRUPT, "write: truncated request");
+        return handle_write(handler, spec, in, out, err);
     case NODEI_REQUEST_SCHEMA_CHANGE:
         return handle_schema_change(handler, in, err);
     case NODEI_REQUEST_ADMIN:
@@ -435,7 +435,6 @@ int nodei_handle_request(struct nodei_handler *handler, struct base_slice reques
     }
 
     session->txn.has_given_timestamps = false;
-    session->order = (struct nodei_order){0};
     base_arena_reset(&handler->arena);
     if (rc == BASE_OK)
         return BASE_OK;

@@ -108,7 +108,8 @@ int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader 
     if (run_count == 0)
         return BASE_OK;
 
-    if (!base_get_u8(in, &handler->session->order.flags))
+    uint8_t order_flags;
+    if (!base_get_u8(in, &order_flags))
         return base_err_set(err, BASE_E_CONFIG, NODEI_OLD_CLIENT_ERROR);
 
     struct lsm_spill *spill = nodei_spill_new(handler->node);
@@ -117,7 +118,7 @@ int nodei_handle_commit_spill(struct nodei_handler *handler, struct base_reader 
         rc = receive_run(handler->socket, spill, i < base_reader_left(in) && in->next[i], err);
     node_session_on_interrupt(handler->session, nodei_handler_is_cancelled, handler);
     if (rc == BASE_OK)
-        rc = handler->backend->commit_spill(handler->session, spill, err);
+        rc = handler->backend->commit_spill(handler->session, spill, order_flags, err);
     node_session_on_interrupt(handler->session, NULL, NULL);
     lsm_spill_release(spill);
     return rc;

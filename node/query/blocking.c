@@ -106,12 +106,13 @@ static int session_read_open(struct node_session *session, struct cql_read *read
     cmd.tombstones = read->tombstones;
 
     read->warning = nodei_system_get_warning(read->table);
-    session->skips_tracking = nodei_is_system_table(read->table);
-    int rc =
-        session->skips_tracking && !atomic_load(&session->node->remote_owner)
-            ? open_system(session, r, read)
-            : node_read_open(session, read->table, &cmd, read->consistency, &r->read, &read->err);
-    session->skips_tracking = false;
+    const unsigned flags = nodei_is_system_table(read->table) ? NODEI_READ_VIRTUAL : 0;
+    int rc;
+    if (flags && !atomic_load(&session->node->remote_owner))
+        rc = open_system(session, r, read);
+    else
+        rc = nodei_read_open(session, read->table, &cmd, read->consistency, flags, NULL, &r->read,
+                             &read->err);
 
     if (rc == BASE_OK) {
         read->state = r;
@@ -159,8 +160,10 @@ static enum cql_progress session_write(struct cql_ports *ports, struct cql_write
         spec.bytes = NULL;
     session->txn.sets_writetime |= session->txn.open && write->has_using_timestamp;
     session->txn.has_given_timestamps |= session->txn.open;
-    write->rc = nodei_write_dated(session, write->table, &spec, write->has_using_timestamp,
-                                  &write->current, &write->err);
+
+    struct node_write_request request = {write->table, &spec, &session->txn, &write->current,
+                                         .is_timestamp_given = write->has_using_timestamp};
+    write->rc = nodei_write(session, &request, &write->err);
     return CQL_DONE;
 }
 

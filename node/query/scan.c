@@ -196,7 +196,7 @@ static void *run_worker(void *ctx)
     base_buf_init(&paging_state, SIZE_MAX / 2);
 
     node_session_on_interrupt(session, is_stopped, scan);
-    session->must_record = scan->is_recorded;
+    session->records_all_reads = scan->is_recorded;
     int rc = node_query_prepare(session, base_buf_view(&scan->text), &query, &err);
     if (rc == BASE_OK)
         nodei_query_ignore_tombstones(query);
@@ -326,7 +326,7 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     /* The workers make the reads. This only enters the table in the transaction's record. */
     struct model_read cmd = {.table_id = table->id};
     struct nodei_recorder *recorder;
-    rc = nodei_begin_recording(scan->session, table, &cmd, scan->options.consistency, NULL,
+    rc = nodei_begin_recording(scan->session, table, &cmd, scan->options.consistency, 0, NULL,
                                &recorder, err);
     scan->is_recorded = recorder != NULL;
     nodei_recorder_free(recorder);

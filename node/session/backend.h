@@ -21,6 +21,7 @@ struct cql_exec;
 struct cql_prepared;
 struct lsm_spill;
 struct nodei_recorder;
+struct nodei_txn;
 
 /* The row stream of a read. Zero it before first use. When the read ends, the backend's
  * `release_stream` releases the stream but keeps its memory, which the next read on the same
@@ -30,9 +31,42 @@ struct node_stream {
     struct node_pages *pages;    /* remote pages (node/session/backend.h) */
     /* set before opening to record the stored rows of `pages` (read_record.h); may be NULL */
     struct nodei_recorder *recorder;
-    bool raw; /* set before opening to keep tombstones for a later merge */
+    /* Set before opening: the session's transaction if the read is to see its writes, or NULL, and
+     * what the read adds to their timestamps so that they supersede the stored data. */
+    const struct nodei_txn *txn;
+    uint64_t shift_us;
+    bool ignores_snapshot; /* set before opening if the table is not in the store */
+    bool raw;              /* set before opening to keep tombstones for a later merge */
     /* set by a backend that returns finished rows through its `next` instead of `source` */
     bool values;
+};
+
+/* How a standalone store orders a commit (node/session/commit_order.h). A zeroed struct keeps all
+ * its timestamps. The flags are sent to the owner beside those of NODEI_REQUEST_WRITE. */
+enum {
+    NODEI_ORDER_BY_CLOCK = 32,     /* the timestamps are from the clock, except as `given` says */
+    NODEI_ORDER_RESENT = 64,       /* an owner that has died may have written the commit */
+    NODEI_ORDER_NEEDS_EMPTY = 128, /* see NODE_WRITE_EMPTY_TABLE */
+};
+struct nodei_order {
+    uint8_t flags;
+    /* One byte for each mutation, which is 1 if it keeps its timestamps. Trailing zeros may be
+     * omitted. The runs of a spill have a flag of their own instead. */
+    struct base_slice given;
+};
+
+/* A write on its way through a session to the backend. All pointers are borrowed. */
+struct node_write_request {
+    /* The table of one of the mutations, or NULL if they are the buffer of a transaction. */
+    const struct model_table *table;
+    const struct model_write *spec;
+    /* The session's transaction, which buffers the write if it is open, or NULL to bypass it. */
+    struct nodei_txn *txn;
+    struct base_buf *current; /* receives the rows that fail a condition; may be NULL */
+    bool is_timestamp_given;  /* a standalone store must not redate the mutations */
+    /* The session sets these for the backend. */
+    bool durable; /* from node_backend.check_table */
+    struct nodei_order order;
 };
 
 /* The result of node_backend.check_available. */
@@ -88,18 +122,16 @@ struct node_backend {
      * cannot be sent. NULL if the backend has no limits of its own. */
     int (*check_batch)(struct node_session *session, struct node_write_totals *tally,
                        struct base_err *err);
-    /* Executes a write immediately, with the semantics of node_write. `durable` comes from
-     * `check_table`. */
-    int (*write)(struct node_session *session, const struct model_table *table,
-                 const struct model_write *spec, bool durable, struct base_buf *current,
+    /* Executes a write immediately, with the semantics of node_write. */
+    int (*write)(struct node_session *session, const struct node_write_request *write,
                  struct base_err *err);
     /* Executes a transaction immediately, independently of the session's own. NULL if the backend
      * does not support transactions. */
     int (*transact)(struct node_session *session, struct model_transaction *spec,
                     struct base_err *err);
     /* Commits the writes in `spill` atomically. If `spill` is NULL, only tests whether the store
-     * can do so. NULL if the backend never can. */
-    int (*commit_spill)(struct node_session *session, struct lsm_spill *spill,
+     * can do so. NULL if the backend never can. `order_flags` is as in struct nodei_order. */
+    int (*commit_spill)(struct node_session *session, struct lsm_spill *spill, uint8_t order_flags,
                         struct base_err *err);
     /* Does what nodei_store_txn_update() does for session->txn_state, without a read. NULL if the
      * backend never leads to a standalone store. */

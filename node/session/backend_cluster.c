@@ -341,18 +341,18 @@ static int repeat_write(struct node_session *session, const struct model_table *
  * example during a rolling restart, so a write can fail although enough replicas are up. After
  * UNAVAILABLE, or a timeout of a write that is safe to repeat, the node therefore fetches the
  * liveness again and repeats the write (decision 51). */
-static int write_with_retry(struct node_session *session, const struct model_table *table,
-                            const struct model_write *spec, bool durable, struct base_buf *current,
+static int write_with_retry(struct node_session *session, const struct node_write_request *write,
                             struct base_err *err)
 {
+    const struct model_table *table = write->table;
+    const struct model_write *spec = write->spec;
     struct node *node = session->node;
-    (void)durable;
     BASE_TRY(nodei_cluster_wait(node, session, err));
     const uint64_t began_ns = node->coordinator_only ? base_clock_mono(node->clock).ns : 0;
     const uint64_t timeout_ns = session->policy.timeout_ms * UINT64_C(1000000);
-    int rc = write_once(session, table, spec, timeout_ns, current, err);
+    int rc = write_once(session, table, spec, timeout_ns, write->current, err);
     if (rc == BASE_E_UNAVAILABLE && nodei_prepare_write_retry(session, rc))
-        rc = write_once(session, table, spec, timeout_ns, current, err);
+        rc = write_once(session, table, spec, timeout_ns, write->current, err);
     if (rc == BASE_E_TIMEOUT && node->coordinator_only && !timeout_ns &&
         session->write_call->write.outcome.repeat_safe)
         rc = repeat_write(session, table, spec, began_ns + node->settings.write_request_timeout_ns);
@@ -704,10 +704,11 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     stream->pages = &p->pages;
 
     BASE_ASSERT(!p->open);
+    const bool has_writes = stream->txn && stream->txn->count;
     p->cmd = *cmd;
     p->cmd.row_limit = UINT64_MAX;
-    p->cmd.partition_row_limit = session->txn.count ? UINT64_MAX : cmd->partition_row_limit;
-    if (session->txn.count || stream->raw || cmd->times)
+    p->cmd.partition_row_limit = has_writes ? UINT64_MAX : cmd->partition_row_limit;
+    if (has_writes || stream->raw || cmd->times)
         p->cmd.columns = NULL; /* the reader merges the rows, or needs the times of all cells */
 
     bool filtered = cmd->filter_count > 0;

@@ -152,19 +152,20 @@ static int write_in_order(struct node_session *session, struct model_write spec,
     return rc;
 }
 
-/* Writes a group unless the session's transaction has read something that has changed. */
-static int write_validated(struct node_session *session, struct model_write spec, bool durable,
-                           struct base_err *err)
+/* Writes `spec`, the final form of `write`, unless something that the transaction has read has
+ * changed. */
+static int write_validated(struct node_session *session, const struct node_write_request *write,
+                           struct model_write spec, struct base_err *err)
 {
     /* A commit whose owner died after writing it conflicts with itself. */
     int rc = nodei_commit_announce(session->node, session, session->commit, err);
-    if (rc == BASE_E_CONFLICT && nodei_was_written(session, &spec)) {
+    if (rc == BASE_E_CONFLICT && nodei_was_written(session, &write->order, &spec)) {
         base_err_clear(err);
         return BASE_OK;
     }
     BASE_TRY(rc);
 
-    if (!(session->order.flags & NODEI_ORDER_BY_CLOCK) || session->order.given.len) {
+    if (!(write->order.flags & NODEI_ORDER_BY_CLOCK) || write->order.given.len) {
         struct base_reader in = base_reader(spec.mutations);
         int64_t oldest_us, newest_us;
         for (struct model_mutation m; model_mutation_decode(&in, &m);)
@@ -175,30 +176,30 @@ static int write_validated(struct node_session *session, struct model_write spec
     struct base_buf redated, recorded;
     base_buf_init(&redated, SIZE_MAX / 2);
     base_buf_init(&recorded, SIZE_MAX / 2);
-    rc = nodei_order_group(session, &spec, &redated, err);
+    rc = nodei_order_group(session, &write->order, &spec, &redated, err);
     if (rc == BASE_OK && atomic_load(&session->node->has_outboxes))
         rc = nodei_outbox_record_group(session, &spec, &recorded, err);
 
     /* Without the commit log, a crash could keep a row and lose its entry in the outbox. */
     if (rc == BASE_OK)
-        rc = write_in_order(session, spec, durable || recorded.len, err);
+        rc = write_in_order(session, spec, write->durable || recorded.len, err);
     base_buf_fini(&recorded);
     base_buf_fini(&redated);
     return rc;
 }
 
 /* Writes t->mutations with the timestamps of their commit. */
-static int commit(struct node_session *session, const struct model_transaction *t, bool durable,
-                  struct base_err *err)
+static int commit(struct node_session *session, const struct node_write_request *write,
+                  const struct model_transaction *t, struct base_err *err)
 {
-    /* Stamping merges the mutations, after which session->order.given does not describe them. */
-    struct model_write spec = {.keeps_timestamps = session->order.given.len > 0};
+    /* Stamping merges the mutations, after which write->order.given does not describe them. */
+    struct model_write spec = {.keeps_timestamps = write->order.given.len > 0};
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX / 2);
     int rc = nodei_stamp_commit(session, t, &stamped, &spec.mutation_count, err);
     spec.mutations = base_buf_view(&stamped);
     if (rc == BASE_OK)
-        rc = write_validated(session, spec, durable, err);
+        rc = write_validated(session, write, spec, err);
     base_buf_fini(&stamped);
     return rc;
 }
@@ -271,25 +272,26 @@ static int evaluate_condition(struct node_session *session, const struct model_t
     return rc;
 }
 
-int nodei_evaluate_and_write(struct node_session *session, const struct model_table *table,
-                             const struct model_write *spec, struct base_buf *current,
+int nodei_evaluate_and_write(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err)
 {
+    const struct model_write *spec = write->spec;
     struct base_reader in = base_reader(spec->mutations);
     struct model_mutation m;
     bool is_met = false;
     if (!model_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_INVALID,
                             "a conditional write must consist of one mutation of one partition");
-    BASE_TRY(model_conditions_check(spec->condition, table, err));
-    BASE_TRY(evaluate_condition(session, table, m.pkey, spec, current, &is_met, err));
+    BASE_TRY(model_conditions_check(spec->condition, write->table, err));
+    BASE_TRY(evaluate_condition(session, write->table, m.pkey, spec, write->current, &is_met, err));
     if (!is_met)
         return base_err_set(err, BASE_E_CONDITION,
                             "the condition was not met; nothing was written");
     /* The write must replace the data that the condition saw, so its timestamps are raised above
      * those of the stored data. */
-    return model_mutation_is_empty(&m) ? BASE_OK
-                                       : nodei_write_above_stored(session, table, spec, err);
+    if (model_mutation_is_empty(&m))
+        return BASE_OK;
+    return nodei_write_above_stored(session, write, err);
 }
 
 /* Counters. Updates are applied under the locks of their partitions, and all results are written as
@@ -362,9 +364,10 @@ static int apply_counter_update(struct counter_write *c, const struct model_muta
                : rc;
 }
 
-static int write_counters(struct node_session *session, const struct model_write *spec,
-                          bool durable, struct base_err *err)
+static int write_counters(struct node_session *session, const struct node_write_request *write,
+                          struct base_err *err)
 {
+    const struct model_write *spec = write->spec;
     struct node *node = session->node;
     struct counter_write c = {.session = session, .err = err};
     struct base_reader in = base_reader(spec->mutations);
@@ -389,7 +392,7 @@ static int write_counters(struct node_session *session, const struct model_write
                                         .mutation_count = spec->mutation_count,
                                         .keeps_timestamps = true};
     if (rc == BASE_OK)
-        rc = write_validated(session, results, durable, err);
+        rc = write_validated(session, write, results, err);
 
     if (c.results)
         lsm_overlay_release(c.results);
@@ -401,20 +404,20 @@ static int write_counters(struct node_session *session, const struct model_write
 
 /* Makes one attempt at a write. A plain write to a transactional table gets commit timestamps,
  * unless spec->keeps_timestamps is set. */
-static int write_once(struct node_session *session, const struct model_table *table,
-                      const struct model_write *spec, bool durable, struct base_buf *current,
+static int write_once(struct node_session *session, const struct node_write_request *write,
                       struct base_err *err)
 {
-    if (BASE_UNLIKELY(nodei_is_counter_write(session, table, spec)))
-        return write_counters(session, spec, durable, err);
+    const struct model_write *spec = write->spec;
+    if (BASE_UNLIKELY(nodei_is_counter_write(session, write->table, spec)))
+        return write_counters(session, write, err);
     if (spec->condition.len)
-        return nodei_evaluate_and_write(session, table, spec, current, err);
+        return nodei_evaluate_and_write(session, write, err);
     if (BASE_LIKELY(spec->keeps_timestamps || !writes_transactional_table(session->node, spec)))
-        return write_validated(session, *spec, durable, err);
+        return write_validated(session, write, *spec, err);
 
     const struct model_transaction t = {.mutations = spec->mutations,
                                         .mutation_count = spec->mutation_count};
-    return commit(session, &t, durable, err);
+    return commit(session, write, &t, err);
 }
 
 /* Ends an attempt to write that returned `rc`, and returns true if it must be repeated.
@@ -436,22 +439,22 @@ static bool end_attempt(struct node_session *session, int rc)
 }
 
 /* Implements node_backend.write. Calls write_once() until end_attempt() accepts the result. */
-static int write_with_retry(struct node_session *session, const struct model_table *table,
-                            const struct model_write *spec, bool durable, struct base_buf *current,
+static int write_with_retry(struct node_session *session, const struct node_write_request *write,
                             struct base_err *err)
 {
     if (session->commit) /* this is part of a conditional write, whose caller does the retrying */
-        return write_once(session, table, spec, durable, current, err);
+        return write_once(session, write, err);
 
     struct nodei_commit locked;
-    if (!nodei_commit_init(&locked, spec->mutations))
+    if (!nodei_commit_init(&locked, write->spec->mutations))
         return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
     BASE_TRY(nodei_commit_lock(session->node, session, &locked, err));
 
+    struct base_buf *current = write->current;
     const size_t current_len = current ? current->len : 0;
     for (;;) {
         session->write_epoch = atomic_load(&session->node->schema_epoch);
-        const int rc = write_once(session, table, spec, durable, current, err);
+        const int rc = write_once(session, write, err);
         if (!end_attempt(session, rc))
             return nodei_commit_end(session->node, session, &locked, rc);
 
@@ -482,13 +485,14 @@ static int commit_load(struct node *node, struct lsm_load *load, const struct ls
 /* Commits a load while other commits are kept away from its tables. `is_written` says whether
  * lsm_load_write() has been called, which a late load must repeat with its new timestamps. */
 static int commit_load_in_order(struct node_session *session, struct lsm_load *load,
-                                struct lsm_spill *spill, bool is_written, struct base_err *err)
+                                struct lsm_spill *spill, uint8_t order_flags, bool is_written,
+                                struct base_err *err)
 {
     struct node *node = session->node;
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     bool is_late;
     BASE_TRY(nodei_commit_announce(node, session, session->commit, err));
-    BASE_TRY(nodei_order_load(session, spill, &is_late, err));
+    BASE_TRY(nodei_order_load(session, spill, order_flags, &is_late, err));
 
     int rc = is_late || !is_written ? lsm_load_write(load, &wait, err) : BASE_OK;
     if (rc == BASE_OK)
@@ -504,7 +508,8 @@ static int commit_load_in_order(struct node_session *session, struct lsm_load *l
 
 /* Commits a load as a write of whole tables. */
 static int commit_locked_load(struct node_session *session, struct lsm_load *load,
-                              struct lsm_spill *spill, bool is_written, struct base_err *err)
+                              struct lsm_spill *spill, uint8_t order_flags, bool is_written,
+                              struct base_err *err)
 {
     struct nodei_commit locked;
     size_t count;
@@ -516,13 +521,14 @@ static int commit_locked_load(struct node_session *session, struct lsm_load *loa
     }
 
     BASE_TRY(nodei_commit_lock(session->node, session, &locked, err));
-    const int rc = commit_load_in_order(session, load, spill, is_written, err);
+    const int rc = commit_load_in_order(session, load, spill, order_flags, is_written, err);
     return nodei_commit_end(session->node, session, &locked, rc);
 }
 
 /* Implements node_backend.commit_spill. The SSTables are written before other writers have to
  * wait, unless one of those has already made the load late. */
-static int commit_spill(struct node_session *session, struct lsm_spill *spill, struct base_err *err)
+static int commit_spill(struct node_session *session, struct lsm_spill *spill, uint8_t order_flags,
+                        struct base_err *err)
 {
     struct node *node = session->node;
     const struct lsm_wait wait = nodei_spill_make_wait(session);
@@ -533,11 +539,11 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
     int rc = lsm_load_open(node->store, spill, &load, err);
     node_leave_store(session);
 
-    const bool writes_first = !nodei_is_load_late(session, spill);
+    const bool writes_first = !nodei_is_load_late(session, spill, order_flags);
     if (rc == BASE_OK && writes_first)
         rc = lsm_load_write(load, &wait, err);
     if (rc == BASE_OK)
-        rc = commit_locked_load(session, load, spill, writes_first, err);
+        rc = commit_locked_load(session, load, spill, order_flags, writes_first, err);
     lsm_load_close(load);
     return rc;
 }
@@ -613,7 +619,8 @@ static int open_read(struct node_session *session, const struct model_table *tab
 {
     (void)consistency;
     struct model_source *own = NULL;
-    BASE_TRY(nodei_txn_open_source(session, cmd, &own, err));
+    if (stream->txn)
+        BASE_TRY(nodei_txn_open_shifted(session, cmd, stream->shift_us, &own, err));
     return open_store_read(session, table, cmd, own, stream, err);
 }
 
@@ -709,7 +716,9 @@ static int transact_once(struct node_session *session, struct model_transaction 
     if (rc == BASE_OK)
         rc = t->decide(t, err);
     model_transaction_close_rows(t);
-    return rc == BASE_OK && t->mutation_count ? commit(session, t, true, err) : rc;
+    if (rc != BASE_OK || !t->mutation_count)
+        return rc;
+    return commit(session, &(struct node_write_request){.durable = true}, t, err);
 }
 
 static int transact(struct node_session *session, struct model_transaction *t, struct base_err *err)

@@ -43,7 +43,7 @@ struct written {
 
 struct commit {
     struct node_session *session;
-    const struct model_write *write;
+    const struct node_write_request *write;
     struct model_schema *schema;
     struct base_arena arena;
     struct written *all; /* sorted */
@@ -117,21 +117,20 @@ static int add_mutation(struct commit *c, const struct model_mutation *m, bool h
 /* Fills c->all with the written partitions and their observations. */
 static int list_partitions(struct commit *c, struct base_err *err)
 {
-    const struct nodei_txn *txn = &c->session->txn;
-    const size_t count = c->write->mutation_count;
+    const struct base_slice given = c->write->order.given;
+    const size_t count = c->write->spec->mutation_count;
     struct item *items = base_arena_alloc(&c->arena, count * sizeof *items);
     struct model_mutation *sorted = base_arena_alloc(&c->arena, count * sizeof *sorted);
     c->all = base_arena_alloc(&c->arena, count * sizeof *c->all);
     if (!items || !sorted || !c->all)
         return base_err_no_memory(err, NULL);
 
-    struct base_reader in = base_reader(c->write->mutations);
+    struct base_reader in = base_reader(c->write->spec->mutations);
     for (size_t i = 0; i < count; i++) {
         const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
         BASE_ASSERT(is_decoded); /* this process encoded it */
-        /* Unlogged mode may send a write that is not in the buffer. */
         items[i].has_given_timestamp =
-            txn->count ? i < txn->given_count && txn->given[i] : c->session->is_timestamp_given;
+            c->write->is_timestamp_given || (i < given.len && given.data[i]);
     }
     qsort(items, count, sizeof *items, nodei_compare_partitions);
 
@@ -259,13 +258,11 @@ static int read_changed(struct commit *c, int consistency)
     struct node_stream stream = {0};
     struct model_read cmd = c->changed->cmd;
 
-    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     int rc =
         session->node->backend->read(session, c->changed->table, &cmd, consistency, &stream, NULL);
     if (rc == BASE_OK)
         rc = digest_rows(c->changed, stream.source, NULL);
     nodei_stream_fini(&stream);
-    nodei_txn_resume(session, suspended);
     return rc;
 }
 
@@ -278,7 +275,7 @@ static void repair_if_stale(struct commit *c)
 
     if ((is_repeated || nodei_has_weak_read(c->session)) &&
         read_changed(c, BASE_CL_ALL) == BASE_E_UNAVAILABLE)
-        (void)read_changed(c, c->write->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM);
+        (void)read_changed(c, c->write->spec->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM);
 }
 
 /* Removes the observations of the chunk that cover more than named rows. Returns true if there were
@@ -331,8 +328,8 @@ static int run_transaction(struct commit *c, struct base_err *err)
         base_arena_alloc(&c->arena, count * sizeof *partitions);
     struct model_transaction t = {.reads = base_arena_alloc(&c->arena, count * sizeof *t.reads),
                                   .partitions = partitions,
-                                  .consistency = c->write->consistency,
-                                  .local_serial = c->write->local_serial,
+                                  .consistency = c->write->spec->consistency,
+                                  .local_serial = c->write->spec->local_serial,
                                   .decide = decide,
                                   .ctx = c};
     if (!partitions || !t.reads)
@@ -391,7 +388,7 @@ static int commit_partitions(struct commit *c, struct base_err *err)
         return base_err_set(err, BASE_E_CONFLICT,
                             "the store has changed its owner since the transaction read it; "
                             "nothing was written: run the statement or the transaction again");
-    const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->logged
+    const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->spec->logged
                              ? NODEI_CHECKED_CHUNK
                              : c->count;
     if (chunk > MODEL_TRANSACTION_PARTITIONS_MAX)
@@ -410,7 +407,7 @@ static int commit_partitions(struct commit *c, struct base_err *err)
     return rc;
 }
 
-int nodei_commit_checked(struct node_session *session, const struct model_write *write,
+int nodei_commit_checked(struct node_session *session, const struct node_write_request *write,
                          struct base_err *err)
 {
     struct commit c = {.session = session, .write = write, .schema = node_schema(session->node)};

@@ -183,16 +183,15 @@ static void compare_times(struct findings *found, int64_t stored_us, int64_t old
  *
  * A resent commit may have been written by an owner that died before it could respond. Writing the
  * same timestamps again is harmless, but redating could make the commit take effect twice. */
-static int decide(struct node_session *session, struct findings found, struct base_uuid table_id,
-                  bool *is_late, struct base_err *err)
+static int decide(struct node_session *session, uint8_t order_flags, struct findings found,
+                  struct base_uuid table_id, bool *is_late, struct base_err *err)
 {
-    const bool is_resent = session->order.flags & NODEI_ORDER_RESENT;
+    const bool is_resent = order_flags & NODEI_ORDER_RESENT;
     *is_late = found.has_newer && !is_resent;
     if (is_resent && found.has_own)
         return BASE_OK;
 
-    const int rc =
-        session->order.flags & NODEI_ORDER_NEEDS_EMPTY ? check_empty(session, table_id, err) : 0;
+    const int rc = order_flags & NODEI_ORDER_NEEDS_EMPTY ? check_empty(session, table_id, err) : 0;
     if (is_resent && (found.has_newer || rc == BASE_E_CONFLICT))
         return base_err_set(err, BASE_E_UNKNOWN,
                             "the process that owned %s ended during the commit, and its rows have "
@@ -238,9 +237,9 @@ static int redate_mutation(struct node_session *session, const struct model_tabl
 
 /* Groups of mutations. */
 
-static bool is_given(const struct node_session *session, size_t index)
+static bool is_given(const struct nodei_order *order, size_t index)
 {
-    return index < session->order.given.len && session->order.given.data[index];
+    return index < order->given.len && order->given.data[index];
 }
 
 static bool was_truncated_since(struct node *node, struct base_uuid table_id, int64_t since_us)
@@ -253,11 +252,12 @@ static bool was_truncated_since(struct node *node, struct base_uuid table_id, in
 }
 
 /* Compares the mutations that have the clock's timestamps with the stored data. */
-static int find_newer_data(struct node_session *session, const struct model_write *spec,
-                           struct findings *found, struct base_err *err)
+static int find_newer_data(struct node_session *session, const struct nodei_order *order,
+                           const struct model_write *spec, struct findings *found,
+                           struct base_err *err)
 {
     struct node *node = session->node;
-    const bool is_resent = session->order.flags & NODEI_ORDER_RESENT;
+    const bool is_resent = order->flags & NODEI_ORDER_RESENT;
     const int64_t unlisted_us =
         nodei_uses_floors(node) ? INT64_MAX : atomic_load(&node->commit_times.unlisted_us);
     struct base_reader in = base_reader(spec->mutations);
@@ -270,7 +270,7 @@ static int find_newer_data(struct node_session *session, const struct model_writ
                        model_mutation_decode(&in, &m);
          i++) {
         int64_t oldest_us, newest_us, unused_us, stored_us;
-        if (is_given(session, i) || !model_mutation_get_timestamp_range(&m, &oldest_us, &newest_us))
+        if (is_given(order, i) || !model_mutation_get_timestamp_range(&m, &oldest_us, &newest_us))
             continue;
 
         /* A TRUNCATE may have removed what the first attempt wrote. */
@@ -292,17 +292,18 @@ static int find_newer_data(struct node_session *session, const struct model_writ
     return rc;
 }
 
-bool nodei_was_written(struct node_session *session, const struct model_write *spec)
+bool nodei_was_written(struct node_session *session, const struct nodei_order *order,
+                       const struct model_write *spec)
 {
     struct findings found = {0};
-    return session->order.flags & NODEI_ORDER_RESENT && !spec->keeps_timestamps &&
-           find_newer_data(session, spec, &found, NULL) == BASE_OK && found.has_own;
+    return order->flags & NODEI_ORDER_RESENT && !spec->keeps_timestamps &&
+           find_newer_data(session, order, spec, &found, NULL) == BASE_OK && found.has_own;
 }
 
 /* Appends the mutations with given timestamps to `out`, and then the others, merged by partition
  * and redated. Makes *spec refer to them. */
-static int redate_group(struct node_session *session, struct model_write *spec,
-                        struct base_buf *out, struct base_err *err)
+static int redate_group(struct node_session *session, const struct nodei_order *order,
+                        struct model_write *spec, struct base_buf *out, struct base_err *err)
 {
     struct model_mutation *all = malloc(spec->mutation_count * sizeof *all);
     struct base_reader in = base_reader(spec->mutations);
@@ -312,7 +313,7 @@ static int redate_group(struct node_session *session, struct model_write *spec,
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
         const uint8_t *start = in.next;
         rc = model_mutation_decode(&in, &all[count]) ? BASE_OK : BASE_E_CORRUPT;
-        if (rc == BASE_OK && is_given(session, i))
+        if (rc == BASE_OK && is_given(order, i))
             rc = base_buf_put(out, start, (size_t)(in.next - start));
         else
             count++;
@@ -350,8 +351,8 @@ static int redate_group(struct node_session *session, struct model_write *spec,
     return rc;
 }
 
-int nodei_order_group(struct node_session *session, struct model_write *spec,
-                      struct base_buf *storage, struct base_err *err)
+int nodei_order_group(struct node_session *session, const struct nodei_order *order,
+                      struct model_write *spec, struct base_buf *storage, struct base_err *err)
 {
     struct node *node = session->node;
     struct base_reader in = base_reader(spec->mutations);
@@ -363,16 +364,16 @@ int nodei_order_group(struct node_session *session, struct model_write *spec,
 
     /* The first mutation is the oldest, except that a frame dates its static rows last. */
     const bool has_rivals =
-        may_have_commits(node, is_given(session, 0) || !m.row_count ? INT64_MIN : oldest_us);
+        may_have_commits(node, is_given(order, 0) || !m.row_count ? INT64_MIN : oldest_us);
     struct findings found = {0};
     bool is_late;
-    if (has_rivals && session->order.flags & NODEI_ORDER_BY_CLOCK && !spec->keeps_timestamps)
-        BASE_TRY(find_newer_data(session, spec, &found, err));
-    BASE_TRY(decide(session, found, m.table_id, &is_late, err));
+    if (has_rivals && order->flags & NODEI_ORDER_BY_CLOCK && !spec->keeps_timestamps)
+        BASE_TRY(find_newer_data(session, order, spec, &found, err));
+    BASE_TRY(decide(session, order->flags, found, m.table_id, &is_late, err));
     if (is_late)
-        BASE_TRY(redate_group(session, spec, storage, err));
+        BASE_TRY(redate_group(session, order, spec, storage, err));
 
-    if (!is_given(session, 0) && session->order.flags & NODEI_ORDER_BY_CLOCK &&
+    if (!is_given(order, 0) && order->flags & NODEI_ORDER_BY_CLOCK &&
         may_have_commits(node, oldest_us))
         raise_to(&node->commit_times.contended_us, atomic_load(&node->commit_times.any_us));
     record_group(node, spec->mutations);
@@ -489,33 +490,36 @@ static struct model_source *open_redated_source(void *session, struct base_uuid 
 }
 
 /* Compares the runs of a load with whole tables, because it has too many rows to look them up. */
-static struct findings compare_runs(struct node_session *session, const struct lsm_spill *spill)
+static struct findings compare_runs(struct node_session *session, const struct lsm_spill *spill,
+                                    uint8_t order_flags)
 {
     struct findings found = {0};
     size_t count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
 
     for (const struct lsm_spill_run *run = runs; run < runs + count; run++)
-        if (session->order.flags & NODEI_ORDER_BY_CLOCK && !run->keeps_timestamps &&
+        if (order_flags & NODEI_ORDER_BY_CLOCK && !run->keeps_timestamps &&
             may_have_commits(session->node, run->oldest_us))
             compare_times(&found, get_timestamp_bound(session, run->table_id), run->oldest_us,
                           run->newest_us);
     return found;
 }
 
-bool nodei_is_load_late(struct node_session *session, const struct lsm_spill *spill)
+bool nodei_is_load_late(struct node_session *session, const struct lsm_spill *spill,
+                        uint8_t order_flags)
 {
-    return compare_runs(session, spill).has_newer;
+    return compare_runs(session, spill, order_flags).has_newer;
 }
 
-int nodei_order_load(struct node_session *session, struct lsm_spill *spill, bool *is_late,
-                     struct base_err *err)
+int nodei_order_load(struct node_session *session, struct lsm_spill *spill, uint8_t order_flags,
+                     bool *is_late, struct base_err *err)
 {
     size_t count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
     *is_late = false;
     if (count)
-        BASE_TRY(decide(session, compare_runs(session, spill), runs[0].table_id, is_late, err));
+        BASE_TRY(decide(session, order_flags, compare_runs(session, spill, order_flags),
+                        runs[0].table_id, is_late, err));
 
     lsm_spill_set_redating(spill, *is_late ? open_redated_source : NULL, session);
     return BASE_OK;

@@ -66,10 +66,10 @@ static int commit_by_partition(struct node_session *session, const struct model_
 
 /* Adds `spec` to the transaction with `count` guards, whose offsets are relative to it. In unlogged
  * mode it is committed at once, after the earlier writes. */
-static int write_with_guards(struct node_session *session, const struct model_table *table,
-                             const struct model_write *spec, const struct nodei_guard *guards,
-                             size_t count, struct base_err *err)
+static int write_with_guards(struct node_session *session, struct node_write_request *write,
+                             const struct nodei_guard *guards, size_t count, struct base_err *err)
 {
+    const struct model_write *spec = write->spec;
     struct nodei_txn *txn = &session->txn;
     const bool is_unlogged = node_session_is_batch_unlogged(session);
     if (is_unlogged)
@@ -86,7 +86,7 @@ static int write_with_guards(struct node_session *session, const struct model_ta
     if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->guard_count + count,
                            sizeof *txn->guards) != BASE_OK)
         return base_err_no_memory(err, "conditional write");
-    BASE_TRY(nodei_write(session, table, spec, NULL, err));
+    BASE_TRY(nodei_write(session, write, err));
     txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
 
     /* The write may have spilled the buffer, so its offset is known only now. */
@@ -101,18 +101,15 @@ static int write_with_guards(struct node_session *session, const struct model_ta
 
 /* Chooses the guard of a mutation whose row the transaction has found absent. If the transaction
  * itself has deleted the row, the committed row must stay as it is now. */
-static int guard_new_row(struct node_session *session, const struct model_table *table,
-                         struct nodei_target *target, int consistency, struct nodei_guard *guards,
-                         size_t *count, struct base_err *err)
+static int guard_new_row(struct node_session *session, const struct node_write_request *write,
+                         struct nodei_target *target, struct nodei_guard *guards, size_t *count,
+                         struct base_err *err)
 {
     struct nodei_own_write own;
     BASE_TRY(nodei_find_own_write(session, &target->cmd, 0, &own, err));
     int rc = BASE_OK;
-    if (own.has_row) {
-        const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
-        rc = nodei_check_absent(session, table, target, consistency, true, err);
-        nodei_txn_resume(session, suspended);
-    }
+    if (own.has_row)
+        rc = nodei_check_absent(session, write, target, NODEI_READ_COMMITTED, err);
     guards[(*count)++] = (struct nodei_guard){.is_absent = rc == BASE_OK};
     if (rc != BASE_E_CONDITION)
         return rc;
@@ -120,9 +117,10 @@ static int guard_new_row(struct node_session *session, const struct model_table 
     return BASE_OK;
 }
 
-int nodei_guard_rows(struct node_session *session, const struct model_table *table,
-                     const struct model_write *spec, unsigned flags, struct base_err *err)
+int nodei_guard_rows(struct node_session *session, struct node_write_request *write, unsigned flags,
+                     struct base_err *err)
 {
+    const struct model_write *spec = write->spec;
     struct nodei_guard guards[2];
     struct nodei_target target;
     size_t count = 0;
@@ -134,30 +132,28 @@ int nodei_guard_rows(struct node_session *session, const struct model_table *tab
             flags & NODE_WRITE_WHOLE_ROW && offset + target.bytes.len == spec->mutations.len;
         bool depends = false;
         if (offset == 0 && flags & NODE_WRITE_NEW_ROW)
-            BASE_TRY(
-                guard_new_row(session, table, &target, spec->consistency, guards, &count, err));
+            BASE_TRY(guard_new_row(session, write, &target, guards, &count, err));
         else if (!(flags & NODE_WRITE_UNGUARDED))
             BASE_TRY(nodei_test_dependence(session, &target.mutation, is_whole, &depends, err));
         if (depends)
             guards[count++] = (struct nodei_guard){.offset = offset, .must_be_alone = true};
     }
 
-    BASE_TRY(count ? write_with_guards(session, table, spec, guards, count, err)
-                   : nodei_write(session, table, spec, NULL, err));
+    BASE_TRY(count ? write_with_guards(session, write, guards, count, err)
+                   : nodei_write(session, write, err));
     if (node_session_is_batch_unlogged(session))
         nodei_forget_written_values(session, spec->mutations);
     return BASE_OK;
 }
 
-int nodei_guard_insert(struct node_session *session, const struct model_table *table,
-                       const struct model_write *spec, struct nodei_target *target,
-                       struct base_err *err)
+int nodei_guard_insert(struct node_session *session, struct node_write_request *write,
+                       struct nodei_target *target, struct base_err *err)
 {
     struct nodei_guard guard;
     size_t count = 0;
-    BASE_TRY(guard_new_row(session, table, target, spec->consistency, &guard, &count, err));
-    return count ? write_with_guards(session, table, spec, &guard, 1, err)
-                 : nodei_write(session, table, spec, NULL, err);
+    BASE_TRY(guard_new_row(session, write, target, &guard, &count, err));
+    return count ? write_with_guards(session, write, &guard, 1, err)
+                 : nodei_write(session, write, err);
 }
 
 /* Commit. */
@@ -264,7 +260,7 @@ static int write_unguarded(struct node_session *session, const struct model_writ
     }
     rest.mutations = base_buf_view(&bytes);
     if (rc == BASE_OK && rest.mutation_count)
-        rc = nodei_write_unguarded(session, &rest, err);
+        rc = nodei_write_unguarded(session, &(struct node_write_request){.spec = &rest}, err);
     base_buf_fini(&bytes);
     return rc;
 }
@@ -352,9 +348,10 @@ static int commit_by_partition(struct node_session *session, const struct model_
     return rc;
 }
 
-int nodei_write_guarded(struct node_session *session, const struct model_write *spec,
+int nodei_write_guarded(struct node_session *session, const struct node_write_request *write,
                         struct base_err *err)
 {
+    const struct model_write *spec = write->spec;
     const struct nodei_txn *txn = &session->txn;
     struct model_write guarded = *spec;
     if (nodei_has_validated_reads(session)) {

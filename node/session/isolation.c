@@ -422,14 +422,15 @@ static int begin_open(struct node_session *session, enum node_isolation chosen,
 }
 
 int nodei_begin_isolated_open(struct node_session *session, const struct model_table *table,
-                              struct model_read *cmd, bool *tracks_expiry, struct base_err *err)
+                              struct model_read *cmd, unsigned flags, bool *tracks_expiry,
+                              struct base_err *err)
 {
     const bool is_standalone = node_is_standalone(session->node);
     *tracks_expiry = false;
-    if (session->commit || session->skips_tracking || !(is_standalone || session->txn_state))
+    if (session->commit || flags & NODEI_READ_VIRTUAL || !(is_standalone || session->txn_state))
         return BASE_OK;
 
-    const enum node_isolation chosen = choose_isolation(session, session->is_testing_existence);
+    const enum node_isolation chosen = choose_isolation(session, flags & NODEI_READ_RECORDED);
     if (!is_standalone)
         return session->txn_state ? nodei_report_handover(err) : BASE_OK;
     if (chosen == NODE_ISOLATION_NONE)
@@ -504,7 +505,7 @@ int node_session_share_snapshot(struct node_session *session, const struct model
 {
     struct model_read scan = MODEL_READ_INIT;
     bool tracks_expiry;
-    BASE_TRY(nodei_begin_isolated_open(session, table, &scan, &tracks_expiry, err));
+    BASE_TRY(nodei_begin_isolated_open(session, table, &scan, 0, &tracks_expiry, err));
     const struct nodei_txn_state *source = session->txn_state;
     if (!source)
         return BASE_OK;

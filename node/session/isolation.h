@@ -60,7 +60,7 @@ BASE_MUST int node_session_share_snapshot(struct node_session *session,
  * nodei_end_isolated_open(), which returns it. Fails with NOMEM, or like a read. */
 BASE_MUST int nodei_begin_isolated_open(struct node_session *session,
                                         const struct model_table *table, struct model_read *cmd,
-                                        bool *tracks_expiry, struct base_err *err);
+                                        unsigned flags, bool *tracks_expiry, struct base_err *err);
 int nodei_end_isolated_open(struct node_session *session, int rc);
 /* Returns true if the read that was just opened as of `now_s` has waited for its lock beyond that
  * second. It must then be opened again. */

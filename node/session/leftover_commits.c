@@ -32,7 +32,8 @@ static int apply(void *session, const struct model_table *table, struct base_sli
 {
     const struct model_write spec = {
         .mutations = mutation, .mutation_count = 1, .keeps_timestamps = true};
-    return nodei_backend_local.write(session, table, &spec, true, NULL, err);
+    const struct node_write_request write = {table, &spec, .durable = true};
+    return nodei_backend_local.write(session, &write, err);
 }
 
 static int discard(void *session, struct base_slice mutations, size_t count, struct base_err *err)

@@ -157,8 +157,8 @@ static int add_rows(struct lookup *l, struct model_rows *rows, bool is_merged)
 }
 
 /* Executes `cmd` on the stored data, and adds its rows. If it lists rows by key, merges the
- * transaction's writes with them. */
-static int read_rows(struct lookup *l, struct model_read cmd)
+ * transaction's writes with them, whose timestamps it raises by `shift_us`. */
+static int read_rows(struct lookup *l, struct model_read cmd, uint64_t shift_us)
 {
     const struct model_merge_options options = {
         .purge = {.now_s = cmd.now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
@@ -167,12 +167,10 @@ static int read_rows(struct lookup *l, struct model_read cmd)
     struct model_source *sources[2] = {0}, *merged;
     struct model_rows rows;
 
-    const struct nodei_suspended_txn suspended = nodei_txn_suspend(l->session);
     int rc = l->session->node->backend->read(l->session, l->table, &cmd, l->consistency, &stream,
                                              l->err);
-    nodei_txn_resume(l->session, suspended);
     if (rc == BASE_OK && stream.raw)
-        rc = nodei_txn_open_source(l->session, &cmd, &sources[1], l->err);
+        rc = nodei_txn_open_shifted(l->session, &cmd, shift_us, &sources[1], l->err);
 
     if (rc == BASE_OK) {
         sources[0] = stream.source;
@@ -214,11 +212,11 @@ static int read_written_rows(struct lookup *l)
     cmd.filter_count = cmd.column_count = 0;
     cmd.omits_values = false;
 
+    uint64_t shift_us = 0;
     if (rc == BASE_OK)
-        rc = nodei_choose_read_shift(l->session, l->table, &cmd, l->consistency, l->err);
+        rc = nodei_choose_read_shift(l->session, l->table, &cmd, l->consistency, &shift_us, l->err);
     if (rc == BASE_OK)
-        rc = read_rows(l, cmd);
-    l->session->txn.read_shift_us = 0;
+        rc = read_rows(l, cmd, shift_us);
     base_buf_fini(&keys);
     return rc;
 }
@@ -364,7 +362,7 @@ static int read_window(struct lookup *l)
     }
     l->written.count_max = UINT64_MAX;
 
-    BASE_TRY(read_rows(l, l->stored));
+    BASE_TRY(read_rows(l, l->stored, 0));
     return read_written_rows(l);
 }
 
@@ -453,7 +451,7 @@ static int read_ranked(struct lookup *l, const struct model_index *index)
         model_top_clear(&l->written);
         l->skipped = 0;
 
-        BASE_TRY(read_rows(l, cmd));
+        BASE_TRY(read_rows(l, cmd, 0));
         if (wanted + l->skipped > count)
             continue;
 

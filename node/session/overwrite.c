@@ -54,25 +54,26 @@ int64_t nodei_get_timestamp_bound(struct node_session *session, const struct mod
     return bound_us;
 }
 
-/* Reads the data that `m` overwrites, as the session sees it, and sets *out to its summary: the
- * timestamps at or after `since_us`, without the values. */
-static int read_summary(struct node_session *session, const struct model_table *table,
-                        const struct model_mutation *m, int64_t since_us, int consistency,
-                        struct base_arena *arena, struct base_slice *out, struct base_err *err)
+/* Reads the data that `m` overwrites, with the writes of `txn` unless that is NULL, and sets *out
+ * to its summary: the timestamps at or after `since_us`, without the values. */
+static int read_summary(struct node_session *session, const struct nodei_txn *txn,
+                        const struct model_table *table, const struct model_mutation *m,
+                        int64_t since_us, int consistency, struct base_arena *arena,
+                        struct base_slice *out, struct base_err *err)
 {
     struct model_read cmd;
     const struct node_backend *backend;
     *out = (struct base_slice){0};
     if (nodei_get_timestamp_bound(session, table) < since_us &&
         !model_overwrite_extends_list(table, m) &&
-        !(session->txn.count && nodei_may_have_written(session, m->pkey)))
+        !(txn && txn->count && nodei_may_have_written(session, m->pkey)))
         return BASE_OK;
 
     /* The read is repeated if the store changes owners during it. */
     BASE_TRY(make_read(session, m, arena, &cmd, err));
     int rc = BASE_OK;
     do {
-        struct node_stream stream = {.raw = true};
+        struct node_stream stream = {.txn = txn, .raw = true};
         backend = session->node->backend;
         rc = backend->read(session, table, &cmd, consistency, &stream, err);
         if (rc == BASE_OK)
@@ -83,9 +84,10 @@ static int read_summary(struct node_session *session, const struct model_table *
 }
 
 /* Reads the data that *mutation overwrites, and replaces *mutation with the result of the rule. */
-static int raise_timestamps(struct node_session *session, const struct model_table *table,
-                            struct model_overwrite rule, int consistency, struct base_arena *arena,
-                            struct base_slice *mutation, struct base_err *err)
+static int raise_timestamps(struct node_session *session, const struct nodei_txn *txn,
+                            const struct model_table *table, struct model_overwrite rule,
+                            int consistency, struct base_arena *arena, struct base_slice *mutation,
+                            struct base_err *err)
 {
     struct base_reader in = base_reader(*mutation);
     struct model_mutation m;
@@ -99,7 +101,7 @@ static int raise_timestamps(struct node_session *session, const struct model_tab
     rule.table = table;
     rule.summaries = &summary;
     rule.summary_count = 1;
-    BASE_TRY(read_summary(session, table, &m, since_us, consistency, arena, &summary, err));
+    BASE_TRY(read_summary(session, txn, table, &m, since_us, consistency, arena, &summary, err));
 
     if (rule.time == MODEL_OVERWRITE_OWN_TIME && !rule.has_floor && !summary.len &&
         !table->dropped_count)
@@ -107,9 +109,11 @@ static int raise_timestamps(struct node_session *session, const struct model_tab
     return model_overwrite_apply(*mutation, &rule, arena, mutation, err);
 }
 
-int nodei_write_above_stored(struct node_session *session, const struct model_table *table,
-                             const struct model_write *spec, struct base_err *err)
+int nodei_write_above_stored(struct node_session *session, const struct node_write_request *write,
+                             struct base_err *err)
 {
+    const struct model_table *table = write->table;
+    const struct model_write *spec = write->spec;
     const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME};
     struct model_write raised = *spec;
     struct base_arena arena;
@@ -118,7 +122,7 @@ int nodei_write_above_stored(struct node_session *session, const struct model_ta
     base_arena_init(&arena);
     raised.condition = (struct base_slice){0};
     if (!table->options.transactional && !session->node->backend->evaluates_remotely)
-        rc = raise_timestamps(session, table, rule,
+        rc = raise_timestamps(session, write->txn, table, rule,
                               spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
                               &arena, &raised.mutations, err);
 
@@ -128,8 +132,10 @@ int nodei_write_above_stored(struct node_session *session, const struct model_ta
                            !base_slice_equal(raised.mutations, spec->mutations);
     session->txn.has_given_timestamps |= is_raised;
 
+    struct node_write_request plain = {
+        table, &raised, write->txn, .is_timestamp_given = write->is_timestamp_given || is_raised};
     if (rc == BASE_OK)
-        rc = nodei_write_dated(session, table, &raised, is_raised, NULL, err);
+        rc = nodei_write(session, &plain, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -185,7 +191,7 @@ static int stamp_partition(const struct commit *c, struct model_transaction_part
         rule.time = table->options.transactional ? MODEL_OVERWRITE_COMMIT_TIME
                                                  : MODEL_OVERWRITE_LATER_OF_BOTH;
     return c->is_serializable || model_transaction_contains(c->read, c->read_count, partition)
-               ? raise_timestamps(c->session, table, rule, BASE_CL_ONE, arena, mutation, err)
+               ? raise_timestamps(c->session, NULL, table, rule, BASE_CL_ONE, arena, mutation, err)
                : model_overwrite_apply(*mutation, &rule, arena, mutation, err);
 }
 
@@ -194,7 +200,6 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
 {
     const struct model_write spec = {.mutations = t->mutations,
                                      .mutation_count = t->mutation_count};
-    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     struct commit c = {.session = session,
                        .schema = node_schema(session->node),
                        .commit_us = issue_commit_timestamp(session->node)};
@@ -226,7 +231,6 @@ int nodei_stamp_commit(struct node_session *session, const struct model_transact
     base_arena_fini(&scratch);
     base_arena_fini(&arena);
     model_schema_release(c.schema);
-    nodei_txn_resume(session, suspended);
     return rc;
 }
 
@@ -341,10 +345,7 @@ int nodei_txn_open_source_above(struct node_session *session, const struct model
         return BASE_OK;
     BASE_TRY(model_page_open_source(page, cmd->reversed, NULL, &source, err));
     BASE_TRY(find_times_and_close(source, &unused, &stored_newest, err));
-    session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);
-    const int rc = nodei_txn_open_source(session, cmd, out, err);
-    session->txn.read_shift_us = 0;
-    return rc;
+    return nodei_txn_open_shifted(session, cmd, compute_shift(own_oldest, stored_newest), out, err);
 }
 
 /* Sets *newest to the greatest stored timestamp in the rows and ranges that `cmd` names. */
@@ -361,17 +362,16 @@ static int find_newest_stored(struct node_session *session, const struct model_t
     unlimited.slices = cmd->slices;
     unlimited.row_keys = cmd->row_keys;
     unlimited.now_s = cmd->now_s;
-    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     int rc = session->node->backend->read(session, table, &unlimited, consistency, &stream, err);
     if (rc == BASE_OK)
         rc = model_overwrite_find_timestamp_range(stream.source, &unused, newest, err);
     nodei_stream_fini(&stream);
-    nodei_txn_resume(session, suspended);
     return rc;
 }
 
 int nodei_choose_read_shift(struct node_session *session, const struct model_table *table,
-                            struct model_read *cmd, int consistency, struct base_err *err)
+                            struct model_read *cmd, int consistency, uint64_t *shift_us,
+                            struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const struct node_backend *backend = session->node->backend;
@@ -402,7 +402,6 @@ int nodei_choose_read_shift(struct node_session *session, const struct model_tab
                                 "wrote them with a writetime; run it again, and read first");
         stored_newest = MODEL_TS_NONE;
     }
-    txn->read_shift_us =
-        prefers_own ? MODEL_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
+    *shift_us = prefers_own ? MODEL_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
     return BASE_OK;
 }

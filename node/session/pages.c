@@ -210,8 +210,10 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
                     struct model_read *cmd, int consistency, struct node_stream *stream,
                     node_pages_open_fn *request_next, struct base_err *err)
 {
-    struct model_source *own;
-    BASE_TRY(nodei_txn_open_source(session, cmd, &own, err));
+    struct model_source *own = NULL;
+    if (stream->txn)
+        BASE_TRY(nodei_txn_open_shifted(session, cmd, stream->shift_us, &own, err));
+
     /* The transaction's writes can make a stored row match the filters. A remote index does not
      * know those writes and would omit the row, so do not use one. lookup.c avoids this case. */
     cmd->no_index |= own != NULL;

@@ -36,6 +36,7 @@ struct node_read {
     struct node_stream stream;
     struct nodei_recorder *recorder; /* NULL unless a write to a cluster may depend on the read */
     const struct node_backend *backend; /* the backend that opened `stream` */
+    unsigned flags;                     /* a set of enum nodei_read_flag */
     unsigned age;                       /* node->age when opened; detects a fork */
     bool open;
     bool tracks_expiry, is_lookup; /* for nodei_note_expiry() */
@@ -182,11 +183,10 @@ static int open_with_writes(struct node_read *read, const struct model_table *ta
             return BASE_OK;
     }
 
-    int rc = nodei_choose_read_shift(session, table, cmd, consistency, err);
-    if (rc == BASE_OK)
-        rc = read->backend->read(session, table, cmd, consistency, &read->stream, err);
-    session->txn.read_shift_us = 0;
-    return rc;
+    read->stream.txn = &session->txn;
+    BASE_TRY(
+        nodei_choose_read_shift(session, table, cmd, consistency, &read->stream.shift_us, err));
+    return read->backend->read(session, table, cmd, consistency, &read->stream, err);
 }
 
 /* Waits for the rivals of a write statement outside BEGIN that reads a partition of a cluster. Sets
@@ -241,6 +241,8 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     read->backend = backend;
     read->age = node->age;
     read->has_page = read->stream.values = false;
+    read->stream.txn = NULL;
+    read->stream.ignores_snapshot = read->flags & NODEI_READ_VIRTUAL;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
 
     if (needs_validation) {
@@ -253,7 +255,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
     }
 
     if (!node_is_standalone(node)) {
-        BASE_TRY(nodei_begin_recording(session, table, &read->cmd, consistency, trail,
+        BASE_TRY(nodei_begin_recording(session, table, &read->cmd, consistency, read->flags, trail,
                                        &read->recorder, err));
         read->stream.recorder = read->recorder;
         BASE_TRY(hold_partition(read, table, consistency, err));
@@ -261,7 +263,7 @@ static int open_stream(struct node_read *read, const struct model_table *table, 
             return BASE_OK;
     }
 
-    if (BASE_UNLIKELY(session->txn.count > 0))
+    if (BASE_UNLIKELY(session->txn.count > 0) && !(read->flags & NODEI_READ_COMMITTED))
         return open_with_writes(read, table, consistency, err);
     return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
 }
@@ -270,13 +272,20 @@ int node_read_open(struct node_session *session, const struct model_table *table
                    const struct model_read *cmd, int consistency, struct node_read **read_io,
                    struct base_err *err)
 {
-    return node_read_open_with_trail(session, table, cmd, consistency, NULL, read_io, err);
+    return nodei_read_open(session, table, cmd, consistency, 0, NULL, read_io, err);
 }
 
 int node_read_open_with_trail(struct node_session *session, const struct model_table *table,
                               const struct model_read *cmd, int consistency,
                               struct node_trail **trail, struct node_read **read_io,
                               struct base_err *err)
+{
+    return nodei_read_open(session, table, cmd, consistency, 0, trail, read_io, err);
+}
+
+int nodei_read_open(struct node_session *session, const struct model_table *table,
+                    const struct model_read *cmd, int consistency, unsigned flags,
+                    struct node_trail **trail, struct node_read **read_io, struct base_err *err)
 {
     struct node_read *read = *read_io;
     BASE_TRY(node_begin_request(session, err));
@@ -293,12 +302,14 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
         *read_io = read;
     }
 
+    read->flags = flags;
     read->cmd = *cmd;
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
 
     const bool was_standalone = node_is_standalone(session->node);
-    int rc = nodei_begin_isolated_open(session, table, &read->cmd, &read->tracks_expiry, err);
+    int rc =
+        nodei_begin_isolated_open(session, table, &read->cmd, flags, &read->tracks_expiry, err);
     if (rc == BASE_OK) {
         if (read->cmd.now_s == 0)
             read->cmd.now_s = node_now_s(session->node);
@@ -327,7 +338,7 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
         return BASE_OK;
 
     node_read_close(read);
-    return node_read_open_with_trail(session, table, cmd, consistency, trail, read_io, err);
+    return nodei_read_open(session, table, cmd, consistency, flags, trail, read_io, err);
 }
 
 /* Returns true if the read was opened by the parent process, before a fork. */

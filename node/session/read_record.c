@@ -429,18 +429,20 @@ static bool join_transaction(struct nodei_recorder *r, struct model_read *cmd, i
 }
 
 int nodei_begin_recording(struct node_session *session, const struct model_table *table,
-                          struct model_read *cmd, int consistency, struct node_trail **trail,
-                          struct nodei_recorder **out, struct base_err *err)
+                          struct model_read *cmd, int consistency, unsigned flags,
+                          struct node_trail **trail, struct nodei_recorder **out,
+                          struct base_err *err)
 {
     const struct node_tracker *tracker = session->tracker;
+    const bool must_record = flags & NODEI_READ_RECORDED || session->records_all_reads;
     *out = NULL;
     if (node_is_foreign(session->node))
         return BASE_OK;
-    if (!session->must_record && (!tracker || !tracker->is_checked(session->tracker_ctx, table)))
+    if (!must_record && (!tracker || !tracker->is_checked(session->tracker_ctx, table)))
         return BASE_OK;
 
     const bool may_write =
-        session->must_record || tracker->choose(session->tracker_ctx, table) != NODE_TRACK_NONE;
+        must_record || tracker->choose(session->tracker_ctx, table) != NODE_TRACK_NONE;
     if (!may_write && !trail)
         return BASE_OK;
 

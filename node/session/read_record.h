@@ -9,6 +9,7 @@
 
 struct node_session;
 struct node_trail;
+struct node_write_request;
 struct nodei_columns;
 struct nodei_recorder;
 
@@ -33,11 +34,11 @@ uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
                           struct base_slice ckey, struct base_slice row);
 
 /* Decides whether a write may depend on the read `cmd`, and if so sets *out to a recorder for the
- * read's stream and adapts `cmd` to it. Otherwise *out is NULL. `trail` is as for
- * node_read_open_with_trail(). The caller frees *out after it has closed the stream. Returns NOMEM
+ * read's stream and adapts `cmd` to it. Otherwise *out is NULL. `flags` and `trail` are as for
+ * nodei_read_open(). The caller frees *out after it has closed the stream. Returns NOMEM
  * on failure. */
 BASE_MUST int nodei_begin_recording(struct node_session *session, const struct model_table *table,
-                                    struct model_read *cmd, int consistency,
+                                    struct model_read *cmd, int consistency, unsigned flags,
                                     struct node_trail **trail, struct nodei_recorder **out,
                                     struct base_err *err);
 void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
@@ -53,7 +54,7 @@ BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct ba
  * Returns NOMEM, or an I/O error of a temporary file. */
 BASE_MUST int nodei_follow_trails(struct node_session *session, struct base_uuid table_id,
                                   struct base_err *err);
-/* Moves the digests of the rows that `helper` has scanned with `must_record` set to the session's
+/* Moves the digests of the rows that `helper` has scanned with `records_all_reads` set to the session's
  * record, if that still has a read of the table. `helper` must have no open reads. */
 void nodei_adopt_reads(struct node_session *session, struct node_session *helper,
                        struct base_uuid table_id);
@@ -82,8 +83,8 @@ bool nodei_has_weak_read(const struct node_session *session);
  * its reads of transactional tables. If there are no such reads, it is a blind write. Returns
  * CONFLICT, LIMIT or INVALID without writing anything, except that unlogged mode commits in chunks.
  * (checked_commit.c) */
-BASE_MUST int nodei_commit_checked(struct node_session *session, const struct model_write *write,
-                                   struct base_err *err);
+BASE_MUST int nodei_commit_checked(struct node_session *session,
+                                   const struct node_write_request *write, struct base_err *err);
 /* Returns LIMIT with the message for a checked commit of too many partitions. `is_transactional`
  * says whether it is known to write a transactional table. */
 int nodei_report_too_many_partitions(const struct node_session *session, bool is_transactional,

@@ -347,9 +347,7 @@ static int read_scan(struct node_session *session, const struct model_table *tab
         decoded.cmd.now_s = node_now_s(session->node);
         decoded.cmd.filters = decoded.index;
         decoded.cmd.filter_count = decoded.index_count;
-        const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
         rc = backend->read(session, table, &decoded.cmd, BASE_CL_QUORUM, &stream, err);
-        nodei_txn_resume(session, suspended);
     }
 
     /* Replicas may return further rows, which depend on the index that they have chosen. */
@@ -632,13 +630,13 @@ int nodei_transact_validated(struct node_session *session, struct model_transact
     return rc;
 }
 
-int nodei_validate_and_write(struct node_session *session, const struct model_write *write,
+int nodei_validate_and_write(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err)
 {
     /* A round may apply its mutations more than once, which counters do not tolerate. */
     const bool applies = !session->txn.counts;
     if (session->checked)
-        BASE_TRY(nodei_validate_reads(session, write, applies, err));
+        BASE_TRY(nodei_validate_reads(session, write->spec, applies, err));
     return applies ? nodei_commit_checked(session, write, err)
                    : nodei_txn_send(session, write, err);
 }

@@ -20,6 +20,8 @@ struct model_write;
 struct node;
 struct node_session;
 struct node_change;
+struct node_read;
+struct node_trail;
 struct node_cluster;
 struct repl_transaction;
 struct nodei_txn;
@@ -43,14 +45,22 @@ bool nodei_may_have_written(struct node_session *session, struct base_slice pkey
 void nodei_truncate_written_tokens(struct node_session *session, size_t len);
 /* Discards the session's transaction and frees its buffers. */
 void nodei_txn_fini(struct node_session *session);
-/* Between suspend and resume the session behaves as if no transaction were open: reads see only
- * committed data, and writes are applied at once. */
-struct nodei_suspended_txn {
-    bool open;
-    size_t count;
+/* Like nodei_txn_open_source(), but adds `shift_us` to the timestamps of the writes. */
+BASE_MUST int nodei_txn_open_shifted(struct node_session *session, const struct model_read *cmd,
+                                     uint64_t shift_us, struct model_source **out,
+                                     struct base_err *err);
+
+enum nodei_read_flag {
+    NODEI_READ_RECORDED = 1,  /* a write depends on the read, so the commit must validate it */
+    NODEI_READ_COMMITTED = 2, /* the read does not see the transaction's writes */
+    NODEI_READ_VIRTUAL = 4,   /* the table is not in the store, so it has no snapshot */
 };
-struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
-void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);
+/* Implements node_read_open_with_trail(). `flags` is a set of enum nodei_read_flag. */
+BASE_MUST int nodei_read_open(struct node_session *session, const struct model_table *table,
+                              const struct model_read *cmd, int consistency, unsigned flags,
+                              struct node_trail **trail, struct node_read **read,
+                              struct base_err *err);
+
 /* Returns the mutations of the transaction that are in memory. */
 struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn);
 /* Returns INVALID if a guard confines the transaction to one partition, and `mutations` write
@@ -58,28 +68,21 @@ struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn);
 BASE_MUST int nodei_check_guarded_partition(const struct node_session *session,
                                             struct base_slice mutations, struct base_err *err);
 /* Implements node_write(), but leaves it to the caller to set txn.has_given_timestamps. */
-BASE_MUST int nodei_write(struct node_session *session, const struct model_table *table,
-                          const struct model_write *spec, struct base_buf *current,
+BASE_MUST int nodei_write(struct node_session *session, struct node_write_request *write,
                           struct base_err *err);
-/* Calls nodei_write(), by which a standalone store may otherwise redate the write
- * (commit_order.h). With `is_timestamp_given`, the mutations keep their timestamps. */
-BASE_MUST int nodei_write_dated(struct node_session *session, const struct model_table *table,
-                                const struct model_write *spec, bool is_timestamp_given,
-                                struct base_buf *current, struct base_err *err);
 /* Commits `spec`, the transaction's buffer, if its guards hold (guards.c). */
-BASE_MUST int nodei_write_guarded(struct node_session *session, const struct model_write *spec,
-                                  struct base_err *err);
+BASE_MUST int nodei_write_guarded(struct node_session *session,
+                                  const struct node_write_request *write, struct base_err *err);
 /* Commits writes of the transaction that have no guard, after validating its reads. */
-BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct model_write *spec,
-                                    struct base_err *err);
+BASE_MUST int nodei_write_unguarded(struct node_session *session,
+                                    const struct node_write_request *write, struct base_err *err);
 /* Like nodei_write_unguarded, but does not validate the reads. */
-BASE_MUST int nodei_txn_send(struct node_session *session, const struct model_write *spec,
+BASE_MUST int nodei_txn_send(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err);
 /* Evaluates spec->condition on the rows that the session sees. If it holds, passes the mutation to
  * node_write; otherwise returns CONDITION. The caller prevents or detects concurrent changes. */
 BASE_MUST int nodei_evaluate_and_write(struct node_session *session,
-                                       const struct model_table *table,
-                                       const struct model_write *spec, struct base_buf *current,
+                                       const struct node_write_request *write,
                                        struct base_err *err);
 /* Returns true if a write updates counters, and so is not idempotent. `table` is the table of one
  * of its mutations, or NULL for the session's transaction. */
@@ -127,8 +130,8 @@ int64_t nodei_get_timestamp_bound(struct node_session *session, const struct mod
  * are first raised above them. This step is skipped for a transactional
  * table, whose commit raises them, and for a backend whose replicas evaluate conditions. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session,
-                                       const struct model_table *table,
-                                       const struct model_write *spec, struct base_err *err);
+                                       const struct node_write_request *write,
+                                       struct base_err *err);
 /* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
  * sets *count. For a standalone store; the caller holds the locks of the partitions. */
 BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct model_transaction *t,
@@ -144,13 +147,13 @@ BASE_MUST int nodei_txn_open_source_above(struct node_session *session,
                                           const struct model_read *cmd, struct base_slice page,
                                           struct model_source **out, struct base_err *err);
 
-/* Sets txn.read_shift_us for a read of a non-transactional table. The caller resets it once the
- * read is open. If the transaction has used a transactional table, its commit will raise the
+/* Sets *shift_us (node_stream.shift_us) for a read of a non-transactional table.
+ * If the transaction has used a transactional table, its commit will raise the
  * timestamps of all its writes above the stored data. The read then has to show the buffered writes
  * in place of stored rows with later timestamps. If `cmd` covers any buffered write, it loses its
  * rank limit, and a second read finds the newest stored timestamp. */
 BASE_MUST int nodei_choose_read_shift(struct node_session *session, const struct model_table *table,
-                                      struct model_read *cmd, int consistency,
+                                      struct model_read *cmd, int consistency, uint64_t *shift_us,
                                       struct base_err *err);
 
 /* Validation of an SQL transaction's reads of transactional tables (read_validation.c). */
@@ -196,7 +199,8 @@ BASE_MUST int nodei_validate_reads(struct node_session *session, const struct mo
                                    bool applies, struct base_err *err);
 /* Applies `write` if no recorded read has changed, and otherwise returns CONFLICT. */
 BASE_MUST int nodei_validate_and_write(struct node_session *session,
-                                       const struct model_write *write, struct base_err *err);
+                                       const struct node_write_request *write,
+                                       struct base_err *err);
 
 /* Fetches the members' liveness again after a request of a coordinator-only node has found too few
  * replicas. Such a node learns liveness from its contact points, so a replica that it considers

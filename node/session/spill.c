@@ -115,13 +115,13 @@ static int list_savepoints(const struct node_session *session, struct savepoints
 
 /* Passes `spill` to the backend, and repeats that if the store has changed owners meanwhile. */
 static int commit_at_backend(struct node_session *session, struct lsm_spill *spill,
-                             struct base_err *err)
+                             uint8_t order_flags, struct base_err *err)
 {
     for (;;) {
         const struct node_backend *backend = session->node->backend;
         if (!backend->commit_spill || !node_is_standalone(session->node))
             return nodei_describe_full_buffer(session, BASE_E_LIMIT, err);
-        const int rc = backend->commit_spill(session, spill, err);
+        const int rc = backend->commit_spill(session, spill, order_flags, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
     }
@@ -140,7 +140,7 @@ static int check_can_continue(const struct node_session *session, const struct m
 int nodei_spill_begin(struct node_session *session, const struct model_table *table,
                       struct base_err *err)
 {
-    BASE_TRY(commit_at_backend(session, NULL, err));
+    BASE_TRY(commit_at_backend(session, NULL, 0, err));
     BASE_TRY(check_table(session->node, table, err));
     if (!(session->txn.spill = nodei_spill_new(session->node)))
         return base_err_no_memory(err, NULL);
@@ -270,10 +270,10 @@ void nodei_spill_rollback(struct node_session *session, size_t count)
     txn->spill = NULL;
 }
 
-int nodei_spill_commit(struct node_session *session, struct base_err *err)
+int nodei_spill_commit(struct node_session *session, uint8_t order_flags, struct base_err *err)
 {
     BASE_ASSERT(session->txn.spilled_count == session->txn.count);
-    return commit_at_backend(session, session->txn.spill, err);
+    return commit_at_backend(session, session->txn.spill, order_flags, err);
 }
 
 size_t node_txn_get_spilled_size_max(const struct node_session *session)

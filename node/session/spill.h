@@ -35,7 +35,8 @@ BASE_MUST int nodei_spill_buffer(struct node_session *session, struct base_err *
  * or 0. */
 void nodei_spill_rollback(struct node_session *session, size_t count);
 /* Commits txn.spill, which holds all writes of the transaction. It is left unchanged. */
-BASE_MUST int nodei_spill_commit(struct node_session *session, struct base_err *err);
+BASE_MUST int nodei_spill_commit(struct node_session *session, uint8_t order_flags,
+                                 struct base_err *err);
 
 /* Returns LIMIT if `schema` gives a table of the spill a property that a load cannot maintain. */
 BASE_MUST int nodei_spill_check_tables(const struct node *node, const struct model_schema *schema,

@@ -36,10 +36,8 @@ void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now
 int nodei_write_now(struct node_session *session, const struct model_table *table,
                     const struct model_write *spec, struct base_err *err)
 {
-    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
-    const int rc = node_write(session, table, spec, NULL, err);
-    nodei_txn_resume(session, suspended);
-    return rc;
+    struct node_write_request write = {table, spec, .txn = NULL, .is_timestamp_given = true};
+    return nodei_write(session, &write, err);
 }
 
 /* Writes the row of `spec` with IF NOT EXISTS, outside the session's transaction. */
@@ -59,20 +57,20 @@ static int write_if_absent(struct node_session *session, const struct model_tabl
     return rc;
 }
 
-int nodei_check_absent(struct node_session *session, const struct model_table *table,
-                       struct nodei_target *target, int consistency, bool notes,
-                       struct base_err *err)
+int nodei_check_absent(struct node_session *session, const struct node_write_request *write,
+                       struct nodei_target *target, unsigned flags, struct base_err *err)
 {
+    const int consistency = write->spec->consistency;
     struct model_live_row row = {0};
     target->cmd.epoch = node_schema_epoch(session->node);
     target->cmd.prefers_own_writes = !node_is_standalone(session->node);
-    int rc = node_read_open(session, table, &target->cmd,
-                            consistency == BASE_CL_ANY ? BASE_CL_ONE : consistency,
-                            &session->existence_read, err);
+    int rc = nodei_read_open(session, write->table, &target->cmd,
+                             consistency == BASE_CL_ANY ? BASE_CL_ONE : consistency, flags, NULL,
+                             &session->existence_read, err);
     if (rc == BASE_OK)
         rc = node_read_next(session->existence_read, &row, err);
-    if (rc == BASE_OK && row.pkey.len && notes)
-        rc = node_txn_note_values(session, table, &row, NULL, err);
+    if (rc == BASE_OK && row.pkey.len && flags & NODEI_READ_COMMITTED)
+        rc = node_txn_note_values(session, write->table, &row, NULL, err);
     node_read_close(session->existence_read);
     return rc == BASE_OK && row.pkey.len
                ? base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written")
@@ -81,22 +79,17 @@ int nodei_check_absent(struct node_session *session, const struct model_table *t
 
 /* Adds a write to a transaction that ends with a checked commit. If it has a `target`, that row
  * must be absent, now and at the commit. */
-static int write_checked(struct node_session *session, const struct model_table *table,
-                         const struct model_write *spec, struct nodei_target *target,
-                         struct base_err *err)
+static int write_checked(struct node_session *session, struct node_write_request *write,
+                         struct nodei_target *target, struct base_err *err)
 {
-    session->must_record = true;
-    const int rc = target
-                       ? nodei_check_absent(session, table, target, spec->consistency, false, err)
-                       : BASE_OK;
-    session->must_record = false;
-    BASE_TRY(rc);
+    if (target)
+        BASE_TRY(nodei_check_absent(session, write, target, NODEI_READ_RECORDED, err));
 
     /* From now on the partitions are limited, so the earlier writes must be counted too. */
     struct node_write_totals *tally = &session->txn.tally;
     tally->len = tally->is_checked ? tally->len : 0;
     tally->is_checked = true;
-    BASE_TRY(nodei_write(session, table, spec, NULL, err));
+    BASE_TRY(nodei_write(session, write, err));
 
     return session->txn.count >= NODEI_CHECKED_CHUNK && node_session_is_batch_unlogged(session)
                ? node_txn_apply(session, err)
@@ -106,7 +99,9 @@ static int write_checked(struct node_session *session, const struct model_table 
 int node_write_rows(struct node_session *session, const struct model_table *table,
                     const struct model_write *spec, unsigned flags, struct base_err *err)
 {
-    if (flags & NODE_WRITE_GIVEN_TIMESTAMP)
+    struct node_write_request write = {table, spec, &session->txn,
+                                       .is_timestamp_given = flags & NODE_WRITE_GIVEN_TIMESTAMP};
+    if (write.is_timestamp_given)
         session->txn.has_given_timestamps = session->txn.sets_writetime = true;
     session->txn.needs_empty_table |= (flags & NODE_WRITE_EMPTY_TABLE) != 0;
 
@@ -117,25 +112,24 @@ int node_write_rows(struct node_session *session, const struct model_table *tabl
         const bool is_blind = flags & NODE_WRITE_UNGUARDED, is_new = flags & NODE_WRITE_NEW_ROW;
         if (is_blind && is_new) {
             nodei_decode_target(spec->mutations, 0, node_now_s(session->node), &target);
-            return write_checked(session, table, spec, &target, err);
+            return write_checked(session, &write, &target, err);
         }
-        return !is_blind && flags & NODE_WRITE_FOUND_ROW
-                   ? write_checked(session, table, spec, NULL, err)
-                   : nodei_write(session, table, spec, NULL, err);
+        return !is_blind && flags & NODE_WRITE_FOUND_ROW ? write_checked(session, &write, NULL, err)
+                                                         : nodei_write(session, &write, err);
     }
 
     const bool may_need_guard =
         session->values || (flags & NODE_WRITE_NEW_ROW && !node_is_standalone(session->node));
     return BASE_UNLIKELY(may_need_guard) && !table->options.transactional
-               ? nodei_guard_rows(session, table, spec, flags, err)
-               : nodei_write_dated(session, table, spec, flags & NODE_WRITE_GIVEN_TIMESTAMP, NULL,
-                                   err);
+               ? nodei_guard_rows(session, &write, flags, err)
+               : nodei_write(session, &write, err);
 }
 
 int node_insert_if_absent(struct node_session *session, const struct model_table *table,
                           const struct model_write *spec, enum node_insert_scope scope,
                           struct base_err *err)
 {
+    struct node_write_request write = {table, spec, .txn = &session->txn};
     struct nodei_target target;
     BASE_ASSERT(spec->mutation_count == 1 && session->txn.open);
     nodei_decode_target(spec->mutations, 0, node_now_s(session->node), &target);
@@ -148,14 +142,12 @@ int node_insert_if_absent(struct node_session *session, const struct model_table
         !nodei_has_recorded(session, table->id, target.mutation.pkey))
         return write_if_absent(session, table, *spec, &target, err);
     if (scope != NODE_INSERT_UNGUARDED && nodei_has_checked_commits(session->node))
-        return write_checked(session, table, spec, &target, err);
+        return write_checked(session, &write, &target, err);
 
-    session->is_testing_existence = true;
-    int rc = nodei_check_absent(session, table, &target, spec->consistency, false, err);
-    session->is_testing_existence = false;
-    BASE_TRY(rc);
+    const unsigned flags = node_is_standalone(session->node) ? NODEI_READ_RECORDED : 0;
+    BASE_TRY(nodei_check_absent(session, &write, &target, flags, err));
     /* A transactional table and a standalone store need no guard, because they validate reads. */
     if (scope == NODE_INSERT_UNGUARDED || table->options.transactional || session->txn_state)
-        return nodei_write_above_stored(session, table, spec, err);
-    return nodei_guard_insert(session, table, spec, &target, err);
+        return nodei_write_above_stored(session, &write, err);
+    return nodei_guard_insert(session, &write, &target, err);
 }

@@ -123,34 +123,25 @@ static void discard_writes(struct node_session *session)
         txn->savepoints[i].count = 0;
 }
 
-/* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. `table`
- * is the table of one of the mutations, or NULL. */
-static int write_to_backend(struct node_session *session, const struct model_table *table,
-                            const struct model_write *spec, bool durable, struct base_buf *current,
-                            struct base_err *err)
+int nodei_txn_send(struct node_session *session, const struct node_write_request *write,
+                   struct base_err *err)
 {
     for (;;) {
         const struct node_backend *backend = session->node->backend;
-        int rc = backend->write(session, table, spec, durable, current, err);
+        int rc = backend->write(session, write, err);
         if (BASE_UNLIKELY(session->record != NULL) && rc == BASE_OK)
-            nodei_forget_written(session, spec->mutations);
+            nodei_forget_written(session, write->spec->mutations);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
     }
 }
 
-int nodei_txn_send(struct node_session *session, const struct model_write *spec,
-                   struct base_err *err)
-{
-    return write_to_backend(session, NULL, spec, session->txn.durable, NULL, err);
-}
-
-int nodei_write_unguarded(struct node_session *session, const struct model_write *spec,
+int nodei_write_unguarded(struct node_session *session, const struct node_write_request *write,
                           struct base_err *err)
 {
-    return nodei_has_validated_reads(session) || session->record
-               ? nodei_validate_and_write(session, spec, err)
-               : nodei_txn_send(session, spec, err);
+    if (nodei_has_validated_reads(session) || session->record)
+        return nodei_validate_and_write(session, write, err);
+    return nodei_txn_send(session, write, err);
 }
 
 /* Returns `rc`, the result of sending writes. If they failed in unlogged mode, adds to the error
@@ -170,18 +161,18 @@ static int report_unlogged_failure(struct node_session *session, int rc, struct 
 }
 
 /* Commits a transaction that has spilled. */
-static int apply_spill(struct node_session *session, struct base_err *err)
+static int apply_spill(struct node_session *session, uint8_t order_flags, struct base_err *err)
 {
     BASE_TRY(nodei_spill_buffer(session, err));
     clear_buffer(session, NODEI_KEEP_BYTES);
-    BASE_TRY(nodei_spill_commit(session, err));
+    BASE_TRY(nodei_spill_commit(session, order_flags, err));
     discard_writes(session);
     return BASE_OK;
 }
 
 /* Writes the buffered mutations, and empties the buffer unless they may be sent again. */
-static int send_buffer(struct node_session *session, struct base_slice mutations,
-                       struct base_err *err)
+static int send_buffer(struct node_session *session, struct nodei_order order,
+                       struct base_slice mutations, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const struct model_write spec = {.mutations = mutations,
@@ -192,8 +183,10 @@ static int send_buffer(struct node_session *session, struct base_slice mutations
                                      .logged = !node_session_is_batch_unlogged(session) &&
                                                txn->count > 1};
 
-    const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
-                                    : nodei_write_unguarded(session, &spec, err);
+    const struct node_write_request write = {
+        .spec = &spec, .durable = txn->durable, .order = order};
+    const int rc = txn->guard_count ? nodei_write_guarded(session, &write, err)
+                                    : nodei_write_unguarded(session, &write, err);
     if (rc != BASE_OK && txn->counts)
         node_forbid_resending(session, rc, err);
     if (rc == BASE_OK || txn->aborted)
@@ -213,12 +206,12 @@ static int apply_buffer(struct node_session *session, bool is_last, struct base_
     const struct base_slice mutations = nodei_txn_get_buffer(txn);
     int rc = nodei_begin_isolated_commit(session, is_last, err);
 
-    session->order = (struct nodei_order){
-        NODEI_ORDER_BY_CLOCK | (txn->needs_empty_table ? NODEI_ORDER_NEEDS_EMPTY : 0),
-        base_slice(txn->given, txn->given_count)};
+    const struct nodei_order order = {NODEI_ORDER_BY_CLOCK |
+                                          (txn->needs_empty_table ? NODEI_ORDER_NEEDS_EMPTY : 0),
+                                      base_slice(txn->given, txn->given_count)};
     if (rc == BASE_OK)
-        rc = txn->spill ? apply_spill(session, err) : send_buffer(session, mutations, err);
-    session->order = (struct nodei_order){0};
+        rc = txn->spill ? apply_spill(session, order.flags, err)
+                        : send_buffer(session, order, mutations, err);
 
     return nodei_end_isolated_commit(session, rc);
 }
@@ -282,11 +275,12 @@ static void mark_given(struct nodei_txn *txn, size_t count)
 }
 
 /* Adds a write to the transaction, by reference if invariant 5 allows it. */
-static int append_write(struct node_session *session, const struct model_table *table,
-                        const struct model_write *spec, bool durable, struct base_err *err)
+static int append_write(struct node_session *session, const struct node_write_request *write,
+                        struct base_err *err)
 {
-    struct nodei_txn *txn = &session->txn;
-    const bool counts = model_table_has_counters(table);
+    struct nodei_txn *txn = write->txn;
+    const struct model_write *spec = write->spec;
+    const bool counts = model_table_has_counters(write->table);
     const int consistency =
         txn->count ? stronger_consistency(txn->consistency, spec->consistency) : spec->consistency;
     txn->run.end = 0;
@@ -296,7 +290,7 @@ static int append_write(struct node_session *session, const struct model_table *
             "a transaction cannot modify both counter and non-counter tables; commit in between");
     if (BASE_UNLIKELY(txn->guard_count))
         BASE_TRY(nodei_check_guarded_partition(session, spec->mutations, err));
-    if (session->is_timestamp_given &&
+    if (write->is_timestamp_given &&
         base_array_reserve((void **)&txn->given, &txn->given_cap,
                            txn->count - txn->spilled_count + spec->mutation_count, 1) != BASE_OK)
         return base_err_no_memory(err, NULL);
@@ -306,16 +300,16 @@ static int append_write(struct node_session *session, const struct model_table *
         txn->first = base_shared_acquire(spec->bytes);
         txn->first_mutations = spec->mutations;
     } else {
-        BASE_TRY(buffer_write(session, table, spec->mutations, consistency, err));
+        BASE_TRY(buffer_write(session, write->table, spec->mutations, consistency, err));
     }
 
-    if (session->is_timestamp_given)
+    if (write->is_timestamp_given)
         mark_given(txn, spec->mutation_count);
     txn->consistency = consistency;
     txn->is_local_serial = spec->local_serial && (txn->count == 0 || txn->is_local_serial);
     txn->counts = counts;
     txn->count += spec->mutation_count;
-    txn->durable = txn->durable || durable;
+    txn->durable = txn->durable || write->durable;
     if (BASE_UNLIKELY(txn->written_index != NULL))
         nodei_written_index_add(session, spec->mutations);
     return BASE_OK;
@@ -340,14 +334,17 @@ static bool needs_stamping(const struct node_session *session, const struct mode
 }
 
 /* Like append_write(), but first gives the mutations of transactional tables the current time. */
-static int append_stamped(struct node_session *session, const struct model_table *table,
-                          struct model_write spec, bool durable, struct base_err *err)
+static int append_stamped(struct node_session *session, struct node_write_request write,
+                          struct base_err *err)
 {
+    struct model_write spec = *write.spec;
+    write.spec = &spec;
+
     struct base_arena arena;
     base_arena_init(&arena);
     int rc = nodei_stamp_buffered(session, &arena, &spec, err);
     if (rc == BASE_OK)
-        rc = append_write(session, table, &spec, durable, err);
+        rc = append_write(session, &write, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -356,26 +353,28 @@ static int append_stamped(struct node_session *session, const struct model_table
  * mode, where a transaction is not atomic, the buffer is sent whenever it would exceed one
  * chunk. A write that must itself be atomic (spec->logged), such as the two halves of a row that
  * changes its key, is then sent alone, after the buffer. */
-static int write_plain(struct node_session *session, const struct model_table *table,
-                       const struct model_write *spec, struct base_err *err)
+static int write_plain(struct node_session *session, struct node_write_request *write,
+                       struct base_err *err)
 {
-    bool durable = false;
-    struct nodei_txn *txn = &session->txn;
+    const struct model_table *table = write->table;
+    const struct model_write *spec = write->spec;
+    struct nodei_txn *txn = write->txn;
 
     /* The check is repeated if the store changes owners during it. */
     int rc = nodei_check_consistency(spec->consistency, true, err);
     for (const struct node_backend *backend = NULL;
          rc == BASE_OK || (rc == BASE_E_CLOSED && backend != session->node->backend);) {
         backend = session->node->backend;
-        rc = backend->check_table(session, table, &durable, err);
+        rc = backend->check_table(session, table, &write->durable, err);
         if (rc == BASE_OK)
             break;
     }
-    if (rc != BASE_OK)
+    if (rc != BASE_OK && txn)
         return nodei_reject_write(session, rc, err);
+    BASE_TRY(rc);
 
-    session->needs_flush |= !durable;
-    bool bypasses_buffer = !txn->open;
+    session->needs_flush |= !write->durable;
+    bool bypasses_buffer = !txn || !txn->open;
     if (!bypasses_buffer && node_session_is_batch_unlogged(session)) {
         size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
         bypasses_buffer = spec->logged || spec->mutations.len > chunk;
@@ -387,19 +386,21 @@ static int write_plain(struct node_session *session, const struct model_table *t
 
     if (bypasses_buffer) {
         rc = nodei_begin_isolated_commit(session, false, err);
-        session->order =
-            (struct nodei_order){.flags = session->is_timestamp_given ? 0 : NODEI_ORDER_BY_CLOCK};
+        write->order.flags = write->is_timestamp_given ? 0 : NODEI_ORDER_BY_CLOCK;
         if (rc == BASE_OK)
             rc = session->record && !model_table_has_counters(table)
-                     ? nodei_commit_checked(session, spec, err)
-                     : write_to_backend(session, table, spec, durable, NULL, err);
-        session->order.flags = 0;
-        return report_unlogged_failure(session, nodei_end_isolated_commit(session, rc), err);
+                     ? nodei_commit_checked(session, write, err)
+                     : nodei_txn_send(session, write, err);
+        rc = nodei_end_isolated_commit(session, rc);
+        if (txn)
+            rc = report_unlogged_failure(session, rc, err);
+        return rc;
     }
 
-    rc = BASE_UNLIKELY(needs_stamping(session, table, spec))
-             ? append_stamped(session, table, *spec, durable, err)
-             : append_write(session, table, spec, durable, err);
+    if (BASE_UNLIKELY(needs_stamping(session, table, spec)))
+        rc = append_stamped(session, *write, err);
+    else
+        rc = append_write(session, write, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
@@ -420,9 +421,11 @@ static int check_write_allowed(struct node_session *session, const struct model_
     return node_check_not_dropping(session->node, only, spec->mutations, err);
 }
 
-int nodei_write(struct node_session *session, const struct model_table *table,
-                const struct model_write *spec, struct base_buf *current, struct base_err *err)
+int nodei_write(struct node_session *session, struct node_write_request *write,
+                struct base_err *err)
 {
+    const struct model_table *table = write->table;
+    const struct model_write *spec = write->spec;
     BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
     BASE_TRY(node_begin_request(session, err));
     BASE_TRY(check_write_allowed(session, table, spec, err));
@@ -440,34 +443,25 @@ int nodei_write(struct node_session *session, const struct model_table *table,
 
     session->needs_flush |= spec->condition.len > 0; /* only the owner checks durable_writes */
 
+    const bool is_open = write->txn && write->txn->open;
+    write->durable = true;
     if (!spec->condition.len)
-        rc = write_plain(session, table, spec, err);
-    else if (needs_validation || (session->txn.open && !session->node->backend->evaluates_remotely))
-        rc = nodei_evaluate_and_write(session, table, spec, current, err);
-    else if (session->txn.open)
+        rc = write_plain(session, write, err);
+    else if ((needs_validation && write->txn) ||
+             (is_open && !session->node->backend->evaluates_remotely))
+        rc = nodei_evaluate_and_write(session, write, err);
+    else if (is_open)
         rc = base_err_set(
             err, BASE_E_INVALID,
             "a conditional write in a cluster is evaluated immediately, so it cannot be part of an "
             "SQL transaction; commit first, or use a transactional table");
     else if ((rc = nodei_begin_isolated_commit(session, false, err)) == BASE_OK)
-        rc = nodei_end_isolated_commit(session,
-                                       write_to_backend(session, table, spec, true, current, err));
+        rc = nodei_end_isolated_commit(session, nodei_txn_send(session, write, err));
 
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
         return rc;
     return base_err_wrap(err, rc, "write to %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                          BASE_SLICE_ARG(table->name));
-}
-
-int nodei_write_dated(struct node_session *session, const struct model_table *table,
-                      const struct model_write *spec, bool is_timestamp_given,
-                      struct base_buf *current, struct base_err *err)
-{
-    const bool was_given = session->is_timestamp_given; /* a conditional write nests another */
-    session->is_timestamp_given |= is_timestamp_given;
-    const int rc = nodei_write(session, table, spec, current, err);
-    session->is_timestamp_given = was_given;
-    return rc;
 }
 
 int node_write(struct node_session *session, const struct model_table *table,
@@ -478,7 +472,9 @@ int node_write(struct node_session *session, const struct model_table *table,
         (void)node_table_timestamp(session->node, table->id);
 
     session->txn.has_given_timestamps |= session->txn.open;
-    return nodei_write_dated(session, table, spec, true, current, err);
+    struct node_write_request write = {table, spec, &session->txn, current,
+                                       .is_timestamp_given = true};
+    return nodei_write(session, &write, err);
 }
 
 int nodei_transact(struct node_session *session, struct model_transaction *spec,
@@ -525,20 +521,6 @@ int node_txn_begin(struct node_session *session, struct base_err *err)
     session->txn.began_us = atomic_load(&session->node->shared_state->last_us);
     session->txn.open = true;
     return BASE_OK;
-}
-
-struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session)
-{
-    const struct nodei_suspended_txn suspended = {session->txn.open, session->txn.count};
-    session->txn.open = false;
-    session->txn.count = 0;
-    return suspended;
-}
-
-void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended)
-{
-    session->txn.open = suspended.open;
-    session->txn.count = suspended.count;
 }
 
 int node_txn_savepoint(struct node_session *session, int level, struct base_err *err)
@@ -775,11 +757,17 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
     if (rc == BASE_OK && is_needed)
         rc = open_writes(txn, cmd, out, err);
 
-    if (rc == BASE_OK && *out && txn->read_shift_us &&
-        model_overwrite_shift(out, txn->read_shift_us) != BASE_OK) {
-        (*out)->ops->close(*out);
-        *out = NULL;
-        rc = base_err_no_memory(err, NULL);
-    }
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "read the transaction's writes");
+}
+
+int nodei_txn_open_shifted(struct node_session *session, const struct model_read *cmd,
+                           uint64_t shift_us, struct model_source **out, struct base_err *err)
+{
+    BASE_TRY(nodei_txn_open_source(session, cmd, out, err));
+    if (!*out || !shift_us || model_overwrite_shift(out, shift_us) == BASE_OK)
+        return BASE_OK;
+
+    (*out)->ops->close(*out);
+    *out = NULL;
+    return base_err_no_memory(err, "read the transaction's writes");
 }
