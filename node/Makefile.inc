@@ -30,8 +30,8 @@ libnode_la_SOURCES = \
 	node/cluster/service.c \
 	node/cluster/service.h \
 	node/cluster/stages.c \
-	node/cluster/structs.h \
 	node/cluster/state.c \
+	node/cluster/structs.h \
 	node/config/audit_options.c \
 	node/config/cassandra_yaml.c \
 	node/config/config.h \
@@ -72,9 +72,9 @@ libnode_la_SOURCES = \
 	node/core/registry.c \
 	node/core/schema.c \
 	node/core/slow_log.c \
+	node/core/slow_log.h \
 	node/core/stale_data.c \
 	node/core/store_guard.c \
-	node/core/slow_log.h \
 	node/core/structs.h \
 	node/core/timestamp.c \
 	node/core/timestamp_floors.c \
@@ -114,14 +114,14 @@ libnode_la_SOURCES = \
 	node/os/thread.c \
 	node/query/administer.c \
 	node/query/administer.h \
+	node/query/alter_table.c \
+	node/query/alter_table.h \
 	node/query/async.c \
 	node/query/async.h \
 	node/query/async_read.c \
 	node/query/blocking.c \
 	node/query/create_table.c \
 	node/query/create_table.h \
-	node/query/alter_table.c \
-	node/query/alter_table.h \
 	node/query/disk_usage.c \
 	node/query/guardrails.c \
 	node/query/guardrails.h \
@@ -142,6 +142,7 @@ libnode_la_SOURCES = \
 	node/session/backend.h \
 	node/session/backend_cluster.c \
 	node/session/backend_local.c \
+	node/session/checked.c \
 	node/session/checked_commit.c \
 	node/session/cluster_txn.c \
 	node/session/commit_order.c \
@@ -164,7 +165,10 @@ libnode_la_SOURCES = \
 	node/session/overwrite.c \
 	node/session/pages.c \
 	node/session/pool.c \
+	node/session/protocol.c \
+	node/session/protocol.h \
 	node/session/read.c \
+	node/session/read.h \
 	node/session/read_record.c \
 	node/session/read_record.h \
 	node/session/read_validation.c \
@@ -174,6 +178,7 @@ libnode_la_SOURCES = \
 	node/session/row_digests.h \
 	node/session/row_effect.c \
 	node/session/row_effect.h \
+	node/session/serial.c \
 	node/session/session.c \
 	node/session/session.h \
 	node/session/spill.c \

@@ -312,6 +312,10 @@ BASE_MUST int node_write(struct node_session *session, const struct model_table 
  * several partitions, or if the noted values have exceeded their limit. */
 BASE_MUST int node_write_rows(struct node_session *session, const struct model_table *table,
                               const struct model_write *spec, unsigned flags, struct base_err *err);
+/* Returns how the protocol protects the next read of `table`, for which it may ask the session's
+ * tracker. If `table` is NULL, returns how it protects any read on which a write depends. */
+enum node_protection node_txn_get_protection(struct node_session *session,
+                                             const struct model_table *table);
 /* Notes that the transaction has read a column of a cluster's row, or all columns if `column` is
  * NULL. Ignores key columns, and those that it has read or written before. `row` needs encoded
  * keys, and is copied. If it has only keys, it is absent and its columns are NULL.
@@ -322,7 +326,7 @@ BASE_MUST int node_txn_note_values(struct node_session *session, const struct mo
                                    const struct model_live_row *row,
                                    const struct model_column *column, struct base_err *err);
 /* Returns true if the transaction has read rows of the table on which a write could depend. */
-bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id);
+bool node_txn_has_read(struct node_session *session, struct base_uuid table_id);
 /* Sets the callbacks through which the session learns which reads a write may depend on.
  * node_txn_apply() returns CONFLICT if another session has changed what such a read has found. In a
  * standalone store, a read or a commit returns BUSY if it cannot get a lock in time.
@@ -332,12 +336,12 @@ void node_session_set_tracker(struct node_session *session, const struct node_tr
 /* Writes one mutation, which inserts one row or only the static row, unless that row exists. The
  * session's transaction must be open. Returns CONDITION, having written nothing, if the row exists.
  *
- * With NODE_INSERT_ONLY_ROW the write is applied at once, as a lightweight transaction. Otherwise
- * it is buffered. With NODE_INSERT_GUARDED node_txn_apply then tests the row again. If another
- * session has inserted it meanwhile, that returns CONFLICT if nothing was written, or CONDITION if
- * a cluster has already stored some of the rows. */
+ * `flags` is a set of enum node_insert_flag. With NODE_INSERT_ONLY_ROW the write is applied at
+ * once, as a lightweight transaction. Otherwise it is buffered, and node_txn_apply() tests the row
+ * again. If another session has inserted it meanwhile, that returns CONFLICT if nothing was
+ * written, or CONDITION if a cluster has already stored some of the rows. */
 BASE_MUST int node_insert_if_absent(struct node_session *session, const struct model_table *table,
-                                    const struct model_write *spec, enum node_insert_scope scope,
+                                    const struct model_write *spec, unsigned flags,
                                     struct base_err *err);
 /* Starts an asynchronous write (see struct node_async_write). Returns INVALID if the node is not in
  * a cluster. write->done is called only if the result is OK. */

@@ -289,9 +289,8 @@ static int submit(struct writer *w, size_t row_count)
     int rc = BASE_OK;
     if (spec.mutation_count)
         rc = load->rejects_duplicates
-                 ? node_insert_if_absent(
-                       load->op.session, load->table, &spec,
-                       load->is_atomic ? NODE_INSERT_GUARDED : NODE_INSERT_ONLY_ROW, load->err)
+                 ? node_insert_if_absent(load->op.session, load->table, &spec,
+                                         load->is_atomic ? 0 : NODE_INSERT_ONLY_ROW, load->err)
                  : node_write_rows(load->op.session, load->table, &spec, flags, load->err);
     w->mutations.len = w->mutation_count = 0;
 

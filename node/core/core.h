@@ -197,7 +197,7 @@ struct nodei_txn {
     struct nodei_written_index *written_index; /* NULL until the first index lookup */
     size_t overlay_upto;                       /* bytes of `buf` applied to the overlay */
     struct nodei_guard *guards;                /* in ascending order of their offsets */
-    size_t guard_count, guard_cap;
+    size_t guard_cap;
     bool guards_are_local;     /* every guarded write requested LOCAL_SERIAL */
     bool has_given_timestamps; /* a write may have a timestamp that is not from the clock */
     bool sets_writetime;       /* the application has chosen one */
@@ -226,6 +226,9 @@ struct nodei_read_group {
 
 struct node_session {
     struct node *node;
+    /* Use nodei_get_protocol(). The two differ only during a takeover (node/session/protocol.c). */
+    const struct nodei_protocol *protocol, *owner_protocol;
+    uint64_t chosen_for; /* 1 + nodei_shared_state.is_cluster_member, or 0 to choose again */
     struct nodei_checked_reads *checked; /* node/session/read_validation.c; NULL: none */
     enum node_read_scope read_scope;
     /* Set by node_session_on_transactional_access; may be NULL. */

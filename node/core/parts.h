@@ -115,6 +115,7 @@ struct node_write_totals {
     bool is_checked;        /* a write is known to need a checked commit */
     int consistency;        /* the level at which availability was checked */
     bool transactional;     /* a transactional table is written */
+    size_t guard_count;     /* mutations that the commit writes under a condition */
     /* The native protocol's batch, maintained by node_backend.check_batch: */
     bool multi_partition;
     size_t statement_count;

@@ -75,10 +75,19 @@ struct node_command_help {
 };
 
 /* The context of a conditional insert in its SQL transaction (node_insert_if_absent()). */
-enum node_insert_scope {
-    NODE_INSERT_ONLY_ROW,  /* the only write of an autocommit statement */
-    NODE_INSERT_GUARDED,   /* one of several writes; the commit tests the row again */
-    NODE_INSERT_UNGUARDED, /* one of several writes; only its read is validated, if at all */
+enum node_insert_flag {
+    NODE_INSERT_ONLY_ROW = 1,    /* it is the only write of an autocommit statement */
+    NODE_INSERT_AFTER_BEGIN = 2, /* the transaction is explicit */
+    NODE_INSERT_BLIND = 4,       /* in a cluster, it may overwrite a concurrent insert */
+};
+
+/* How a transaction's protocol keeps a write from relying on an outdated read. From
+ * NODE_PROTECT_RECORD on, the reader sets model_read.prefers_own_writes. */
+enum node_protection {
+    NODE_PROTECT_NOTHING,  /* the reader has no part in it */
+    NODE_PROTECT_SNAPSHOT, /* the read sees a snapshot of the store, and may take locks */
+    NODE_PROTECT_RECORD,   /* the session records the rows, and the commit checks them */
+    NODE_PROTECT_VALUES, /* the reader must pass the values that it uses to node_txn_note_values() */
 };
 
 /* Specifies which of a session's reads of transactional tables must together form one consistent
@@ -121,7 +130,7 @@ struct node_tracker {
     enum node_tracking (*choose)(void *ctx, const struct model_table *table);
     /* Returns how long the session may wait for a lock. */
     uint64_t (*get_busy_timeout_ns)(void *ctx);
-    /* Returns true if the table is in a cluster, and its writes are checked against its reads. */
+    /* Returns true if a cluster is to check the table's writes against its reads. */
     bool (*is_checked)(void *ctx, const struct model_table *table);
     /* Returns true if checked commits are to use LOCAL_SERIAL. */
     bool (*is_local_serial)(void *ctx);
@@ -130,7 +139,7 @@ struct node_tracker {
 /* Properties of a write of SQL, for node_write_rows(). */
 enum node_write_flag {
     NODE_WRITE_GIVEN_TIMESTAMP = 1, /* the application chose its timestamp */
-    NODE_WRITE_UNGUARDED = 2,       /* in a cluster, the last write wins */
+    NODE_WRITE_BLIND = 2,           /* in a cluster, the last write wins */
     NODE_WRITE_WHOLE_ROW = 4, /* its last mutation depends on its row, whichever columns it has */
     NODE_WRITE_NEW_ROW = 8,   /* the row of its first mutation must still be absent at the commit */
     /* In a standalone store, the commit returns CONFLICT unless the table is still empty. The

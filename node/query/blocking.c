@@ -23,6 +23,7 @@
 #include "node/session/backend.h"
 #include "node/session/ddl.h"
 #include "node/session/isolation.h"
+#include "node/session/read.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
 

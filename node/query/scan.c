@@ -323,6 +323,9 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     BASE_TRY(node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err));
     node_query_free(query);
 
+    if (node_txn_get_protection(scan->session, NULL) != NODE_PROTECT_RECORD)
+        return BASE_OK;
+
     /* The workers make the reads. This only enters the table in the transaction's record. */
     struct model_read cmd = {.table_id = table->id};
     struct nodei_recorder *recorder;

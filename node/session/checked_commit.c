@@ -14,10 +14,8 @@
 #include "model/page/command.h"
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/backend.h"
 #include "node/session/held_reads.h"
+#include "node/session/protocol.h"
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 #include "node/session/write_checks.h"
@@ -98,8 +96,7 @@ static int add_mutation(struct commit *c, const struct model_mutation *m, bool h
     if (!w->table)
         return BASE_OK; /* the write will report that it was dropped */
 
-    w->has_given_timestamp |= has_given_timestamp && !w->table->options.transactional &&
-                              nodei_has_checked_commits(c->session->node);
+    w->has_given_timestamp |= has_given_timestamp && !w->table->options.transactional;
     if (c->session->record && !has_given_timestamp) {
         BASE_TRY(
             nodei_list_observations(c->session, m, *is_first, &c->arena, &w->observations, err));
@@ -340,12 +337,14 @@ static int run_transaction(struct commit *c, struct base_err *err)
             (struct model_transaction_partition){w->mutations->table_id, w->mutations->pkey};
         if (!w->observations)
             continue;
+        BASE_ASSERT(!w->has_given_timestamp); /* invariant 2 */
         BASE_TRY(plan_read(c, w, err));
         nodei_widen_to_held(c->session, &w->cmd);
         t.reads[t.read_count++] = (struct model_transaction_read){w->table, &w->cmd, NULL};
     }
     t.partition_count = model_transaction_sort_partitions(partitions, count);
 
+    BASE_ASSERT(t.partition_count == count); /* invariant 1 */
     BASE_TRY(merge_mutations(c, &t, err));
     return nodei_transact_validated(c->session, &t, err);
 }
@@ -375,6 +374,14 @@ static int commit_chunk(struct commit *c, struct base_err *err)
     return rc;
 }
 
+int nodei_commit_unchecked(struct node_session *session, const struct node_write_request *write,
+                           struct base_err *err)
+{
+    BASE_TRY(nodei_txn_send(session, write, err));
+    nodei_forget_written(session, write->spec->mutations);
+    return BASE_OK;
+}
+
 static int commit_partitions(struct commit *c, struct base_err *err)
 {
     struct node_session *session = c->session;
@@ -383,11 +390,10 @@ static int commit_partitions(struct commit *c, struct base_err *err)
         is_checked |= c->all[i].observations != NULL;
 
     if (!is_checked && !nodei_has_validated_partitions(session))
-        return nodei_txn_send(session, c->write, err);
-    if (is_checked && !nodei_has_checked_commits(session->node))
-        return base_err_set(err, BASE_E_CONFLICT,
-                            "the store has changed its owner since the transaction read it; "
-                            "nothing was written: run the statement or the transaction again");
+        return nodei_commit_unchecked(session, c->write, err);
+    if (is_checked)
+        BASE_TRY(nodei_check_node_present(session, err));
+
     const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->spec->logged
                              ? NODEI_CHECKED_CHUNK
                              : c->count;

@@ -21,11 +21,6 @@
 #include <semaphore.h>
 #include <unistd.h>
 
-bool nodei_has_checked_commits(const struct node *node)
-{
-    return !node_is_standalone(node) && !node_is_foreign(node);
-}
-
 /* Replaces the outcome of a write that raced with DROP TABLE by INVALID. Such a write can fail in
  * many ways, depending on which node learned of the drop first. INVALID is what the client would
  * have received had it sent the write a moment later. */

@@ -7,8 +7,8 @@
  * and reports a partial write if one of them fails.
  *
  * Invariants:
- *  1. txn->guards is in the order of the buffer. A spill takes the guards with the mutations
- *     (spill.c).
+ *  1. txn->guards is in the order of the buffer. Their number is part of txn->tally, so a
+ *     rollback to a savepoint removes them with their mutations.
  *  2. A guard applies to the committed state. It therefore includes nothing that the transaction
  *     has read from its own writes.
  *  3. Once a guard has `must_be_alone`, all later ones do, and the buffer has one partition. */
@@ -16,10 +16,8 @@
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/backend.h"
 #include "node/session/outcome.h"
+#include "node/session/read.h"
 #include "node/session/read_values.h"
 #include "node/session/session.h"
 #include "node/session/sql_writes.h"
@@ -35,6 +33,21 @@ static int report_not_alone(struct base_err *err)
         "ringlet_last_write_wins(1)");
 }
 
+static int open_read(struct node_read *read, struct base_err *err)
+{
+    const struct nodei_txn *txn = &read->session->txn;
+    bool is_validated;
+    BASE_TRY(nodei_read_prepare(read, err));
+    BASE_TRY(
+        nodei_prepare_transactional_access(read->session, read->table, false, &is_validated, err));
+    if (is_validated)
+        return nodei_read_validated(read, err);
+
+    /* A conditional write gets its timestamp from the server, whichever one it had before. */
+    read->cmd.prefers_own_writes &= txn->tally.guard_count || !txn->has_given_timestamps;
+    return nodei_read_from_backend(read, err);
+}
+
 /* Returns true if all `mutations` belong to the partition of the first one in `reference`. */
 static bool is_one_partition(struct base_slice reference, struct base_slice mutations)
 {
@@ -48,16 +61,17 @@ static bool is_one_partition(struct base_slice reference, struct base_slice muta
 
 static bool must_be_alone(const struct nodei_txn *txn)
 {
-    return txn->guard_count && txn->guards[txn->guard_count - 1].must_be_alone;
+    return txn->tally.guard_count && txn->guards[txn->tally.guard_count - 1].must_be_alone;
 }
 
-int nodei_check_guarded_partition(const struct node_session *session, struct base_slice mutations,
-                                  struct base_err *err)
+static int prepare_write(struct node_session *session, const struct node_write_request *write,
+                         bool *is_validated, struct base_err *err)
 {
-    return !must_be_alone(&session->txn) ||
-                   is_one_partition(nodei_txn_get_buffer(&session->txn), mutations)
-               ? BASE_OK
-               : report_not_alone(err);
+    BASE_TRY(nodei_prepare_transactional_access(session, write->table, true, is_validated, err));
+    if (write->txn && must_be_alone(write->txn) &&
+        !is_one_partition(nodei_txn_get_buffer(write->txn), write->spec->mutations))
+        return report_not_alone(err); /* invariant 3 */
+    return BASE_OK;
 }
 
 static int commit_by_partition(struct node_session *session, const struct model_write *spec,
@@ -83,18 +97,20 @@ static int write_with_guards(struct node_session *session, struct node_write_req
     if (is_unlogged)
         return commit_by_partition(session, spec, guards, count, err);
 
-    if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->guard_count + count,
+    if (base_array_reserve((void **)&txn->guards, &txn->guard_cap, txn->tally.guard_count + count,
                            sizeof *txn->guards) != BASE_OK)
         return base_err_no_memory(err, "conditional write");
     BASE_TRY(nodei_write(session, write, err));
-    txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
+    txn->guards_are_local =
+        spec->local_serial && (txn->tally.guard_count == 0 || txn->guards_are_local);
 
-    /* The write may have spilled the buffer, so its offset is known only now. */
     const size_t offset = nodei_txn_get_buffer(txn).len - spec->mutations.len;
     for (size_t i = 0; i < count; i++) {
         const struct nodei_guard guard = {offset + guards[i].offset, guards[i].is_absent,
                                           guards[i].must_be_alone || must_be_alone(txn)};
-        txn->guards[txn->guard_count++] = guard;
+        const size_t at = txn->tally.guard_count++;
+        BASE_ASSERT(at == 0 || txn->guards[at - 1].offset < guard.offset); /* invariant 1 */
+        txn->guards[at] = guard;
     }
     return BASE_OK;
 }
@@ -102,7 +118,7 @@ static int write_with_guards(struct node_session *session, struct node_write_req
 /* Chooses the guard of a mutation whose row the transaction has found absent. If the transaction
  * itself has deleted the row, the committed row must stay as it is now. */
 static int guard_new_row(struct node_session *session, const struct node_write_request *write,
-                         struct nodei_target *target, struct nodei_guard *guards, size_t *count,
+                         struct nodei_target *target, struct nodei_guard *guard,
                          struct base_err *err)
 {
     struct nodei_own_write own;
@@ -110,16 +126,19 @@ static int guard_new_row(struct node_session *session, const struct node_write_r
     int rc = BASE_OK;
     if (own.has_row)
         rc = nodei_check_absent(session, write, target, NODEI_READ_COMMITTED, err);
-    guards[(*count)++] = (struct nodei_guard){.is_absent = rc == BASE_OK};
+    *guard = (struct nodei_guard){.is_absent = rc == BASE_OK};
     if (rc != BASE_E_CONDITION)
         return rc;
     base_err_clear(err);
     return BASE_OK;
 }
 
-int nodei_guard_rows(struct node_session *session, struct node_write_request *write, unsigned flags,
-                     struct base_err *err)
+static int write_rows(struct node_session *session, struct node_write_request *write,
+                      unsigned flags, struct base_err *err)
 {
+    if (!(session->values || flags & NODE_WRITE_NEW_ROW) || write->table->options.transactional)
+        return nodei_write(session, write, err);
+
     const struct model_write *spec = write->spec;
     struct nodei_guard guards[2];
     struct nodei_target target;
@@ -132,28 +151,37 @@ int nodei_guard_rows(struct node_session *session, struct node_write_request *wr
             flags & NODE_WRITE_WHOLE_ROW && offset + target.bytes.len == spec->mutations.len;
         bool depends = false;
         if (offset == 0 && flags & NODE_WRITE_NEW_ROW)
-            BASE_TRY(guard_new_row(session, write, &target, guards, &count, err));
-        else if (!(flags & NODE_WRITE_UNGUARDED))
+            BASE_TRY(guard_new_row(session, write, &target, &guards[count++], err));
+        else if (!(flags & NODE_WRITE_BLIND))
             BASE_TRY(nodei_test_dependence(session, &target.mutation, is_whole, &depends, err));
         if (depends)
             guards[count++] = (struct nodei_guard){.offset = offset, .must_be_alone = true};
     }
 
-    BASE_TRY(count ? write_with_guards(session, write, guards, count, err)
-                   : nodei_write(session, write, err));
+    if (count)
+        BASE_TRY(write_with_guards(session, write, guards, count, err));
+    else
+        BASE_TRY(nodei_write(session, write, err));
     if (node_session_is_batch_unlogged(session))
         nodei_forget_written_values(session, spec->mutations);
     return BASE_OK;
 }
 
-int nodei_guard_insert(struct node_session *session, struct node_write_request *write,
-                       struct nodei_target *target, struct base_err *err)
+static int insert(struct node_session *session, struct node_write_request *write,
+                  struct nodei_target *target, unsigned flags, struct base_err *err)
 {
+    if (flags & NODE_INSERT_AFTER_BEGIN &&
+        (flags & NODE_INSERT_BLIND || write->table->options.transactional))
+        return nodei_insert_unless_found(session, write, target, 0, err);
+
+    BASE_TRY(nodei_try_insert_alone(session, write, target, flags, err));
+    if (target->is_written)
+        return BASE_OK;
+
     struct nodei_guard guard;
-    size_t count = 0;
-    BASE_TRY(guard_new_row(session, write, target, &guard, &count, err));
-    return count ? write_with_guards(session, write, &guard, 1, err)
-                 : nodei_write(session, write, err);
+    BASE_TRY(nodei_check_absent(session, write, target, 0, err));
+    BASE_TRY(guard_new_row(session, write, target, &guard, err));
+    return write_with_guards(session, write, &guard, 1, err);
 }
 
 /* Commit. */
@@ -239,7 +267,7 @@ static int write_partition(struct node_session *session, const struct model_tabl
     else if (is_dry_run)
         rc = session->node->backend->check_conditional(session, &spec, err);
     else
-        rc = nodei_write_now(session, table, &spec, err);
+        rc = nodei_write(session, &(struct node_write_request){table, &spec, .txn = NULL}, err);
 
     base_arena_fini(&arena);
     return rc;
@@ -260,7 +288,7 @@ static int write_unguarded(struct node_session *session, const struct model_writ
     }
     rest.mutations = base_buf_view(&bytes);
     if (rc == BASE_OK && rest.mutation_count)
-        rc = nodei_write_unguarded(session, &(struct node_write_request){.spec = &rest}, err);
+        rc = nodei_txn_send(session, &(struct node_write_request){.spec = &rest}, err);
     base_buf_fini(&bytes);
     return rc;
 }
@@ -338,7 +366,7 @@ static int commit_by_partition(struct node_session *session, const struct model_
         qsort(sorted, count, sizeof *sorted, compare_items);
 
     /* A refusal that can be foreseen must not leave earlier partitions written. */
-    if (rc == BASE_OK && guard_count > 1 && session->node->backend->check_conditional)
+    if (rc == BASE_OK && guard_count > 1)
         rc = write_partitions(session, spec, items, sorted, true, err);
     if (rc == BASE_OK)
         rc = write_partitions(session, spec, items, sorted, false, err);
@@ -348,16 +376,26 @@ static int commit_by_partition(struct node_session *session, const struct model_
     return rc;
 }
 
-int nodei_write_guarded(struct node_session *session, const struct node_write_request *write,
-                        struct base_err *err)
+static int commit(struct node_session *session, const struct node_write_request *write,
+                  bool is_last, struct base_err *err)
 {
-    const struct model_write *spec = write->spec;
     const struct nodei_txn *txn = &session->txn;
-    struct model_write guarded = *spec;
-    if (nodei_has_validated_reads(session)) {
-        BASE_TRY(must_be_alone(txn) ? report_not_alone(err)
-                                    : nodei_validate_reads(session, spec, false, err));
+    const bool is_buffer = !write->table;
+    struct model_write guarded = *write->spec;
+    (void)is_last;
+    BASE_ASSERT(!session->record && !session->txn_state); /* invariant 1 of session/protocol.c */
+
+    /* CQL can validate a scan of a transactional table only by repeating it beforehand. */
+    if (is_buffer && nodei_has_validated_reads(session)) {
+        if (must_be_alone(txn))
+            return report_not_alone(err);
+        BASE_TRY(nodei_validate_reads(session, write->spec, false, err));
     }
+    if (!is_buffer || !txn->tally.guard_count)
+        return nodei_txn_send(session, write, err);
+
+    BASE_ASSERT(!must_be_alone(txn) ||
+                is_one_partition(guarded.mutations, guarded.mutations)); /* invariant 3 */
     if (txn->sets_writetime)
         return base_err_set(
             err, BASE_E_INVALID,
@@ -365,5 +403,22 @@ int nodei_write_guarded(struct node_session *session, const struct node_write_re
             "of a value that it has read, cannot keep a given writetime; nothing "
             "was written: commit the statements that set one separately");
     guarded.local_serial = txn->guards_are_local;
-    return commit_by_partition(session, &guarded, txn->guards, txn->guard_count, err);
+    return commit_by_partition(session, &guarded, txn->guards, txn->tally.guard_count, err);
 }
+
+static void end(struct node_session *session)
+{
+    nodei_forget_values(session);
+    nodei_protocol_checked.end(session); /* it keeps the reads of transactional tables */
+}
+
+const struct nodei_protocol nodei_protocol_guarded = {
+    .protection = NODE_PROTECT_VALUES,
+    .open_read = open_read,
+    .write_rows = write_rows,
+    .insert = insert,
+    .prepare_write = prepare_write,
+    .commit = commit,
+    .has_read = nodei_has_noted_values,
+    .end = end,
+};

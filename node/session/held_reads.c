@@ -10,9 +10,7 @@
 #include "model/row/read.h"
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/backend.h"
+#include "node/session/protocol.h"
 #include "node/session/session.h"
 
 #define HELD_MAX 16 /* partitions; further ones are only checked at the commit */
@@ -27,7 +25,7 @@ struct nodei_held {
 
 bool nodei_must_hold(struct node_session *session, const struct model_table *table)
 {
-    return session->tracker && !table->view && nodei_has_checked_commits(session->node) &&
+    return session->tracker && !table->view &&
            session->tracker->choose(session->tracker_ctx, table) == NODE_TRACK_LOCKED;
 }
 
@@ -35,6 +33,7 @@ static struct nodei_held *get_held(struct node_session *session)
 {
     if (!session->held && (session->held = calloc(1, sizeof *session->held)) != NULL)
         base_arena_init(&session->held->arena);
+    nodei_confirm_protocol(session, &nodei_protocol_checked);
     return session->held;
 }
 
@@ -46,7 +45,7 @@ int nodei_transact_held(struct node_session *session, struct model_transaction *
     spec->hold = held ? held->hold : 0;
 
     /* Any wait makes a timeout before the proposal a definite BUSY. */
-    if (session->tracker && nodei_has_checked_commits(session->node))
+    if (session->tracker)
         spec->wait_ns = session->tracker->get_busy_timeout_ns(session->tracker_ctx) + 1;
 
     const int rc = nodei_transact_now(session, spec, err);
@@ -63,7 +62,7 @@ void nodei_release_held(struct node_session *session)
         return;
 
     /* After a failure, the promises expire by themselves. */
-    if (held->hold && !node_is_forked(node) && nodei_has_checked_commits(node))
+    if (held->hold && !node_is_forked(node) && !nodei_has_node_left(session))
         (void)node->backend->transact(session, &(struct model_transaction){.hold = held->hold},
                                       NULL);
 

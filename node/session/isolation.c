@@ -12,9 +12,8 @@
 #include "node/session/isolation.h"
 #include "model/schema/schema.h"
 
-#include "node/client.h"
 #include "node/conflict/conflict.h"
-#include "node/session/backend.h"
+#include "node/session/read.h"
 #include "node/session/session.h"
 
 /* The limit of a read set that is only validated when the snapshot moves, which may be often. */
@@ -131,6 +130,7 @@ static void start(struct node_session *session)
     isolation->expires_s = INT64_MAX;
     isolation->serves_txn = false;
     session->txn_state = &isolation->state;
+    nodei_confirm_protocol(session, &nodei_protocol_serial);
 }
 
 static void release_schema(struct nodei_isolation *isolation)
@@ -425,14 +425,11 @@ int nodei_begin_isolated_open(struct node_session *session, const struct model_t
                               struct model_read *cmd, unsigned flags, bool *tracks_expiry,
                               struct base_err *err)
 {
-    const bool is_standalone = node_is_standalone(session->node);
     *tracks_expiry = false;
-    if (session->commit || flags & NODEI_READ_VIRTUAL || !(is_standalone || session->txn_state))
+    if (session->commit || flags & NODEI_READ_VIRTUAL)
         return BASE_OK;
 
     const enum node_isolation chosen = choose_isolation(session, flags & NODEI_READ_RECORDED);
-    if (!is_standalone)
-        return session->txn_state ? nodei_report_handover(err) : BASE_OK;
     if (chosen == NODE_ISOLATION_NONE)
         return BASE_OK;
 
@@ -503,6 +500,9 @@ bool nodei_is_read_time_outdated(const struct node_session *session,
 int node_session_share_snapshot(struct node_session *session, const struct model_table *table,
                                 struct node_session *reader, struct base_err *err)
 {
+    if (node_txn_get_protection(session, NULL) != NODE_PROTECT_SNAPSHOT)
+        return nodei_check_snapshot_kept(session, err);
+
     struct model_read scan = MODEL_READ_INIT;
     bool tracks_expiry;
     BASE_TRY(nodei_begin_isolated_open(session, table, &scan, 0, &tracks_expiry, err));
@@ -633,8 +633,6 @@ int nodei_begin_isolated_commit(struct node_session *session, bool is_last, stru
     if (!session->txn_state || session->commit) /* a conditional write nests another */
         return BASE_OK;
 
-    if (isolation->reads.len && !node_is_standalone(session->node))
-        return nodei_report_handover(err);
     BASE_TRY(check_read_columns(session, err));
     if (isolation->expires_s != INT64_MAX && isolation->expires_s <= node_now_s(session->node))
         return base_err_set(err, BASE_E_CONFLICT,

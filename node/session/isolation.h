@@ -1,6 +1,6 @@
 /* A session's side of serializable transactions in a standalone store (docs/decisions/0104). It
  * decides how long the session keeps its snapshot, records its reads, and asks for locks. The
- * store's owner does the rest (node/conflict/conflict.h). In a cluster these functions do nothing.
+ * store's owner does the rest (node/conflict/conflict.h). In a cluster there is no snapshot.
  *
  * A session has one snapshot. It takes it at its first read, and keeps it while a statement holds
  * it or a transaction is open. All functions run on the session's thread. */
@@ -16,7 +16,7 @@ struct node_session;
 
 /* For the callers of node/client.h. */
 
-/* A statement's claim on the session's snapshot. It names the table that the statement reads. */
+/* A statement's hold on the session's snapshot. It names the table that the statement reads. */
 struct node_snapshot_hold {
     struct base_uuid table_id; /* zero for any table */
 };
@@ -81,8 +81,8 @@ bool nodei_has_isolated_read(const struct node_session *session, struct base_uui
 void nodei_note_schema_change(struct node_session *session);
 
 /* These enclose the sending of buffered writes. `is_last` is false for a chunk in unlogged mode.
- * The first returns CONFLICT if the commit is already known to fail. The second must be called in
- * any case, with the result, which it returns. */
+ * The first returns CONFLICT if the commit is already known to fail. After OK, the second must be
+ * called with the result, which it returns. */
 BASE_MUST int nodei_begin_isolated_commit(struct node_session *session, bool is_last,
                                           struct base_err *err);
 int nodei_end_isolated_commit(struct node_session *session, int rc);

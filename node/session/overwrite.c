@@ -378,9 +378,7 @@ int nodei_choose_read_shift(struct node_session *session, const struct model_tab
     int64_t own_oldest = INT64_MAX, stored_newest = MODEL_TS_NONE;
     /* A check accepts a concurrent write of the value that was read. If that write hid a buffered
      * one, the transaction's next statement would continue from the old value. */
-    const bool keeps_timestamps =
-        node_is_foreign(session->node) ? txn->has_given_timestamps : txn->sets_writetime;
-    const bool prefers_own = cmd->prefers_own_writes && (txn->guard_count || !keeps_timestamps);
+    const bool prefers_own = cmd->prefers_own_writes;
     const bool is_raised = !prefers_own && backend->transact &&
                            (txn->tally.transactional || nodei_has_validated_reads(session));
     const int64_t rival_us = nodei_get_rival_bound(session);

@@ -8,15 +8,12 @@
  * Interrupts are checked every ROWS_PER_POLL rows. Token range scans and filters can skip any
  * number of rows, so they read through a wrapper source that also checks every ITEMS_PER_POLL
  * items. A batch counts as ITEMS_PER_BATCH rows or items. */
+#include "node/session/read.h"
 #include "lsm/lsm.h"
 #include "model/columnar/vectors.h"
 #include "model/page/command.h"
 #include "model/row/index_terms.h"
 #include "model/row/rank.h"
-#include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/backend.h"
-#include "node/session/held_reads.h"
 #include "node/session/isolation.h"
 #include "node/session/lookup.h"
 #include "node/session/read_record.h"
@@ -28,25 +25,6 @@
 #define ITEMS_PER_POLL 1024
 #define ITEMS_PER_BATCH 64
 #define SMALL_READS_MIN 8 /* consecutive small results after which a group may be large */
-
-struct node_read {
-    struct node_session *session;
-    struct model_read cmd; /* copy of the caller's command, with now_s filled in */
-    struct model_rows rows;
-    struct node_stream stream;
-    struct nodei_recorder *recorder; /* NULL unless a write to a cluster may depend on the read */
-    const struct node_backend *backend; /* the backend that opened `stream` */
-    unsigned flags;                     /* a set of enum nodei_read_flag */
-    unsigned age;                       /* node->age when opened; detects a fork */
-    bool open;
-    bool tracks_expiry, is_lookup; /* for nodei_note_expiry() */
-    bool has_page;                 /* the stream reads from `page`, or is a lookup (lookup.h) */
-    struct base_buf page;
-    uint32_t row_count;
-    /* Wraps `stream` for `rows` when a single call may run long and must check for interrupts: */
-    struct model_source poll;
-    uint32_t item_count;
-};
 
 /* Interrupt checks. */
 
@@ -169,103 +147,62 @@ static int check_view_readable(struct node_session *session, const struct model_
                         "base table; read the view first, or commit");
 }
 
-/* Opens read->stream for a read that is not validated, in a transaction that has written. */
-static int open_with_writes(struct node_read *read, const struct model_table *table,
-                            int consistency, struct base_err *err)
+int nodei_read_prepare(struct node_read *read, struct base_err *err)
 {
-    struct node_session *session = read->session;
-    struct model_read *cmd = &read->cmd;
-    if (!session->node->foreign && nodei_may_look_up(table, cmd)) {
-        free_stream(read);
-        read->stream.recorder = read->recorder;
-        BASE_TRY(nodei_open_lookup(session, table, cmd, consistency, &read->stream, err));
-        if ((read->has_page = read->stream.source != NULL))
-            return BASE_OK;
-    }
+    struct node *node = read->session->node;
+    BASE_TRY(nodei_backend_wait(node->backend, node, read->session, err));
+    if (BASE_UNLIKELY(read->table->view != NULL))
+        BASE_TRY(check_view_readable(read->session, read->table, err));
 
-    read->stream.txn = &session->txn;
-    BASE_TRY(
-        nodei_choose_read_shift(session, table, cmd, consistency, &read->stream.shift_us, err));
-    return read->backend->read(session, table, cmd, consistency, &read->stream, err);
-}
-
-/* Waits for the rivals of a write statement outside BEGIN that reads a partition of a cluster. Sets
- * read->has_page if that has opened read->stream too. */
-static int hold_partition(struct node_read *read, const struct model_table *table, int consistency,
-                          struct base_err *err)
-{
-    struct model_source *rows;
-    struct base_buf page;
-    if (!read->recorder || !read->cmd.pkey.len || !nodei_must_hold(read->session, table))
-        return BASE_OK;
-
-    BASE_TRY(
-        nodei_hold_partition(read->session, table, &read->cmd, consistency, &page, &rows, err));
-    if (!rows)
-        return BASE_OK;
-
-    free_stream(read);
-    read->page = page;
-    read->has_page = true;
-    read->stream.recorder = read->recorder;
-    read->stream.source = nodei_recorder_wrap(read->recorder, rows);
-    return BASE_OK;
-}
-
-/* Opens read->stream, through read validation if the table requires it and otherwise through the
- * backend. Reuses the previous stream's memory if the backend is the same. */
-static int open_stream(struct node_read *read, const struct model_table *table, int consistency,
-                       struct node_trail **trail, struct base_err *err)
-{
-    struct node_session *session = read->session;
-    struct node *node = session->node;
-    bool needs_validation = false;
-    BASE_TRY(nodei_backend_wait(node->backend, node, session, err));
-
-    if (BASE_UNLIKELY(table->options.transactional))
-        BASE_TRY(nodei_prepare_transactional_access(session, table, false, &needs_validation, err));
-    else if (BASE_UNLIKELY(table->view != NULL))
-        BASE_TRY(check_view_readable(session, table, err));
-
-    /* Unlogged mode checks the rows of a scan one by one, so that there may be any number. */
-    if (needs_validation && !read->cmd.pkey.len && node_session_is_batch_unlogged(session))
-        needs_validation = node_is_standalone(node) || node_is_foreign(session->node);
-
-    const struct node_backend *backend = node->backend;
     /* A stream that was inherited across fork() belongs to the parent's store, whose threads do not
-     * exist here. Abandon it without closing it. */
+ * exist here. Abandon it without closing it. */
+    const struct node_backend *backend = node->backend;
     if (read->age != node->age)
         read->stream = (struct node_stream){0};
     else if (read->backend != backend) /* the store has changed owners since the last read */
         free_stream(read);
+
     read->backend = backend;
     read->age = node->age;
     read->has_page = read->stream.values = false;
     read->stream.txn = NULL;
     read->stream.ignores_snapshot = read->flags & NODEI_READ_VIRTUAL;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
+    if (read->cmd.now_s == 0)
+        read->cmd.now_s = node_now_s(node);
+    return BASE_OK;
+}
 
-    if (needs_validation) {
-        read->cmd.rank = NULL;
-        free_stream(read);
-        const int rc = nodei_open_validated_read(session, table, &read->cmd, &read->page,
-                                                 &read->stream.source, err);
-        read->has_page = rc == BASE_OK;
-        return rc;
+int nodei_read_from_backend(struct node_read *read, struct base_err *err)
+{
+    struct node_session *session = read->session;
+    const struct model_table *table = read->table;
+    struct node_stream *stream = &read->stream;
+    struct model_read *cmd = &read->cmd;
+
+    if (BASE_UNLIKELY(session->txn.count > 0) && !(read->flags & NODEI_READ_COMMITTED)) {
+        /* The store's indexes lack the transaction's writes, so a lookup combines the two. */
+        if (!session->node->foreign && nodei_may_look_up(table, cmd)) {
+            free_stream(read);
+            stream->recorder = read->recorder;
+            BASE_TRY(nodei_open_lookup(session, table, cmd, read->consistency, stream, err));
+            if ((read->has_page = stream->source != NULL))
+                return BASE_OK;
+        }
+
+        stream->txn = &session->txn;
+        BASE_TRY(nodei_choose_read_shift(session, table, cmd, read->consistency, &stream->shift_us,
+                                         err));
     }
+    return read->backend->read(session, table, cmd, read->consistency, stream, err);
+}
 
-    if (!node_is_standalone(node)) {
-        BASE_TRY(nodei_begin_recording(session, table, &read->cmd, consistency, read->flags, trail,
-                                       &read->recorder, err));
-        read->stream.recorder = read->recorder;
-        BASE_TRY(hold_partition(read, table, consistency, err));
-        if (read->has_page)
-            return BASE_OK;
-    }
-
-    if (BASE_UNLIKELY(session->txn.count > 0) && !(read->flags & NODEI_READ_COMMITTED))
-        return open_with_writes(read, table, consistency, err);
-    return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
+void nodei_read_from_page(struct node_read *read, struct base_buf page, struct model_source *rows)
+{
+    free_stream(read);
+    read->page = page;
+    read->has_page = true;
+    read->stream.source = rows;
 }
 
 int node_read_open(struct node_session *session, const struct model_table *table,
@@ -302,26 +239,24 @@ int nodei_read_open(struct node_session *session, const struct model_table *tabl
         *read_io = read;
     }
 
+    read->table = table;
+    read->consistency = consistency;
     read->flags = flags;
+    read->trail = trail;
+    read->tracks_expiry = read->is_outdated = false;
     read->cmd = *cmd;
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
 
-    const bool was_standalone = node_is_standalone(session->node);
-    int rc =
-        nodei_begin_isolated_open(session, table, &read->cmd, flags, &read->tracks_expiry, err);
-    if (rc == BASE_OK) {
-        if (read->cmd.now_s == 0)
-            read->cmd.now_s = node_now_s(session->node);
-        do {
-            if ((rc = open_stream(read, table, consistency, trail, err)) != BASE_OK)
-                end_recording(read);
-        } while (rc == BASE_E_CLOSED && read->backend != session->node->backend);
-        rc = nodei_end_isolated_open(session, rc);
-    }
-    if (rc != BASE_OK)
+    const struct node_backend *backend = session->node->backend;
+    const int rc = nodei_get_protocol(session)->open_read(read, err);
+    if (rc != BASE_OK) {
+        end_recording(read);
+        if (rc == BASE_E_CLOSED && backend != session->node->backend)
+            return nodei_read_open(session, table, cmd, consistency, flags, trail, read_io, err);
         return base_err_wrap(err, rc, "read %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                              BASE_SLICE_ARG(table->name));
+    }
 
     bool may_skip = read->cmd.pkey.len == 0 || read->cmd.filter_count > 0;
     model_rows_open(&read->rows, &read->cmd, table, may_skip ? &read->poll : read->stream.source);
@@ -331,10 +266,7 @@ int nodei_read_open(struct node_session *session, const struct model_table *tabl
     read->open = true;
     session->open_reads++;
 
-    /* If a node has just left the store, the read has neither a snapshot nor a record. */
-    const bool has_node_left = !was_standalone && node_is_standalone(session->node);
-    if (BASE_LIKELY(!has_node_left &&
-                    (cmd->now_s || !nodei_is_read_time_outdated(session, table, read->cmd.now_s))))
+    if (BASE_LIKELY(!read->is_outdated))
         return BASE_OK;
 
     node_read_close(read);

@@ -25,8 +25,7 @@
 #include "model/row/rank.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
-#include "node/client.h"
-#include "node/core/core.h"
+#include "node/session/read.h"
 #include "node/session/row_digests.h"
 #include "node/session/session.h"
 
@@ -379,6 +378,7 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
 {
     if (!session->record && (session->record = calloc(1, sizeof *session->record)))
         base_arena_init(&session->record->arena);
+    nodei_confirm_protocol(session, &nodei_protocol_checked);
     struct nodei_recorder *r = session->record ? calloc(1, sizeof *r) : NULL;
     if (!r)
         return NULL;
@@ -436,8 +436,6 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     const struct node_tracker *tracker = session->tracker;
     const bool must_record = flags & NODEI_READ_RECORDED || session->records_all_reads;
     *out = NULL;
-    if (node_is_foreign(session->node))
-        return BASE_OK;
     if (!must_record && (!tracker || !tracker->is_checked(session->tracker_ctx, table)))
         return BASE_OK;
 
@@ -540,6 +538,9 @@ static int follow_trail(struct node_session *session, struct node_trail *trail,
 int nodei_follow_trails(struct node_session *session, struct base_uuid table_id,
                         struct base_err *err)
 {
+    if (!session->record)
+        return BASE_OK;
+
     struct node_trail *trail;
     LIST_FOREACH (trail, &session->record->trails, link)
         if (!trail->is_followed && base_uuid_equal(trail->table_id, table_id))

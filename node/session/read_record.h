@@ -85,6 +85,15 @@ bool nodei_has_weak_read(const struct node_session *session);
  * (checked_commit.c) */
 BASE_MUST int nodei_commit_checked(struct node_session *session,
                                    const struct node_write_request *write, struct base_err *err);
+/* Sends `write` without a check, and forgets the reads that it outdates. */
+BASE_MUST int nodei_commit_unchecked(struct node_session *session,
+                                     const struct node_write_request *write, struct base_err *err);
+/* These are the protocol's `prepare_write` and `commit`, which a takeover uses too. (checked.c) */
+BASE_MUST int nodei_prepare_checked_write(struct node_session *session,
+                                          const struct node_write_request *write,
+                                          bool *is_validated, struct base_err *err);
+BASE_MUST int nodei_check_and_write(struct node_session *session,
+                                    const struct node_write_request *write, struct base_err *err);
 /* Returns LIMIT with the message for a checked commit of too many partitions. `is_transactional`
  * says whether it is known to write a transactional table. */
 int nodei_report_too_many_partitions(const struct node_session *session, bool is_transactional,

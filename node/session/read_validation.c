@@ -23,13 +23,9 @@
 #include "model/row/read.h"
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/backend.h"
 #include "node/session/held_reads.h"
-#include "node/session/isolation.h"
+#include "node/session/read.h"
 #include "node/session/read_record.h"
-#include "node/session/read_values.h"
 #include "node/session/session.h"
 #include "node/session/written_rows.h"
 
@@ -93,7 +89,8 @@ int nodei_prepare_transactional_access(struct node_session *session,
                                        bool *needs_validation, struct base_err *err)
 {
     *needs_validation = false;
-    if (!table->options.transactional || node_is_standalone(session->node))
+    if (!table->options.transactional ||
+        node_txn_get_protection(session, NULL) == NODE_PROTECT_SNAPSHOT)
         return BASE_OK;
     int rc = call_access_callback(session, writes, err);
     const size_t count = session->checked ? session->checked->partitions.count : 0;
@@ -118,7 +115,8 @@ static bool shows_transactional_rows(struct node_session *session, const struct 
 int nodei_reject_unvalidated_read(struct node_session *session, const struct model_table *table,
                                   const char *operation, struct base_err *err)
 {
-    if (table && (node_is_standalone(session->node) || !shows_transactional_rows(session, table)))
+    if (table && (node_txn_get_protection(session, NULL) == NODE_PROTECT_SNAPSHOT ||
+                  !shows_transactional_rows(session, table)))
         return BASE_OK;
     BASE_TRY(call_access_callback(session, false, err));
     if (!(is_explicit_transaction(session->read_scope) || session->txn.open))
@@ -129,14 +127,10 @@ int nodei_reject_unvalidated_read(struct node_session *session, const struct mod
                         operation);
 }
 
-void node_txn_discard_reads(struct node_session *session)
+void nodei_discard_validated_reads(struct node_session *session)
 {
     struct nodei_checked_reads *reads = session->checked;
     session->checked = NULL;
-    nodei_end_isolation(session);
-    nodei_forget_values(session);
-    nodei_discard_record(session);
-    nodei_release_held(session);
     if (!reads)
         return;
     base_arena_fini(&reads->arena);
@@ -289,6 +283,7 @@ static int ensure_read_record(struct node_session *session, struct base_err *err
         return base_err_no_memory(err, "read");
     base_arena_init(&reads->arena);
     session->checked = reads;
+    nodei_confirm_protocol(session, &nodei_protocol_checked);
     return BASE_OK;
 }
 
@@ -530,6 +525,17 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_message(err, rc));
 }
 
+int nodei_read_validated(struct node_read *read, struct base_err *err)
+{
+    struct model_source *rows;
+    struct base_buf page;
+    read->cmd.rank = NULL;
+    BASE_TRY(nodei_open_validated_read(read->session, read->table, &read->cmd, &page, &rows, err));
+
+    nodei_read_from_page(read, page, rows);
+    return BASE_OK;
+}
+
 /* COMMIT. */
 
 bool nodei_has_validated_reads(const struct node_session *session)
@@ -628,15 +634,4 @@ int nodei_transact_validated(struct node_session *session, struct model_transact
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     base_buf_fini(&page);
     return rc;
-}
-
-int nodei_validate_and_write(struct node_session *session, const struct node_write_request *write,
-                             struct base_err *err)
-{
-    /* A round may apply its mutations more than once, which counters do not tolerate. */
-    const bool applies = !session->txn.counts;
-    if (session->checked)
-        BASE_TRY(nodei_validate_reads(session, write->spec, applies, err));
-    return applies ? nodei_commit_checked(session, write, err)
-                   : nodei_txn_send(session, write, err);
 }

@@ -13,8 +13,6 @@
 #include "model/row/read.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/isolation.h"
-#include "node/session/read_record.h"
 #include "node/session/session.h"
 
 #define SIZE_BYTES_MAX ((size_t)32 << 20)
@@ -257,16 +255,14 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
     return BASE_OK;
 }
 
-bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id)
+bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id)
 {
     const struct nodei_read_values *all = session->values;
-    if (nodei_has_recorded(session, table_id, (struct base_slice){0}))
-        return true;
     if (all)
         BASE_HASH_FOREACH (struct noted_row, row, &all->rows, in_table)
             if (base_uuid_equal(row->table_id, table_id))
                 return true;
-    return nodei_has_isolated_read(session, table_id);
+    return false;
 }
 
 void nodei_forget_values(struct node_session *session)

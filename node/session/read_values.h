@@ -34,6 +34,8 @@ BASE_MUST int nodei_put_noted_conditions(struct node_session *session,
                                          const struct model_table *table,
                                          const struct model_mutation *m, struct base_buf *out,
                                          size_t *count);
+/* Returns true if a row of the table is noted. */
+bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id);
 /* Forgets the rows of mutations that are committed before the transaction ends. */
 void nodei_forget_written_values(struct node_session *session, struct base_slice mutations);
 void nodei_forget_values(struct node_session *session);

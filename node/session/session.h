@@ -21,7 +21,6 @@ struct node;
 struct node_session;
 struct node_change;
 struct node_read;
-struct node_trail;
 struct node_cluster;
 struct repl_transaction;
 struct nodei_txn;
@@ -50,33 +49,13 @@ BASE_MUST int nodei_txn_open_shifted(struct node_session *session, const struct 
                                      uint64_t shift_us, struct model_source **out,
                                      struct base_err *err);
 
-enum nodei_read_flag {
-    NODEI_READ_RECORDED = 1,  /* a write depends on the read, so the commit must validate it */
-    NODEI_READ_COMMITTED = 2, /* the read does not see the transaction's writes */
-    NODEI_READ_VIRTUAL = 4,   /* the table is not in the store, so it has no snapshot */
-};
-/* Implements node_read_open_with_trail(). `flags` is a set of enum nodei_read_flag. */
-BASE_MUST int nodei_read_open(struct node_session *session, const struct model_table *table,
-                              const struct model_read *cmd, int consistency, unsigned flags,
-                              struct node_trail **trail, struct node_read **read,
-                              struct base_err *err);
-
 /* Returns the mutations of the transaction that are in memory. */
 struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn);
-/* Returns INVALID if a guard confines the transaction to one partition, and `mutations` write
- * another. */
-BASE_MUST int nodei_check_guarded_partition(const struct node_session *session,
-                                            struct base_slice mutations, struct base_err *err);
 /* Implements node_write(), but leaves it to the caller to set txn.has_given_timestamps. */
 BASE_MUST int nodei_write(struct node_session *session, struct node_write_request *write,
                           struct base_err *err);
-/* Commits `spec`, the transaction's buffer, if its guards hold (guards.c). */
-BASE_MUST int nodei_write_guarded(struct node_session *session,
-                                  const struct node_write_request *write, struct base_err *err);
-/* Commits writes of the transaction that have no guard, after validating its reads. */
-BASE_MUST int nodei_write_unguarded(struct node_session *session,
-                                    const struct node_write_request *write, struct base_err *err);
-/* Like nodei_write_unguarded, but does not validate the reads. */
+/* Passes a write, or the transaction's spill, to the backend, and repeats that if the store changes
+ * owners meanwhile. Only a protocol's `commit` may call this. */
 BASE_MUST int nodei_txn_send(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err);
 /* Evaluates spec->condition on the rows that the session sees. If it holds, passes the mutation to
@@ -115,10 +94,6 @@ BASE_MUST int nodei_transact(struct node_session *session, struct model_transact
 /* Like nodei_transact, but may be used inside an SQL transaction. */
 BASE_MUST int nodei_transact_now(struct node_session *session, struct model_transaction *spec,
                                  struct base_err *err);
-
-/* Returns whether transactions end with a checked commit (decision 104), as they do except in a
- * standalone store and over cassandra://. Any thread may call it. (cluster_txn.c) */
-bool nodei_has_checked_commits(const struct node *node);
 
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
@@ -197,10 +172,9 @@ BASE_MUST int nodei_transact_validated(struct node_session *session,
  * the reads of single partitions are left to nodei_transact_validated(). */
 BASE_MUST int nodei_validate_reads(struct node_session *session, const struct model_write *write,
                                    bool applies, struct base_err *err);
-/* Applies `write` if no recorded read has changed, and otherwise returns CONFLICT. */
-BASE_MUST int nodei_validate_and_write(struct node_session *session,
-                                       const struct node_write_request *write,
-                                       struct base_err *err);
+/* Opens the prepared stream of `read` (read.h) with nodei_open_validated_read(). */
+BASE_MUST int nodei_read_validated(struct node_read *read, struct base_err *err);
+void nodei_discard_validated_reads(struct node_session *session);
 
 /* Fetches the members' liveness again after a request of a coordinator-only node has found too few
  * replicas. Such a node learns liveness from its contact points, so a replica that it considers

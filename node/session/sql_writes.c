@@ -7,8 +7,7 @@
 
 #include "base/consistency.h"
 #include "model/row/condition.h"
-#include "node/client.h"
-#include "node/core/core.h"
+#include "node/session/read.h"
 #include "node/session/read_record.h"
 #include "node/session/session.h"
 
@@ -31,28 +30,37 @@ void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now
     out->cmd.slices = (struct model_slices){&out->row, ckey.len ? 1 : 0};
     out->cmd.row_limit = 1;
     out->cmd.now_s = now_s;
+    out->is_written = false;
 }
 
-int nodei_write_now(struct node_session *session, const struct model_table *table,
-                    const struct model_write *spec, struct base_err *err)
+int nodei_try_insert_alone(struct node_session *session, const struct node_write_request *write,
+                           struct nodei_target *target, unsigned flags, struct base_err *err)
 {
-    struct node_write_request write = {table, spec, .txn = NULL, .is_timestamp_given = true};
-    return nodei_write(session, &write, err);
-}
+    /* Unlogged writes need not be atomic, so the row is sent alone, after the earlier ones. */
+    if (node_session_is_batch_unlogged(session))
+        BASE_TRY(node_txn_apply(session, err));
+    else if (!(flags & NODE_INSERT_ONLY_ROW) || session->txn.count ||
+             nodei_has_validated_reads(session))
+        return BASE_OK;
 
-/* Writes the row of `spec` with IF NOT EXISTS, outside the session's transaction. */
-static int write_if_absent(struct node_session *session, const struct model_table *table,
-                           struct model_write spec, const struct nodei_target *target,
-                           struct base_err *err)
-{
+    /* IF NOT EXISTS would not check what else the transaction has read in the partition. */
+    if (nodei_has_recorded(session, write->table->id, target->mutation.pkey))
+        return BASE_OK;
+
+    struct model_write spec = *write->spec;
+    struct node_write_request now = {write->table, &spec, .txn = NULL, .is_timestamp_given = true};
     struct base_buf condition;
     base_buf_init(&condition, SIZE_MAX / 2);
     int rc = base_buf_put_varint(&condition, 1);
     if (rc == BASE_OK)
         rc = model_condition_put_row(&condition, MODEL_CONDITION_NOT_EXISTS, target->row.lo);
     spec.condition = base_buf_view(&condition);
-    rc = rc == BASE_OK ? nodei_write_now(session, table, &spec, err)
-                       : base_err_no_memory(err, "conditional insert");
+
+    if (rc == BASE_OK)
+        rc = nodei_write(session, &now, err);
+    else
+        rc = base_err_no_memory(err, "conditional insert");
+    target->is_written = rc == BASE_OK;
     base_buf_fini(&condition);
     return rc;
 }
@@ -63,7 +71,7 @@ int nodei_check_absent(struct node_session *session, const struct node_write_req
     const int consistency = write->spec->consistency;
     struct model_live_row row = {0};
     target->cmd.epoch = node_schema_epoch(session->node);
-    target->cmd.prefers_own_writes = !node_is_standalone(session->node);
+    target->cmd.prefers_own_writes = true;
     int rc = nodei_read_open(session, write->table, &target->cmd,
                              consistency == BASE_CL_ANY ? BASE_CL_ONE : consistency, flags, NULL,
                              &session->existence_read, err);
@@ -77,23 +85,12 @@ int nodei_check_absent(struct node_session *session, const struct node_write_req
                : rc;
 }
 
-/* Adds a write to a transaction that ends with a checked commit. If it has a `target`, that row
- * must be absent, now and at the commit. */
-static int write_checked(struct node_session *session, struct node_write_request *write,
-                         struct nodei_target *target, struct base_err *err)
+int nodei_insert_unless_found(struct node_session *session, const struct node_write_request *write,
+                              struct nodei_target *target, unsigned read_flags,
+                              struct base_err *err)
 {
-    if (target)
-        BASE_TRY(nodei_check_absent(session, write, target, NODEI_READ_RECORDED, err));
-
-    /* From now on the partitions are limited, so the earlier writes must be counted too. */
-    struct node_write_totals *tally = &session->txn.tally;
-    tally->len = tally->is_checked ? tally->len : 0;
-    tally->is_checked = true;
-    BASE_TRY(nodei_write(session, write, err));
-
-    return session->txn.count >= NODEI_CHECKED_CHUNK && node_session_is_batch_unlogged(session)
-               ? node_txn_apply(session, err)
-               : BASE_OK;
+    BASE_TRY(nodei_check_absent(session, write, target, read_flags, err));
+    return nodei_write_above_stored(session, write, err);
 }
 
 int node_write_rows(struct node_session *session, const struct model_table *table,
@@ -105,49 +102,15 @@ int node_write_rows(struct node_session *session, const struct model_table *tabl
         session->txn.has_given_timestamps = session->txn.sets_writetime = true;
     session->txn.needs_empty_table |= (flags & NODE_WRITE_EMPTY_TABLE) != 0;
 
-    if (session->txn.open && !(flags & NODE_WRITE_GIVEN_TIMESTAMP) &&
-        nodei_has_checked_commits(session->node)) {
-        struct nodei_target target;
-        /* Under last-write-wins, the statement's own lookup of a new key was not recorded. */
-        const bool is_blind = flags & NODE_WRITE_UNGUARDED, is_new = flags & NODE_WRITE_NEW_ROW;
-        if (is_blind && is_new) {
-            nodei_decode_target(spec->mutations, 0, node_now_s(session->node), &target);
-            return write_checked(session, &write, &target, err);
-        }
-        return !is_blind && flags & NODE_WRITE_FOUND_ROW ? write_checked(session, &write, NULL, err)
-                                                         : nodei_write(session, &write, err);
-    }
-
-    const bool may_need_guard =
-        session->values || (flags & NODE_WRITE_NEW_ROW && !node_is_standalone(session->node));
-    return BASE_UNLIKELY(may_need_guard) && !table->options.transactional
-               ? nodei_guard_rows(session, &write, flags, err)
-               : nodei_write(session, &write, err);
+    return nodei_get_protocol(session)->write_rows(session, &write, flags, err);
 }
 
 int node_insert_if_absent(struct node_session *session, const struct model_table *table,
-                          const struct model_write *spec, enum node_insert_scope scope,
-                          struct base_err *err)
+                          const struct model_write *spec, unsigned flags, struct base_err *err)
 {
     struct node_write_request write = {table, spec, .txn = &session->txn};
     struct nodei_target target;
     BASE_ASSERT(spec->mutation_count == 1 && session->txn.open);
     nodei_decode_target(spec->mutations, 0, node_now_s(session->node), &target);
-    /* Unlogged writes need not be atomic, so the row is sent alone, after the earlier ones. */
-    const bool is_alone = scope != NODE_INSERT_UNGUARDED && node_session_is_batch_unlogged(session);
-    if (is_alone)
-        BASE_TRY(node_txn_apply(session, err));
-    if ((is_alone || (scope == NODE_INSERT_ONLY_ROW && !nodei_has_validated_reads(session) &&
-                      session->txn.count == 0)) &&
-        !nodei_has_recorded(session, table->id, target.mutation.pkey))
-        return write_if_absent(session, table, *spec, &target, err);
-    if (scope != NODE_INSERT_UNGUARDED && nodei_has_checked_commits(session->node))
-        return write_checked(session, &write, &target, err);
-
-    const unsigned flags = node_is_standalone(session->node) ? NODEI_READ_RECORDED : 0;
-    BASE_TRY(nodei_check_absent(session, &write, &target, flags, err));
-    /* A transactional table and a standalone store need no guard, because they validate reads. */
-    if (scope == NODE_INSERT_UNGUARDED || table->options.transactional || session->txn_state)
-        return nodei_write_above_stored(session, &write, err);
-    return nodei_guard_insert(session, &write, &target, err);
+    return nodei_get_protocol(session)->insert(session, &write, &target, flags, err);
 }

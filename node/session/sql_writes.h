@@ -1,5 +1,5 @@
-/* What the writes of SQL (sql_writes.c) share with the guards (guards.c). All
- * functions run on the session's thread. */
+/* The steps from which a protocol composes a conditional insert. All functions run on the session's
+ * thread. */
 #ifndef NODE_SESSION_SQL_WRITES_H
 #define NODE_SESSION_SQL_WRITES_H
 
@@ -15,6 +15,7 @@ struct nodei_target {
     struct model_mutation mutation;
     struct model_range row; /* empty: the static row */
     struct model_read cmd;  /* reads that row; points to `row` */
+    bool is_written;        /* by nodei_try_insert_alone() */
 };
 
 /* Fills *out from the mutation at `offset` in `mutations`, which this process must have encoded. */
@@ -25,15 +26,18 @@ void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now
 BASE_MUST int nodei_check_absent(struct node_session *session,
                                  const struct node_write_request *write,
                                  struct nodei_target *target, unsigned flags, struct base_err *err);
-/* Executes a conditional write outside the session's transaction. */
-BASE_MUST int nodei_write_now(struct node_session *session, const struct model_table *table,
-                              const struct model_write *spec, struct base_err *err);
 
-/* Implements node_write_rows() with guards. */
-BASE_MUST int nodei_guard_rows(struct node_session *session, struct node_write_request *write,
-                               unsigned flags, struct base_err *err);
-/* Adds the insert of `target`, which the session has found absent, with a guard. */
-BASE_MUST int nodei_guard_insert(struct node_session *session, struct node_write_request *write,
-                                 struct nodei_target *target, struct base_err *err);
+/* Inserts the target at once, with IF NOT EXISTS, if nothing else needs to be atomic with it, and
+ * then sets target->is_written. `flags` is a set of enum node_insert_flag. Returns CONDITION if
+ * that has found the row. */
+BASE_MUST int nodei_try_insert_alone(struct node_session *session,
+                                     const struct node_write_request *write,
+                                     struct nodei_target *target, unsigned flags,
+                                     struct base_err *err);
+/* Calls nodei_check_absent(), and buffers the insert without a further test at the commit. */
+BASE_MUST int nodei_insert_unless_found(struct node_session *session,
+                                        const struct node_write_request *write,
+                                        struct nodei_target *target, unsigned read_flags,
+                                        struct base_err *err);
 
 #endif

@@ -26,12 +26,9 @@
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/schema/outbox.h"
-#include "node/client.h"
-#include "node/core/core.h"
-#include "node/session/backend.h"
 #include "node/session/isolation.h"
 #include "node/session/outcome.h"
-#include "node/session/read_record.h"
+#include "node/session/protocol.h"
 #include "node/session/session.h"
 #include "node/session/spill.h"
 #include "node/session/sync.h"
@@ -98,7 +95,7 @@ static void clear_buffer(struct node_session *session, size_t keep_bytes)
     txn->overlay = NULL;
     txn->overlay_upto = 0;
     release_first_write(txn);
-    txn->guard_count = txn->given_count = 0;
+    txn->given_count = 0;
     txn->tally = (struct node_write_totals){0};
     if (txn->buf.cap > keep_bytes)
         base_buf_fini(&txn->buf);
@@ -126,22 +123,15 @@ static void discard_writes(struct node_session *session)
 int nodei_txn_send(struct node_session *session, const struct node_write_request *write,
                    struct base_err *err)
 {
+    if (session->txn.spill && !write->table)
+        return nodei_spill_commit(session, write->order.flags, err);
+
     for (;;) {
         const struct node_backend *backend = session->node->backend;
         int rc = backend->write(session, write, err);
-        if (BASE_UNLIKELY(session->record != NULL) && rc == BASE_OK)
-            nodei_forget_written(session, write->spec->mutations);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
     }
-}
-
-int nodei_write_unguarded(struct node_session *session, const struct node_write_request *write,
-                          struct base_err *err)
-{
-    if (nodei_has_validated_reads(session) || session->record)
-        return nodei_validate_and_write(session, write, err);
-    return nodei_txn_send(session, write, err);
 }
 
 /* Returns `rc`, the result of sending writes. If they failed in unlogged mode, adds to the error
@@ -160,42 +150,6 @@ static int report_unlogged_failure(struct node_session *session, int rc, struct 
                : base_err_wrap(err, rc, "in unlogged mode, other writes may remain stored");
 }
 
-/* Commits a transaction that has spilled. */
-static int apply_spill(struct node_session *session, uint8_t order_flags, struct base_err *err)
-{
-    BASE_TRY(nodei_spill_buffer(session, err));
-    clear_buffer(session, NODEI_KEEP_BYTES);
-    BASE_TRY(nodei_spill_commit(session, order_flags, err));
-    discard_writes(session);
-    return BASE_OK;
-}
-
-/* Writes the buffered mutations, and empties the buffer unless they may be sent again. */
-static int send_buffer(struct node_session *session, struct nodei_order order,
-                       struct base_slice mutations, struct base_err *err)
-{
-    struct nodei_txn *txn = &session->txn;
-    const struct model_write spec = {.mutations = mutations,
-                                     .bytes = txn->first,
-                                     .mutation_count = txn->count,
-                                     .consistency = txn->consistency,
-                                     .local_serial = txn->is_local_serial,
-                                     .logged = !node_session_is_batch_unlogged(session) &&
-                                               txn->count > 1};
-
-    const struct node_write_request write = {
-        .spec = &spec, .durable = txn->durable, .order = order};
-    const int rc = txn->guard_count ? nodei_write_guarded(session, &write, err)
-                                    : nodei_write_unguarded(session, &write, err);
-    if (rc != BASE_OK && txn->counts)
-        node_forbid_resending(session, rc, err);
-    if (rc == BASE_OK || txn->aborted)
-        discard_writes(session);
-    if (rc == BASE_E_OVERLOADED && txn->aborted) /* that code would invite a retry */
-        return nodei_check_not_aborted(session, err);
-    return report_unlogged_failure(session, rc, err);
-}
-
 /* Commits the writes of the transaction, unless they depend on rows that have changed. `is_last` is
  * false for a chunk in unlogged mode. */
 static int apply_buffer(struct node_session *session, bool is_last, struct base_err *err)
@@ -203,17 +157,33 @@ static int apply_buffer(struct node_session *session, bool is_last, struct base_
     struct nodei_txn *txn = &session->txn;
     if (txn->count == 0)
         return BASE_OK;
-    const struct base_slice mutations = nodei_txn_get_buffer(txn);
-    int rc = nodei_begin_isolated_commit(session, is_last, err);
+    if (txn->spill) {
+        BASE_TRY(nodei_spill_buffer(session, err));
+        clear_buffer(session, NODEI_KEEP_BYTES);
+    }
 
-    const struct nodei_order order = {NODEI_ORDER_BY_CLOCK |
-                                          (txn->needs_empty_table ? NODEI_ORDER_NEEDS_EMPTY : 0),
-                                      base_slice(txn->given, txn->given_count)};
-    if (rc == BASE_OK)
-        rc = txn->spill ? apply_spill(session, order.flags, err)
-                        : send_buffer(session, order, mutations, err);
+    const struct model_write spec = {.mutations = nodei_txn_get_buffer(txn),
+                                     .bytes = txn->first,
+                                     .mutation_count = txn->count,
+                                     .consistency = txn->consistency,
+                                     .local_serial = txn->is_local_serial,
+                                     .logged = !node_session_is_batch_unlogged(session) &&
+                                               txn->count > 1};
+    const struct node_write_request write = {
+        .spec = &spec,
+        .durable = txn->durable,
+        .order = {NODEI_ORDER_BY_CLOCK | (txn->needs_empty_table ? NODEI_ORDER_NEEDS_EMPTY : 0),
+                  base_slice(txn->given, txn->given_count)}};
+    const int rc = nodei_get_protocol(session)->commit(session, &write, is_last, err);
 
-    return nodei_end_isolated_commit(session, rc);
+    /* The buffer stays only if it may be sent again (invariant 4). */
+    if (rc != BASE_OK && txn->counts)
+        node_forbid_resending(session, rc, err);
+    if (rc == BASE_OK || txn->aborted)
+        discard_writes(session);
+    if (rc == BASE_E_OVERLOADED && txn->aborted) /* that code would invite a retry */
+        return nodei_check_not_aborted(session, err);
+    return report_unlogged_failure(session, rc, err);
 }
 
 int nodei_txn_send_chunk(struct node_session *session, struct base_err *err)
@@ -225,7 +195,7 @@ void node_txn_prefer_spill(struct node_session *session)
 {
     enum { BUFFER_LEN_MIN = 4 << 20 }; /* less would make many small SSTables */
     const struct nodei_txn *txn = &session->txn;
-    if (!txn->spill && !txn->guard_count && txn->buf.len >= BUFFER_LEN_MIN &&
+    if (!txn->spill && txn->buf.len >= BUFFER_LEN_MIN &&
         nodei_spill_begin(session, NULL, NULL) == BASE_OK &&
         nodei_spill_buffer(session, NULL) == BASE_OK)
         clear_buffer(session, NODEI_KEEP_BYTES);
@@ -288,8 +258,6 @@ static int append_write(struct node_session *session, const struct node_write_re
         return base_err_set(
             err, BASE_E_INVALID,
             "a transaction cannot modify both counter and non-counter tables; commit in between");
-    if (BASE_UNLIKELY(txn->guard_count))
-        BASE_TRY(nodei_check_guarded_partition(session, spec->mutations, err));
     if (write->is_timestamp_given &&
         base_array_reserve((void **)&txn->given, &txn->given_cap,
                            txn->count - txn->spilled_count + spec->mutation_count, 1) != BASE_OK)
@@ -385,13 +353,8 @@ static int write_plain(struct node_session *session, struct node_write_request *
     }
 
     if (bypasses_buffer) {
-        rc = nodei_begin_isolated_commit(session, false, err);
         write->order.flags = write->is_timestamp_given ? 0 : NODEI_ORDER_BY_CLOCK;
-        if (rc == BASE_OK)
-            rc = session->record && !model_table_has_counters(table)
-                     ? nodei_commit_checked(session, write, err)
-                     : nodei_txn_send(session, write, err);
-        rc = nodei_end_isolated_commit(session, rc);
+        rc = nodei_get_protocol(session)->commit(session, write, false, err);
         if (txn)
             rc = report_unlogged_failure(session, rc, err);
         return rc;
@@ -402,6 +365,23 @@ static int write_plain(struct node_session *session, struct node_write_request *
     else
         rc = append_write(session, write, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
+}
+
+/* Executes a conditional write. `is_validated` comes from nodei_protocol.prepare_write. */
+static int write_conditional(struct node_session *session, struct node_write_request *write,
+                             bool is_validated, struct base_err *err)
+{
+    const bool is_open = write->txn && write->txn->open;
+    session->needs_flush = write->durable = true; /* only the owner checks durable_writes */
+
+    if ((is_validated && write->txn) || (is_open && !session->node->backend->evaluates_remotely))
+        return nodei_evaluate_and_write(session, write, err);
+    if (!is_open)
+        return nodei_get_protocol(session)->commit(session, write, false, err);
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "a conditional write in a cluster is evaluated immediately, so it cannot be part of an "
+        "SQL transaction; commit first, or use a transactional table");
 }
 
 /* Returns an error if the state of the transaction or of the table forbids the write. */
@@ -431,32 +411,19 @@ int nodei_write(struct node_session *session, struct node_write_request *write,
     BASE_TRY(check_write_allowed(session, table, spec, err));
 
     const bool was_open = session->txn.open;
-    bool needs_validation = false;
+    const struct nodei_protocol *protocol = nodei_get_protocol(session);
+    bool is_validated = false;
     int rc = BASE_OK;
-    if (BASE_UNLIKELY(table->options.transactional))
-        rc = nodei_prepare_transactional_access(session, table, true, &needs_validation, err);
-    if (rc == BASE_OK && BASE_UNLIKELY(session->record != NULL))
-        rc = nodei_follow_trails(session, table->id, err);
+    if (protocol->prepare_write)
+        rc = protocol->prepare_write(session, write, &is_validated, err);
     if (!was_open && session->txn.open) /* a write of CQL has just joined the transaction */
         session->txn.has_given_timestamps = true;
     BASE_TRY(rc);
 
-    session->needs_flush |= spec->condition.len > 0; /* only the owner checks durable_writes */
-
-    const bool is_open = write->txn && write->txn->open;
-    write->durable = true;
-    if (!spec->condition.len)
+    if (spec->condition.len)
+        rc = write_conditional(session, write, is_validated, err);
+    else
         rc = write_plain(session, write, err);
-    else if ((needs_validation && write->txn) ||
-             (is_open && !session->node->backend->evaluates_remotely))
-        rc = nodei_evaluate_and_write(session, write, err);
-    else if (is_open)
-        rc = base_err_set(
-            err, BASE_E_INVALID,
-            "a conditional write in a cluster is evaluated immediately, so it cannot be part of an "
-            "SQL transaction; commit first, or use a transactional table");
-    else if ((rc = nodei_begin_isolated_commit(session, false, err)) == BASE_OK)
-        rc = nodei_end_isolated_commit(session, nodei_txn_send(session, write, err));
 
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
         return rc;
@@ -536,6 +503,8 @@ int node_txn_savepoint(struct node_session *session, int level, struct base_err 
         .level = level, .len = txn->buf.len, .count = txn->count, .tally = txn->tally};
     if (txn->overlay && txn->overlay_upto == mark.len)
         mark.overlay_mark = lsm_overlay_get_savepoint(txn->overlay);
+    BASE_ASSERT(!txn->savepoint_count ||
+                txn->savepoints[txn->savepoint_count - 1].len <= mark.len); /* invariant 3 */
     txn->savepoints[txn->savepoint_count++] = mark;
     return BASE_OK;
 }
@@ -558,7 +527,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
     }
 
     const struct nodei_savepoint *mark = &txn->savepoints[txn->savepoint_count - 1];
-    BASE_ASSERT(mark->len <= txn->buf.len);
+    BASE_ASSERT(mark->len <= txn->buf.len); /* invariant 1 */
     if (txn->overlay && txn->overlay_upto > mark->len) {
         lsm_overlay_rollback(txn->overlay, mark->overlay_mark);
         txn->overlay_upto = mark->len;
@@ -574,8 +543,6 @@ void node_txn_rollback_to(struct node_session *session, int level)
 
     if (txn->given_count > txn->count - txn->spilled_count)
         txn->given_count = txn->count - txn->spilled_count;
-    while (txn->guard_count && txn->guards[txn->guard_count - 1].offset >= mark->len)
-        txn->guard_count--;
     txn->tally = mark->tally;
 }
 

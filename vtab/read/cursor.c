@@ -384,7 +384,7 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
         BASE_TRY(read_consistency(c, argv[limit_at - 1], err));
 
     BASE_TRY(vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err));
-    c->has_single_rows = c->is_standalone && c->plan.kind == VTABI_PLAN_PARTITION &&
+    c->has_single_rows = c->has_snapshot && c->plan.kind == VTABI_PLAN_PARTITION &&
                          c->plan.prefix_count == c->binding->table->clustering_count &&
                          c->request.range_count <= 1 && !c->plan.order_count;
 
@@ -567,7 +567,7 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
     if (c->has_single_rows && c->next_part == c->request.part_count)
         return BASE_OK;
 
-    if (BASE_UNLIKELY(table->options.transactional) && !c->is_standalone &&
+    if (BASE_UNLIKELY(table->options.transactional) && !c->has_snapshot &&
         c->plan.kind == VTABI_PLAN_PARTITION && c->plan.prefix_count == table->clustering_count)
         return open_transactional_lookups(c, err);
 
@@ -622,8 +622,8 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
     c->has_hit |= is_hit;
     c->has_miss |= !is_hit;
     c->is_miss_unconfirmed |= !is_hit;
-    if (c->is_standalone && !c->cmd.prefers_own_writes &&
-        vtabi_txn_checks_read(c->link, c->binding->table))
+    if (c->has_snapshot &&
+        node_txn_get_protection(c->link->session, c->binding->table) == NODE_PROTECT_RECORD)
         return base_err_set(err, BASE_E_CONFLICT,
                             "a node has taken over the store during the statement; run it again");
     return is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
@@ -836,7 +836,6 @@ static void init_read_command(struct cursor *c)
 {
     BASE_ASSERT(c->open_count == 0);
     c->consistency = get_table(c)->host->consistency;
-    c->is_standalone = node_is_standalone(c->link->node);
     c->next_part = 0;
 
     c->cmd = MODEL_READ_INIT;
@@ -846,14 +845,17 @@ static void init_read_command(struct cursor *c)
     c->cmd.times = c->plan.times;
     c->cmd.slices = model_slices_all;
 
-    c->cmd.prefers_own_writes = vtabi_txn_checks_read(c->link, c->binding->table);
-    c->notes_values = c->cmd.prefers_own_writes && node_is_foreign(c->link->node);
+    const enum node_protection protection =
+        node_txn_get_protection(c->link->session, c->binding->table);
+    c->has_snapshot = protection == NODE_PROTECT_SNAPSHOT;
+    c->notes_values = protection == NODE_PROTECT_VALUES;
+    c->cmd.prefers_own_writes = protection >= NODE_PROTECT_RECORD;
     c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
     c->cmd.precedes_deletion = is_range_of_delete(c);
 
     choose_columns(c);
     c->row.vectors.accepts_spans =
-        c->plan.kind == VTABI_PLAN_SCAN && c->is_standalone && !c->binding->table->static_count;
+        c->plan.kind == VTABI_PLAN_SCAN && c->has_snapshot && !c->binding->table->static_count;
     c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
 }
 
@@ -868,7 +870,7 @@ static void reset_write_state(struct cursor *c)
     if (table->static_increments.count)
         vtabi_key_set_clear(&table->static_increments);
 
-    if (c->link->joined_count && c->is_standalone)
+    if (c->link->joined_count && c->has_snapshot)
         vtabi_txn_choose_locks(table, c->plan.kind != VTABI_PLAN_SCAN && c->request.part_count <= 1,
                                get_history(c));
 }

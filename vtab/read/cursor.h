@@ -47,9 +47,9 @@ struct cursor {
     struct base_buf image;      /* storage for result_row_image() */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
-    bool is_standalone;    /* of the store, when xFilter began */
+    bool has_snapshot;     /* see NODE_PROTECT_SNAPSHOT; as of xFilter */
     bool has_single_rows;  /* each part is one row of a standalone store, so it ends after that */
-    bool notes_values;     /* for guards; see vtabi_txn_checks_read() */
+    bool notes_values;     /* see NODE_PROTECT_VALUES */
     bool accepts_batches;  /* batches provide all that the statement reads */
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */
     /* Since the cursor was opened, a read has yielded a row, or one has been empty. */

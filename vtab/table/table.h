@@ -616,10 +616,6 @@ void vtabi_txn_leave(struct vtabi_table *table);
 BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
 /* The callbacks for node_session_set_tracker(), whose context is a struct vtabi_link. */
 extern const struct node_tracker vtabi_txn_tracker;
-/* Returns true if a read of the non-transactional table `schema` is from a cluster, and a write
- * that is checked may depend on it. Over cassandra://, the reader must then pass
- * its values to node_txn_note_values(). */
-bool vtabi_txn_checks_read(struct vtabi_link *link, const struct model_table *schema);
 /* Returns true if a cluster does not check the writes to the table, because the last one wins. */
 static inline bool vtabi_table_is_blind(const struct vtabi_table *table)
 {
@@ -671,8 +667,7 @@ BASE_MUST int vtabi_txn_finish_cql_write(struct vtabi_link *link, struct base_er
 /* Chooses how a conditional INSERT into the bound table is protected from concurrent ones. Returns
  * INVALID if the transaction cannot have the protection that the definition requires. Under
  * last-write-wins, only ON CONFLICT ABORT is protected. */
-BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
-                                                   enum node_insert_scope *scope,
+BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsigned *flags,
                                                    struct base_err *err);
 /* Call it before the first write to a table that the current transaction has created. SQLite sends
  * such a table no xBegin, and no xRollbackTo until it has been told of a savepoint, which this

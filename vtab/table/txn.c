@@ -325,32 +325,28 @@ int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err)
     return vtabi_host_retry_while_busy(host, lock_database_files, host->db, err);
 }
 
-int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
-                                         enum node_insert_scope *scope, struct base_err *err)
+int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsigned *flags,
+                                         struct base_err *err)
 {
     struct vtabi_link *link = table->link;
     sqlite3 *db = table->host->db;
-    *scope = NODE_INSERT_GUARDED;
-    const bool is_checked_commit = !node_is_standalone(link->node) && !node_is_foreign(link->node);
     const bool is_blind = vtabi_table_is_blind(table) && !table->rejects_duplicates;
-    if (sqlite3_get_autocommit(db)) {
-        if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name))
-            *scope = NODE_INSERT_ONLY_ROW;
-        else if (is_checked_commit && is_blind)
-            *scope = NODE_INSERT_UNGUARDED;
-    } else if (table->binding->table->options.transactional || node_is_standalone(link->node) ||
-               is_blind) {
-        *scope = NODE_INSERT_UNGUARDED;
-    } else if (!is_checked_commit) {
+    *flags = is_blind ? NODE_INSERT_BLIND : 0;
+
+    if (!sqlite3_get_autocommit(db)) {
+        *flags |= NODE_INSERT_AFTER_BEGIN;
+        if (is_blind || table->binding->table->options.transactional ||
+            node_txn_get_protection(link->session, NULL) != NODE_PROTECT_VALUES)
+            return BASE_OK;
         if (vtabi_txn_has_reads(link))
             return refuse_guards_with_transactional(err);
         link->has_guarded_insert = true;
+    } else if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name)) {
+        /* The only row is written at once, after which the statement must not fail. */
+        *flags = NODE_INSERT_ONLY_ROW;
+        return vtabi_host_retry_while_busy(table->host, lock_database_files, db, err);
     }
-
-    /* The only row is written at once, after which the statement must not fail. */
-    return *scope == NODE_INSERT_ONLY_ROW
-               ? vtabi_host_retry_while_busy(table->host, lock_database_files, db, err)
-               : BASE_OK;
+    return BASE_OK;
 }
 
 /* Ensures that the end of the explicit transaction, which the link has not joined, is noticed. */
@@ -434,7 +430,7 @@ static bool is_checked(void *arg, const struct model_table *schema)
 {
     const struct vtabi_link *link = arg;
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
-    if (node_is_standalone(link->node) || model_table_has_counters(schema))
+    if (model_table_has_counters(schema))
         return false;
     if (schema->options.transactional)
         return true;
@@ -444,12 +440,6 @@ static bool is_checked(void *arg, const struct model_table *schema)
             base_uuid_equal(table->binding->table->id, id))
             return false;
     return !link->host->last_write_wins;
-}
-
-bool vtabi_txn_checks_read(struct vtabi_link *link, const struct model_table *schema)
-{
-    return !schema->options.transactional && is_checked(link, schema) &&
-           choose_tracking(link, schema) != NODE_TRACK_NONE;
 }
 
 static uint64_t get_busy_timeout_ns(void *arg)

@@ -170,7 +170,8 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     link->probe_range = (struct model_range){ckey, ckey};
     *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
-    cmd->prefers_own_writes = vtabi_txn_checks_read(link, w->schema);
+    cmd->prefers_own_writes =
+        node_txn_get_protection(link->session, w->schema) >= NODE_PROTECT_RECORD;
     cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;
@@ -336,7 +337,7 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
     unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
     /* A conditional write would not keep the timestamp that the statement has chosen. */
     if (w->has_writetime || vtabi_table_is_blind(w->table))
-        flags |= NODE_WRITE_UNGUARDED;
+        flags |= NODE_WRITE_BLIND;
     if (!w->insert && !model_table_has_counters(w->schema))
         flags |= NODE_WRITE_FOUND_ROW;
     int rc = node_write_rows(session, w->schema, &spec, flags, w->err);
@@ -382,10 +383,10 @@ static int submit_if_absent(struct vtabi_write *w)
                                      .mutation_count = 1,
                                      .consistency = w->consistency,
                                      .local_serial = w->local_serial};
-    enum node_insert_scope scope;
-    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, &scope, w->err));
+    unsigned flags;
+    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, &flags, w->err));
     table->wrote = true;
-    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
+    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, flags, w->err);
     return rc == BASE_E_CONDITION ? fail_duplicate_key(w) : rc;
 }
 
@@ -665,9 +666,9 @@ static int depend_on_old_row(struct vtabi_write *w)
 {
     struct vtabi_link *link = w->table->link;
     w->guards |= NODE_WRITE_WHOLE_ROW;
-    return vtabi_txn_checks_read(link, w->schema) && node_is_foreign(link->node)
-               ? node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err)
-               : BASE_OK;
+    if (node_txn_get_protection(link->session, w->schema) != NODE_PROTECT_VALUES)
+        return BASE_OK;
+    return node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err);
 }
 
 /* Executes an UPDATE that changes the primary key, by writing a complete new row and deleting the
