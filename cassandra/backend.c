@@ -1,4 +1,4 @@
-/* Implements the session backend (node/session/backend.h) for a foreign cluster. */
+/* Implements the session backend (node/backend/backend.h) for a foreign cluster. */
 #include "cassandra/cassandra_private.h"
 #include "cql/cql.h"
 #include "node/client.h"

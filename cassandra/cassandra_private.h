@@ -9,7 +9,7 @@
 #include "cassandra/driver/control.h"
 #include "cassandra/driver/probes.h"
 #include "model/row/read.h"
-#include "node/session/backend.h"
+#include "node/backend/backend.h"
 
 struct model_mutation;
 

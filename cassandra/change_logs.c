@@ -1,4 +1,4 @@
-/* The client's side of change logs over the native protocol (node/session/backend.h).
+/* The client's side of change logs over the native protocol (node/backend/backend.h).
  *
  * The logs identify tables and columns by the IDs that the cluster has assigned. The backend's own
  * schema comes from DESCRIBE and has other IDs, so a reader fetches the cluster's schema. */
@@ -7,8 +7,8 @@
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
 #include "model/schema/schema.h"
+#include "node/backend/backend.h"
 #include "node/client.h"
-#include "node/session/backend.h"
 
 enum { SCHEMA_RETRY_US = 20 * 1000 };
 

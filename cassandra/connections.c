@@ -1,4 +1,4 @@
-/* Connection pool for a foreign cluster, built on node/session/backend.h.
+/* Connection pool for a foreign cluster, built on node/backend/backend.h.
  *
  * A thread has exclusive use of a connection from a request until its response, so concurrent
  * requests use separate connections. Connections are then kept for reuse; an idle one never has a

@@ -1,5 +1,5 @@
 /* Questions that one node cannot answer for the cluster: whether writes are durable, whether a
- * table exists, and what time it is (node/session/backend.h). */
+ * table exists, and what time it is (node/backend/backend.h). */
 #include <stdio.h>
 
 #include "base/consistency.h"

@@ -9,8 +9,8 @@
 #include "cassandra/driver/server_error.h"
 #include "model/schema/mask.h"
 #include "model/type/key.h"
+#include "node/backend/backend.h"
 #include "node/client.h"
-#include "node/session/backend.h"
 
 #define PAGE_ROWS 5000
 

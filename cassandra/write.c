@@ -22,8 +22,8 @@
 #include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
+#include "node/backend/backend.h"
 #include "node/client.h"
-#include "node/session/backend.h"
 #include "node/session/outcome.h"
 
 #define IN_FLIGHT_MAX 16   /* maximum number of requests in flight */
@@ -386,7 +386,7 @@ static int compare_conditions(const void *a, const void *b)
                               ((const struct model_condition *)b)->ckey);
 }
 
-/* Decodes the conditions of guards (node/session/guards.c), the only ones that arrive here.
+/* Decodes the conditions of guards (node/guarded/guards.c), the only ones that arrive here.
  * Lightweight transactions written in CQL are passed through by query.c instead. */
 static int decode_conditions(struct write_state *w, struct base_slice encoded)
 {

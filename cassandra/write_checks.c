@@ -13,8 +13,8 @@
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
+#include "node/backend/backend.h"
 #include "node/client.h"
-#include "node/session/backend.h"
 
 #define PROBE_TTL_MS 1000u
 #define LIMITS_TTL_MS 5000u

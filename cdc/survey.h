@@ -3,7 +3,7 @@
 #ifndef CDC_SURVEY_H
 #define CDC_SURVEY_H
 
-#include "node/session/backend.h"
+#include "node/backend/backend.h"
 #include "replication/cdc/messages.h"
 
 /* The reader's only access to its surroundings. */

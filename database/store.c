@@ -19,8 +19,8 @@
 #include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
+#include "node/backend/backend.h"
 #include "node/client.h"
-#include "node/session/backend.h"
 #include "node/session/sync.h"
 
 enum {

@@ -9,6 +9,41 @@ libnode_la_SOURCES = \
 	node/node_private.h \
 	node/open.c \
 	node/ownership.c \
+	node/backend/availability.c \
+	node/backend/backend.h \
+	node/backend/backend_cluster.c \
+	node/backend/backend_local.c \
+	node/backend/backends.h \
+	node/backend/cluster_txn.c \
+	node/backend/pages.c \
+	node/backend/pool.c \
+	node/backend/state.h \
+	node/backend/store_views.c \
+	node/buffer/buffer.c \
+	node/buffer/buffer.h \
+	node/buffer/deletion_runs.c \
+	node/buffer/deletion_runs.h \
+	node/buffer/lookup.c \
+	node/buffer/lookup.h \
+	node/buffer/spill.c \
+	node/buffer/spill.h \
+	node/buffer/state.h \
+	node/buffer/written_index.c \
+	node/buffer/written_index.h \
+	node/buffer/written_rows.c \
+	node/buffer/written_rows.h \
+	node/buffer/written_tokens.c \
+	node/checked/checked.c \
+	node/checked/checked_commit.c \
+	node/checked/held_reads.c \
+	node/checked/held_reads.h \
+	node/checked/read_record.c \
+	node/checked/read_record.h \
+	node/checked/read_validation.c \
+	node/checked/read_validation.h \
+	node/checked/row_digests.c \
+	node/checked/row_digests.h \
+	node/checked/state.h \
 	node/cluster/blocks_port.c \
 	node/cluster/blocks_port.h \
 	node/cluster/certificates.c \
@@ -47,14 +82,6 @@ libnode_la_SOURCES = \
 	node/config/snitch.h \
 	node/config/values.h \
 	node/config/yaml.c \
-	node/conflict/commit.c \
-	node/conflict/conflict.h \
-	node/conflict/conflict_private.h \
-	node/conflict/id_set.c \
-	node/conflict/last_writes.c \
-	node/conflict/locks.c \
-	node/conflict/read_set.c \
-	node/conflict/store_txn.c \
 	node/core/auto_snapshot.c \
 	node/core/backups.h \
 	node/core/change_logs.c \
@@ -80,6 +107,10 @@ libnode_la_SOURCES = \
 	node/core/timestamp_floors.c \
 	node/core/types.h \
 	node/core/versions.c \
+	node/guarded/guards.c \
+	node/guarded/read_values.c \
+	node/guarded/read_values.h \
+	node/guarded/state.h \
 	node/ipc/call.c \
 	node/ipc/call.h \
 	node/ipc/channel.c \
@@ -112,6 +143,10 @@ libnode_la_SOURCES = \
 	node/os/testing.c \
 	node/os/testing.h \
 	node/os/thread.c \
+	node/outbox/outbox.c \
+	node/outbox/outbox.h \
+	node/outbox/row_effect.c \
+	node/outbox/row_effect.h \
 	node/query/administer.c \
 	node/query/administer.h \
 	node/query/alter_table.c \
@@ -138,64 +173,38 @@ libnode_la_SOURCES = \
 	node/query/statements.h \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
-	node/session/availability.c \
-	node/session/backend.h \
-	node/session/backend_cluster.c \
-	node/session/backend_local.c \
-	node/session/checked.c \
-	node/session/checked_commit.c \
-	node/session/cluster_txn.c \
-	node/session/commit_order.c \
-	node/session/commit_order.h \
+	node/serial/commit_order.c \
+	node/serial/commit_order.h \
+	node/serial/conflict/commit.c \
+	node/serial/conflict/conflict.h \
+	node/serial/conflict/conflict_private.h \
+	node/serial/conflict/id_set.c \
+	node/serial/conflict/last_writes.c \
+	node/serial/conflict/locks.c \
+	node/serial/conflict/read_set.c \
+	node/serial/conflict/store_txn.c \
+	node/serial/isolation.c \
+	node/serial/isolation.h \
+	node/serial/leftover_commits.c \
+	node/serial/serial.c \
+	node/serial/state.h \
 	node/session/ddl.c \
 	node/session/ddl.h \
-	node/session/deletion_runs.c \
-	node/session/deletion_runs.h \
-	node/session/guards.c \
-	node/session/held_reads.c \
-	node/session/held_reads.h \
-	node/session/isolation.c \
-	node/session/isolation.h \
-	node/session/leftover_commits.c \
-	node/session/lookup.c \
-	node/session/lookup.h \
-	node/session/outbox.c \
-	node/session/outbox.h \
 	node/session/outcome.h \
 	node/session/overwrite.c \
-	node/session/pages.c \
-	node/session/pool.c \
 	node/session/protocol.c \
 	node/session/protocol.h \
 	node/session/read.c \
 	node/session/read.h \
-	node/session/read_record.c \
-	node/session/read_record.h \
-	node/session/read_validation.c \
-	node/session/read_values.c \
-	node/session/read_values.h \
-	node/session/row_digests.c \
-	node/session/row_digests.h \
-	node/session/row_effect.c \
-	node/session/row_effect.h \
-	node/session/serial.c \
 	node/session/session.c \
 	node/session/session.h \
-	node/session/spill.c \
-	node/session/spill.h \
 	node/session/sql_writes.c \
 	node/session/sql_writes.h \
-	node/session/store_views.c \
 	node/session/sync.c \
 	node/session/sync.h \
 	node/session/txn.c \
 	node/session/write_checks.c \
 	node/session/write_checks.h \
-	node/session/written_index.c \
-	node/session/written_index.h \
-	node/session/written_rows.c \
-	node/session/written_rows.h \
-	node/session/written_tokens.c \
 	node/system/annotations.c \
 	node/system/empty_tables.c \
 	node/system/fill.c \
@@ -216,10 +225,16 @@ EXTRA_DIST += \
 	node/README.md \
 	node/cluster/README.md \
 	node/config/README.md \
-	node/conflict/README.md \
+	node/serial/conflict/README.md \
 	node/core/README.md \
 	node/ipc/README.md \
 	node/os/README.md \
 	node/query/README.md \
+	node/backend/README.md \
+	node/buffer/README.md \
+	node/checked/README.md \
+	node/guarded/README.md \
+	node/outbox/README.md \
+	node/serial/README.md \
 	node/session/README.md \
 	node/system/README.md

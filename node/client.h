@@ -170,7 +170,7 @@ BASE_MUST int node_query_row_json(const struct cql_result *result, size_t *at, s
 /* A full table scan for analytics. It reads several token ranges in parallel and returns rows in no
  * particular order. Each job holds one or two pages in memory. The scan does not see the session's
  * buffered writes. In a standalone store it reads the session's snapshot, which the caller must
- * hold while it opens the scan (node/session/isolation.h). */
+ * hold while it opens the scan (node/serial/isolation.h). */
 struct node_scan;
 BASE_MUST int node_scan_open(struct node_session *session, const struct node_scan_options *options,
                              struct node_scan **out, struct base_err *err);

@@ -16,11 +16,11 @@
  *     files that never change. */
 #include <stddef.h>
 
+#include "node/backend/backends.h"
 #include "node/core/core.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
-#include "node/session/isolation.h"
-#include "node/session/session.h"
+#include "node/serial/isolation.h"
 
 int nodei_reconnect(struct node *node, const struct node_session *session, struct base_err *err)
 {

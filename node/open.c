@@ -27,14 +27,14 @@
 #include "base/log.h"
 #include "cql/exec.h"
 #include "model/schema/schema.h"
+#include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
-#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
-#include "node/session/session.h"
+#include "node/serial/conflict/conflict.h"
 
 /* The data directory. */
 

@@ -1,7 +1,7 @@
 /* The dates of pushed rows (dating.h).
  *
  * Invariant: if one entry overwrites another, it gets the later date. It has the later timestamp
- * (node/session/outbox.h), so that holds if it keeps a timestamp that follows no raised one or is
+ * (node/outbox/outbox.h), so that holds if it keeps a timestamp that follows no raised one or is
  * above all their dates, and also if it gets a date above `floor_us`. */
 #include "push/dating.h"
 

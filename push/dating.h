@@ -6,7 +6,7 @@
 #ifndef PUSH_DATING_H
 #define PUSH_DATING_H
 
-#include "node/session/outbox.h"
+#include "node/outbox/outbox.h"
 
 #define PUSHI_SECOND_US INT64_C(1000000)
 #define PUSHI_TOLERANCE_US (5 * PUSHI_SECOND_US) /* a clock that is wrong by less counts as right */

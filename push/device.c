@@ -10,8 +10,8 @@
 #include "model/schema/table_changes.h"
 #include "model/type/key.h"
 #include "node/core/parts.h"
+#include "node/outbox/outbox.h"
 #include "node/query/owned_tables.h"
-#include "node/session/outbox.h"
 #include "push/request.h"
 
 #define STATE_VERSION 1

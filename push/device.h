@@ -9,7 +9,7 @@
 #include "push/dating.h"
 #include "push/receipt.h"
 
-/* The rows of the outbox's header that follow those of node/session/outbox.h. */
+/* The rows of the outbox's header that follow those of node/outbox/outbox.h. */
 enum pushi_header_row {
     PUSHI_ROW_STATE = NODE_OUTBOX_FIRST_FREE_ROW,
     PUSHI_ROW_COPY_POSITION, /* the pkey and the ckey of the last existing row that was sent */
@@ -115,7 +115,7 @@ BASE_MUST int pushi_read_tail(struct pushi_device *device, struct node_outbox_ta
 /* One change in an entry or among the rejects. `ckey` is empty for the static row. */
 struct pushi_change {
     struct base_slice pkey, ckey, row;
-    bool is_backfill; /* see node/session/row_effect.h */
+    bool is_backfill; /* see node/outbox/row_effect.h */
 };
 /* Consumes and validates an encoded mutation of one row. Returns false if it is malformed. */
 BASE_MUST bool pushi_get_change(struct base_reader *in, struct pushi_change *out);

@@ -8,7 +8,7 @@
 
 #include "model/type/key.h"
 #include "node/core/parts.h"
-#include "node/session/outbox.h"
+#include "node/outbox/outbox.h"
 #include "node/session/sync.h"
 #include "push/batch.h"
 #include "push/contact.h"

@@ -8,8 +8,8 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
+#include "node/outbox/outbox.h"
 #include "node/query/keyspace.h"
-#include "node/session/outbox.h"
 #include "push/batch.h"
 #include "push/target_private.h"
 

@@ -13,7 +13,7 @@
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 
 /* A record batch ends at either limit. Buffers grow to powers of two, which the rows nearly
  * fill. */

@@ -6,7 +6,7 @@
 #include "model/row/multicell.h"
 #include "model/row/times.h"
 #include "model/type/key.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 
 enum { MUTATION_SIZE = 32 << 10, MUTATION_ROWS_MAX = 256, BUCKET_BITS = 14, TICKS_PER_US = 10 };
 #define LOCK_TIMEOUT_NS UINT64_C(60000000000) /* other loads may have to finish first */

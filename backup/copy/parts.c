@@ -11,7 +11,7 @@
 #include "node/client.h"
 #include "node/core/parts.h"
 #include "node/os/testing.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 #include "node/session/sync.h"
 
 #define WRITE_BYTES ((size_t)256 << 10) /* flush above this many bytes */

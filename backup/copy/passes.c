@@ -7,7 +7,7 @@
 #include "model/schema/sql_definition.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 
 #define PAUSE_US 200000 /* between two passes */
 

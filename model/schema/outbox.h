@@ -1,4 +1,4 @@
-/* The link from a table that is being pushed to its outbox (node/session/outbox.h).
+/* The link from a table that is being pushed to its outbox (node/outbox/outbox.h).
  *
  * The link is an entry of the table's `extensions`: the table's own ID, a space, and the name of
  * the outbox, which is a table in the same keyspace. Until the table's existing rows have been

@@ -137,7 +137,7 @@ struct node_cluster {
     const struct node_authorizer *authorizer;                    /* provided by a service */
     const struct node_client_stats_ops *view; /* NULL unless CQL clients are served */
     double trace_probability; /* share of native protocol requests that are traced, from 0 to 1 */
-    size_t changes_waiting;   /* schema changes on a retry timer (node/session/backend_cluster.c) */
+    size_t changes_waiting;   /* schema changes on a retry timer (node/backend/backend_cluster.c) */
     struct nodei_read_admission read_admission;
     struct nodei_offload offload;                    /* the offload thread */
     struct nodei_row_sizes row_sizes[64];            /* cache indexed by table id */

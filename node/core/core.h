@@ -3,11 +3,16 @@
 #ifndef NODE_CORE_CORE_H
 #define NODE_CORE_CORE_H
 
+#include "node/backend/state.h"
+#include "node/buffer/state.h"
+#include "node/checked/state.h"
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
 #include "node/core/parts.h"
 #include "node/core/progress.h"
+#include "node/guarded/state.h"
 #include "node/os/guarded_fs.h"
+#include "node/serial/state.h"
 
 struct base_degraded;
 struct lsm_options;
@@ -139,114 +144,24 @@ struct nodei_write_checks {
     struct base_err abort_cause;                          /* valid while txn.aborted is set */
 };
 
-struct nodei_savepoint { /* the state that ROLLBACK TO restores */
-    int level;
-    size_t len;   /* bytes in the transaction's buffer; 0 if the savepoint precedes a spill */
-    size_t count; /* mutations in the transaction */
-    /* The overlay's position at the savepoint. It is valid only after the overlay, which is filled
-     * lazily, has received the first `len` bytes of the buffer. */
-    uint64_t overlay_mark;
-    struct node_write_totals tally;
-};
-
-/* A buffered mutation that a condition on its row protects (node/session/guards.c). */
-struct nodei_guard {
-    size_t offset;      /* in the transaction's buffer */
-    bool is_absent;     /* the row must be absent; otherwise it must be as it was read */
-    bool must_be_alone; /* the commit may write no other partition */
-};
-
-/* The partitions in a transaction's buffer (node/session/written_tokens.c). */
-struct nodei_written_tokens {
-    uint64_t *slots;
-    size_t count, cap; /* used slots, and all slots: 0 or a power of two */
-    size_t upto;       /* bytes of the buffer that have been added */
-};
-
-/* The last mutation of a transaction's buffer, if it may take more tombstones
- * (node/session/deletion_runs.h). The offsets and lengths are in bytes of that buffer. */
-struct nodei_deletion_run {
-    struct base_uuid table_id;
-    size_t pkey_at, pkey_len;
-    size_t count_at;          /* of the number of rows */
-    size_t ckey_at, ckey_len; /* of the last row */
-    size_t end;               /* there is no run unless this is the buffer's length, and not 0 */
-};
-
-/* A session's transaction, which buffers its writes until the commit. */
-struct nodei_txn {
-    bool open;
-    bool durable;        /* a written keyspace has durable_writes */
-    struct base_buf buf; /* encoded mutations, in order */
-    size_t count;        /* number of mutations, including those in `spill` */
-    /* The first `spilled_count` mutations, which have moved from `buf` to temporary files
-     * (node/session/spill.c). NULL if there are none. */
-    struct lsm_spill *spill;
-    size_t spilled_count;
-    bool stays_in_memory; /* the transaction does not try to spill before `buf` is full */
-    /* The first write, if it came in a reference-counted buffer. It is included in `count` but has
-     * not been copied to `buf` yet. */
-    struct base_shared *first;
-    struct base_slice first_mutations;
-    int consistency;                    /* in a cluster: the strongest level of any write */
-    bool counts;                        /* the writes are counter updates */
-    struct nodei_savepoint *savepoints; /* the open savepoints */
-    size_t savepoint_count, savepoint_cap;
-    /* lets reads see the buffered writes; NULL until the transaction's first read */
-    struct lsm_overlay *overlay;
-    struct nodei_written_index *written_index; /* NULL until the first index lookup */
-    size_t overlay_upto;                       /* bytes of `buf` applied to the overlay */
-    struct nodei_guard *guards;                /* in ascending order of their offsets */
-    size_t guard_cap;
-    bool guards_are_local;     /* every guarded write requested LOCAL_SERIAL */
-    bool has_given_timestamps; /* a write may have a timestamp that is not from the clock */
-    bool sets_writetime;       /* the application has chosen one */
-    bool needs_empty_table;    /* a write had NODE_WRITE_EMPTY_TABLE */
-    uint8_t *given;            /* as in struct nodei_order, for the mutations in `buf` */
-    size_t given_count, given_cap;
-    bool is_local_serial;        /* every write has requested LOCAL_SERIAL */
-    uint64_t write_count_before; /* nodei_shared_state.write_count when it was opened */
-    int64_t began_us;            /* the timestamp counter at that time */
-    bool was_raised;             /* the latest chunk of unlogged mode got the time of its commit */
-    struct node_write_totals tally;
-    struct nodei_deletion_run run;
-    bool has_stored_chunk; /* in unlogged mode */
-    bool aborted;          /* a write was rejected: the transaction can only be rolled back */
-};
-
-/* A session's state for groups of reads (node_read_group_begin()). */
-struct nodei_read_group {
-    bool is_open;
-    struct node_pages *first, *last; /* the reads that the backend has not submitted yet */
-    /* The table of the latest grouped read, and how many consecutive ones have had a small
-     * result. */
-    struct base_uuid table_id;
-    uint64_t small_count;
-};
-
 struct node_session {
     struct node *node;
     /* Use nodei_get_protocol(). The two differ only during a takeover (node/session/protocol.c). */
     const struct nodei_protocol *protocol, *owner_protocol;
     uint64_t chosen_for; /* 1 + nodei_shared_state.is_cluster_member, or 0 to choose again */
-    struct nodei_checked_reads *checked; /* node/session/read_validation.c; NULL: none */
+    struct nodei_serial_state serial;
+    struct nodei_checked_state checked;
+    struct nodei_guarded_state guarded;
+
     enum node_read_scope read_scope;
     /* Set by node_session_on_transactional_access; may be NULL. */
     int (*before_transactional)(void *ctx, bool writes, struct base_err *err);
     void *before_transactional_ctx;
     const struct node_tracker *tracker; /* may be NULL */
     void *tracker_ctx;
-    struct nodei_record *record;       /* what has been read from a cluster, or NULL */
-    struct nodei_held *held;           /* the Paxos promises of its statement, or NULL */
-    bool records_all_reads;            /* the session scans on behalf of another's transaction */
-    struct nodei_read_values *values;  /* what SQL has read for guards, or NULL */
-    struct nodei_isolation *isolation; /* node/session/isolation.c; NULL until it is needed */
-    struct nodei_txn_state *txn_state; /* set while the session uses a snapshot (node/conflict/) */
-    uint64_t busy_timeout_ns;          /* applies if there is no tracker */
-    uint64_t client_id;                /* of the process that the session serves, or 0 */
-    bool opens_store;                  /* it may enter the store before the backend is switched */
-    struct node_read *existence_read;  /* for conditional inserts; kept for reuse */
-    LIST_ENTRY(node_session) in_node;  /* links in node->sessions */
+    bool opens_store;                 /* it may enter the store before the backend is switched */
+    struct node_read *existence_read; /* for conditional inserts; kept for reuse */
+    LIST_ENTRY(node_session) in_node; /* links in node->sessions */
     char keyspace[MODEL_NAME_LEN_MAX + 1]; /* set by USE */
     bool uses_default_keyspace;            /* applies while `keyspace` is empty */
     /* Returns the error for a cluster that lacks the default keyspace; may be NULL. */
@@ -269,13 +184,10 @@ struct node_session {
     /* 0 outside the store; otherwise 1 + the schema epoch that the session saw on entry. */
     _Atomic uint64_t entered_epoch;
     struct node_table_ref refs[NODEI_TABLE_REFS];
-    uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     struct nodei_commit *commit;       /* standalone: the running commit, which holds locks */
     struct nodei_store_txn *store_txn; /* the owner's record of `txn_state`, or NULL */
     size_t open_reads;
-    struct nodei_read_group read_group;
-    struct nodei_write_call *write_call; /* in a cluster: kept for reuse */
-    struct model_source *spare_read;     /* standalone: a store's read without pins, or NULL */
+    struct nodei_backend_state backend;
     struct nodei_written_tokens written_tokens;
 };
 
@@ -296,7 +208,7 @@ void nodei_invalidate_table_refs(struct node *node);
 static inline uint64_t nodei_get_busy_timeout_ns(const struct node_session *session)
 {
     return session->tracker ? session->tracker->get_busy_timeout_ns(session->tracker_ctx)
-                            : session->busy_timeout_ns;
+                            : session->serial.busy_timeout_ns;
 }
 /* This is node_interrupted(), inlined for the loops over rows. */
 static inline bool nodei_interrupted(const struct node_session *session)

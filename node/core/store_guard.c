@@ -16,7 +16,7 @@ int node_session_internal_new(struct node *node, struct node_session **out, stru
     if (!session)
         return base_err_no_memory(err, "open a session");
     session->node = node;
-    session->busy_timeout_ns = NODEI_BUSY_TIMEOUT_DEFAULT_NS;
+    session->serial.busy_timeout_ns = NODEI_BUSY_TIMEOUT_DEFAULT_NS;
     base_buf_init(&session->txn.buf, node->settings.transaction_size_max);
     pthread_mutex_lock(&node->sessions_mutex);
     LIST_INSERT_HEAD(&node->sessions, session, in_node);
@@ -36,8 +36,8 @@ void node_session_internal_free(struct node_session *session)
     pthread_mutex_lock(&node->sessions_mutex);
     LIST_REMOVE(session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
-    if (session->spare_read)
-        session->spare_read->ops->close(session->spare_read);
+    if (session->backend.spare_read)
+        session->backend.spare_read->ops->close(session->backend.spare_read);
     free(session);
 }
 

@@ -95,7 +95,7 @@ struct node_remote_owner_ops {
 };
 
 /* When the rows of a standalone store were last committed, as values of the timestamp counter
- * (node/session/commit_order.c). */
+ * (node/serial/commit_order.c). */
 #define NODEI_COMMIT_SLOTS 16384
 struct nodei_commit_times {
     _Atomic int64_t any_us;                       /* the last commit */
@@ -204,7 +204,7 @@ struct node {
      * its contact points. */
     bool coordinator_only;
     struct cassi_client *foreign;                 /* client of a cluster over the native protocol */
-    _Atomic(const struct node_backend *) backend; /* see node/session/backend.h */
+    _Atomic(const struct node_backend *) backend; /* see node/backend/backend.h */
     /* Reading without owning the directory (docs/decisions/0041): */
     atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
     /* No owner is reachable, so this process reads the directory's files itself, through a
@@ -223,7 +223,7 @@ struct node {
     struct cat_catalog *catalog;
     struct lsm_store *store;
     struct node_backups *backups; /* backup/local/shared.h; set in the owner */
-    /* These are set once the process has had a standalone store open (node/conflict/). */
+    /* These are set once the process has had a standalone store open (node/serial/conflict/). */
     struct nodei_conflicts *conflicts;
     const struct node_backend *store_backend; /* equals `backend` while it still has */
     struct cat_identity identity;

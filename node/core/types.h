@@ -110,7 +110,7 @@ enum node_tracking {
     NODE_TRACK_RECORDED, /* the commit fails if it writes a row that has changed since the read */
     NODE_TRACK_LOCKED,   /* the read also waits for other writers, and keeps them waiting */
 };
-/* How a read of a standalone store takes part in a transaction (node/session/isolation.h). */
+/* How a read of a standalone store takes part in a transaction (node/serial/isolation.h). */
 enum node_isolation {
     NODE_ISOLATION_NONE,        /* it sees the present state */
     NODE_ISOLATION_STATEMENT,   /* it sees the snapshot, which ends with the last hold */

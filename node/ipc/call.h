@@ -3,9 +3,9 @@
 #ifndef NODE_IPC_CALL_H
 #define NODE_IPC_CALL_H
 
+#include "node/backend/backend.h"
 #include "node/ipc/channel.h"
 #include "node/ipc/ipc_private.h"
-#include "node/session/backend.h"
 
 struct nodei_conn { /* a connection to the owner */
     struct node_pool_entry pooled;

@@ -10,11 +10,11 @@
 #include "model/row/read.h"
 #include "model/row/transaction.h"
 #include "model/schema/change.h"
-#include "node/conflict/conflict.h"
+#include "node/backend/backends.h"
+#include "node/buffer/spill.h"
 #include "node/ipc/call.h"
-#include "node/session/backend.h"
+#include "node/serial/conflict/conflict.h"
 #include "node/session/session.h"
-#include "node/session/spill.h"
 #include "node/session/write_checks.h"
 
 /* Executes a request that consists only of its type byte. */
@@ -199,7 +199,7 @@ static struct nodei_txn_call describe_write(struct node_session *session,
                                             struct base_buf *response)
 {
     return (struct nodei_txn_call){.session = session,
-                                   .state = session->txn_state,
+                                   .state = session->serial.txn_state,
                                    .parts = parts,
                                    .count = count,
                                    .is_write = true,
@@ -670,7 +670,8 @@ static int fetch_page(struct owner_pages *p, struct base_buf *response, struct b
                       struct base_err *err)
 {
     const struct nodei_txn_call call = {.session = p->session,
-                                        .state = p->uses_snapshot ? p->session->txn_state : NULL,
+                                        .state =
+                                            p->uses_snapshot ? p->session->serial.txn_state : NULL,
                                         .parts = &p->parts[1],
                                         .count = 1,
                                         .can_resend = true,
@@ -697,8 +698,8 @@ static int request_page(struct node_pages *pages, struct base_err *err)
     BASE_TRY(encode_request(p, err));
 
     p->parts[0] = (struct base_slice){0};
-    if (p->uses_snapshot && p->session->txn_state) {
-        struct nodei_txn_state state = *p->session->txn_state;
+    if (p->uses_snapshot && p->session->serial.txn_state) {
+        struct nodei_txn_state state = *p->session->serial.txn_state;
         state.flags = NODEI_TXN_OMITS_READS;
         state.checked_len = state.reads.len = 0;
         p->parts[0] = nodei_put_txn_head(p->session, &state, 0, p->head);
@@ -874,9 +875,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     /* A request that moves the snapshot is answered before any other is sent. So is one to a node,
      * because the read needs a snapshot if that node has died. An error that is not the
      * transaction's comes again, for take_page() to handle. */
-    p->uses_snapshot = session->txn_state && !stream->ignores_snapshot;
-    const bool follows_in_group = session->read_group.is_open && session->open_reads;
-    if (p->uses_snapshot ? session->txn_state->flags != 0
+    p->uses_snapshot = session->serial.txn_state && !stream->ignores_snapshot;
+    const bool follows_in_group = session->backend.read_group.is_open && session->open_reads;
+    if (p->uses_snapshot ? session->serial.txn_state->flags != 0
                          : !node_is_standalone(session->node) && !follows_in_group) {
         int rc = encode_request(p, err);
         if (rc == BASE_OK)

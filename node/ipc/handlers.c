@@ -14,6 +14,7 @@
 #include "model/row/read.h"
 #include "model/schema/change.h"
 #include "model/schema/tombstone_gc.h"
+#include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/core/parts.h"
 #include "node/query/query.h"
@@ -34,7 +35,7 @@ void nodei_handler_fini(struct nodei_handler *handler)
 {
     nodei_stream_fini(&handler->stream);
     if (handler->session) {
-        nodei_write_call_free(handler->session->write_call);
+        nodei_write_call_free(handler->session->backend.write_call);
         node_session_internal_free(handler->session);
     }
     base_arena_fini(&handler->arena);

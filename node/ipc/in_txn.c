@@ -1,5 +1,5 @@
 /* NODEI_REQUEST_IN_TXN: a request on behalf of a session of a standalone store, which may wait for
- * locks and use the session's snapshot (node/conflict/conflict.h).
+ * locks and use the session's snapshot (node/serial/conflict/conflict.h).
  *
  * The request consists of:
  *  - the id of the client process and the busy timeout in nanoseconds, as varints
@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "node/client.h"
-#include "node/conflict/conflict.h"
 #include "node/ipc/call.h"
+#include "node/serial/conflict/conflict.h"
 
 enum { NUMBER_COUNT = 9, TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
 
@@ -83,16 +83,16 @@ static int execute(struct nodei_handler *handler, struct nodei_txn_state *state,
     if (state && state->commit_number && !is_standalone)
         return nodei_report_handover(err);
 
-    session->txn_state = is_standalone ? state : NULL;
+    session->serial.txn_state = is_standalone ? state : NULL;
     if (handler->socket >= 0 && is_standalone)
         node_session_on_interrupt(session, nodei_handler_is_cancelled, handler);
-    const int rc = base_reader_left(in) ? nodei_dispatch_request(handler, in, out, err)
-                   : session->txn_state ? handler->backend->update_txn(session, err)
-                                        : BASE_OK;
+    const int rc = base_reader_left(in)        ? nodei_dispatch_request(handler, in, out, err)
+                   : session->serial.txn_state ? handler->backend->update_txn(session, err)
+                                               : BASE_OK;
 
     node_session_on_interrupt(session, NULL, NULL);
     nodei_store_txn_detach(session);
-    session->txn_state = NULL;
+    session->serial.txn_state = NULL;
 
     /* An owner that is leaving may have shut the socket down itself. The client then tries the next
      * one. */
@@ -107,16 +107,16 @@ int nodei_handle_in_txn(struct nodei_handler *handler, struct base_reader *in, s
     struct node_session *session = handler->session;
     struct nodei_txn_state state = {0};
     uint8_t has_state;
-    if (!base_get_varint(in, &session->client_id) || !session->client_id ||
-        !base_get_varint(in, &session->busy_timeout_ns) ||
-        session->busy_timeout_ns > UINT64_MAX / 2 || !base_get_varint(in, &(uint64_t){0}) ||
+    if (!base_get_varint(in, &session->serial.client_id) || !session->serial.client_id ||
+        !base_get_varint(in, &session->serial.busy_timeout_ns) ||
+        session->serial.busy_timeout_ns > UINT64_MAX / 2 || !base_get_varint(in, &(uint64_t){0}) ||
         !base_get_u8(in, &has_state) || (has_state && !get_state(in, &state)))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed request");
-    atomic_store(&handler->client_id, session->client_id);
+    atomic_store(&handler->client_id, session->serial.client_id);
 
     const bool has_trailer = has_state && !(state.flags & NODEI_TXN_OMITS_READS);
     const int rc = execute(handler, has_state ? &state : NULL, in, out, err);
-    session->busy_timeout_ns = NODEI_BUSY_TIMEOUT_DEFAULT_NS;
+    session->serial.busy_timeout_ns = NODEI_BUSY_TIMEOUT_DEFAULT_NS;
     handler->may_have_snapshots |= has_state;
     if (rc != BASE_OK || !has_trailer)
         return rc;
@@ -224,7 +224,7 @@ int nodei_send_plainly(const struct nodei_txn_call *call, const struct base_slic
 static bool mark_end(struct node_session *session)
 {
     struct node *node = session->node;
-    const struct nodei_txn_state *state = session->txn_state;
+    const struct nodei_txn_state *state = session->serial.txn_state;
     uint64_t mark;
 
     if (node->attachment && atomic_load(&node->is_reader))
@@ -239,7 +239,7 @@ static bool mark_end(struct node_session *session)
 
 int nodei_update_txn_at_owner(struct node_session *session, struct base_err *err)
 {
-    struct nodei_txn_state *state = session->txn_state;
+    struct nodei_txn_state *state = session->serial.txn_state;
     if (state->flags & NODEI_TXN_ENDS && mark_end(session))
         return BASE_OK;
 

@@ -4,9 +4,9 @@
 #define NODE_IPC_IPC_PRIVATE_H
 
 #include "base/arena.h"
+#include "node/backend/backend.h"
 #include "node/core/core.h"
 #include "node/ipc/ipc.h"
-#include "node/session/backend.h"
 
 #define NODEI_IPC_VERSION 1 /* covers the handshake, requests and responses */
 #define NODEI_OLD_CLIENT_ERROR                                                                     \

@@ -27,11 +27,11 @@
 #include "lsm/lsm.h"
 #include "net/fork.h"
 #include "node/cluster/cluster.h"
-#include "node/conflict/conflict.h"
 #include "node/core/core.h"
 #include "node/ipc/channel.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
+#include "node/serial/conflict/conflict.h"
 
 enum { STACK_SIZE = 512 * 1024, EVENTS = 16, REQUESTS_PER_RELEASE = 256 };
 #define CLIENTS_MAX 1000u

@@ -23,12 +23,12 @@
 #include "lsm/lsm.h"
 #include "lsm/read/log_copy.h"
 #include "model/schema/schema.h"
-#include "node/conflict/conflict.h"
+#include "node/backend/backends.h"
 #include "node/core/core.h"
 #include "node/core/progress.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
-#include "node/session/session.h"
+#include "node/serial/conflict/conflict.h"
 #include "ring/members.h"
 
 #define LOAD_TIMEOUT_NS UINT64_C(10000000000)

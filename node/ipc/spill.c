@@ -1,5 +1,5 @@
 /* NODEI_REQUEST_COMMIT_SPILL: a client process commits a transaction that it has spilled to
- * temporary files (node/session/spill.h).
+ * temporary files (node/buffer/spill.h).
  *
  * The files have no names, so the client passes their descriptors. After the request it sends one
  * message for each run on the connection's socket: a byte, and the descriptor.
@@ -15,11 +15,11 @@
 
 #include "base/fs.h"
 #include "lsm/spill/spill.h"
+#include "node/buffer/spill.h"
 #include "node/client.h"
 #include "node/ipc/channel.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
-#include "node/session/spill.h"
 
 enum { IS_PART = 0x80, PART_SIZE = 24 };
 

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "model/row/mutation.h"
+#include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -16,7 +17,6 @@
 #include "node/query/guardrails.h"
 #include "node/query/query.h"
 #include "node/query/statements.h"
-#include "node/session/session.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 

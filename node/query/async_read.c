@@ -17,11 +17,11 @@
 
 #include "model/columnar/vectors.h"
 #include "model/page/page.h"
+#include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/query.h"
-#include "node/session/session.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 

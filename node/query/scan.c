@@ -17,12 +17,13 @@
 #include "cql/exec.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "node/checked/read_record.h"
+#include "node/checked/read_validation.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
 #include "node/query/query.h"
-#include "node/session/isolation.h"
-#include "node/session/read_record.h"
+#include "node/serial/isolation.h"
 #include "node/session/session.h"
 
 enum {
@@ -196,7 +197,7 @@ static void *run_worker(void *ctx)
     base_buf_init(&paging_state, SIZE_MAX / 2);
 
     node_session_on_interrupt(session, is_stopped, scan);
-    session->records_all_reads = scan->is_recorded;
+    session->checked.records_all_reads = scan->is_recorded;
     int rc = node_query_prepare(session, base_buf_view(&scan->text), &query, &err);
     if (rc == BASE_OK)
         nodei_query_ignore_tombstones(query);

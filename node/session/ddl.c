@@ -4,13 +4,11 @@
 #include "lsm/index/admin.h"
 #include "model/row/old_migration.h"
 #include "model/schema/change.h"
+#include "node/backend/backends.h"
+#include "node/buffer/spill.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/core/parts.h"
-#include "node/session/backend.h"
-#include "node/session/isolation.h"
-#include "node/session/session.h"
-#include "node/session/spill.h"
+#include "node/serial/isolation.h"
 
 #define DDL_TRIES_MAX 1000 /* limit on retries after concurrent schema changes */
 

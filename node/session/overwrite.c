@@ -8,10 +8,12 @@
 #include "model/row/read.h"
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
+#include "node/backend/backends.h"
+#include "node/buffer/buffer.h"
+#include "node/checked/read_validation.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 #include "node/session/session.h"
 
 static int describe_failure(int rc, struct base_err *err)
@@ -44,8 +46,8 @@ int64_t nodei_get_timestamp_bound(struct node_session *session, const struct mod
 {
     struct node_table_ref ref;
     if (nodei_store_enter(session, NULL) != BASE_OK)
-        return session->txn_state ? atomic_load(&session->node->shared_state->given_max_us)
-                                  : INT64_MAX;
+        return session->serial.txn_state ? atomic_load(&session->node->shared_state->given_max_us)
+                                         : INT64_MAX;
 
     const int64_t bound_us = node_table_find(session, table, &ref, NULL) == BASE_OK
                                  ? lsm_table_get_timestamp_bound(ref.table)

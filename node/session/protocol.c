@@ -11,21 +11,21 @@
  *  2. No write that depends on a read from the previous owner is committed without validation. */
 #include "node/session/protocol.h"
 
-#include "node/conflict/conflict.h"
-#include "node/session/isolation.h"
+#include "node/checked/read_record.h"
+#include "node/serial/conflict/conflict.h"
+#include "node/serial/isolation.h"
 #include "node/session/read.h"
-#include "node/session/read_record.h"
 #include "node/session/session.h"
 
 int nodei_check_snapshot_kept(struct node_session *session, struct base_err *err)
 {
-    if (!session->txn_state || session->commit || node_is_standalone(session->node))
+    if (!session->serial.txn_state || session->commit || node_is_standalone(session->node))
         return BASE_OK;
 
     /* The tracker discards the snapshot if it finds that its transaction has ended. */
     if (session->tracker)
         (void)session->tracker->choose_isolation(session->tracker_ctx);
-    if (session->txn_state)
+    if (session->serial.txn_state)
         return nodei_report_handover(err);
     return BASE_OK;
 }
@@ -69,7 +69,7 @@ static int insert(struct node_session *session, struct node_write_request *write
 static int commit(struct node_session *session, const struct node_write_request *write,
                   bool is_last, struct base_err *err)
 {
-    if (session->txn_state && session->txn_state->reads.len && !session->commit &&
+    if (session->serial.txn_state && session->serial.txn_state->reads.len && !session->commit &&
         !node_is_standalone(session->node))
         return nodei_report_handover(err);
 
@@ -111,10 +111,11 @@ void nodei_choose_protocol(struct node_session *session)
         session->owner_protocol = &nodei_protocol_guarded;
     } else if (is_member || node->coordinator_only || node->settings.is_cluster_member) {
         session->owner_protocol = &nodei_protocol_checked;
-        has_old_reads = session->txn_state != NULL;
+        has_old_reads = session->serial.txn_state != NULL;
     } else {
         session->owner_protocol = &nodei_protocol_serial;
-        has_old_reads = session->record || session->checked || session->held;
+        has_old_reads =
+            session->checked.record || session->checked.validated || session->checked.held;
     }
 
     /* During a takeover every request chooses, so that it ends as soon as the reads are gone. */

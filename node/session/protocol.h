@@ -5,9 +5,9 @@
 #ifndef NODE_SESSION_PROTOCOL_H
 #define NODE_SESSION_PROTOCOL_H
 
+#include "node/backend/backend.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
 
 struct nodei_target;
 

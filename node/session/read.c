@@ -14,9 +14,12 @@
 #include "model/page/command.h"
 #include "model/row/index_terms.h"
 #include "model/row/rank.h"
-#include "node/session/isolation.h"
-#include "node/session/lookup.h"
-#include "node/session/read_record.h"
+#include "node/backend/backends.h"
+#include "node/buffer/buffer.h"
+#include "node/buffer/lookup.h"
+#include "node/checked/read_record.h"
+#include "node/checked/read_validation.h"
+#include "node/serial/isolation.h"
 #include "node/session/session.h"
 
 #include <unistd.h>
@@ -346,20 +349,20 @@ unsigned node_max_concurrent_reads(const struct node_session *session)
 
 void node_read_group_begin(struct node_session *session)
 {
-    BASE_ASSERT(!session->read_group.is_open);
-    session->read_group.is_open = true;
+    BASE_ASSERT(!session->backend.read_group.is_open);
+    session->backend.read_group.is_open = true;
 }
 
 void node_read_group_end(struct node_session *session)
 {
-    session->read_group.is_open = false;
-    if (session->read_group.first)
+    session->backend.read_group.is_open = false;
+    if (session->backend.read_group.first)
         session->node->backend->submit_reads(session);
 }
 
 unsigned node_max_grouped_reads(const struct node_session *session, const struct model_table *table)
 {
-    const struct nodei_read_group *group = &session->read_group;
+    const struct nodei_read_group *group = &session->backend.read_group;
     return group->small_count >= SMALL_READS_MIN && base_uuid_equal(group->table_id, table->id)
                ? NODE_GROUPED_READS_MAX
                : node_max_concurrent_reads(session);

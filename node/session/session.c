@@ -20,9 +20,10 @@
 
 #include "node/session/session.h"
 #include "base/consistency.h"
+#include "node/backend/backends.h"
+#include "node/buffer/buffer.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
 
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {
@@ -40,7 +41,7 @@ void node_session_free(struct node_session *session)
         return;
     struct node *node = session->is_external ? session->node : NULL;
     nodei_txn_fini(session);
-    nodei_write_call_free(session->write_call);
+    nodei_write_call_free(session->backend.write_call);
     node_session_internal_free(session);
     if (node)
         node_release(node);

@@ -7,8 +7,9 @@
 
 #include "base/consistency.h"
 #include "model/row/condition.h"
+#include "node/checked/read_record.h"
+#include "node/checked/read_validation.h"
 #include "node/session/read.h"
-#include "node/session/read_record.h"
 #include "node/session/session.h"
 
 void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now_s,

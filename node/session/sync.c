@@ -7,10 +7,10 @@
 
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
+#include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
-#include "node/session/session.h"
 #include "replication/replication.h"
 
 /* Flushes the tables whose writes bypass the commit log. The session has entered the store. */

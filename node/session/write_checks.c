@@ -15,10 +15,10 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/schema/sql_definition.h"
+#include "node/checked/read_record.h"
+#include "node/checked/read_validation.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/backend.h"
-#include "node/session/read_record.h"
 #include "node/session/session.h"
 
 #define SIZE_REMEDY                                                                                \

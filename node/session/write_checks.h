@@ -9,7 +9,7 @@
 #ifndef NODE_SESSION_WRITE_CHECKS_H
 #define NODE_SESSION_WRITE_CHECKS_H
 
-#include "node/session/backend.h"
+#include "node/backend/backend.h"
 
 struct model_table;
 struct node;

@@ -1,4 +1,4 @@
-/* The server's side of change logs over the native protocol (node/session/backend.h). The node
+/* The server's side of change logs over the native protocol (node/backend/backend.h). The node
  * relays requests to the members and keeps no state between them; the client merges the logs.
  *
  * Invariants:
@@ -10,9 +10,9 @@
 #include "auth/auth.h"
 #include "model/schema/mask.h"
 #include "model/type/type.h"
+#include "node/backend/backend.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
-#include "node/session/backend.h"
 #include "replication/cdc/messages.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"

@@ -389,7 +389,7 @@ void serveri_request_end(struct serveri_native_request *r);
 BASE_MUST int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err);
 /* Handles a PREPARE message and sends the response, now or later (prepare.c). */
 void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_message *m);
-/* Handles a decoded QUERY that is a request of node/session/backend.h: responds now or later, and
+/* Handles a decoded QUERY that is a request of node/backend/backend.h: responds now or later, and
  * ends it. Returns false for any other request (change_logs.c). */
 bool serveri_change_logs_handle(struct serveri_native_request *r);
 /* push.c. These are the steps in which a request that `is_push` differs from a statement. */

@@ -15,7 +15,7 @@
 #include "node/client.h"
 #include "node/cluster/service.h"
 #include "node/os/host.h"
-#include "node/session/outbox.h"
+#include "node/outbox/outbox.h"
 #include "push/batch.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -28,7 +28,7 @@
 #include "model/type/key.h"
 #include "model/type/type.h"
 #include "node/client.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 #include "vtab/definition/definition.h"
 #include "vtab/sqlite/boundary.h"
 #include "vtab/sqlite/collation.h"

@@ -17,7 +17,7 @@
  *    column looks the same, and the same treatment does it no harm.
  * 4. Each row takes its own timestamp, in order, so that the last of two writes to one key wins.
  *    Consecutive deletions in one partition may share a timestamp and a mutation instead
- *    (node/session/deletion_runs.h). */
+ *    (node/buffer/deletion_runs.h). */
 #include "vtab/write/write.h"
 
 #include <limits.h>
@@ -27,7 +27,7 @@
 #include "model/row/mutation.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/key.h"
-#include "node/session/deletion_runs.h"
+#include "node/buffer/deletion_runs.h"
 #include "vtab/sqlite/statement.h"
 
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */

@@ -13,11 +13,11 @@ c_tests += \
 	tests/unit/node/os/supervisor_test \
 	tests/unit/node/query/paging_test \
 	tests/unit/node/query/tracing_test \
-	tests/unit/node/session/conditional_test \
-	tests/unit/node/session/counters_test \
+	tests/unit/node/backend/conditional_test \
+	tests/unit/node/backend/counters_test \
 	tests/unit/node/session/index_test \
 	tests/unit/node/session/session_test \
-	tests/unit/node/session/transaction_test \
+	tests/unit/node/serial/transaction_test \
 	tests/unit/node/system/system_alloc_test \
 	tests/unit/node/system/system_cluster_test \
 	tests/unit/node/system/system_test
@@ -39,10 +39,10 @@ threaded_tests += \
 	tests/unit/node/os/posix_test \
 	tests/unit/node/query/paging_test \
 	tests/unit/node/query/tracing_test \
-	tests/unit/node/session/conditional_test \
-	tests/unit/node/session/counters_test \
+	tests/unit/node/backend/conditional_test \
+	tests/unit/node/backend/counters_test \
 	tests/unit/node/session/session_test \
-	tests/unit/node/session/transaction_test \
+	tests/unit/node/serial/transaction_test \
 	tests/unit/node/system/system_cluster_test \
 	tests/unit/node/system/system_test
 EXTRA_DIST += tests/unit/node/config/cassandra.yaml

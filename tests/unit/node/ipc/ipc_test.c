@@ -17,7 +17,7 @@
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
-#include "node/session/isolation.h"
+#include "node/serial/isolation.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 

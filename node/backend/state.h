@@ -1,0 +1,24 @@
+/* What the backends keep for a session. struct node_session embeds it. */
+#ifndef NODE_BACKEND_STATE_H
+#define NODE_BACKEND_STATE_H
+
+#include "node/core/parts.h"
+
+/* A session's state for groups of reads (node_read_group_begin()). */
+struct nodei_read_group {
+    bool is_open;
+    struct node_pages *first, *last; /* the reads that the backend has not submitted yet */
+    /* The table of the latest grouped read, and how many consecutive ones have had a small
+     * result. */
+    struct base_uuid table_id;
+    uint64_t small_count;
+};
+
+struct nodei_backend_state {
+    uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
+    struct nodei_read_group read_group;
+    struct nodei_write_call *write_call; /* in a cluster: kept for reuse */
+    struct model_source *spare_read;     /* standalone: a store's read without pins, or NULL */
+};
+
+#endif

@@ -1,0 +1,163 @@
+/* The checked protocol of a Ringlet cluster. The session records what it reads (read_record.h), and
+ * the commit checks the record of the partitions that it writes (checked_commit.c). The policy of a
+ * transactional table also checks the partitions that are only read (read_validation.c). */
+#include "node/checked/held_reads.h"
+#include "node/checked/read_record.h"
+#include "node/checked/read_validation.h"
+#include "node/session/read.h"
+#include "node/session/session.h"
+#include "node/session/sql_writes.h"
+
+/* Opens a read, and records its rows if a write may depend on them. */
+static int open_recorded(struct node_read *read, struct base_err *err)
+{
+    struct node_session *session = read->session;
+    BASE_TRY(nodei_begin_recording(session, read->table, &read->cmd, read->consistency, read->flags,
+                                   read->trail, &read->recorder, err));
+    read->stream.recorder = read->recorder;
+
+    /* A write statement outside BEGIN first waits for its rivals, which may yield the rows too. */
+    struct model_source *rows = NULL;
+    struct base_buf page;
+    if (read->recorder && read->cmd.pkey.len && nodei_must_hold(session, read->table))
+        BASE_TRY(nodei_hold_partition(session, read->table, &read->cmd, read->consistency, &page,
+                                      &rows, err));
+    if (!rows)
+        return nodei_read_from_backend(read, err);
+
+    nodei_read_from_page(read, page, nodei_recorder_wrap(read->recorder, rows));
+    return BASE_OK;
+}
+
+static int open_read(struct node_read *read, struct base_err *err)
+{
+    struct node_session *session = read->session;
+    bool is_validated;
+    BASE_TRY(nodei_read_prepare(read, err));
+    BASE_TRY(nodei_prepare_transactional_access(session, read->table, false, &is_validated, err));
+    read->cmd.prefers_own_writes &= !session->txn.sets_writetime;
+
+    /* Unlogged mode checks the rows of a scan one by one, so that there may be any number. */
+    if (is_validated && (read->cmd.pkey.len || !node_session_is_batch_unlogged(session)))
+        BASE_TRY(nodei_read_validated(read, err));
+    else
+        BASE_TRY(open_recorded(read, err));
+
+    /* If the node has just left the store, the read has neither a snapshot nor a record. */
+    read->is_outdated = nodei_has_node_left(session);
+    return BASE_OK;
+}
+
+/* Adds a write to a transaction that ends with a checked commit. If it has a `target`, that row
+ * must be absent, now and at the commit. */
+static int write_checked(struct node_session *session, struct node_write_request *write,
+                         struct nodei_target *target, struct base_err *err)
+{
+    if (target)
+        BASE_TRY(nodei_check_absent(session, write, target, NODEI_READ_RECORDED, err));
+
+    /* From now on the partitions are limited, so the earlier writes must be counted too. */
+    struct node_write_totals *tally = &session->txn.tally;
+    tally->len = tally->is_checked ? tally->len : 0;
+    tally->is_checked = true;
+    BASE_TRY(nodei_write(session, write, err));
+
+    if (session->txn.count >= NODEI_CHECKED_CHUNK && node_session_is_batch_unlogged(session))
+        return node_txn_apply(session, err);
+    return BASE_OK;
+}
+
+static int write_rows(struct node_session *session, struct node_write_request *write,
+                      unsigned flags, struct base_err *err)
+{
+    if (!session->txn.open || write->is_timestamp_given)
+        return nodei_write(session, write, err);
+
+    /* Under last-write-wins, the statement's own lookup of a new key was not recorded. */
+    if (flags & NODE_WRITE_BLIND && flags & NODE_WRITE_NEW_ROW) {
+        struct nodei_target target;
+        nodei_decode_target(write->spec->mutations, 0, node_now_s(session->node), &target);
+        return write_checked(session, write, &target, err);
+    }
+
+    if (!(flags & NODE_WRITE_BLIND) && flags & NODE_WRITE_FOUND_ROW)
+        return write_checked(session, write, NULL, err);
+    return nodei_write(session, write, err);
+}
+
+static int insert(struct node_session *session, struct node_write_request *write,
+                  struct nodei_target *target, unsigned flags, struct base_err *err)
+{
+    /* Every read of a transactional table is validated anyway. */
+    if (flags & NODE_INSERT_BLIND ||
+        (flags & NODE_INSERT_AFTER_BEGIN && write->table->options.transactional))
+        return nodei_insert_unless_found(session, write, target, 0, err);
+
+    BASE_TRY(nodei_try_insert_alone(session, write, target, flags, err));
+    if (target->is_written)
+        return BASE_OK;
+    return write_checked(session, write, target, err);
+}
+
+int nodei_prepare_checked_write(struct node_session *session,
+                                const struct node_write_request *write, bool *is_validated,
+                                struct base_err *err)
+{
+    BASE_TRY(nodei_prepare_transactional_access(session, write->table, true, is_validated, err));
+    return nodei_follow_trails(session, write->table->id, err);
+}
+
+int nodei_check_and_write(struct node_session *session, const struct node_write_request *write,
+                          struct base_err *err)
+{
+    const bool is_buffer = !write->table, validates = is_buffer && session->checked.validated;
+    if (!session->checked.record && !validates)
+        return nodei_txn_send(session, write, err);
+
+    /* Only a standalone store accepts a spill, and that cannot check the record. */
+    if (is_buffer && session->txn.spill) {
+        BASE_TRY(nodei_check_node_present(session, err));
+        return nodei_txn_send(session, write, err);
+    }
+
+    /* A round may apply its mutations more than once, which counters do not tolerate. */
+    const bool has_counters =
+        is_buffer ? session->txn.counts : model_table_has_counters(write->table);
+    if (validates)
+        BASE_TRY(nodei_validate_reads(session, write->spec, !has_counters, err));
+    if (has_counters || write->spec->condition.len)
+        return nodei_commit_unchecked(session, write, err);
+    return nodei_commit_checked(session, write, err);
+}
+
+static int commit(struct node_session *session, const struct node_write_request *write,
+                  bool is_last, struct base_err *err)
+{
+    (void)is_last;
+    BASE_ASSERT(!session->serial.txn_state ||
+                session->commit); /* invariant 1 of session/protocol.c */
+    return nodei_check_and_write(session, write, err);
+}
+
+static bool has_read(const struct node_session *session, struct base_uuid table_id)
+{
+    return nodei_has_recorded(session, table_id, (struct base_slice){0});
+}
+
+static void end(struct node_session *session)
+{
+    nodei_discard_validated_reads(session);
+    nodei_discard_record(session);
+    nodei_release_held(session);
+}
+
+const struct nodei_protocol nodei_protocol_checked = {
+    .protection = NODE_PROTECT_RECORD,
+    .open_read = open_read,
+    .write_rows = write_rows,
+    .insert = insert,
+    .prepare_write = nodei_prepare_checked_write,
+    .commit = commit,
+    .has_read = has_read,
+    .end = end,
+};

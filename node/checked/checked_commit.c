@@ -1,0 +1,435 @@
+/* Checked commits (docs/decisions/0104, Rule 2). If a transaction writes a partition of which it
+ * has read anything, all its writes become one model_transaction. That reads each such partition
+ * once, over the union of the observed ranges, and writes only if every observation still holds.
+ *
+ * Invariants:
+ *  1. The transaction has at most one mutation for each partition. Those that keep their timestamps
+ *     come last.
+ *  2. A mutation with a given timestamp causes no check.
+ *  3. In unlogged mode each chunk is a transaction of its own. A chunk that has been committed must
+ *     not be sent again, because nothing would check it, so any failure aborts the transaction.
+ *  4. A chunk gets the time of its commit, which is later than that of the write that has caused it
+ *     to be sent. That write therefore follows in a transaction too, or the chunk would hide it. */
+#include "base/consistency.h"
+#include "model/page/command.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
+#include "node/backend/backends.h"
+#include "node/checked/held_reads.h"
+#include "node/checked/read_record.h"
+#include "node/checked/read_validation.h"
+#include "node/session/protocol.h"
+#include "node/session/session.h"
+#include "node/session/write_checks.h"
+
+/* One range of an observation. */
+struct span {
+    struct model_range range; /* must be first, for model_compare_ranges() */
+    struct nodei_observation *of;
+    struct span *next_active;
+};
+
+/* A partition that the commit writes. */
+struct written {
+    const struct model_table *table;
+    const struct model_mutation *mutations;
+    size_t mutation_count;
+    bool has_given_timestamp;
+    struct nodei_observation *observations; /* NULL if the partition is not checked */
+    struct span *spans;                     /* of all observations, in ascending order */
+    size_t span_count;
+    struct model_read cmd; /* reads the union of the spans */
+};
+
+struct commit {
+    struct node_session *session;
+    const struct node_write_request *write;
+    struct model_schema *schema;
+    struct base_arena arena;
+    struct written *all; /* sorted */
+    size_t count;
+    /* The chunk that is being committed: */
+    struct written *begin, *end;
+    struct base_buf mutations;
+    struct written *changed; /* the partition whose check has failed, or NULL */
+};
+
+static int report_conflict(struct base_err *err)
+{
+    return base_err_set(
+        err, BASE_E_CONFLICT,
+        "another connection inserted or changed one of the rows first, or it has "
+        "expired or was read from a view that lagged; nothing was written: finish the "
+        "connection's open queries, and run the statement or the transaction again");
+}
+
+int nodei_report_too_many_partitions(const struct node_session *session, bool is_transactional,
+                                     struct base_err *err)
+{
+    return base_err_set(
+        err, BASE_E_LIMIT,
+        "a transaction that %s is limited to %d partitions: commit more often, or SELECT "
+        "ringlet_batch('unlogged'), which commits checked chunks without atomicity until you "
+        "select 'logged'%s",
+        is_transactional || session->checked.validated ? "uses a transactional table"
+                                                       : "writes what it has read",
+        MODEL_TRANSACTION_PARTITIONS_MAX,
+        session->checked.validated ? " unless a transactional table is read by key" : "");
+}
+
+/* Planning. */
+
+struct item {
+    struct model_mutation mutation; /* must be first, for nodei_compare_partitions() */
+    bool has_given_timestamp;
+};
+
+/* Adds the next mutation in sorted order to c->all. */
+static int add_mutation(struct commit *c, const struct model_mutation *m, bool has_given_timestamp,
+                        bool *is_first, struct base_err *err)
+{
+    if (!c->count || nodei_compare_partitions(m - 1, m) != 0) {
+        c->all[c->count++] = (struct written){
+            .table = model_schema_table_by_id(c->schema, m->table_id), .mutations = m};
+        *is_first = true;
+    }
+    struct written *w = &c->all[c->count - 1];
+    w->mutation_count++;
+    if (!w->table)
+        return BASE_OK; /* the write will report that it was dropped */
+
+    w->has_given_timestamp |= has_given_timestamp && !w->table->options.transactional;
+    if (c->session->checked.record && !has_given_timestamp) {
+        BASE_TRY(
+            nodei_list_observations(c->session, m, *is_first, &c->arena, &w->observations, err));
+        *is_first = false;
+    }
+
+    return w->has_given_timestamp && w->observations
+               ? base_err_set(err, BASE_E_INVALID,
+                              "in a cluster, a transaction cannot keep a given writetime in a "
+                              "partition that it also reads and writes without one; nothing was "
+                              "written: commit the statements that set one separately")
+               : BASE_OK;
+}
+
+/* Fills c->all with the written partitions and their observations. */
+static int list_partitions(struct commit *c, struct base_err *err)
+{
+    const struct base_slice given = c->write->order.given;
+    const size_t count = c->write->spec->mutation_count;
+    struct item *items = base_arena_alloc(&c->arena, count * sizeof *items);
+    struct model_mutation *sorted = base_arena_alloc(&c->arena, count * sizeof *sorted);
+    c->all = base_arena_alloc(&c->arena, count * sizeof *c->all);
+    if (!items || !sorted || !c->all)
+        return base_err_no_memory(err, NULL);
+
+    struct base_reader in = base_reader(c->write->spec->mutations);
+    for (size_t i = 0; i < count; i++) {
+        const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
+        BASE_ASSERT(is_decoded); /* this process encoded it */
+        items[i].has_given_timestamp =
+            c->write->is_timestamp_given || (i < given.len && given.data[i]);
+    }
+    qsort(items, count, sizeof *items, nodei_compare_partitions);
+
+    bool is_first = true;
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = items[i].mutation;
+        BASE_TRY(add_mutation(c, &sorted[i], items[i].has_given_timestamp, &is_first, err));
+    }
+    return BASE_OK;
+}
+
+/* Returns true if a range that starts at `lo` overlaps or touches one that ends at `hi`. The last
+ * byte of a bound only says on which side of its key it lies. */
+static bool reaches(struct base_slice hi, struct base_slice lo)
+{
+    return !hi.len || base_slice_compare(lo, hi) <= 0 ||
+           (lo.len == hi.len && memcmp(lo.data, hi.data, lo.len - 1) == 0);
+}
+
+/* Sets the spans and the command of a partition from its observations. */
+static int plan_read(struct commit *c, struct written *w, struct base_err *err)
+{
+    size_t count = 0, n = 0;
+    for (const struct nodei_observation *o = w->observations; o; o = o->next)
+        count += o->slices.count;
+    struct model_range *ranges = base_arena_alloc(&c->arena, (count + 1) * sizeof *ranges);
+    w->spans = base_arena_alloc(&c->arena, (count + 1) * sizeof *w->spans);
+    if (!ranges || !w->spans)
+        return base_err_no_memory(err, NULL);
+
+    w->span_count = 0;
+    for (struct nodei_observation *o = w->observations; o; o = o->next)
+        for (size_t i = 0; i < o->slices.count; i++)
+            w->spans[w->span_count++] = (struct span){o->slices.ranges[i], o, NULL};
+    qsort(w->spans, count, sizeof *w->spans, model_compare_ranges);
+
+    for (size_t i = 0; i < count; i++) {
+        const struct model_range range = w->spans[i].range;
+        if (!n || !reaches(ranges[n - 1].hi, range.lo))
+            ranges[n++] = range;
+        else if (ranges[n - 1].hi.len &&
+                 (!range.hi.len || base_slice_compare(range.hi, ranges[n - 1].hi) > 0))
+            ranges[n - 1].hi = range.hi;
+    }
+
+    w->cmd = MODEL_READ_INIT;
+    w->cmd.table_id = w->table->id;
+    w->cmd.epoch = c->schema->epoch;
+    w->cmd.pkey = w->mutations->pkey;
+    w->cmd.slices = (struct model_slices){ranges, n};
+    w->cmd.now_s = node_now_s(c->session->node);
+    return BASE_OK;
+}
+
+/* Checking. */
+
+/* Sets `found` in each observation from `rows`, the result of w->cmd. */
+static int digest_rows(const struct written *w, struct model_source *rows, struct base_err *err)
+{
+    struct model_partition partition = {0};
+    struct span *next = w->spans, *active = NULL;
+    const int64_t now_s = w->cmd.now_s;
+
+    BASE_TRY(rows->ops->partition(rows, &partition, err));
+    for (struct nodei_observation *o = w->observations; o; o = o->next)
+        o->found =
+            o->has_static_row && partition.pkey.len
+                ? nodei_digest_row(o->columns, now_s, (struct base_slice){0}, partition.static_row)
+                : 0;
+
+    for (struct model_item item; partition.pkey.len;) {
+        BASE_TRY(rows->ops->next(rows, &item, err));
+        if (item.kind == MODEL_ITEM_END)
+            break;
+        if (item.kind != MODEL_ITEM_ROW)
+            continue;
+
+        while (next < w->spans + w->span_count &&
+               base_slice_compare(next->range.lo, item.ckey) <= 0) {
+            next->next_active = active;
+            active = next++;
+        }
+        for (struct span **link = &active, *span; (span = *link) != NULL;) {
+            if (span->range.hi.len && base_slice_compare(span->range.hi, item.ckey) < 0) {
+                *link = span->next_active;
+                continue;
+            }
+            span->of->found += nodei_digest_row(span->of->columns, now_s, item.ckey, item.row);
+            link = &span->next_active;
+        }
+    }
+    return BASE_OK;
+}
+
+/* Returns the first observation of `list` that digest_rows() has not confirmed, or NULL. */
+static const struct nodei_observation *find_changed(const struct nodei_observation *list)
+{
+    while (list && (list->found | 1) == list->digest)
+        list = list->next;
+    return list;
+}
+
+/* Implements model_transaction.decide. */
+static int decide(struct model_transaction *t, struct base_err *err)
+{
+    struct commit *c = t->ctx;
+    const struct model_transaction_read *read = t->reads;
+
+    for (struct written *w = c->begin; w < c->end; w++) {
+        if (w->observations)
+            BASE_TRY(digest_rows(w, read++->rows, err));
+        if ((c->changed = find_changed(w->observations) ? w : NULL) != NULL)
+            return report_conflict(err);
+    }
+
+    t->mutations = base_buf_view(&c->mutations);
+    t->mutation_count = (size_t)(c->end - c->begin);
+    return BASE_OK;
+}
+
+/* Reads what was checked in the partition of the conflict, so that read repair takes place. */
+static int read_changed(struct commit *c, int consistency)
+{
+    struct node_session *session = c->session;
+    struct node_stream stream = {0};
+    struct model_read cmd = c->changed->cmd;
+
+    int rc =
+        session->node->backend->read(session, c->changed->table, &cmd, consistency, &stream, NULL);
+    if (rc == BASE_OK)
+        rc = digest_rows(c->changed, stream.source, NULL);
+    nodei_stream_fini(&stream);
+    return rc;
+}
+
+/* A replica that has missed a write could make every retry fail in the same way. If that is likely,
+ * this repairs the replicas. */
+static void repair_if_stale(struct commit *c)
+{
+    const uint64_t digest = find_changed(c->changed->observations)->digest;
+    const bool is_repeated = atomic_exchange(&c->session->node->conflict_digest, digest) == digest;
+
+    if ((is_repeated || nodei_has_weak_read(c->session)) &&
+        read_changed(c, BASE_CL_ALL) == BASE_E_UNAVAILABLE)
+        (void)read_changed(c, c->write->spec->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM);
+}
+
+/* Removes the observations of the chunk that cover more than named rows. Returns true if there were
+ * any. */
+static bool remove_ranges(struct commit *c)
+{
+    bool has_removed = false;
+    for (struct written *w = c->begin; w < c->end; w++)
+        for (struct nodei_observation **link = &w->observations; *link;) {
+            w->cmd.slices = (*link)->slices;
+            const bool is_range = !model_command_names_rows(&w->cmd);
+            if (is_range)
+                *link = (*link)->next;
+            else
+                link = &(*link)->next;
+            has_removed |= is_range;
+        }
+    return has_removed;
+}
+
+/* Committing. */
+
+/* Sets the mutations of the chunk (invariant 1). */
+static int merge_mutations(struct commit *c, struct model_transaction *t, struct base_err *err)
+{
+    struct base_arena scratch;
+    int rc = BASE_OK;
+    base_arena_init(&scratch);
+    base_buf_reset(&c->mutations);
+
+    for (int keeps = 0; keeps <= 1; keeps++)
+        for (const struct written *w = c->begin; rc == BASE_OK && w < c->end; w++) {
+            if (w->has_given_timestamp != keeps)
+                continue;
+            base_arena_reset(&scratch);
+            rc =
+                model_mutation_put_merged(&c->mutations, w->mutations, w->mutation_count, &scratch);
+            t->kept_count += w->has_given_timestamp;
+        }
+
+    t->footprint = base_buf_view(&c->mutations);
+    base_arena_fini(&scratch);
+    return base_err_explain(err, rc, "merge the writes");
+}
+
+static int run_transaction(struct commit *c, struct base_err *err)
+{
+    const size_t count = (size_t)(c->end - c->begin);
+    struct model_transaction_partition *partitions =
+        base_arena_alloc(&c->arena, count * sizeof *partitions);
+    struct model_transaction t = {.reads = base_arena_alloc(&c->arena, count * sizeof *t.reads),
+                                  .partitions = partitions,
+                                  .consistency = c->write->spec->consistency,
+                                  .local_serial = c->write->spec->local_serial,
+                                  .decide = decide,
+                                  .ctx = c};
+    if (!partitions || !t.reads)
+        return base_err_no_memory(err, NULL);
+
+    for (struct written *w = c->begin; w < c->end; w++) {
+        partitions[w - c->begin] =
+            (struct model_transaction_partition){w->mutations->table_id, w->mutations->pkey};
+        if (!w->observations)
+            continue;
+        BASE_ASSERT(!w->has_given_timestamp); /* invariant 2 */
+        BASE_TRY(plan_read(c, w, err));
+        nodei_widen_to_held(c->session, &w->cmd);
+        t.reads[t.read_count++] = (struct model_transaction_read){w->table, &w->cmd, NULL};
+    }
+    t.partition_count = model_transaction_sort_partitions(partitions, count);
+
+    BASE_ASSERT(t.partition_count == count); /* invariant 1 */
+    BASE_TRY(merge_mutations(c, &t, err));
+    return nodei_transact_validated(c->session, &t, err);
+}
+
+static int commit_chunk(struct commit *c, struct base_err *err)
+{
+    int rc = run_transaction(c, err);
+
+    /* A range may be too large for a Paxos promise. Unlogged mode then checks only single rows. */
+    if (rc == BASE_E_LIMIT && !c->session->checked.validated && remove_ranges(c)) {
+        if (!node_session_is_batch_unlogged(c->session))
+            return base_err_set(
+                err, rc,
+                "the transaction has read too much of a partition that it writes; "
+                "nothing was written: read a narrower range, or SELECT "
+                "ringlet_batch('unlogged'), which then checks only the written rows");
+        base_err_clear(err);
+        rc = run_transaction(c, err);
+    }
+
+    if (rc == BASE_E_CONFLICT && c->changed) {
+        repair_if_stale(c);
+        return report_conflict(err); /* without the executor's additions */
+    }
+    if (rc == BASE_OK)
+        nodei_forget_written(c->session, base_buf_view(&c->mutations));
+    return rc;
+}
+
+int nodei_commit_unchecked(struct node_session *session, const struct node_write_request *write,
+                           struct base_err *err)
+{
+    BASE_TRY(nodei_txn_send(session, write, err));
+    nodei_forget_written(session, write->spec->mutations);
+    return BASE_OK;
+}
+
+static int commit_partitions(struct commit *c, struct base_err *err)
+{
+    struct node_session *session = c->session;
+    bool is_checked = session->txn.was_raised && !session->txn.count;
+    for (size_t i = 0; i < c->count; i++)
+        is_checked |= c->all[i].observations != NULL;
+
+    if (!is_checked && !nodei_has_validated_partitions(session))
+        return nodei_commit_unchecked(session, c->write, err);
+    if (is_checked)
+        BASE_TRY(nodei_check_node_present(session, err));
+
+    const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->spec->logged
+                             ? NODEI_CHECKED_CHUNK
+                             : c->count;
+    if (chunk > MODEL_TRANSACTION_PARTITIONS_MAX)
+        return nodei_report_too_many_partitions(session, false, err);
+
+    int rc = BASE_OK;
+    for (size_t at = 0; rc == BASE_OK && at < c->count; at += chunk) {
+        c->begin = c->all + at;
+        c->end = c->all + (at + chunk < c->count ? at + chunk : c->count);
+        session->txn.has_stored_chunk |= at > 0;
+        rc = commit_chunk(c, err);
+    }
+    session->txn.was_raised = rc == BASE_OK && session->txn.open;
+    if (rc != BASE_OK)
+        node_forbid_resending(session, rc, err); /* invariant 3 */
+    return rc;
+}
+
+int nodei_commit_checked(struct node_session *session, const struct node_write_request *write,
+                         struct base_err *err)
+{
+    struct commit c = {.session = session, .write = write, .schema = node_schema(session->node)};
+    base_arena_init(&c.arena);
+    base_buf_init(&c.mutations, SIZE_MAX / 2);
+
+    if (session->checked.record)
+        nodei_complete_record(session);
+    int rc = list_partitions(&c, err);
+    if (rc == BASE_OK)
+        rc = commit_partitions(&c, err);
+
+    base_buf_fini(&c.mutations);
+    base_arena_fini(&c.arena);
+    model_schema_release(c.schema);
+    return rc;
+}

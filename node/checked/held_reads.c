@@ -1,0 +1,209 @@
+/* Reads that keep their Paxos promises (held_reads.h).
+ *
+ * The first read of a statement gets its rows with the promise if it names them, so the usual
+ * statement takes two round trips. Any other read could be large or end early. It only takes the
+ * promise, and is then a plain read. Each new promise renews the earlier ones. */
+#include "node/checked/held_reads.h"
+
+#include "base/consistency.h"
+#include "model/page/command.h"
+#include "model/row/read.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
+#include "node/session/protocol.h"
+#include "node/session/session.h"
+
+#define HELD_MAX 16 /* partitions; further ones are only checked at the commit */
+
+struct nodei_held {
+    uint64_t hold;
+    struct base_arena arena;
+    /* One read for each partition. Only the first may have slices. */
+    struct model_read cmds[HELD_MAX];
+    size_t count;
+};
+
+bool nodei_must_hold(struct node_session *session, const struct model_table *table)
+{
+    return session->tracker && !table->view &&
+           session->tracker->choose(session->tracker_ctx, table) == NODE_TRACK_LOCKED;
+}
+
+static struct nodei_held *get_held(struct node_session *session)
+{
+    if (!session->checked.held &&
+        (session->checked.held = calloc(1, sizeof *session->checked.held)) != NULL)
+        base_arena_init(&session->checked.held->arena);
+    nodei_confirm_protocol(session, &nodei_protocol_checked);
+    return session->checked.held;
+}
+
+int nodei_transact_held(struct node_session *session, struct model_transaction *spec,
+                        struct base_err *err)
+{
+    struct nodei_held *held = spec->pauses ? get_held(session) : session->checked.held;
+    spec->pauses &= held != NULL;
+    spec->hold = held ? held->hold : 0;
+
+    /* Any wait makes a timeout before the proposal a definite BUSY. */
+    if (session->tracker)
+        spec->wait_ns = session->tracker->get_busy_timeout_ns(session->tracker_ctx) + 1;
+
+    const int rc = nodei_transact_now(session, spec, err);
+    if (held)
+        held->hold = spec->hold;
+    return rc;
+}
+
+void nodei_release_held(struct node_session *session)
+{
+    struct nodei_held *held = session->checked.held;
+    struct node *node = session->node;
+    if (!held)
+        return;
+
+    /* After a failure, the promises expire by themselves. */
+    if (held->hold && !node_is_forked(node) && !nodei_has_node_left(session))
+        (void)node->backend->transact(session, &(struct model_transaction){.hold = held->hold},
+                                      NULL);
+
+    base_arena_fini(&held->arena);
+    free(held);
+    session->checked.held = NULL;
+}
+
+static const struct model_read *find_read(const struct nodei_held *held,
+                                          const struct model_read *cmd)
+{
+    for (size_t i = 0; held && i < held->count; i++)
+        if (base_uuid_equal(held->cmds[i].table_id, cmd->table_id) &&
+            base_slice_equal(held->cmds[i].pkey, cmd->pkey))
+            return &held->cmds[i];
+    return NULL;
+}
+
+void nodei_widen_to_held(const struct node_session *session, struct model_read *cmd)
+{
+    const struct model_read *read = find_read(session->checked.held, cmd);
+    if (!read || read->slices.count == 0)
+        return;
+
+    /* A held read has either single rows or the whole partition. */
+    bool is_contained = true;
+    for (size_t i = 0; read->slices.ranges->lo.len && i < cmd->slices.count; i++) {
+        const struct model_range *range = &cmd->slices.ranges[i];
+        is_contained &= base_slice_equal(range->lo, range->hi) && range->lo.len &&
+                        model_slices_contain(&read->slices, range->lo);
+    }
+    if (is_contained)
+        cmd->slices = read->slices;
+}
+
+/* Adds a read of the partition of `cmd`, with a copy of its slices if `has_rows` is set. */
+static int add_read(struct nodei_held *held, const struct model_read *cmd, bool has_rows)
+{
+    struct model_read *read = &held->cmds[held->count];
+    const size_t count = has_rows ? cmd->slices.count : 0;
+    struct model_range *ranges = base_arena_alloc(&held->arena, (count + 1) * sizeof *ranges);
+    if (!ranges)
+        return BASE_E_NOMEM;
+
+    *read = MODEL_READ_INIT;
+    read->table_id = cmd->table_id;
+    read->epoch = cmd->epoch;
+    read->now_s = cmd->now_s;
+    read->reversed = cmd->reversed;
+    read->slices = (struct model_slices){ranges, count};
+    BASE_TRY(base_arena_copy(&held->arena, cmd->pkey, &read->pkey));
+    for (size_t i = 0; i < count; i++) {
+        BASE_TRY(base_arena_copy(&held->arena, cmd->slices.ranges[i].lo, &ranges[i].lo));
+        ranges[i].hi = ranges[i].lo;
+    }
+
+    held->count++;
+    return BASE_OK;
+}
+
+/* Implements model_transaction.decide. Copies the first read's rows to the page in t->ctx. */
+static int copy_rows(struct model_transaction *t, struct base_err *err)
+{
+    static const struct model_page_limits all = MODEL_PAGE_LIMITS_NONE;
+    const struct model_read *cmd = t->reads->cmd;
+    if (!t->ctx)
+        return BASE_OK;
+
+    base_buf_reset(t->ctx);
+    return model_page_write(t->reads->rows, cmd->reversed, cmd->now_s, INT64_MIN, &all, t->ctx,
+                            err);
+}
+
+/* Takes or renews the promises of all held reads. `page` receives the rows unless it is NULL. */
+static int take_promises(struct node_session *session, int consistency, struct base_buf *page,
+                         struct base_err *err)
+{
+    const struct nodei_held *held = session->checked.held;
+    struct model_transaction_read reads[HELD_MAX];
+    struct model_transaction_partition partitions[HELD_MAX];
+    struct model_schema *schema = node_schema(session->node);
+    int rc = BASE_OK;
+
+    for (size_t i = 0; i < held->count; i++) {
+        const struct model_read *cmd = &held->cmds[i];
+        reads[i] = (struct model_transaction_read){model_schema_table_by_id(schema, cmd->table_id),
+                                                   cmd, NULL};
+        partitions[i] = (struct model_transaction_partition){cmd->table_id, cmd->pkey};
+        rc = reads[i].table ? rc : BASE_E_NOTFOUND;
+    }
+
+    /* The levels are those that the commit is going to have. */
+    const bool is_local = consistency == BASE_CL_LOCAL_SERIAL;
+    struct model_transaction spec = {
+        .reads = reads,
+        .read_count = held->count,
+        .partitions = partitions,
+        .partition_count = held->count,
+        .consistency = is_local                        ? BASE_CL_LOCAL_QUORUM
+                       : consistency == BASE_CL_SERIAL ? BASE_CL_QUORUM
+                                                       : consistency,
+        .local_serial = is_local || (consistency != BASE_CL_SERIAL &&
+                                     session->tracker->is_local_serial(session->tracker_ctx)),
+        .pauses = true,
+        .decide = copy_rows,
+        .ctx = page};
+    if (rc == BASE_OK)
+        rc = nodei_transact_held(session, &spec, err);
+
+    model_schema_release(schema);
+    return rc;
+}
+
+int nodei_hold_partition(struct node_session *session, const struct model_table *table,
+                         const struct model_read *cmd, int consistency, struct base_buf *page,
+                         struct model_source **out, struct base_err *err)
+{
+    struct nodei_held *held = get_held(session);
+    *out = NULL;
+    if (held && (held->count == HELD_MAX || find_read(held, cmd)))
+        return BASE_OK;
+
+    const bool is_small = model_command_names_rows(cmd) ||
+                          (table->clustering_count == 0 && cmd->slices.count == 1 &&
+                           !cmd->slices.ranges->lo.len && !cmd->slices.ranges->hi.len);
+    const bool has_rows = held && held->count == 0 && is_small && !cmd->row_keys.len &&
+                          !cmd->tombstones && session->txn.count == 0;
+    if (!held || add_read(held, cmd, has_rows) != BASE_OK)
+        return base_err_no_memory(err, "read");
+
+    base_buf_init(page, SIZE_MAX / 2);
+    int rc = take_promises(session, consistency, has_rows ? page : NULL, err);
+    if (rc == BASE_OK && has_rows)
+        rc = model_page_open_source(base_buf_view(page), cmd->reversed, NULL, out, err);
+    if (!*out)
+        base_buf_fini(page);
+    if (rc == BASE_OK || rc == BASE_E_BUSY || rc == BASE_E_INTERRUPTED)
+        return rc;
+
+    /* The statement may not need a checked commit. If it does, the commit reports the failure. */
+    base_err_clear(err);
+    return BASE_OK;
+}

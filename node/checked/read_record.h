@@ -1,0 +1,102 @@
+/* The record of what a transaction has read from a cluster, which its commit checks in the
+ * partitions that it writes (docs/decisions/0104, Rule 2). All functions run on the session's
+ * thread, except that nodei_digest_row() is pure. */
+#ifndef NODE_CHECKED_READ_RECORD_H
+#define NODE_CHECKED_READ_RECORD_H
+
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+
+struct node_session;
+struct node_trail;
+struct node_write_request;
+struct nodei_columns;
+struct nodei_recorder;
+
+/* Unlogged mode commits at most this many partitions at once, and this many rows of an UPDATE or a
+ * DELETE, which the replicas must send to the coordinator. */
+#define NODEI_CHECKED_CHUNK 256u
+
+/* What a read has found in some ranges of one partition. */
+struct nodei_observation {
+    struct nodei_observation *next;
+    struct model_slices slices;
+    bool has_static_row;                 /* the static row counts too */
+    const struct nodei_columns *columns; /* NULL for all */
+    uint64_t digest; /* the sum of nodei_digest_row() over the rows, with the lowest bit set */
+    uint64_t found;  /* for use by the commit */
+};
+
+/* Returns the digest of the existence, the expiry and the `columns` of an encoded row at `now_s`,
+ * or 0 if the row is empty or not live. It is the same for a projection of the row to those
+ * columns, with or without tombstones. `ckey` is empty for a static row. */
+uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
+                          struct base_slice ckey, struct base_slice row);
+
+/* Decides whether a write may depend on the read `cmd`, and if so sets *out to a recorder for the
+ * read's stream and adapts `cmd` to it. Otherwise *out is NULL. `flags` and `trail` are as for
+ * nodei_read_open(). The caller frees *out after it has closed the stream. Returns NOMEM
+ * on failure. */
+BASE_MUST int nodei_begin_recording(struct node_session *session, const struct model_table *table,
+                                    struct model_read *cmd, int consistency, unsigned flags,
+                                    struct node_trail **trail, struct nodei_recorder **out,
+                                    struct base_err *err);
+void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
+/* Returns a source that owns `stored`, the committed rows of the read, and records those that are
+ * taken from it. A recorder serves one such source at a time. */
+struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
+                                         struct model_source *stored);
+/* Must be called with each page of the source. Returns NOMEM on failure. */
+BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
+                                      struct base_err *err);
+
+/* Must be called before a write to the table, so that the trails of that table are recorded.
+ * Returns NOMEM, or an I/O error of a temporary file. */
+BASE_MUST int nodei_follow_trails(struct node_session *session, struct base_uuid table_id,
+                                  struct base_err *err);
+/* Moves the digests of the rows that `helper` has scanned with `records_all_reads` set to the session's
+ * record, if that still has a read of the table. `helper` must have no open reads. */
+void nodei_adopt_reads(struct node_session *session, struct node_session *helper,
+                       struct base_uuid table_id);
+/* Records how far the open reads have come. */
+void nodei_complete_record(struct node_session *session);
+/* Prepends to *list the observations of the rows that `m` writes and, if `is_first` is set, all
+ * others that apply to its partition. They are allocated in `arena` and borrow from `m` and the
+ * record. Returns NOMEM or an I/O error, also if that has prevented the recording of a read, and
+ * LIMIT if a read of the partition did not fit into the record. */
+BASE_MUST int nodei_list_observations(struct node_session *session, const struct model_mutation *m,
+                                      bool is_first, struct base_arena *arena,
+                                      struct nodei_observation **list, struct base_err *err);
+/* Must be called after the session has committed `mutations`, which outdate what it has read. */
+void nodei_forget_written(struct node_session *session, struct base_slice mutations);
+/* Ends the record of the transaction. The trails of statements that are still running remain. */
+void nodei_discard_record(struct node_session *session);
+
+/* Returns true if the transaction has recorded a read of the partition by its key or, if `pkey` is
+ * empty, any read of the table. */
+bool nodei_has_recorded(const struct node_session *session, struct base_uuid table_id,
+                        struct base_slice pkey);
+/* Returns true if a recorded read had a consistency level below a quorum. */
+bool nodei_has_weak_read(const struct node_session *session);
+
+/* Commits `write`, if all that the transaction has read in its partitions still holds, and so do
+ * its reads of transactional tables. If there are no such reads, it is a blind write. Returns
+ * CONFLICT, LIMIT or INVALID without writing anything, except that unlogged mode commits in chunks.
+ * (checked_commit.c) */
+BASE_MUST int nodei_commit_checked(struct node_session *session,
+                                   const struct node_write_request *write, struct base_err *err);
+/* Sends `write` without a check, and forgets the reads that it outdates. */
+BASE_MUST int nodei_commit_unchecked(struct node_session *session,
+                                     const struct node_write_request *write, struct base_err *err);
+/* These are the protocol's `prepare_write` and `commit`, which a takeover uses too. (checked.c) */
+BASE_MUST int nodei_prepare_checked_write(struct node_session *session,
+                                          const struct node_write_request *write,
+                                          bool *is_validated, struct base_err *err);
+BASE_MUST int nodei_check_and_write(struct node_session *session,
+                                    const struct node_write_request *write, struct base_err *err);
+/* Returns LIMIT with the message for a checked commit of too many partitions. `is_transactional`
+ * says whether it is known to write a transactional table. */
+int nodei_report_too_many_partitions(const struct node_session *session, bool is_transactional,
+                                     struct base_err *err);
+
+#endif

@@ -1,0 +1,43 @@
+/* The values that an SQL transaction has read from a cluster, from which the guards of its writes
+ * are built (guards.c). Only cassandra:// needs them.
+ * node_txn_note_values() adds them. All functions run on the session's thread. */
+#ifndef NODE_GUARDED_READ_VALUES_H
+#define NODE_GUARDED_READ_VALUES_H
+
+#include "model/row/mutation.h"
+
+struct model_read;
+struct model_table;
+struct node_session;
+
+/* What a transaction has written to one row. */
+struct nodei_own_write {
+    bool has_row;    /* it has written or deleted any part of the row */
+    bool has_column; /* it has written or deleted the whole of a given column */
+};
+/* Fills *out for the row that `cmd` selects, which is the static row if it has no slices. Returns
+ * an error of nodei_txn_open_source(). */
+BASE_MUST int nodei_find_own_write(struct node_session *session, const struct model_read *cmd,
+                                   uint32_t column, struct nodei_own_write *out,
+                                   struct base_err *err);
+
+/* Sets *depends if `m` assigns a column that is noted for the same row. With `is_whole`, any noted
+ * column of its row counts. Returns INVALID if such a value was read but did not fit. */
+BASE_MUST int nodei_test_dependence(struct node_session *session, const struct model_mutation *m,
+                                    bool is_whole, bool *depends, struct base_err *err);
+/* Starts a list of conditions, in which the next function includes each row only once. */
+void nodei_begin_conditions(struct node_session *session);
+/* Appends the conditions (model/row/condition.h) that the rows of `m` are as noted, and adds their
+ * number to *count. Returns NOMEM, LIMIT, or CONDITION if `table` has gained a column since, whose
+ * value the write could erase. */
+BASE_MUST int nodei_put_noted_conditions(struct node_session *session,
+                                         const struct model_table *table,
+                                         const struct model_mutation *m, struct base_buf *out,
+                                         size_t *count);
+/* Returns true if a row of the table is noted. */
+bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id);
+/* Forgets the rows of mutations that are committed before the transaction ends. */
+void nodei_forget_written_values(struct node_session *session, struct base_slice mutations);
+void nodei_forget_values(struct node_session *session);
+
+#endif
