@@ -188,6 +188,8 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
 
     if (table->is_anonymous && !table->is_mirrored)
         BASE_TRY(vtabi_owned_prepare_attach(table, err));
+    if (table->is_mirrored)
+        BASE_TRY(vtabi_drops_check_create(table, err));
     BASE_TRY(vtabi_owned_check_alias(table, err));
     if (definition.attach)
         return BASE_OK;
@@ -404,6 +406,16 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     return vtabi_txn_join(table, err); /* a created table gets no xBegin */
 }
 
+/* Keeps a script that goes on after a failed CREATE from dropping the table that it was rebuilding.
+ * A transaction needs an open link for that, which a refused definition may not have yet. */
+static void note_failed_create(struct vtabi_table *table)
+{
+    if (!table->link && !sqlite3_get_autocommit(table->host->db) &&
+        resolve_initial_link(table, false, NULL) == BASE_OK)
+        (void)!vtabi_link_open(table->link, NULL, 0, false, NULL);
+    vtabi_txn_note_failed_copy(table);
+}
+
 static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const *argv,
                              sqlite3_vtab **out, char **message, bool create)
 {
@@ -419,7 +431,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         if (create && table->is_owned)
             vtabi_owned_cancel_create(table);
         if (create)
-            vtabi_txn_note_failed_copy(table);
+            note_failed_create(table);
         const bool may_repeat = !create || (table->is_mirrored && table->host->partitioned);
         table_free(table);
 

@@ -2,7 +2,7 @@
  *
  * SQLite does not report every rollback of a statement, so a DROP counts only while sqlite_schema
  * lacks the definition. Nothing but a rollback can bring that back: RENAME is refused, and so is a
- * CREATE of the same name (vtabi_owned_check_cql()). */
+ * CREATE of the same name. */
 #include "vtab/table/drops.h"
 
 #include "node/query/alter_table.h"
@@ -71,6 +71,17 @@ int vtabi_drops_add(struct vtabi_table *table, struct base_err *err)
         rc = add_entry(table, found, err);
     model_schema_release(schema);
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* another client has dropped it */
+}
+
+int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *err)
+{
+    for (const struct vtabi_drop *drop = table->link->drops; drop; drop = drop->earlier)
+        if (sqlite3_stricmp(drop->sql_name, table->name) == 0)
+            return base_err_set(err, BASE_E_INVALID,
+                                "cannot create table %s: the name of a dropped table is free only "
+                                "after COMMIT, and " VTABI_NO_REBUILD,
+                                table->name);
+    return BASE_OK;
 }
 
 int vtabi_drops_update(struct vtabi_link *link, struct base_err *err)

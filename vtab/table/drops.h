@@ -13,6 +13,9 @@
 void vtabi_drops_note_read(const struct vtabi_table *table);
 /* Records the DROP of a table of the mirror, whose declaration need not be valid. */
 BASE_MUST int vtabi_drops_add(struct vtabi_table *table, struct base_err *err);
+/* Returns INVALID if a new table of the mirror has the name of one that the transaction has dropped.
+ * xCreate calls it before vtabi_drops_update(), which would take the new definition for the old. */
+BASE_MUST int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *err);
 /* Removes the entries that have been rolled back from link->drops. It runs SQL. */
 BASE_MUST int vtabi_drops_update(struct vtabi_link *link, struct base_err *err);
 /* Updates link->drops, and returns INVALID if one of them may belong to a rebuild. */
