@@ -2,6 +2,7 @@
  * so it is known to be well formed. */
 #include "vtab/sqlite/statement.h"
 
+#include "base/checksum.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/sqlite/value.h"
 
@@ -17,10 +18,15 @@ static sqlite3_stmt *next_running_statement(sqlite3 *db, sqlite3_stmt *statement
     return statement;
 }
 
-static struct base_slice text_of(sqlite3_stmt *statement)
+static const char *get_sql(sqlite3_stmt *statement)
 {
     const char *sql = sqlite3_sql(statement);
-    return base_slice_str(sql ? sql : "");
+    return sql ? sql : "";
+}
+
+static struct base_slice text_of(sqlite3_stmt *statement)
+{
+    return base_slice_str(get_sql(statement));
 }
 
 unsigned vtabi_running_statement_count(sqlite3 *db)
@@ -123,8 +129,8 @@ static bool accept_word(struct base_slice *text, const char *word)
     return true;
 }
 
-/* Reads [table.]column and returns the column's token. */
-static struct base_slice read_column(struct base_slice *text)
+/* Reads [qualifier.]name and returns the name's token. */
+static struct base_slice read_name(struct base_slice *text)
 {
     const struct base_slice token = vtabi_next_token(text);
     return accept_word(text, ".") ? vtabi_next_token(text) : token;
@@ -165,7 +171,7 @@ static bool accept_operand(struct base_slice *text)
 /* Accepts a comparison, and subtracts the number of its constraints from *count. */
 static bool accept_comparison(struct base_slice *text, int *count)
 {
-    (void)read_column(text);
+    (void)read_name(text);
     if (accept_word(text, "between")) {
         *count -= 2;
         return accept_operand(text) && accept_word(text, "and") && accept_operand(text);
@@ -179,7 +185,7 @@ static bool is_single_aggregate(struct base_slice text, const char *function,
                                 struct base_slice column, const char *table, int term_count)
 {
     if (!accept_word(&text, "select") || !accept_word(&text, function) ||
-        !accept_word(&text, "(") || !is_identifier(read_column(&text), column) ||
+        !accept_word(&text, "(") || !is_identifier(read_name(&text), column) ||
         !accept_word(&text, ")"))
         return false;
     if (accept_word(&text, "as"))
@@ -225,96 +231,143 @@ bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
     return is_listed && rc == SQLITE_DONE;
 }
 
-/* Single-row INSERT. */
-
-/* Returns true if the token, without its quotes, equals `name`, ignoring case. */
-static bool token_matches_name(struct base_slice token, const char *name)
-{
-    return vtabi_token_is(vtabi_strip_quotes(token), name);
-}
+/* Writes. */
 
 /* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
 static struct base_slice read_insert_target(struct base_slice *text)
 {
-    struct base_slice token;
-    do
-        token = vtabi_next_token(text);
-    while (token.len && !vtabi_token_is(token, "into"));
-    token = vtabi_next_token(text);
-    struct base_slice rest = *text;
-    if (vtabi_token_is(vtabi_next_token(&rest), ".")) {
-        *text = rest;
-        token = vtabi_next_token(text);
-    }
-    return token;
+    while (text->len && !vtabi_token_is(vtabi_next_token(text), "into"))
+        ;
+    return read_name(text);
 }
 
-/* Returns true if the source of an INSERT is one VALUES tuple, or a SELECT that has no FROM clause
- * and is not a compound. */
-static bool yields_single_row(struct base_slice text)
+/* Reads a write up to the end of its target and of an INSERT's list of columns. */
+static void parse_head(struct base_slice *text, struct vtabi_parsed_write *out)
 {
-    bool in_values = false;
-    while (text.len) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, "("))
-            (void)vtabi_skip_parenthesized(&text);
-        else if (vtabi_token_is(token, "returning"))
-            break;
-        else if (vtabi_token_is(token, "from") || vtabi_token_is(token, "union") ||
-                 (in_values && vtabi_token_is(token, ",")))
-            return false;
+    const struct base_slice verb = vtabi_next_token(text);
+    if (vtabi_token_is(verb, "update") || vtabi_token_is(verb, "delete")) {
+        if (accept_word(text, "or"))
+            (void)vtabi_next_token(text);
+        (void)accept_word(text, "from");
+        out->target = read_name(text);
+        out->facts.is_direct = true;
+        return;
+    }
+
+    out->target = read_insert_target(text);
+    out->facts.is_insert = true;
+    out->facts.is_direct = vtabi_token_is(verb, "insert") || vtabi_token_is(verb, "replace");
+    if (accept_word(text, "as"))
+        (void)vtabi_next_token(text);
+
+    if (accept_word(text, "(")) {
+        out->facts.columns = *text;
+        (void)vtabi_skip_parenthesized(text);
+        out->facts.columns.len -= text->len;
+
+        struct base_slice rest = *text;
+        out->facts.source =
+            accept_word(&rest, "values") ? VTABI_SOURCE_VALUES : VTABI_SOURCE_SELECT;
+    } else if (!accept_word(text, "default")) {
+        out->facts.source = VTABI_SOURCE_POSITION;
+    }
+}
+
+/* Reads the rest of a write. It stops at an INSERT's second row unless RETURNING may follow, so that
+ * a long list of VALUES is not verified again for each of its rows. */
+static void parse_body(struct base_slice *text, struct vtabi_parsed_write *out)
+{
+    bool in_values = false, has_many_rows = false, has_many_cursors = false;
+
+    for (int depth = 0; text->len && (!has_many_rows || out->has_results);) {
+        const struct base_slice token = vtabi_next_token(text);
+        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
+
+        /* A cursor gets all values of an IN at once, unless they are row values. */
+        has_many_cursors |= vtabi_token_is(token, "select") || vtabi_token_is(token, "from") ||
+                            (depth == 0 && vtabi_token_is(token, "or")) ||
+                            (vtabi_token_is(token, ")") && accept_word(text, "in"));
+        if (!out->facts.is_insert || depth > 0 || out->facts.returning.len)
+            continue;
+
+        /* A result column does not prove RETURNING, because PRAGMA count_changes adds one too. */
+        if (out->has_results && vtabi_token_is(token, "returning"))
+            out->facts.returning = *text;
+        has_many_rows |= vtabi_token_is(token, "from") || vtabi_token_is(token, "union") ||
+                         (in_values && vtabi_token_is(token, ","));
         in_values |= vtabi_token_is(token, "values");
     }
-    return true;
+
+    out->facts.is_single_row_insert = out->facts.is_insert && !has_many_rows;
+    out->facts.is_simple = out->facts.is_direct && !has_many_rows && !has_many_cursors;
 }
 
-/* Returns the running statement that writes, or NULL unless there is exactly one. */
-static sqlite3_stmt *find_only_writer(sqlite3 *db)
+/* Returns the cache's entry for a write, and parses its text unless that has been done. SQLite
+ * reuses the memory of a finalized statement, so an entry is valid only if the bytes that were read
+ * are unchanged. These include the one that ended the last token. */
+static const struct vtabi_parsed_write *parse_write(struct vtabi_write_cache *cache,
+                                                    sqlite3_stmt *statement)
 {
-    sqlite3_stmt *writer = NULL;
+    const char *sql = get_sql(statement);
+    const bool has_results = sqlite3_column_count(statement) > 0;
+    struct vtabi_parsed_write *entry = &cache->entries[(uintptr_t)sql % BASE_COUNT(cache->entries)];
+    if (entry->sql == sql && entry->has_results == has_results &&
+        strnlen(sql, entry->len) == entry->len && base_checksum(sql, entry->len + 1) == entry->hash)
+        return entry;
+
+    struct base_slice text = base_slice_str(sql);
+    *entry = (struct vtabi_parsed_write){.sql = sql, .len = text.len, .has_results = has_results};
+    parse_head(&text, entry);
+    parse_body(&text, entry);
+    entry->len -= text.len;
+    entry->hash = base_checksum(sql, entry->len + 1);
+    return entry;
+}
+
+struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_cache *cache,
+                                              const char *table)
+{
+    struct vtabi_write_facts facts = {0};
+    unsigned write_count = 0;
+    bool has_caller = false;
+
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         if (sqlite3_stmt_readonly(s))
             continue;
-        if (writer)
-            return NULL;
-        writer = s;
+
+        /* If the target is another table, this one is written by a trigger, if at all. */
+        const struct vtabi_parsed_write *parsed = parse_write(cache, s);
+        struct vtabi_write_facts own = {0};
+        if (vtabi_may_be_name(parsed->target, base_slice_str(table)))
+            own = parsed->facts;
+
+        /* A statement that has produced a row has finished writing. Of the others, the newest is
+         * taken for the caller, but a RETURNING clause of any of them counts. */
+        const bool is_finished = sqlite3_data_count(s) > 0;
+        if (is_finished) {
+            own.source = VTABI_SOURCE_NONE;
+            own.returning.len = 0;
+        }
+        if (!has_caller)
+            facts = own;
+        else if (!facts.returning.len)
+            facts.returning = own.returning;
+        has_caller |= !is_finished;
+        write_count++;
     }
-    return writer;
+
+    if (write_count > 1)
+        facts.is_insert = facts.is_direct = facts.is_simple = facts.is_single_row_insert = false;
+    return facts;
 }
 
-bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *table)
+enum vtabi_source vtabi_find_source(const struct vtabi_write_facts *facts, struct base_slice column)
 {
-    const char *other;
-    /* The statement may insert into a namesake in another database, whose trigger is running. */
-    for (int i = 0; (other = vtabi_get_schema_name(db, i)); i++)
-        if (sqlite3_stricmp(other, schema) != 0 && sqlite3_txn_state(db, other) == SQLITE_TXN_WRITE)
-            return false;
-
-    sqlite3_stmt *writer = find_only_writer(db);
-    if (!writer)
-        return false;
-    struct base_slice text = text_of(writer);
-    return token_matches_name(read_insert_target(&text), table) && yields_single_row(text);
-}
-
-/* Returns true if `table` is the target of the only running write. Sets *text to what follows. */
-static bool read_target(sqlite3 *db, const char *table, struct base_slice *text, bool *is_insert)
-{
-    sqlite3_stmt *writer = find_only_writer(db);
-    *text = writer ? text_of(writer) : BASE_SLICE_LIT("");
-    if (!writer || vtabi_token_is(vtabi_next_token(text), "with"))
-        return false;
-
-    if (accept_word(text, "or"))
-        (void)vtabi_next_token(text);
-    *is_insert = accept_word(text, "into");
-    (void)accept_word(text, "from");
-    return token_matches_name(read_column(text), table);
-}
-
-bool vtabi_writes_to(sqlite3 *db, const char *table)
-{
-    return read_target(db, table, &(struct base_slice){0}, &(bool){false});
+    /* A comma or the closing parenthesis follows each name. */
+    for (struct base_slice list = facts->columns; list.len; (void)vtabi_next_token(&list))
+        if (vtabi_may_be_name(vtabi_next_token(&list), column))
+            return facts->source;
+    return facts->columns.len ? VTABI_SOURCE_NONE : facts->source;
 }
 
 bool vtabi_is_copying(sqlite3 *db)
@@ -324,44 +377,6 @@ bool vtabi_is_copying(sqlite3 *db)
             if (vtabi_token_is(token, "select") && !sqlite3_stmt_readonly(s))
                 return true;
     return false;
-}
-
-bool vtabi_is_simple_write(sqlite3 *db, const char *table)
-{
-    struct base_slice text;
-    bool is_insert;
-    if (!read_target(db, table, &text, &is_insert) || (is_insert && !yields_single_row(text)))
-        return false;
-
-    /* A cursor gets all values of an IN at once, unless they are row values. */
-    int depth = 0;
-    for (struct base_slice token; (token = vtabi_next_token(&text)).len;) {
-        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
-        if (vtabi_token_is(token, "select") || vtabi_token_is(token, "from") ||
-            (depth == 0 && vtabi_token_is(token, "or")) ||
-            (vtabi_token_is(token, ")") && accept_word(&text, "in")))
-            return false;
-    }
-    return true;
-}
-
-/* RETURNING. */
-
-struct base_slice vtabi_get_returning_clause(sqlite3 *db, const char *table)
-{
-    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
-        /* A statement that has produced a row has finished writing. */
-        if (sqlite3_stmt_readonly(s) || !sqlite3_column_count(s) || sqlite3_data_count(s))
-            continue;
-        struct base_slice text = text_of(s);
-        if (!vtabi_may_be_name(read_insert_target(&text), base_slice_str(table)))
-            continue;
-        /* A result column does not prove RETURNING, because PRAGMA count_changes adds one too. */
-        while (text.len)
-            if (vtabi_token_is(vtabi_next_token(&text), "returning"))
-                return text;
-    }
-    return (struct base_slice){0};
 }
 
 bool vtabi_may_return_column(struct base_slice clause, struct base_slice column)
@@ -376,41 +391,6 @@ bool vtabi_may_return_column(struct base_slice clause, struct base_slice column)
         starts_item = vtabi_token_is(token, ",");
     }
     return false;
-}
-
-/* The source of an INSERT. */
-
-bool vtabi_inserts_into(sqlite3 *db, const char *table)
-{
-    sqlite3_stmt *writer = find_only_writer(db);
-    struct base_slice text = writer ? text_of(writer) : BASE_SLICE_LIT("");
-    return writer && vtabi_may_be_name(read_insert_target(&text), base_slice_str(table));
-}
-
-enum vtabi_source vtabi_find_source(sqlite3 *db, const char *table, struct base_slice column)
-{
-    /* A statement that has produced a row has finished writing. */
-    sqlite3_stmt *writer = next_running_statement(db, NULL);
-    while (writer && (sqlite3_stmt_readonly(writer) || sqlite3_data_count(writer)))
-        writer = next_running_statement(db, writer);
-    if (!writer)
-        return VTABI_SOURCE_NONE;
-
-    struct base_slice text = text_of(writer);
-    if (!vtabi_may_be_name(read_insert_target(&text), base_slice_str(table)))
-        return VTABI_SOURCE_NONE;
-    if (accept_word(&text, "as"))
-        (void)vtabi_next_token(&text);
-    if (!accept_word(&text, "("))
-        return accept_word(&text, "default") ? VTABI_SOURCE_NONE : VTABI_SOURCE_POSITION;
-
-    bool is_listed = false;
-    do
-        is_listed |= vtabi_may_be_name(vtabi_next_token(&text), column);
-    while (accept_word(&text, ","));
-    if (!is_listed || !accept_word(&text, ")"))
-        return VTABI_SOURCE_NONE;
-    return accept_word(&text, "values") ? VTABI_SOURCE_VALUES : VTABI_SOURCE_SELECT;
 }
 
 /* The session extension prepares a SELECT, a DELETE and an INSERT for each table, in this order.
@@ -517,7 +497,8 @@ static unsigned find_in_text(struct base_slice text)
             found |= VTABI_COLLATED_SUBQUERY;
         if (vtabi_token_is(token, "(") && !is_function_name(previous))
             found |= classify_row_value(text);
-        if (vtabi_token_is(previous, "collate") && token_matches_name(token, "binary"))
+        if (vtabi_token_is(previous, "collate") &&
+            vtabi_token_is(vtabi_strip_quotes(token), "binary"))
             found |= VTABI_COLLATED_BINARY;
         previous = token;
     }

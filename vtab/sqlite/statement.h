@@ -26,13 +26,6 @@ bool vtabi_is_select_without_table(sqlite3 *db);
  * before. It has then returned no row. */
 bool vtabi_is_first_step_of_query(sqlite3 *db);
 
-/* Returns true if the only running write is an INSERT of at most one row directly into `table`. */
-bool vtabi_is_single_row_insert(sqlite3 *db, const char *schema, const char *table);
-
-/* Returns true if the only running write is an INSERT, UPDATE or DELETE of `table` whose text has
- * no subquery, join, second row or alternative condition. It then opens at most one cursor. */
-bool vtabi_is_simple_write(sqlite3 *db, const char *table);
-
 /* Returns true if a running statement begins with these words, in any case. It runs no SQL. */
 bool vtabi_is_running(sqlite3 *db, const char *words);
 
@@ -77,16 +70,6 @@ enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct
  * It runs PRAGMA function_list, and returns false if that fails or is unavailable. */
 bool vtabi_is_builtin_function(sqlite3 *db, const char *function);
 
-/* Returns the text after RETURNING of an INSERT into `table` that is writing its rows, or an empty
- * slice. The statement owns the text. */
-struct base_slice vtabi_get_returning_clause(sqlite3 *db, const char *table);
-/* Returns true if such a text names the column or has the item `*`. */
-bool vtabi_may_return_column(struct base_slice clause, struct base_slice column);
-
-/* Returns true if the only running write is an INSERT into `table`. */
-bool vtabi_inserts_into(sqlite3 *db, const char *table);
-/* Returns true if the only running write is an INSERT, UPDATE or DELETE of `table` without WITH. */
-bool vtabi_writes_to(sqlite3 *db, const char *table);
 /* Returns true if a running write contains a SELECT. */
 bool vtabi_is_copying(sqlite3 *db);
 
@@ -96,8 +79,44 @@ enum vtabi_source {
     VTABI_SOURCE_VALUES,   /* INSERT INTO table(..., column, ...) VALUES ... */
     VTABI_SOURCE_SELECT,   /* INSERT INTO table(..., column, ...) SELECT ... */
 };
-/* Returns how the INSERT that is writing to `table` supplies a column. */
-enum vtabi_source vtabi_find_source(sqlite3 *db, const char *table, struct base_slice column);
+
+/* What the running write does to one table. All members are zero unless that table is its target.
+ * The slices point into the statement's text, and are valid until the calling method returns. */
+struct vtabi_write_facts {
+    /* These four are false while several writes are running, because any may be the caller. */
+    bool is_insert;
+    bool is_direct; /* it is an INSERT, UPDATE or DELETE without WITH */
+    /* It also has no subquery, join, second row or OR, and so opens at most one cursor. */
+    bool is_simple;
+    bool is_single_row_insert; /* of one VALUES tuple, or of a SELECT without FROM and UNION */
+
+    /* These describe an INSERT that is writing its rows. */
+    enum vtabi_source source;
+    struct base_slice columns;   /* its list of columns after the "(", or empty */
+    struct base_slice returning; /* the text after RETURNING, or empty */
+};
+
+/* The writes that a connection has parsed. Zero-initialize it. Its members are private. */
+struct vtabi_write_cache {
+    struct vtabi_parsed_write {
+        const char *sql; /* may have been freed */
+        size_t len;      /* of the part that was read */
+        uint64_t hash;
+        bool has_results;
+        struct base_slice target;
+        struct vtabi_write_facts facts;
+    } entries[31];
+};
+
+/* Classifies the write that is calling a method of `table`. The text is parsed once, but each call
+ * visits all prepared statements of the connection to find it. This function runs no SQL. */
+struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_cache *cache,
+                                              const char *table);
+/* Returns how the INSERT supplies a column. */
+enum vtabi_source vtabi_find_source(const struct vtabi_write_facts *facts,
+                                    struct base_slice column);
+/* Returns true if a RETURNING clause names the column or has the item `*`. */
+bool vtabi_may_return_column(struct base_slice clause, struct base_slice column);
 
 /* Returns the INSERT that sqlite3changeset_apply() has prepared for a table of the main database,
  * or NULL. It has one parameter for each column of the changeset, and need not be running. */

@@ -69,11 +69,6 @@ struct base_slice vtabi_strip_quotes(struct base_slice token)
     return is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
 }
 
-bool vtabi_token_is(struct base_slice token, const char *word)
-{
-    return base_slice_equal_nocase(token, base_slice_str(word));
-}
-
 bool vtabi_may_be_name(struct base_slice token, struct base_slice name)
 {
     const struct base_slice bare = vtabi_strip_quotes(token);

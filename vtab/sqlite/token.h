@@ -17,7 +17,10 @@ bool vtabi_is_name(struct base_slice token);
 /* Returns the token without its quotes, if it has any. Doubled quotes are not unescaped. */
 struct base_slice vtabi_strip_quotes(struct base_slice token);
 /* Returns true if the token equals `word`, ignoring ASCII case. */
-bool vtabi_token_is(struct base_slice token, const char *word);
+static inline bool vtabi_token_is(struct base_slice token, const char *word)
+{
+    return token.len == strlen(word) && base_slice_equal_nocase(token, base_slice_str(word));
+}
 /* Returns true if the token spells `name`, with or without quotes and ignoring ASCII case. */
 bool vtabi_may_be_name(struct base_slice token, struct base_slice name);
 /* Advances *text past the parenthesis that closes one already read. Returns true if the word

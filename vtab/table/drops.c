@@ -23,7 +23,7 @@ void vtabi_drops_note_read(const struct vtabi_table *table)
     const struct base_uuid id = table->binding->table->id;
     for (const struct vtabi_table *target = table->host->tables; target; target = target->next)
         if (target->joined && strcmp(target->name, table->name) != 0 &&
-            !was_copied(table->link, id) && vtabi_inserts_into(table->host->db, target->name))
+            !was_copied(table->link, id) && vtabi_table_classify_write(target).is_insert)
             base_buf_add(&table->link->copied_ids, &id, sizeof id);
 }
 

@@ -34,6 +34,7 @@
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/commit_order.h"
 #include "vtab/sqlite/grouping.h"
+#include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/update_from.h"
 #include "vtab/sqlite/value.h"
 #include "vtab/table/slow_log.h"
@@ -175,6 +176,7 @@ struct vtabi_host {
     uint64_t plan_count;          /* xBestIndex calls on all tables */
     struct vtabi_plan_history histories[251]; /* a cache, indexed by the remainder of a plan's id */
     struct cursor *cursors;                   /* the open cursors of all tables */
+    struct vtabi_write_cache writes;
     struct vtabi_grouping grouping; /* whether GROUP BY and DISTINCT can do without sorting */
 };
 
@@ -217,7 +219,8 @@ static inline model_sql_check *vtabi_get_value_check(const struct vtabi_binding 
  * decimal 1.50. */
 struct vtabi_writer {
     struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation;
-    struct base_buf old_key; /* ringlet_key of the row to change */
+    struct base_buf old_key;            /* ringlet_key of the row to change */
+    struct vtabi_write_facts statement; /* see vtabi_write_get_statement() */
 };
 
 /* The hidden columns, which let SQL access query options and row metadata. Each has a unique long
@@ -523,6 +526,11 @@ BASE_MUST int vtabi_table_bind(struct vtabi_table *table, struct base_err *err);
 /* Binds the table for xBestIndex, as vtabi_table_bind() does. If the cluster cannot be opened, the
  * rest of the statement gets the same error without waiting again. */
 BASE_MUST int vtabi_table_bind_for_plan(struct vtabi_table *table, struct base_err *err);
+/* Returns what the running statement writes to the table. */
+static inline struct vtabi_write_facts vtabi_table_classify_write(const struct vtabi_table *table)
+{
+    return vtabi_classify_write(table->host->db, &table->host->writes, table->name);
+}
 /* Returns the connected table of this name, or NULL. */
 struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema, const char *name);
 struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding);

@@ -246,7 +246,7 @@ void vtabi_txn_note_failed_copy(const struct vtabi_table *table)
 static bool is_filling_new_table(const struct vtabi_host *host)
 {
     struct vtabi_table *target = host->tables;
-    while (target && !vtabi_writes_to(host->db, target->name))
+    while (target && !vtabi_table_classify_write(target).is_direct)
         target = target->next;
     return (!target || target->is_new) && vtabi_is_copying(host->db);
 }
@@ -325,6 +325,20 @@ int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err)
     return vtabi_host_retry_while_busy(host, lock_database_files, host->db, err);
 }
 
+/* Returns true if the running statement inserts at most one row, directly into the table. */
+static bool is_single_row_insert(const struct vtabi_table *table)
+{
+    sqlite3 *db = table->host->db;
+    const char *other;
+
+    /* The statement may insert into a namesake in another database, whose trigger is running. */
+    for (int i = 0; (other = vtabi_get_schema_name(db, i)); i++)
+        if (sqlite3_stricmp(other, table->schema) != 0 &&
+            sqlite3_txn_state(db, other) == SQLITE_TXN_WRITE)
+            return false;
+    return vtabi_table_classify_write(table).is_single_row_insert;
+}
+
 int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsigned *flags,
                                          struct base_err *err)
 {
@@ -341,7 +355,7 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsign
         if (vtabi_txn_has_reads(link))
             return refuse_guards_with_transactional(err);
         link->has_guarded_insert = true;
-    } else if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name)) {
+    } else if (!link->has_updated && is_single_row_insert(table)) {
         /* The only row is written at once, after which the statement must not fail. */
         *flags = NODE_INSERT_ONLY_ROW;
         return vtabi_host_retry_while_busy(table->host, lock_database_files, db, err);
@@ -453,7 +467,7 @@ static uint64_t get_busy_timeout_ns(void *arg)
 static bool is_simple_write(const struct vtabi_table *table)
 {
     return table->joined && table->link->joined_count == 1 &&
-           vtabi_is_simple_write(table->host->db, table->name);
+           vtabi_table_classify_write(table).is_simple;
 }
 
 void vtabi_txn_choose_locks(const struct vtabi_table *table, bool is_by_key,

@@ -255,7 +255,7 @@ int vtabi_check_assignable(const struct vtabi_write *w)
     return check_no_search_column_assigned(w);
 }
 
-bool vtabi_takes_default(const struct vtabi_write *w, int column)
+bool vtabi_takes_default(struct vtabi_write *w, int column)
 {
     const struct vtabi_table *table = w->table;
     if (w->conflict == SQLITE_REPLACE &&
@@ -268,7 +268,7 @@ bool vtabi_takes_default(const struct vtabi_write *w, int column)
 
     /* SQLite passes an omitted column as NULL (docs/decisions/0111). */
     const enum vtabi_source source =
-        vtabi_find_source(table->host->db, table->name, vtabi_column_name(table, column));
+        vtabi_find_source(vtabi_write_get_statement(w), vtabi_column_name(table, column));
     return source == VTABI_SOURCE_NONE ||
            (source == VTABI_SOURCE_POSITION &&
             table->declared[column - table->first_user_column].is_hidden);

@@ -8,18 +8,16 @@
 /* Returns INVALID if the INSERT stores a default in a column that its
  * RETURNING clause uses. SQLite evaluates that clause on the values as supplied, and would return
  * NULL. */
-static int check_no_returned_default(const struct vtabi_write *w)
+static int check_no_returned_default(struct vtabi_write *w)
 {
     const struct vtabi_table *table = w->table;
-    struct base_slice clause = {0};
     for (int i = 0; i < table->column_count; i++) {
         const int column = table->first_user_column + i;
         if (table->declared[i].default_value.kind == VTABI_DEFAULT_NONE ||
             sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
             continue;
 
-        if (clause.len == 0)
-            clause = vtabi_get_returning_clause(table->host->db, table->name);
+        const struct base_slice clause = vtabi_write_get_statement(w)->returning;
         if (clause.len == 0)
             break;
 
@@ -48,12 +46,12 @@ static bool is_from_changeset(struct vtabi_table *table)
 
 /* Over cassandra://, a mirror shows a table without a stored definition in CQL's order of columns,
  * which need not be that of its CREATE statement. */
-static int check_order_is_known(const struct vtabi_write *w)
+static int check_order_is_known(struct vtabi_write *w)
 {
     const struct vtabi_table *table = w->table;
     if (!table->is_mirrored || !table->attached || table->column_count == 1 ||
         !node_is_foreign(table->link->node) ||
-        vtabi_find_source(table->host->db, table->name,
+        vtabi_find_source(vtabi_write_get_statement(w),
                           vtabi_column_name(table, table->first_user_column)) !=
             VTABI_SOURCE_POSITION)
         return BASE_OK;

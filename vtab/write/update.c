@@ -512,7 +512,7 @@ static bool has_integer_key(const struct vtabi_write *w)
 static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 {
     if (!w->sqlite_rc || w->conflict != SQLITE_IGNORE ||
-        vtabi_get_returning_clause(w->table->host->db, w->table->name).len == 0)
+        vtabi_write_get_statement(w)->returning.len == 0)
         return rc;
     w->sqlite_rc = SQLITE_ERROR;
     return base_err_wrap(w->err, rc,

@@ -14,6 +14,7 @@ struct vtabi_write {
     struct vtabi_writer *writer; /* the table's scratch buffers */
     sqlite3_value **argv;        /* the new row's values by declared column; NULL for DELETE */
     bool insert;
+    bool is_classified;      /* writer->statement describes this call */
     bool is_from_changeset;  /* it is an INSERT of sqlite3changeset_apply() */
     struct base_slice image; /* UPDATE ... FROM: the row as the statement read it, or empty */
     bool has_ttl;            /* an UPDATE assigns the hidden column */
@@ -34,6 +35,15 @@ struct vtabi_write {
     int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
 };
 
+/* Returns the facts about the statement that writes the row. Most rows never need them. */
+static inline const struct vtabi_write_facts *vtabi_write_get_statement(struct vtabi_write *w)
+{
+    if (!w->is_classified)
+        w->writer->statement = vtabi_table_classify_write(w->table);
+    w->is_classified = true;
+    return &w->writer->statement;
+}
+
 /* Returns the schema column for a declared index, or NULL if it was dropped. */
 static inline const struct model_column *vtabi_write_get_column(const struct vtabi_write *w,
                                                                 int column)
@@ -47,7 +57,7 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column);
  * or gives a dropped column a value. An INSERT may give any of them NULL. */
 BASE_MUST int vtabi_check_assignable(const struct vtabi_write *w);
 /* Returns true if the default of this user column would replace a NULL. */
-bool vtabi_takes_default(const struct vtabi_write *w, int column);
+bool vtabi_takes_default(struct vtabi_write *w, int column);
 /* Chooses the UUIDs that the row's defaults need. Call it once for a row that may take defaults,
  * before the following functions. Returns INVALID if the row needs VTABI_DEFAULT_EXPRESSION. */
 BASE_MUST int vtabi_prepare_defaults(struct vtabi_write *w);

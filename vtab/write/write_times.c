@@ -45,19 +45,20 @@ static int inherit_expiry(struct vtabi_write *w)
     return BASE_OK;
 }
 
-static bool is_selected(const struct vtabi_table *table, const char *column)
+static bool is_selected(struct vtabi_write *w, const char *column)
 {
-    return vtabi_find_source(table->host->db, table->name, base_slice_str(column)) ==
+    return vtabi_find_source(vtabi_write_get_statement(w), base_slice_str(column)) ==
            VTABI_SOURCE_SELECT;
 }
 
 /* Returns true for an INSERT ... SELECT that names ttl. Its NULL is what a permanent row reads as,
  * and only the statement's text distinguishes it from an omitted column (docs/decisions/0111). */
-static bool selects_ttl(struct vtabi_table *table)
+static bool selects_ttl(struct vtabi_write *w)
 {
-    table->may_default_ttl = table->may_default_ttl ||
-                             (!is_selected(table, "ringlet_ttl") &&
-                              !(table->hidden[VTABI_TTL][1] >= 0 && is_selected(table, "ttl")));
+    struct vtabi_table *table = w->table;
+    table->may_default_ttl =
+        table->may_default_ttl || (!is_selected(w, "ringlet_ttl") &&
+                                   !(table->hidden[VTABI_TTL][1] >= 0 && is_selected(w, "ttl")));
     return !table->may_default_ttl;
 }
 
@@ -67,7 +68,7 @@ static int set_expiry(struct vtabi_write *w)
 {
     sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_TTL);
     int64_t ttl = value ? 0 : w->schema->options.default_time_to_live_s;
-    if (ttl && w->insert && selects_ttl(w->table))
+    if (ttl && w->insert && selects_ttl(w))
         ttl = 0;
 
     if (value && sqlite3_value_type(value) != SQLITE_NULL &&

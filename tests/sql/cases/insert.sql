@@ -77,3 +77,15 @@ CREATE TABLE other.claims(k);
 CREATE TEMP TRIGGER namesake AFTER INSERT ON other.claims BEGIN INSERT OR IGNORE INTO claims VALUES (77, 1); SELECT raise(ABORT, 'undone'); END;
 INSERT INTO other.claims VALUES (1);
 SELECT count(*) FROM claims WHERE k = 77;
+-- Statements of one length get the same memory from SQLite, but each is classified by its own text.
+CREATE VIRTUAL TABLE reused USING ringlet(k int PRIMARY KEY, a int DEFAULT 1, b int DEFAULT 2);
+BEGIN;
+INSERT INTO reused(k, a) VALUES (1, NULL);
+INSERT INTO reused(b, k) VALUES (NULL, 2);
+INSERT INTO reused VALUES (3, NULL, NULL);
+INSERT INTO reused(k) VALUES (4), (50000);
+INSERT INTO reused(k) VALUES (6), (7) /* return */;
+INSERT INTO reused(k) VALUES (6), (7) RETURNING +a;
+COMMIT;
+.sort
+SELECT k, a, b FROM reused WHERE allow_filtering = 1;
