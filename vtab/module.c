@@ -126,7 +126,7 @@ static bool lacks_implied_keyspace(const struct vtabi_table *table,
 static bool can_own_table(const struct vtabi_table *table,
                           const struct vtabi_definition *definition)
 {
-    if (!table->is_anonymous || !node_is_standalone(table->link->node))
+    if (!table->is_anonymous || !vtabi_link_can(table->link, VTABI_OWN_TABLES))
         return false;
     const char *file = vtabi_get_path(table->host->db, table->schema);
     return strcmp(table->schema, "main") == 0 || table->is_temporary ||
@@ -491,7 +491,7 @@ static int change_owned_table(struct vtabi_table *table, const char *name, struc
     const bool is_open = !link->location &&
                          vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
                          vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
-    const bool is_cluster = link->location || (is_open && !node_is_standalone(link->node));
+    const bool is_cluster = link->location || (is_open && !vtabi_link_can(link, VTABI_OWN_TABLES));
     if (is_cluster && name)
         return refuse_rename(table, link, err);
     if (is_cluster)
@@ -509,7 +509,7 @@ static int module_destroy(sqlite3_vtab *vtab)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
     if (table->joined && table->wrote && !table->is_mirrored &&
-        !(table->is_owned && node_is_standalone(table->link->node)))
+        !(table->is_owned && vtabi_link_can(table->link, VTABI_OWN_TABLES)))
         return SQLITE_LOCKED;
 
     int rc = vtabi_txn_prepare_drop(table, &err);
@@ -538,7 +538,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     struct base_err err = {0};
     struct vtabi_link *link = table->link;
     if (!table->is_renamable && link &&
-        (link->location || (link->node && !node_is_standalone(link->node))))
+        (link->location || (link->node && !vtabi_link_can(link, VTABI_OWN_TABLES))))
         return vtabi_report_status(vtab, refuse_rename(table, link, &err), &err);
 
     if (!table->is_renamable && !table->is_owned) {
@@ -578,7 +578,7 @@ static int end_old_migration(void *arg, struct base_err *err)
     struct vtabi_table *table = arg;
     BASE_TRY(vtabi_table_bind(table, err));
     const struct node_alteration none = {.table = table->binding->table};
-    if (model_has_old_migration(none.table) && !node_is_foreign(table->link->node))
+    if (model_has_old_migration(none.table) && vtabi_link_can(table->link, VTABI_EDIT_DEFINITIONS))
         BASE_TRY(node_alter_table(table->link->session, &none, err)); /* any change removes it */
     return vtabi_table_bind(table, err);
 }

@@ -315,8 +315,9 @@ static int update_file(struct vtabi_alter *a, const struct schema_row *row,
 /* Returns the way to make a change that ringlet_alter cannot make. */
 static const char *get_remedy(const struct vtabi_alter *a)
 {
-    return node_is_standalone(a->table->link->node) ? "rebuild the table, or use copy and switch"
-                                                    : "use copy and switch";
+    return vtabi_link_can(a->table->link, VTABI_OWN_TABLES)
+               ? "rebuild the table, or use copy and switch"
+               : "use copy and switch";
 }
 
 /* Returns INVALID unless `column`, which may be NULL, can have this name. */
@@ -497,7 +498,7 @@ static int check_alterable(const struct vtabi_alter *a)
         return BASE_OK; /* xRename decides */
     else if (a->found->view)
         reason = "it is a materialized view";
-    else if (node_is_foreign(a->table->link->node))
+    else if (!vtabi_link_can(a->table->link, VTABI_EDIT_DEFINITIONS))
         reason = "cassandra:// cannot change its stored definition; connect with http://, or use "
                  "ringlet_cql";
     else

@@ -657,7 +657,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
     struct vtabi_link *link;
 
     BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
-    if (node_is_standalone(link->node) && lacks_definitions(link->node, name))
+    if (vtabi_link_can(link, VTABI_ALTER_LOCALLY) && lacks_definitions(link->node, name))
         vtabi_store_definitions(link, "main");
 
     struct model_schema *schema = node_schema(link->node);

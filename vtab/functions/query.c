@@ -277,9 +277,9 @@ static int start_query(void *cursor, int argc, sqlite3_value **argv, struct base
     base_buf_init(&c->paging_state, VTABI_BUF_MAX);
     c->base.rowid = 1;
 
-    const struct model_table *table = node_is_foreign(c->base.link->node)
-                                          ? NULL
-                                          : cql_prepared_table(node_query_prepared(c->query));
+    const struct model_table *table = NULL;
+    if (vtabi_link_can(c->base.link, VTABI_PREPARE_CQL))
+        table = cql_prepared_table(node_query_prepared(c->query));
     BASE_TRY(vtabi_function_cursor_hold_snapshot(&c->base, table, err));
     return fetch_page(c, err);
 }

@@ -316,7 +316,7 @@ static uint64_t read_limit(const struct vtabi_plan *plan, sqlite3_value **argv)
 static int push_down_filters(struct cursor *c, struct base_err *err)
 {
     const size_t count = c->plan.filter_count;
-    const bool pushes_all = c->plan.is_search && !node_is_foreign(c->link->node);
+    const bool pushes_all = c->plan.is_search && vtabi_link_can(c->link, VTABI_FILTER_ROWS);
     /* With an index, a lookup could not tell an absent row from one that does not match. */
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
         (c->notes_values && vtabi_cursor_looks_up_rows(c)))
@@ -633,7 +633,7 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
  * other reads had rows, this asks the server, which costs a round trip. */
 static int confirm_misses(struct cursor *c, struct base_err *err)
 {
-    if (!c->is_miss_unconfirmed || !c->has_hit || !node_is_foreign(c->link->node))
+    if (!c->is_miss_unconfirmed || !c->has_hit || vtabi_link_can(c->link, VTABI_REPORT_TRUNCATION))
         return BASE_OK;
     c->is_miss_unconfirmed = false;
     BASE_TRY(node_refresh_schema(c->link->session, true, err));

@@ -45,7 +45,7 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
         const struct model_index *index = &binding->table->indexes[i];
         if (index->column == column->id &&
             (index->analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD)) &&
-            !node_is_foreign(table->link->node))
+            vtabi_link_can(table->link, VTABI_FILTER_ROWS))
             return index;
     }
     return op == VTABI_OP_IS ? NULL : node_find_index(table->link->node, binding->table, &filter);

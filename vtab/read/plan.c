@@ -645,7 +645,7 @@ static void use_filters(struct planner *p)
 
     p->has_other_filters = p->plan.filter_count > (p->by_index ? index_count : 0);
     /* Over cassandra://, a read of a partition often cannot send its filters. */
-    if (index_count && (p->by_index || !node_is_foreign(p->table->link->node)))
+    if (index_count && (p->by_index || vtabi_link_can(p->table->link, VTABI_FILTER_ROWS)))
         append_index_names(p, indexes, index_count);
 }
 
@@ -791,7 +791,8 @@ static void consume_index_order(struct planner *p)
     bool has_other_terms = false;
     sqlite3_index_info *info = p->info;
     if (!p->binding || info->nOrderBy == 0 || info->nOrderBy > VTABI_PLAN_ORDERS_MAX ||
-        sqlite3_vtab_distinct(info) || node_is_foreign(p->table->link->node) || !copy_orders(p))
+        sqlite3_vtab_distinct(info) || !vtabi_link_can(p->table->link, VTABI_RANK_ROWS) ||
+        !copy_orders(p))
         return;
     p->ordering_index = model_index_find_ordered(p->binding->table,
                                                  get_ranked_column(p, info->aOrderBy[0].iColumn));
@@ -843,7 +844,7 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
     int found = -1;
 
     if (plan->kind != VTABI_PLAN_SCAN || plan->order_count || plan->omitted_count < 0 ||
-        !binding->table->index_count || node_is_foreign(table->link->node))
+        !binding->table->index_count || !vtabi_link_can(table->link, VTABI_RANK_ROWS))
         return;
 
     for (int column = 0; column < table->first_user_column + table->column_count; column++) {

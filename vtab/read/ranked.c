@@ -229,7 +229,8 @@ static int complete_round(struct cursor *c, struct base_err *err)
 {
     struct model_top *top = &c->ranked->ranking.top;
     if (c->ranked->is_full || top->count == top->count_max || !c->cmd.rank ||
-        !model_order_is_approximate(&c->cmd.rank->order) || !node_is_foreign(c->link->node))
+        !model_order_is_approximate(&c->cmd.rank->order) ||
+        vtabi_link_can(c->link, VTABI_RANK_ROWS))
         return BASE_OK;
     model_top_clear(top);
     c->cmd.rank = NULL;

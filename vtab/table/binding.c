@@ -161,7 +161,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
 
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
-    if (table->is_owned && node_is_standalone(table->link->node))
+    if (table->is_owned && vtabi_link_can(table->link, VTABI_OWN_TABLES))
         return vtabi_owned_fail_not_found(table, err);
     const int rc = base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
                                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
@@ -269,7 +269,7 @@ static int explain_missing(const struct vtabi_table *table, int rc, struct base_
                             table->name);
 
     if (rc != BASE_E_NOTFOUND || table->binding || table->is_owned ||
-        !node_is_standalone(table->link->node))
+        !vtabi_link_can(table->link, VTABI_OWN_TABLES))
         return rc;
     return base_err_set(err, rc, "%s; " VTABI_COPY_ADVICE, base_err_message(err, rc));
 }
@@ -318,7 +318,7 @@ int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
     int rc = bind_table(table, false, err);
     /* In a cluster only a write does this, because a schema change may have to wait for nodes. */
     if (BASE_UNLIKELY(table->definition_to_store.len) && rc == BASE_OK && !table->is_direct_only &&
-        node_is_standalone(table->link->node)) {
+        vtabi_link_can(table->link, VTABI_ALTER_LOCALLY)) {
         if (vtabi_store_definition(table))
             vtabi_store_definitions(table->link, table->schema);
         rc = bind_table(table, false, err);

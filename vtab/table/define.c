@@ -834,7 +834,8 @@ static const struct model_column **sort_columns(struct vtabi_table *table,
         return NULL;
     for (size_t i = 0; i < found->column_count; i++)
         sorted[i] = &found->columns[found->columns_by_id[i]];
-    if (node_is_foreign(table->link->node) && !model_table_get_sql_definition(found).len)
+    if (!vtabi_link_can(table->link, VTABI_EDIT_DEFINITIONS) &&
+        !model_table_get_sql_definition(found).len)
         qsort(sorted, found->column_count, sizeof *sorted, compare_as_described);
     return sorted;
 }

@@ -132,7 +132,7 @@ static int drop_with_cql(const struct vtabi_link *link, const char *name, struct
 
 int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err)
 {
-    if (node_is_foreign(link->node)) {
+    if (!vtabi_link_can(link, VTABI_DROP_ATOMICALLY)) {
         for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier) {
             BASE_TRY(drop_with_cql(link, drop->cql_name, err));
             link->has_stored = true;

@@ -70,7 +70,7 @@ const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
         return found;
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
     found = model_schema_table(schema, KEYSPACE, base_slice_str(name.text));
-    if (!found || !node_is_standalone(link->node) || node_is_restored_table(found))
+    if (!found || !vtabi_link_can(link, VTABI_OWN_TABLES) || node_is_restored_table(found))
         return found;
     /* A table that this database owns belongs to a later definition, which the connection's
      * snapshot or an older copy of the file does not have. */
@@ -810,7 +810,8 @@ void vtabi_owned_recover(struct vtabi_link *link, const char *schema)
 
     const bool is_in_transaction = !sqlite3_get_autocommit(db) || link->joined_count ||
                                    sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
-    if (!node_is_standalone(link->node) || (is_in_transaction && *find_changes(link, schema)))
+    if (!vtabi_link_can(link, VTABI_OWN_TABLES) ||
+        (is_in_transaction && *find_changes(link, schema)))
         return;
 
     struct vtabi_owned_changes *changes = get_changes(link, schema);

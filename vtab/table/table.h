@@ -123,6 +123,31 @@ struct vtabi_link {
     bool is_recovered;          /* vtabi_owned_recover() has run */
 };
 
+/* What only some kinds of store can do. */
+enum vtabi_capability {
+    /* Only a standalone store has these. */
+    VTABI_OWN_TABLES,    /* a table can be created, renamed and dropped with its definition */
+    VTABI_ALTER_LOCALLY, /* a schema change waits for no other node */
+
+    /* A server behind cassandra:// lacks the rest. */
+    VTABI_FILTER_ROWS,       /* a read evaluates any filter as the cursor does */
+    VTABI_RANK_ROWS,         /* a read returns all the first rows in the order of an index */
+    VTABI_REPORT_TRUNCATION, /* a read fails if the client has missed a TRUNCATE */
+    VTABI_RESCALE_KEYS,      /* a write can change only the scale of a decimal key */
+    VTABI_EDIT_DEFINITIONS,  /* the schema keeps the order of columns, and an editable definition */
+    VTABI_DROP_ATOMICALLY,   /* one schema change can drop several tables */
+    VTABI_PREPARE_CQL,       /* CQL is prepared in this process */
+};
+
+/* Returns true if the open link has the capability. Do not keep the result beyond a statement: a
+ * store ceases to be standalone when a member of a cluster takes over its directory. */
+static inline bool vtabi_link_can(const struct vtabi_link *link, enum vtabi_capability capability)
+{
+    if (capability <= VTABI_ALTER_LOCALLY)
+        return node_is_standalone(link->node);
+    return !node_is_foreign(link->node);
+}
+
 /* What the executions of a plan have found out. It only saves time, so it may be forgotten. */
 struct vtabi_plan_history {
     uint64_t plan_id;

@@ -772,7 +772,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
      * write even if nothing else changes. */
     const bool changes_scale = model_row_decode(w->old->live.row, &head) &&
                                !base_slice_equal(head.originals, base_buf_view(&b->originals));
-    if (changes_scale && node_is_foreign(w->table->link->node))
+    if (changes_scale && !vtabi_link_can(w->table->link, VTABI_RESCALE_KEYS))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: Cassandra cannot change only the scale of a decimal key; assign "
                             "the key as it is stored",
