@@ -56,7 +56,7 @@ class Workload:
         self.migrating = []  # The tables of `migrations` that are in schema.tables.
         self.wide = WideTable(seed, features) if seed % WIDE_EVERY == 1 and not self.schema.disconnects else None
         self.vectors = VectorTable(seed) if not self.wide and not self.schema.disconnects else None
-        self.comparisons = generate_comparisons(seed)
+        self.comparisons = generate_comparisons(seed) if not features.uses_cql and not self.schema.disconnects else ()
         has_alterations = not features.uses_cql and seed % 2 == 1 and not self.schema.disconnects
         self.alterations = Alterations(random.Random(f"alterations {seed}"), harness) if has_alterations else None
         self.remembered = []
@@ -119,7 +119,7 @@ class Workload:
         yield from self.check_tables(self.stored, 0)
         yield from self.check_migrations(0)
         yield from self.check_feeds(0)
-            yield from self.comparisons
+        yield from self.comparisons
         if self.alterations:
             yield from self.alterations.run(ALTERATION_STEPS)
         if self.wide:
