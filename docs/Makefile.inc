@@ -51,6 +51,7 @@ dist_doc_DATA = \
 	docs/transactions.md \
 	docs/troubleshooting.md \
 	docs/tutorial.md \
+	docs/upgrade.md \
 	docs/vectors.md
 docreferencedir = $(docdir)/reference
 dist_docreference_DATA = \

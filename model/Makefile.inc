@@ -97,6 +97,8 @@ libmodel_la_SOURCES = \
 	model/schema/guardrails.h \
 	model/schema/index_options.h \
 	model/schema/index_rules.c \
+	model/schema/legacy.c \
+	model/schema/legacy.h \
 	model/schema/mask.c \
 	model/schema/mask.h \
 	model/schema/outbox.c \

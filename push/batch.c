@@ -55,6 +55,8 @@ const char *push_table_get_refusal(const struct model_table *table)
         return "it is a system table";
     if (model_is_database_table(table->name))
         return "it holds the pages of ordinary tables; copy those with VACUUM INTO";
+    if (table->needs_upgrade)
+        return "it must be converted with `ringlet upgrade`";
     if (table->view)
         return "it is a materialized view; push its base table";
     if (model_table_has_counters(table))

@@ -6,6 +6,8 @@ libvtab_la_SOURCES = \
 	vtab/extension.c \
 	vtab/extension.h \
 	vtab/module.c \
+	vtab/upgrade.c \
+	vtab/upgrade.h \
 	vtab/move.c \
 	vtab/move.h \
 	vtab/module.h \
@@ -25,6 +27,8 @@ libvtab_la_SOURCES = \
 	vtab/definition/alter.h \
 	vtab/definition/checks.c \
 	vtab/definition/columns.c \
+	vtab/definition/convert.c \
+	vtab/definition/convert.h \
 	vtab/definition/defaults.c \
 	vtab/definition/definition.c \
 	vtab/definition/definition.h \

@@ -44,6 +44,7 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bo
     const bool is_shared = !node_is_owned_by(table, ".") &&
                            !node_is_abandoned_table(table, node_dir(node_session_node(plan->from)));
 
+    note(&plan->obstacles, table->needs_upgrade, table->name, "convert it with `ringlet upgrade`");
     note(&plan->obstacles, is_shared || model_is_database_table(table->name), table->name,
          "it belongs to another database; give that one a store of its own");
     note(&plan->obstacles, model_table_get_outbox(plan->schema, table), table->name,
@@ -125,14 +126,6 @@ static int plan_store(struct vtab_move_plan *plan, const struct vtabi_host *targ
 
 /* The file. */
 
-static bool is_one_of(struct base_slice token, const char *words)
-{
-    struct base_slice rest = base_slice_str(words), word;
-    while ((word = vtabi_next_token(&rest)).len && !base_slice_equal_nocase(word, token))
-        ;
-    return word.len > 0;
-}
-
 /* Returns true if a view, a trigger or the option content= of FTS names a connected partitioned
  * table. SQLite cannot be asked, because it compiles nothing that calls an unknown function. */
 static bool uses_partitioned(const struct vtabi_host *host, struct base_slice sql, bool is_virtual)
@@ -148,12 +141,13 @@ static bool uses_partitioned(const struct vtabi_host *host, struct base_slice sq
             in_from = in_from << 1 | is_table;
         else if (vtabi_token_is(token, ")"))
             in_from >>= 1;
-        else if (is_one_of(token, "from select where group order values ;"))
+        else if (vtabi_is_one_of(token, "from select where group order values ;"))
             in_from = (in_from & ~UINT64_C(1)) | vtabi_token_is(token, "from");
 
-        if (!is_one_of(vtabi_strip_quotes(token), "main . = or abort fail ignore replace rollback"))
-            is_table = is_one_of(token, is_virtual ? "content" : "from join into update") ||
-                       ((in_from & 1) && is_one_of(token, ", ("));
+        if (!vtabi_is_one_of(vtabi_strip_quotes(token),
+                             "main . = or abort fail ignore replace rollback"))
+            is_table = vtabi_is_one_of(token, is_virtual ? "content" : "from join into update") ||
+                       ((in_from & 1) && vtabi_is_one_of(token, ", ("));
     }
     return false;
 }

@@ -7,6 +7,7 @@
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/database.h"
+#include "model/schema/legacy.h"
 #include "model/schema/outbox.h"
 #include "model/sql/column.h"
 #include "model/type/type.h"
@@ -63,6 +64,10 @@ int backupi_copy_check_names(const struct backup_copy_job *job, const struct mod
                              struct base_err *err)
 {
     const struct backup_copy_names *names = &job->names;
+
+    for (size_t i = 0; i < schema->table_count; i++)
+        if (backupi_copy_is_table_selected(names, schema->tables_by_id[i]))
+            BASE_TRY(model_legacy_check_table(schema->tables_by_id[i], err));
 
     /* Scans of the two tables would not be of one instant, and two histories cannot be merged. */
     for (size_t i = 0; i < schema->table_count && !job->skips_databases; i++) {

@@ -3,6 +3,7 @@
 
 #include <strings.h>
 
+#include "model/schema/legacy.h"
 #include "model/schema/mask.h"
 #include "model/schema/sql_definition.h"
 
@@ -64,6 +65,10 @@ void backup_add_lost_protection(const struct model_table *from, const struct mod
         base_buf_addf(out,
                       "%.*s.%.*s: the SQL definitions differ, so the rows may lose or violate NOT "
                       "NULL constraints, and are not checked beforehand\n",
+                      BASE_SLICE_ARG(named->keyspace), BASE_SLICE_ARG(named->name));
+
+    if (model_legacy_check_table(from, NULL) != BASE_OK)
+        base_buf_addf(out, "%.*s.%.*s: the rows lose UNIQUE, generated columns or general CHECKs\n",
                       BASE_SLICE_ARG(named->keyspace), BASE_SLICE_ARG(named->name));
 
     if (from->options.transactional && !to->options.transactional)

@@ -10,6 +10,7 @@
 #include "cql/modify/modify.h"
 #include "cql/core/context.h"
 #include "cql/modify/modify_private.h"
+#include "model/schema/legacy.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 
@@ -290,6 +291,8 @@ int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
                             BASE_SLICE_ARG(p->table->keyspace));
     if (p->table->view)
         return invalid(p, "Cannot directly modify a materialized view");
+    if (p->table->needs_upgrade)
+        return model_legacy_refuse_write(p->table, p->err);
 
     m->kind = p->statement->kind;
     m->table = p->table;

@@ -10,6 +10,7 @@
  *    graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
  *    bounded however they are nested. */
 #include "base/container/compare.h"
+#include "model/schema/legacy.h"
 #include "model/schema/mask.h"
 #include "model/schema/schema_private.h"
 #include "model/schema/table_options.h"
@@ -604,6 +605,8 @@ static int build_table(struct build *b, const struct model_table *from, struct m
     to->view_count = 0;
     to->has_checks = to->has_masks = false;
     to->keyspace_id = b->from->id;
+    to->needs_upgrade =
+        model_legacy_check_table(from, NULL) != BASE_OK || model_table_is_frozen(from);
 
     if (!model_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
         model_uuid_is_zero(from->id))

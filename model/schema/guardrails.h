@@ -9,7 +9,8 @@
 enum { MODEL_FORBID_DROP_KEYSPACE = 1, MODEL_FORBID_DROP_TRUNCATE_TABLE = 2 };
 
 /* Returns INVALID, with Cassandra's text, if the mask `forbidden` excludes the change. Dropping a
- * materialized view of `schema` is always allowed, because it can be rebuilt. */
+ * materialized view of `schema` is always allowed, because it can be rebuilt. A new legacy table
+ * (legacy.h) is always excluded. */
 BASE_MUST int model_change_check_guardrails(const struct model_schema *schema,
                                             const struct model_change *change, unsigned forbidden,
                                             struct base_err *err);

@@ -130,15 +130,6 @@ static inline bool model_sql_is_hidden_column(const struct model_column *column)
             model_sql_has_prefix(column->name, MODEL_SQL_UNIQUE_PREFIX));
 }
 
-/* Release 0.5.0 begins a stored definition with this if it has a generated column, or a CHECK that
- * CQL cannot express. */
-#define MODEL_SQL_COMPUTED_MARK "/* computed */ "
-
-static inline bool model_table_has_computed_mark(const struct model_table *table)
-{
-    return model_sql_has_prefix(model_table_get_sql_definition(table), MODEL_SQL_COMPUTED_MARK);
-}
-
 /* Returns true if the index exists only to serve those that SQL has declared. */
 static inline bool model_sql_is_own_index(const struct model_index *index)
 {

@@ -192,6 +192,7 @@ struct model_table {
     size_t view_count;
     struct base_uuid keyspace_id; /* a copy of model_keyspace.id */
     bool has_checks, has_masks;   /* some column has constraints; some column has a mask */
+    bool needs_upgrade;           /* it is a legacy or frozen table (legacy.h) */
 };
 /* Returns true if all bytes of `id` are zero, which stands for no ID. */
 static inline bool model_uuid_is_zero(struct base_uuid id)

@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/log.h"
+#include "model/schema/legacy.h"
 #include "model/schema/schema.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -84,7 +85,12 @@ int nodei_progress_check_catalog(struct node *node, struct base_err *err)
         return base_err_wrap(err, rc, "read the schema");
     const uint64_t epoch = schema->epoch;
     const bool has_tables = schema->table_count > 0;
+
+    /* An owner would delete the hidden tables with which release 0.5.0 enforces UNIQUE. */
+    if (!node->is_secondary && !node->is_upgrading)
+        rc = model_legacy_check_schema(schema, err);
     model_schema_release(schema);
+    BASE_TRY(rc);
 
     if (epoch >= progress.epoch)
         return has_tables ? check_store_exists(node, err) : BASE_OK;

@@ -50,6 +50,7 @@
 #include "cql/cql.h"
 #include "lsm/lsm.h"
 #include "model/row/index_terms.h"
+#include "model/schema/legacy.h"
 #include "model/schema/outbox.h"
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
@@ -226,6 +227,13 @@ static void fill_table_desc(const struct model_table *table, char *name_text,
     };
 }
 
+/* Returns the error with which the store refuses writes to `table`, which may be NULL, or OK. A
+ * transaction may have buffered them before the table was frozen. */
+static int get_lasting_write_error(const struct model_table *table)
+{
+    return table && model_table_is_frozen(table) ? BASE_E_INVALID : BASE_OK;
+}
+
 static int open_table(struct node *node, const struct model_table *table, struct base_err *err)
 {
     char name[2 * MODEL_NAME_LEN_MAX + 2];
@@ -240,8 +248,10 @@ static int open_table(struct node *node, const struct model_table *table, struct
     int rc = model_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_open(node->store, &desc, &stored, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
         lsm_table_set_truncated_epoch(stored, table->truncated_epoch);
+        lsm_table_set_write_error(stored, get_lasting_write_error(table));
+    }
     model_indexer_release(desc.indexer);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "open table %s", name);
 }
@@ -280,6 +290,16 @@ int nodei_schema_open(struct node *node, struct base_err *err)
     BASE_TRY(open_internal_table(node, repl_paxos_table_id, "system.paxos", err));
     BASE_TRY(open_internal_table(node, repl_paxos_done_table_id, "system.paxos_done", err));
     BASE_TRY(open_internal_table(node, repl_views_table_id, "system.view_builds", err));
+
+    /* Release 0.5.0 must find the hidden tables of UNIQUE intact if `ringlet upgrade` stops. */
+    for (size_t i = 0; i < schema->table_count; i++) {
+        const struct model_table *table = schema->tables_by_id[i];
+        struct base_slice list =
+            model_options_get(&table->options.extensions, MODEL_SQL_UNIQUE_KEY);
+        for (struct model_legacy_unique unique; model_legacy_take_unique(table, &list, &unique);)
+            BASE_TRY(open_internal_table(node, unique.values_id, "system.unique_values", err));
+    }
+
     for (size_t k = 0; k < schema->keyspace_count; k++)
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
             BASE_TRY(open_table(node, schema->keyspaces[k].tables[t], err));
@@ -519,6 +539,8 @@ static int alter_in_store(struct node *node, const struct model_table *table, st
     struct lsm_table_desc desc;
     struct lsm_table *stored = lsm_table_find(node->store, table->id);
     BASE_ASSERT(stored);
+    lsm_table_set_write_error(stored, get_lasting_write_error(table));
+
     fill_table_desc(table, name, &desc);
     int rc = model_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
@@ -816,7 +838,9 @@ static void update_write_errors(struct node *node, const struct model_schema *be
     for (size_t i = 0; i < before->table_count; i++) {
         const struct model_table *table = before->tables_by_id[i];
         struct lsm_table *stored = lsm_table_find(node->store, table->id);
-        const int rc = has_succeeded ? BASE_OK : choose_write_error(table, after);
+        const int rc = has_succeeded
+                           ? get_lasting_write_error(model_schema_table_by_id(after, table->id))
+                           : choose_write_error(table, after);
         if (stored && (has_succeeded || rc != BASE_OK))
             lsm_table_set_write_error(stored, rc);
     }

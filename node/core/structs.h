@@ -179,6 +179,7 @@ struct node {
     struct cql_limits cql_limits; /* derived from `settings` */
     struct base_log *log;
     void (*report_wait)(const char *reason); /* see struct node_config */
+    bool is_upgrading;                       /* likewise */
     const struct node_features *features;    /* likewise */
     struct base_fs *fs;
     struct base_clock *clock; /* returns trusted time (clock.c) */

@@ -9,6 +9,7 @@
  *  3. Only node_txn_end() clears `aborted`. */
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
+#include "model/schema/legacy.h"
 #include "model/schema/outbox.h"
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
@@ -215,6 +216,8 @@ static int check_write_allowed(struct node_session *session, const struct model_
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (BASE_UNLIKELY(model_table_is_outbox(table)) && !spec->keeps_timestamps)
         return model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
+    if (BASE_UNLIKELY(table->needs_upgrade))
+        return model_legacy_refuse_write(table, err);
 
     const struct model_table *only = spec->mutation_count > 1 ? NULL : table;
     return node_check_not_dropping(session->node, only, spec->mutations, err);

@@ -54,21 +54,20 @@ class First(Tests, TestCase): pass
 class Second(Tests, TransactionTestCase): pass
 """
 
-# The backend of release 0.5.0 wrote these definitions.
+# These resemble the definitions of release 0.5.0, as far as this release can create them.
 OLD_SITE = """
 CREATE VIRTUAL TABLE django_migrations USING ringlet({id}, app varchar(255), name varchar(255), applied datetime(6), {options});
-CREATE VIRTUAL TABLE app_sensor USING ringlet({id}, name varchar(20) NOT NULL UNIQUE, {options});
+CREATE VIRTUAL TABLE app_sensor USING ringlet({id}, name varchar(20) NOT NULL, {options});
 CREATE VIRTUAL TABLE removed_app USING ringlet({id}, {options});
 CREATE VIRTUAL TABLE app_reading USING ringlet(sensor_id bigint, day date, at datetime(6), celsius real,
     PRIMARY KEY ((sensor_id, day), at DESC), last_write_wins=1, ttl=2592000, {options});
-INSERT INTO django_migrations (app, name, applied) SELECT *, datetime() FROM (VALUES ('app', '0001_initial'),
-    ('contenttypes', '0001_initial'), ('contenttypes', '0002_remove_content_type_name'));
-INSERT INTO app_sensor (name) VALUES ('yard'), ('hidden'), ('deleted');
-DELETE FROM app_sensor WHERE id = 3;
+INSERT INTO django_migrations SELECT *, datetime() FROM (VALUES (1, 'app', '0001_initial'),
+    (2, 'contenttypes', '0001_initial'), (3, 'contenttypes', '0002_remove_content_type_name'));
+INSERT INTO app_sensor VALUES (1, 'yard'), (2, 'hidden');
 INSERT INTO removed_app VALUES (7);
 SELECT ringlet_alter('CREATE INDEX by_hand ON django_migrations(app)');
 INSERT INTO app_reading (sensor_id, day, at, ringlet_ttl) VALUES (1, '2026-01-02', '2026-01-02 03:04:05.678901', 86400);
-""".format(id="id integer NOT NULL PRIMARY KEY ON CONFLICT ABORT AUTOINCREMENT", options="allow_filtering=1, short_names='no'")
+""".format(id="id integer NOT NULL PRIMARY KEY ON CONFLICT ABORT", options="allow_filtering=1, short_names='no'")
 
 HIDING_MANAGER = """
 class Visible(models.Manager):
@@ -204,7 +203,6 @@ class Project(unittest.TestCase):
         self.manage("migrate", "--check")
         self.assertEqual(self.sql("SELECT * FROM main.app_sensor, main.removed_app ORDER BY 1"), [(1, "yard", 7), (2, "hidden", 7)])
         self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading"), [(1,)])
-        self.assertGreater(int(self.python("print(Sensor.objects.create(name='new').pk)")), 3)
 
     def check_rights(self):
         statement = "SELECT ringlet_cql('SELECT key FROM system.local')"
@@ -243,6 +241,20 @@ class Embedded(Project):
 
     def test_conversion(self):
         self.check_conversion("old.db")
+
+    def test_conversion_of_a_real_site(self):
+        """$RINGLET_OLD_SITE may name a keyspace that tests/upgrade/fixtures/django_site.py has filled."""
+        shutil.unpack_archive(Path(__file__).parents[1] / "upgrade/fixtures/0.5.0.tar.xz", self.directory)
+        old = os.environ.get("RINGLET_OLD_SITE", "django.db")
+        self.configure(NAME=old)
+        self.manage("migrate", error="python -m ringlet.django.convert")
+
+        self.configure(NAME=old + "_new")
+        self.manage("settings", old, module="ringlet.django.convert")
+        self.check_rows()
+        self.assertEqual(self.sql("SELECT * FROM main.removed_app, main.keyless"), [(1, 7, 5)])
+        self.sql("INSERT INTO removed_app(code) VALUES (7)", error="UNIQUE")
+        self.assertGreater(int(self.python("print(Sensor.objects.create(name='new').pk)")), 2)
 
     def test_refused_migrations_change_nothing(self):
         ordinary = MODELS[:MODELS.index("    class Meta")]

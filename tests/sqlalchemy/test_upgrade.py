@@ -1,16 +1,11 @@
-"""A database of release 0.5.0 is refused, and the documented conversion keeps its rows.
-
-If $RINGLET_OLD_PACKAGE is a directory in which that release's wheel is installed, its dialect creates the database.
-Otherwise the test runs the equivalent SQL.
-"""
+"""A database of release 0.5.0 is refused, and the documented conversion keeps its rows."""
 import contextlib
 import os
-import subprocess
-import sys
+import runpy
+import shutil
 import uuid
 from datetime import datetime, time
 
-import pandas
 import pytest
 import ringlet
 import sqlalchemy as sa
@@ -43,10 +38,7 @@ OLD_ROWS = [
 
 
 def create_old_database(url):
-    if "RINGLET_OLD_PACKAGE" in os.environ:
-        subprocess.run([sys.executable, __file__, url], env=os.environ | {"PYTHONPATH": os.environ["RINGLET_OLD_PACKAGE"]}, check=True)
-        return
-
+    """Imitates that release, as far as this one can."""
     with contextlib.closing(ringlet.connect(url.removeprefix("ringlet:///").replace("ringlet://", "http://"))) as db:
         for name, definition in OLD_TABLES.items():
             db.execute(f"CREATE VIRTUAL TABLE {name} USING ringlet({definition}, allow_filtering='1', short_names='no')")
@@ -89,7 +81,7 @@ def test_conversion_loses_nothing(tmp_path):
         old.executescript(f"""
             CREATE VIRTUAL TABLE t USING ringlet(id INTEGER PRIMARY KEY, u UUID, j JSON, allow_filtering='1', short_names='no');
             SELECT ringlet_alter('CREATE INDEX by_hand ON t(u)');
-            INSERT INTO t(u, j) VALUES (NULL, '7'), ('{uuid.UUID(int=1)}', NULL), (NULL, '{2**70 + 1}')""")
+            INSERT INTO t VALUES (1, NULL, '7'), (2, '{uuid.UUID(int=1)}', NULL), (3, NULL, '{2**70 + 1}')""")
         for cause, repair in (("by_hand", "SELECT ringlet_alter('DROP INDEX by_hand')"), ("t.u", "DELETE FROM t WHERE id = 2"),
                               ("t.j", "DELETE FROM t WHERE id = 3")):
             with pytest.raises(ValueError, match=cause):
@@ -97,12 +89,20 @@ def test_conversion_loses_nothing(tmp_path):
             old.executescript(repair)
 
     assert convert(t.metadata, *urls) == {"t": 1}
-    assert run(sa.create_engine(urls[1], poolclass=sa.NullPool), t.insert().returning(t.c.id))[0][0] > 3
 
 
-if __name__ == "__main__":
-    database = sa.create_engine(sys.argv[1])
-    sa.Table("alembic_version", metadata, Column("version_num", String(32), primary_key=True))
-    metadata.create_all(database)
-    pandas.DataFrame({"n": []}, dtype=int).to_sql("frame", database, index=False)
-    run(database, *OLD_ROWS)
+def test_conversion_of_a_real_database(tmp_path):
+    """$RINGLET_OLD_SITE may name a keyspace that tests/upgrade/fixtures/sqlalchemy_site.py has filled."""
+    from ringlet.sqlalchemy import convert
+
+    fixtures = os.environ["RINGLET_SOURCE"] + "/tests/upgrade/fixtures"
+    shutil.unpack_archive(fixtures + "/0.5.0.tar.xz", tmp_path)
+    table = runpy.run_path(fixtures + "/sqlalchemy_site.py")["users"]
+    old = os.environ.get("RINGLET_OLD_SITE", f"ringlet:///{tmp_path}/sqlalchemy.db")
+    with pytest.raises(sa.exc.InvalidRequestError, match="0.5.0.*convert"):
+        sa.create_engine(old, poolclass=sa.NullPool).connect()
+
+    assert convert(table.metadata, old, old + "_new") == {"Users": 1, "frame": 1}
+    engine = sa.create_engine(old + "_new", poolclass=sa.NullPool)
+    assert run(engine, "SELECT * FROM Users, frame") == [(1, "ann", 7, 14, 5)]
+    assert run(engine, table.insert().returning(table.c.id))[0][0] > 2

@@ -438,11 +438,11 @@ static bool translate(struct vtabi_parser *p, const struct vtabi_check_clause *c
 
 void vtabi_finish_checks(struct vtabi_parser *p)
 {
+    bool is_translated = true;
     for (size_t i = 0; p->rc == BASE_OK && i < p->check_count; i++)
-        if (!translate(p, &p->checks[i]))
-            return;
+        is_translated &= translate(p, &p->checks[i]);
 
-    if (p->rc != BASE_OK || !p->check_count)
+    if (p->rc != BASE_OK || !is_translated || !p->check_count)
         return;
     const uint8_t *text = p->columns.data;
     size_t from = 0;

@@ -76,6 +76,7 @@ static bool skip_autoincrement(struct vtabi_parser *p)
 {
     if (!vtabi_parser_accept(p, "autoincrement"))
         return false;
+    p->out->has_autoincrement = true;
     p->out->generator_error = "a partitioned table cannot have AUTOINCREMENT; " VTABI_KEY_ADVICE;
     return true;
 }

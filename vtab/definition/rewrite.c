@@ -40,11 +40,6 @@ static bool has_token(struct base_slice text, struct base_slice token)
     return false;
 }
 
-static bool is_one_of(struct base_slice token, const char *words)
-{
-    return has_token(base_slice_str(words), token);
-}
-
 /* Returns true if `token`, which is between `previous` and `rest`, can only be a column. */
 static bool is_reference(enum clause clause, struct base_slice previous, struct base_slice token,
                          struct base_slice rest)
@@ -52,12 +47,13 @@ static bool is_reference(enum clause clause, struct base_slice previous, struct 
     const bool starts_blob = rest.len && rest.data[0] == '\'';
     const struct base_slice next = vtabi_next_token(&rest);
     return clause != CLAUSE_OTHER && vtabi_is_name(token) && !starts_blob &&
-           (token.data[0] != '\'' || (clause == CLAUSE_LIST && is_one_of(previous, "( ,") &&
-                                      is_one_of(next, ") , asc desc collate"))) &&
-           !is_one_of(token, "null not in between case when distinct") &&
-           is_one_of(previous, "( , . < > = + - * / % | & ~ and or not check where is from between "
-                               "case when then else like glob regexp match escape") &&
-           !is_one_of(next, "( .");
+           (token.data[0] != '\'' || (clause == CLAUSE_LIST && vtabi_is_one_of(previous, "( ,") &&
+                                      vtabi_is_one_of(next, ") , asc desc collate"))) &&
+           !vtabi_is_one_of(token, "null not in between case when distinct") &&
+           vtabi_is_one_of(previous,
+                           "( , . < > = + - * / % | & ~ and or not check where is from between "
+                           "case when then else like glob regexp match escape") &&
+           !vtabi_is_one_of(next, "( .");
 }
 
 /* Returns true if `text`, which starts in `clause`, refers to the column `name`. Unless `out` is
@@ -84,11 +80,12 @@ static bool replace_references(struct base_slice text, enum clause clause, struc
         depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
         if (is_index)
             clause = depth ? clause : CLAUSE_EXPRESSION;
-        else if (!depth && !matches && is_one_of(token, "key unique by"))
+        else if (!depth && !matches && vtabi_is_one_of(token, "key unique by"))
             clause = CLAUSE_LIST;
-        else if (!depth && !matches && is_one_of(token, "check as"))
+        else if (!depth && !matches && vtabi_is_one_of(token, "check as"))
             clause = CLAUSE_EXPRESSION;
-        else if (!depth && (clause == CLAUSE_LIST || is_one_of(token, "default masked constraint")))
+        else if (!depth &&
+                 (clause == CLAUSE_LIST || vtabi_is_one_of(token, "default masked constraint")))
             clause = CLAUSE_OTHER;
         previous = token;
     }

@@ -496,6 +496,8 @@ static int check_alterable(const struct vtabi_alter *a)
                  "a SELECT without FROM";
     else if (a->statement.kind == VTABI_RENAME_TABLE)
         return BASE_OK; /* xRename decides */
+    else if (a->found->needs_upgrade)
+        reason = "first convert it with `ringlet upgrade`";
     else if (a->found->view)
         reason = "it is a materialized view";
     else if (!vtabi_link_can(a->table->link, VTABI_EDIT_DEFINITIONS))

@@ -1,6 +1,8 @@
-/* The table-valued functions ringlet_columns and ringlet_definition, which describe a table as it
+/* The table-valued functions ringlet_columns, ringlet_definition and ringlet_as_ordinary, which describe a table as it
  * is now. PRAGMA table_info cannot show a virtual table's constraints, and sqlite_schema lacks the
  * changes that CQL or another database file has made. */
+#include "model/schema/legacy.h"
+#include "vtab/definition/convert.h"
 #include "vtab/functions/alter.h"
 #include "vtab/sqlite/token.h"
 
@@ -42,7 +44,10 @@ static int advance_listing(void *cursor, struct base_err *err)
         c->element = c->element ? c->element->next : c->definition.elements;
     while (c->element && c->element->kind != VTABI_ELEMENT_COLUMN &&
            c->base.function == &vtabi_columns_function);
-    c->base.has_row = c->element != NULL;
+
+    /* ringlet_as_ordinary has one row. */
+    c->base.has_row = c->element && (c->base.function != &vtabi_as_ordinary_function ||
+                                     c->element == c->definition.elements);
     return BASE_OK;
 }
 
@@ -105,6 +110,22 @@ static int get_element_property(void *cursor, sqlite3_context *context, int inde
     return SQLITE_OK;
 }
 
+static int get_ordinary_property(void *cursor, sqlite3_context *context, int index)
+{
+    struct element_cursor *c = cursor;
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &c->alter.arena, VTABI_BUF_MAX);
+    if (index == 0)
+        vtabi_definition_convert(&c->definition, c->alter.found, true, &text);
+    else if (c->definition.has_autoincrement)
+        base_buf_add_slice(&text, model_options_get(&c->alter.found->options.extensions,
+                                                    MODEL_LEGACY_SEQUENCE_KEY));
+
+    if (text.len)
+        vtabi_set_text_result(context, MODEL_SQL_TEXT, base_buf_view(&text));
+    return base_buf_end(&text) == BASE_OK ? SQLITE_OK : SQLITE_NOMEM;
+}
+
 #define ARGUMENTS ", \"table\" HIDDEN, schema HIDDEN"
 #define SHARED_MEMBERS                                                                             \
     .argument_count = 2, .estimated_cost = 100, .estimated_rows = 10,                              \
@@ -135,5 +156,17 @@ const struct vtabi_table_function vtabi_definition_function = {
     .columns = "kind TEXT, sql TEXT" ARGUMENTS,
     .result_count = 2,
     .get_column = get_element_property,
+    SHARED_MEMBERS,
+};
+
+/** `ringlet_as_ordinary(table [, schema])`: Returns one row, whose `sql` has the columns and
+ * constraints for a CREATE TABLE that makes an ordinary table like this one. `last_key` is the
+ * greatest key that the AUTOINCREMENT of release 0.5.0 has reserved, as text, or NULL. */
+const struct vtabi_table_function vtabi_as_ordinary_function = {
+    .name = "ringlet_as_ordinary",
+    .allows_restricted = true,
+    .columns = "sql TEXT, last_key TEXT" ARGUMENTS,
+    .result_count = 2,
+    .get_column = get_ordinary_property,
     SHARED_MEMBERS,
 };

@@ -105,21 +105,10 @@ static bool is_one_item(struct base_slice text)
     return next_item(&text).len && !peek_item(text).len;
 }
 
-/* Returns true if the item is one of `words`, which are separated by single spaces. */
-static bool is_one_of(struct base_slice item, const char *words)
-{
-    for (const char *end; *words; words = end + (*end != 0)) {
-        end = strchrnul(words, ' ');
-        if (base_slice_equal_nocase(item, base_slice(words, (size_t)(end - words))))
-            return true;
-    }
-    return false;
-}
-
 /* Consumes the next item if it is one of `words`. */
 static bool take_if(struct base_slice *text, const char *words)
 {
-    return is_one_of(peek_item(*text), words) && next_item(text).len;
+    return vtabi_is_one_of(peek_item(*text), words) && next_item(text).len;
 }
 
 /* Consumes and returns the items before the first of `words`. */
@@ -129,7 +118,7 @@ static struct base_slice take_until(struct base_slice *text, const char *words)
     for (struct base_slice rest = all, item; (item = next_item(&rest)).len; *text = rest) {
         if (vtabi_token_is(item, "distinct"))
             (void)take_if(&rest, "from"); /* of IS DISTINCT FROM */
-        else if (is_one_of(item, words))
+        else if (vtabi_is_one_of(item, words))
             break;
     }
     return base_slice(all.data, all.len - text->len);
@@ -137,14 +126,14 @@ static struct base_slice take_until(struct base_slice *text, const char *words)
 
 static bool is_subquery(struct base_slice item)
 {
-    return is_group(item) && is_one_of(peek_item(get_contents(item)), "select with values");
+    return is_group(item) && vtabi_is_one_of(peek_item(get_contents(item)), "select with values");
 }
 
 /* Returns true if one of `words` occurs in the text, at any depth. */
 static bool contains(struct base_slice text, const char *words)
 {
     for (struct base_slice item; (item = next_item(&text)).len;)
-        if (is_group(item) ? contains(get_contents(item), words) : is_one_of(item, words))
+        if (is_group(item) ? contains(get_contents(item), words) : vtabi_is_one_of(item, words))
             return true;
     return false;
 }
@@ -229,17 +218,19 @@ static void find_mentions(const struct select *s, struct base_slice text, bool h
             m->has_match |= vtabi_token_is(next, "match");
         } else if (expansion.len) {
             find_mentions(s, expansion, false, m);
-        } else if (!is_one_of(item, "null true false and as case when then else end current_date "
+        } else if (!vtabi_is_one_of(item,
+                                    "null true false and as case when then else end current_date "
                                     "current_time current_timestamp")) {
             (void)split_name(item, &m->qualifier);
-            m->is_correlated |= !s->is_in_trigger || !is_one_of(m->qualifier, "new old");
+            m->is_correlated |= !s->is_in_trigger || !vtabi_is_one_of(m->qualifier, "new old");
         }
 
         if (kind == VTABI_DISTANCE)
-            m->bound_count += vtabi_token_is(next, "between") ? 2
-                              : is_one_of(previous, "< <= > >=") || is_one_of(next, "< <= > >=")
-                                  ? 1
-                                  : NOT_A_BOUND;
+            m->bound_count +=
+                vtabi_token_is(next, "between") ? 2
+                : vtabi_is_one_of(previous, "< <= > >=") || vtabi_is_one_of(next, "< <= > >=")
+                    ? 1
+                    : NOT_A_BOUND;
     }
 }
 
@@ -288,7 +279,7 @@ static bool is_own_source(struct select *s, struct base_slice head)
     if (!base_slice_equal_nocase(s->alias, table) && !vtabi_may_be_name(item, table))
         return false;
     (void)take_if(&head, "as");
-    if (peek_item(head).len && !is_one_of(peek_item(head), "not indexed"))
+    if (peek_item(head).len && !vtabi_is_one_of(peek_item(head), "not indexed"))
         s->alias = vtabi_strip_quotes(next_item(&head));
     return true;
 }
@@ -327,8 +318,8 @@ static void read_text(struct reader *r, struct base_slice text, bool is_nested)
     for (struct base_slice previous = {0}, item; (item = next_item(&text)).len; previous = item) {
         if (is_group(item))
             read_text(r, get_contents(item), true);
-        else if (is_one_of(item, "select update delete"))
-            read_select(r, is_nested, is_one_of(previous, "union all except intersect"), item,
+        else if (vtabi_is_one_of(item, "select update delete"))
+            read_select(r, is_nested, vtabi_is_one_of(previous, "union all except intersect"), item,
                         text);
     }
 }

@@ -69,6 +69,16 @@ struct base_slice vtabi_strip_quotes(struct base_slice token)
     return is_quoted ? base_slice(token.data + 1, token.len - 2) : token;
 }
 
+bool vtabi_is_one_of(struct base_slice token, const char *words)
+{
+    for (const char *end; *words; words = end + (*end != 0)) {
+        end = strchrnul(words, ' ');
+        if (base_slice_equal_nocase(token, base_slice(words, (size_t)(end - words))))
+            return true;
+    }
+    return false;
+}
+
 bool vtabi_may_be_name(struct base_slice token, struct base_slice name)
 {
     const struct base_slice bare = vtabi_strip_quotes(token);

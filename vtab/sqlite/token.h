@@ -21,6 +21,8 @@ static inline bool vtabi_token_is(struct base_slice token, const char *word)
 {
     return token.len == strlen(word) && base_slice_equal_nocase(token, base_slice_str(word));
 }
+/* Does the same for any of `words`, which are separated by single spaces. */
+bool vtabi_is_one_of(struct base_slice token, const char *words);
 /* Returns true if the token spells `name`, with or without quotes and ignoring ASCII case. */
 bool vtabi_may_be_name(struct base_slice token, struct base_slice name);
 /* Advances *text past the parenthesis that closes one already read. Returns true if the word

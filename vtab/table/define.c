@@ -229,7 +229,7 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
     table->follows_stored |= table->attached || follows_mirror(table, binding->table) ||
                              vtabi_is_altered(binding->table);
 
-    if (!follows_mirror(table, binding->table))
+    if (!table->follows_stored)
         BASE_TRY(refuse_removed(table, table->removed_constraint, err));
     if (!table->follows_stored)
         return require_checks(table, binding, err);

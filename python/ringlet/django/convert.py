@@ -7,6 +7,7 @@ import argparse
 import os
 import sys
 from contextlib import closing
+from pathlib import Path
 
 import django
 from django.core.management import call_command
@@ -43,10 +44,10 @@ def _create_remaining_table(old, new, table):
         new.execute(*values(old, "SELECT sql FROM sqlite_schema WHERE name = ?", table))
     elif len(tables.key(old, table)) == 1 and options == ["allow_filtering=1", "short_names='no'"]:
         # The old backend gave these options to the table of a plain CREATE TABLE.
-        definition = "SELECT sql FROM ringlet_definition(?) WHERE kind <> 'option' AND sql NOT LIKE '%ringlet_order%'"
+        (definition,) = values(old, "SELECT sql FROM ringlet_as_ordinary(?)", table)
         with new:
             new.execute("BEGIN IMMEDIATE")
-            new.execute(f"CREATE TABLE {quote(table)} ({', '.join(values(old, definition, table))})")
+            new.execute(f"CREATE TABLE {quote(table)} ({definition})")
             for index in values(old, "SELECT sql FROM ringlet_indexes(?) WHERE origin = 'c'", table):
                 new.execute(index)
     else:
@@ -55,11 +56,10 @@ def _create_remaining_table(old, new, table):
 
 def _continue_sequence(old, new, table):
     """Skip all keys that the old table has generated, including those of deleted rows."""
-    if values(old, "SELECT 1 FROM ringlet_columns(?) WHERE \"key\" AND sql LIKE '%AUTOINCREMENT%'", table):
-        (next_key,) = values(old, "SELECT ringlet_next_key(?)", table)
-        new.execute("DELETE FROM sqlite_sequence WHERE name = ? AND seq < ?", [table, next_key])
+    for last_key in values(old, "SELECT CAST(last_key AS INT) FROM ringlet_as_ordinary(?) WHERE last_key", table):
+        new.execute("DELETE FROM sqlite_sequence WHERE name = ? AND seq < ?", [table, last_key])
         if not values(new, "SELECT seq FROM sqlite_sequence WHERE name = ?", table):
-            new.execute("INSERT INTO sqlite_sequence VALUES (?, ?)", [table, next_key - 1])
+            new.execute("INSERT INTO sqlite_sequence VALUES (?, ?)", [table, last_key])
 
 
 def _report_omissions(old, new):
@@ -112,7 +112,10 @@ def main():
 
     os.environ["DJANGO_SETTINGS_MODULE"] = arguments.settings
     django.setup()
-    with closing(ringlet.connect(arguments.old, isolation_level=None)) as old:
+
+    # Only a reader can open a store whose tables have the constraints of release 0.5.0.
+    name = arguments.old if "://" in arguments.old else Path(arguments.old).resolve().as_uri() + "?mode=ro"
+    with closing(ringlet.connect(name, uri=True, isolation_level=None)) as old:
         convert(old, connections[arguments.database])
 
 

@@ -1,6 +1,7 @@
 """Recognizes and converts the databases of release 0.5.0, whose dialect made every table a partitioned one."""
 
 import contextlib
+from pathlib import Path
 from typing import Any, Collection
 
 import sqlalchemy as sa
@@ -94,12 +95,20 @@ def _copy_rows(reader: Any, old: Any, writer: Any, model: sa.Table) -> int:
         writer.commit()
         count += len(batch)
 
-    if model.dialect_options["sqlite"]["autoincrement"] and ddl.is_partitioned(old):
-        last_key = reader.scalar(sa.func.ringlet_next_key(old.name)) - 1
-        writer.exec_driver_sql("DELETE FROM sqlite_sequence WHERE name = ?", (model.name,))
-        writer.exec_driver_sql("INSERT INTO sqlite_sequence VALUES (?, ?)", (model.name, last_key))
+    last_key = reader.exec_driver_sql("SELECT CAST(last_key AS INT) FROM ringlet_as_ordinary(?)", (old.name,)).scalar()
+    if last_key and model.dialect_options["sqlite"]["autoincrement"]:
+        stored = writer.exec_driver_sql("DELETE FROM sqlite_sequence WHERE name = ? RETURNING seq", (model.name,)).scalar()
+        writer.exec_driver_sql("INSERT INTO sqlite_sequence VALUES (?, ?)", (model.name, max(last_key, stored or 0)))
         writer.commit()
     return count
+
+
+def _make_read_only(url: sa.URL) -> sa.URL:
+    """Only a reader can open a store whose tables have the constraints of release 0.5.0."""
+    if url.host or "host" in url.query or not url.database:
+        return url
+    name = url.database if "uri" in url.query else Path(url.database).resolve().as_uri()
+    return url.set(database=name).update_query_dict({"mode": "ro", "uri": "true"})
 
 
 def convert(metadata: sa.MetaData, old_url: Any, new_url: Any, skip: Collection[str] = ()) -> dict[str, int]:
@@ -111,7 +120,7 @@ def convert(metadata: sa.MetaData, old_url: Any, new_url: Any, skip: Collection[
     Raises ValueError, before it writes anything, if the new database has tables or if the models cannot hold all data.
     """
     with contextlib.ExitStack() as stack:
-        source, target = (sa.create_engine(url, poolclass=sa.NullPool) for url in (old_url, new_url))
+        source, target = (sa.create_engine(url, poolclass=sa.NullPool) for url in (_make_read_only(sa.make_url(old_url)), new_url))
         source.dialect.is_converting = True  # type: ignore[attr-defined]
         reader, writer = stack.enter_context(source.connect()), stack.enter_context(target.connect())
 
