@@ -37,6 +37,8 @@ libmodel_la_SOURCES = \
 	model/page/row_hash.h \
 	model/row/cell_path.c \
 	model/row/cell_path.h \
+	model/row/cell_times.c \
+	model/row/cell_times.h \
 	model/row/condition.c \
 	model/row/condition.h \
 	model/row/counter.c \

@@ -2,12 +2,9 @@
 
 import errno
 import os
-import re
 from typing import Any, Optional
 
 from ringlet.errors import StoreError
-
-_TOKEN = re.compile(r"""(?s)--[^\n]*|/\*.*?\*/|((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+|\S)""")
 
 
 def _query(connection: Any, sql: str, *values: str) -> Optional[str]:
@@ -21,10 +18,6 @@ def _query(connection: Any, sql: str, *values: str) -> Optional[str]:
 
 def _quote(text: str, mark: str = '"') -> str:
     return mark + text.replace(mark, mark * 2) + mark
-
-
-def _unquote(token: str) -> str:
-    return token[1:-1].replace(token[-1] * 2, token[-1]) if token[0] in "'\"`[" else token.lower()
 
 
 def get_file(connection: Any) -> str:
@@ -51,12 +44,6 @@ def finish_drops(connection: Any, location: str) -> None:
     default = _get_default_store(connection)
     if default and "://" not in default and _is_same_store(connection, default, location):
         _query(connection, "SELECT ringlet_cql('SELECT key FROM system.local')")
-
-
-def has_option(options: str, name: str) -> bool:
-    """Return true if the CQL that follows WITH sets the option `name`."""
-    words = [_unquote(token) for token in _TOKEN.findall(options) if token]
-    return (name, "=") in zip(words, words[1:])
 
 
 def check_no_transaction(connection: Any) -> None:
@@ -86,28 +73,16 @@ def find(connection: Any, name: str, location: str) -> Optional[str]:
     if _query(connection, "SELECT name FROM temp.sqlite_master WHERE name = ? COLLATE NOCASE AND type <> 'trigger'", name):
         raise StoreError(f"{name} is a temporary table of the connection; use another name", errno.EEXIST)
 
-    sql = _query(connection, "SELECT sql FROM main.sqlite_master WHERE name = ? COLLATE NOCASE AND type <> 'trigger'", name)
-    if sql is None:
+    if not _query(connection, "SELECT name FROM main.sqlite_master WHERE name = ? COLLATE NOCASE AND type <> 'trigger'", name):
         return None
-    tokens = [token for token in _TOKEN.findall(sql) if token]
-    words = [_unquote(token) for token in tokens]
-    if words[1] != "virtual" or words[5].lower() != "ringlet":  # CREATE VIRTUAL TABLE name USING ringlet (
+
+    node, _, cql_name = (_query(connection, "SELECT ringlet_location(?)", name) or "").rpartition("/")
+    if not cql_name:
         raise StoreError(f"{name} exists in the database, but is not a Ringlet table; use another name", errno.EEXIST)
-    options = {words[i - 1]: words[i + 1] for i, token in enumerate(tokens) if token == "="}
-    if not (_is_same_store(connection, options["node"], location) if "node" in options else is_default):
-        store = options.get("node", default) or "a temporary directory"
+    if not (_is_same_store(connection, node, location) if node else is_default):
+        store = node or default or "a temporary directory"
         raise StoreError(f"table {name} is stored in {store}; pass that to ringlet.open", errno.ENOENT)
-    if tokens[8] == ".":
-        options.update(keyspace=words[7], table=words[9])
-    elif tokens[8] in ",)":
-        options.update(table=words[7])
-    if "table" not in options and not re.fullmatch(r"\w{1,48}", name, re.ASCII):
-        # This is the name that node_make_provisional_name() gives the table.
-        table_id = _query(connection, "SELECT id FROM main.ringlet_owned_tables WHERE name = ? AND state = 'live'", name)
-        if table_id is None:
-            raise StoreError(f"the database has no record of table {name}; use its CQL name", errno.ENOENT)
-        options["table"] = re.sub(rb"\W", b"_", name.encode().lower()[:35]).decode() + "_" + table_id.replace("-", "")[:12]
-    return _quote(options.get("keyspace", "public")) + "." + _quote(options.get("table", name.lower()))
+    return cql_name
 
 
 def create(connection: Any, name: str, cql_name: str, location: str, definition: Optional[str]) -> None:

@@ -193,7 +193,7 @@ class Store:
             existing = self._find_if_exists(name) if connection or replace else None
         if replace and not partition_key:
             raise TypeError("replace=True creates the table again, and needs its partition_key")
-        if replace and existing and declarations.has_option(options or "", "id"):
+        if replace and existing and re.search(r'(?i)\bid"?\s*=', "".join((options or "").split("'")[::2])):
             raise ValueError("replace=True cannot give a table an ID; drop the table first")
 
         request = capi.ImportOptions(

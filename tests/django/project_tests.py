@@ -204,6 +204,24 @@ class Project(unittest.TestCase):
         self.assertEqual(self.sql("SELECT * FROM main.app_sensor, main.removed_app ORDER BY 1"), [(1, "yard", 7), (2, "hidden", 7)])
         self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading"), [(1,)])
 
+    def check_refused_migrations(self):
+        ordinary = MODELS[:MODELS.index("    class Meta")]
+        self.fill()
+        self.migrate_to(ordinary.replace(CELSIUS, ""), error="become an ordinary table")
+        self.migrate_to(MODELS.replace('"-at"', '"at"'), error="other than ttl")
+        self.migrate_to(MODELS.replace("FloatField", "TextField"), error="the type of celsius")
+        self.migrate_to(MODELS.replace(CELSIUS, "    other = models.IntegerField(default=1)\n"), error="null=True")
+        self.assertEqual(self.sql("SELECT celsius, ringlet_ttl > 0 FROM app_reading"), [(0, 1)])
+
+        tag = MODELS + "class Tag(models.Model):\n    name = models.TextField(primary_key=True)\n"
+        self.migrate_to(tag)
+        self.sql("INSERT INTO app_tag VALUES ('a')")
+        tag += "    class Meta:\n        constraints = [TableOptions(name='t')]\n"
+        self.migrate_to(tag, error="replace an ordinary")
+        self.sql("DELETE FROM app_tag")
+        self.migrate_to(tag)
+        self.assertEqual(self.sql("SELECT name FROM ringlet_columns('app_tag')"), [("name",)])
+
     def check_rights(self):
         statement = "SELECT ringlet_cql('SELECT key FROM system.local')"
         self.sql(statement, error="admin")
@@ -257,23 +275,7 @@ class Embedded(Project):
         self.assertGreater(int(self.python("print(Sensor.objects.create(name='new').pk)")), 2)
 
     def test_refused_migrations_change_nothing(self):
-        ordinary = MODELS[:MODELS.index("    class Meta")]
-        self.fill()
-        self.migrate_to(ordinary.replace(CELSIUS, ""), error="become an ordinary table")
-        self.migrate_to(MODELS.replace('"-at"', '"at"'), error="other than ttl")
-        self.migrate_to(MODELS.replace("FloatField", "TextField"), error="the type of celsius")
-        self.migrate_to(MODELS.replace(CELSIUS, "    other = models.IntegerField(default=1)\n"), error="null=True")
-        self.assertEqual(self.sql("SELECT celsius FROM app_reading"), [(0,)])
-
-        tag = MODELS + "class Tag(models.Model):\n    name = models.TextField(primary_key=True)\n"
-        self.migrate_to(tag)
-        self.sql("INSERT INTO app_tag VALUES ('a')")
-        tag += "    class Meta:\n        constraints = [TableOptions(name='t')]\n"
-        self.migrate_to(tag, error="replace an ordinary")
-        self.sql("DELETE FROM app_tag")
-        self.migrate_to(tag)
-        self.assertEqual(self.sql("SELECT name FROM ringlet_columns('app_tag')"), [("name",)])
-
+        self.check_refused_migrations()
         self.configure(ENGINE="django.db.backends.sqlite3", NAME="plain.db")
         self.manage("migrate", error="ringlet.django")
 
@@ -282,15 +284,22 @@ class Embedded(Project):
             class Wrong(models.Model):
                 name = models.TextField(unique=True, db_default="")
                 sensor = models.ForeignKey(Sensor, models.CASCADE, db_constraint=False)
+                copy = models.GeneratedField(expression=models.F("name"), output_field=models.TextField(), db_persist=True)
                 class Meta:
-                    indexes = [models.Index(name="two", fields=["name", "sensor"])]
+                    indexes = [models.Index(name="two", fields=["name", "sensor"]), models.Index(-models.F("id"), name="negated"),
+                               models.Index(name="partial", fields=["name"], condition=models.Q(id=1))]
                     constraints = [TableOptions(name="t", clustering=["name"]), models.UniqueConstraint("name", name="u")]
+            class Limited(models.Model):
+                n = models.IntegerField(primary_key=True)
+                class Meta:
+                    constraints = [TableOptions(name="l"), models.CheckConstraint(name="c", condition=models.Q(n=-models.F("n")))]
             class Child(models.Model):
                 parent = models.ForeignKey(Wrong, models.DO_NOTHING)
         """))
         output = self.manage("check", error="ringlet.E001")
-        for words in "key id", "field name", "db_default", "Wrong.sensor", "Child.parent", "index two", "clustering", "other than":
-            self.assertIn(words, output)
+        for words in ("key id", "field name", "field copy", "db_default", "Wrong.sensor", "Child.parent", "index two",
+                      "index negated", "index partial", "clustering", "Wrong: .* other than", "Limited: .* other than"):
+            self.assertRegex(output, words)
 
     def test_options_of_an_ordinary_table(self):
         self.sql("CREATE TABLE app_reading AS SELECT 1")
@@ -313,6 +322,9 @@ class WithSecret(Project):
 
     def test_conversion(self):
         self.check_conversion(self.database["NAME"] + "_old")
+
+    def test_refused_migrations_change_nothing(self):
+        self.check_refused_migrations()
 
     def test_only_ordinary_writes_take_the_lock(self):
         self.fill()

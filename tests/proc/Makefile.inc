@@ -78,6 +78,7 @@ slow_script_tests += \
 	tests/proc/conformance_test \
 	tests/proc/connect_errors_test \
 	tests/proc/consent_test \
+	tests/proc/copy_and_switch_test \
 	tests/proc/copy_test \
 	tests/proc/database_operations_test \
 	tests/proc/dc_test \

@@ -121,6 +121,9 @@ def test_copy_and_switch(notes):
 def test_refused_operations(notes):
     for change in (lambda op: op.add_column("notes", Column("code", String, unique=True)),
                    lambda op: op.create_index("one_title", "notes", ["title"], unique=True),
+                   lambda op: op.create_index("two", "notes", ["title", "score"]),
+                   lambda op: op.add_column("notes", Column("twice", Integer, sa.Computed("n * 2"))),
+                   lambda op: op.add_column("notes", Column("stars", Integer, server_default="3")),
                    lambda op: op.alter_column("notes", "title", type_=Integer)):
         with pytest.raises((sa.exc.CompileError, sa.exc.OperationalError)), migrate(notes) as op:
             change(op)

@@ -180,13 +180,14 @@ def test_partitioned_writes_do_not_wait_for_the_lock(cluster):
     Base.metadata.create_all(engine)
     with engine.connect() as holder:
         holder.exec_driver_sql("BEGIN IMMEDIATE")
-        run(engine, insert(Visit).values(user=1, at=NOON))
+        for write in insert(Visit).values(user=1, at=NOON), sa.update(Visit).values(page="/tea"), sa.delete(Visit):
+            run(engine, write)
         with pytest.raises(sa.exc.OperationalError, match="locked"):
             run(engine, insert(User))
     engine.dispose()
 
 
-def test_refused_definitions(embedded):
+def test_refused_definitions(engine):
     def key():
         return Column("k", String, primary_key=True)
 
@@ -195,12 +196,15 @@ def test_refused_definitions(embedded):
                   [key(), sa.Index("i", "x", unique=True)], [key(), sa.Index("i", "x", "k")], [key(), sa.Index("i", sa.text("-x"))],
                   [key(), sa.Index("i", "x", sqlite_where=sa.text("x"))]):
         with pytest.raises(sa.exc.CompileError, match="partitioned table t cannot have"):
-            sa.Table("t", sa.MetaData(), Column("x", Integer), *items, ringlet_ttl=5).create(embedded)
+            sa.Table("t", sa.MetaData(), Column("x", Integer), *items, ringlet_ttl=5).create(engine)
+
+    with pytest.raises(sa.exc.OperationalError, match="ordinary table"):
+        sa.Table("t", sa.MetaData(), Column("x", String), key(), sa.CheckConstraint("x < k"), ringlet_ttl=5).create(engine)
 
     for column in Column("x", sa.ForeignKey(Visit.user)), Column("x", sa.JSON, ringlet_type="SET<INT>"):
         with pytest.raises(sa.exc.CompileError, match="partitioned table"):
-            sa.Table("t", sa.MetaData(), column).create(embedded)
-    assert sa.inspect(embedded).get_table_names() == []
+            sa.Table("t", sa.MetaData(), column).create(engine)
+    assert sa.inspect(engine).get_table_names() == []
 
 
 def test_options_survive_reflection(engine):

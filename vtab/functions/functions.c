@@ -75,6 +75,26 @@ static int location_function(struct call *call, struct base_err *err)
     return call->host->default_link ? return_text(call, call->host->default_link->dir) : BASE_OK;
 }
 
+static int table_location_function(struct call *call, struct base_err *err)
+{
+    const char *name = (const char *)sqlite3_value_text(call->argv[0]);
+    sqlite3_stmt *pin; /* connects the table, even if its store cannot be opened */
+    BASE_TRY(
+        vtabi_prepare(call->host->db, &pin, err, "PRAGMA main.table_info(%Q)", name ? name : ""));
+    struct vtabi_table *table = name ? vtabi_table_find(call->host, "main", name) : NULL;
+
+    if (table) {
+        /* Only the store knows the substitute for a name that is invalid in CQL. */
+        const bool is_bound = table->is_owned && vtabi_table_bind(table, err) == BASE_OK;
+        base_buf_addf(&call->out, "%.*s/\"%.*s\".\"%.*s\"", BASE_SLICE_ARG(table->node_spec),
+                      BASE_SLICE_ARG(table->keyspace),
+                      BASE_SLICE_ARG((is_bound ? table->binding->table->name : table->cql_name)));
+        return_output(call, MODEL_SQL_TEXT);
+    }
+    sqlite3_finalize(pin);
+    return base_buf_end(&call->out);
+}
+
 static int cql_function(struct call *call, struct base_err *err)
 {
     bool has_rows, has_changed;
@@ -889,6 +909,9 @@ static const struct function {
     /** `ringlet_location()`: Returns the directory or URL that `ringlet_open` or `ringlet_connect`
      * has selected, or NULL. */
     {"ringlet_location", 0, SQLITE_DIRECTONLY, location_function, APPLICATION_SQL},
+    /** `ringlet_location(table)`: Returns `NODE/"KEYSPACE"."TABLE"` for a Ringlet table of the main
+     * database, or else NULL. `NODE` is empty unless the table has the option `node`. */
+    {"ringlet_location", 1, SQLITE_DIRECTONLY, table_location_function, APPLICATION_SQL},
     /** `ringlet_consistency([level])`: Returns or sets the session's consistency level. The default
      * is LOCAL_QUORUM. */
     {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function, ANY_SQL},

@@ -2,6 +2,8 @@
  * that the paths within a batch need no stack frame. */
 #include "vtab/read/cursor.h"
 
+#include "model/row/cell_times.h"
+
 /* Returns the value of the hidden column ttl or writetime. */
 static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sql_value *out,
                                 struct base_err *err)
@@ -88,10 +90,16 @@ static bool has_default_state(const struct cursor *c)
 static int result_row_image(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
-    if (!table->joined)
-        return BASE_OK; /* no UPDATE is running, and a host that lists hidden columns shows NULL */
-
     struct base_buf *image = &c->image;
+
+    /* If no UPDATE can be running, the column has the times of the row's cells instead. */
+    if (!table->joined) {
+        base_buf_reset(image);
+        BASE_TRY(model_cell_times_encode(c->binding->table, &c->row.live, image));
+        sqlite3_result_blob64(context, image->data, image->len, SQLITE_TRANSIENT);
+        return BASE_OK;
+    }
+
     const int count = sqlite3_vtab_nochange(context) ? 0 : table->row_image_column;
     if (count == 0 && has_default_state(c))
         return BASE_OK;

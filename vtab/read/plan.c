@@ -1034,8 +1034,10 @@ static void use_limit(struct planner *p)
 static void plan_query_options(struct planner *p)
 {
     const int tested_count = p->argc;
-    p->plan.times =
-        is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
+    const int image = p->table->row_image_column;
+    p->plan.times = p->info->colUsed >> (image < 63 ? image : 63) & 1 ||
+                    is_hidden_column_used(p, VTABI_TTL) ||
+                    is_hidden_column_used(p, VTABI_WRITETIME);
     p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);
     p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
 

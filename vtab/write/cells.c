@@ -13,6 +13,7 @@
  * constant likewise adds the difference between that constant and the value that was read. */
 #include "vtab/write/write.h"
 
+#include "model/row/cell_times.h"
 #include "model/row/index_terms.h"
 #include "model/row/multicell.h"
 #include "model/row/row.h"
@@ -32,10 +33,7 @@ int64_t vtabi_write_get_now_s(struct vtabi_write *w)
  * since the scan. It is still written, so that the value does not outlive its row. */
 static int32_t get_ttl(struct vtabi_write *w, int64_t expires_s)
 {
-    if (expires_s == MODEL_EXPIRY_NEVER)
-        return 0;
-    const int64_t left_s = expires_s - vtabi_write_get_now_s(w);
-    return left_s < 1 ? 1 : left_s > MODEL_TTL_MAX ? MODEL_TTL_MAX : (int32_t)left_s;
+    return expires_s == MODEL_EXPIRY_NEVER ? 0 : model_get_ttl(expires_s, vtabi_write_get_now_s(w));
 }
 
 static void set_cell_expiry(struct vtabi_write *w, struct model_cell *cell, int64_t expires_s)

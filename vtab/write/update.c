@@ -24,6 +24,7 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
+#include "model/row/cell_times.h"
 #include "model/row/mutation.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/key.h"
@@ -440,6 +441,42 @@ static enum vtabi_extent get_new_row_extent(const struct vtabi_write *w)
     return w->conflict == SQLITE_REPLACE ? VTABI_REPLACING_ROW : VTABI_WHOLE_ROW;
 }
 
+/* Gives the cells of the new `row` their own times, if writetime is the ringlet_row_image of another
+ * table. `ckey` is empty for the static row. */
+static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struct base_buf *row)
+{
+    struct model_sql_value times;
+    vtabi_value_get(vtabi_get_hidden_value(w, VTABI_WRITETIME), &times);
+    if (times.kind != MODEL_SQL_BLOB || !(row->len || w->binding->has_static))
+        return BASE_OK;
+    if (!model_cell_times_check(times.bytes) || w->conflict != SQLITE_REPLACE ||
+        vtabi_get_hidden_value(w, VTABI_TTL) || node_is_foreign(w->table->link->node))
+        return base_err_set(
+            w->err, BASE_E_INVALID,
+            "%s.writetime: must be microseconds since 1970 or, in a REPLACE without "
+            "ttl and not over cassandra://, the ringlet_row_image of a table that "
+            "the transaction does not write",
+            w->table->name);
+
+    struct base_buf *result = &w->writer->value;
+    struct model_live_row live;
+    struct base_slice stored = {0};
+    bool found;
+    int rc = probe(w, base_buf_view(&w->writer->pkey), ckey, 0, &live, &found);
+    if (found)
+        stored = ckey.len ? live.row : live.static_row;
+
+    base_buf_reset(result);
+    if (rc == BASE_OK)
+        rc = model_cell_times_apply(w->schema, times.bytes, base_buf_view(row), stored,
+                                    vtabi_write_get_now_s(w), result);
+    close_probe_read(w);
+    BASE_TRY(rc);
+
+    base_buf_reset(row);
+    return base_buf_put_slice(row, base_buf_view(result));
+}
+
 static int insert(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->writer;
@@ -481,6 +518,12 @@ static int insert(struct vtabi_write *w)
             w, base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT requires the clustering columns or a static column",
                             w->table->name));
+
+    if (w->has_writetime) {
+        BASE_TRY(apply_cell_times(w, (struct base_slice){0}, &b->static_row));
+        if (b->row.len)
+            BASE_TRY(apply_cell_times(w, base_buf_view(&b->ckey), &b->row));
+    }
 
     bool condition = is_conditional_insert(w);
     if (condition && w->has_writetime)

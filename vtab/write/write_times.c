@@ -110,6 +110,10 @@ static int set_writetime(struct vtabi_write *w)
                             "%s.writetime: a transactional table orders writes by their commits; "
                             "remove writetime, and compare a version column instead",
                             w->table->name);
+
+    /* A BLOB has a time for each cell. update.c applies those once the row is built. */
+    if (w->insert && sqlite3_value_type(value) == SQLITE_BLOB)
+        return BASE_OK;
     if (!get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);

@@ -22,7 +22,7 @@ _TYPES = {
     "time": ("time(6)", "time"),
 }
 
-_COPY_AND_SWITCH = "create a new model, copy the rows, and delete the old model in a later migration"
+_COPY_AND_SWITCH = "copy and switch to a new model (docs/migrations.md), and delete the old one in a later migration"
 
 
 def _refusal(model, problem):

@@ -14,7 +14,7 @@ OPTIONS = [
     (Column, {"type": None}),
 ]
 
-# In a partitioned table, these names would mean milliseconds, text, a generated key, or no type at all.
+# In a partitioned table, these names would mean milliseconds, text, or no type at all.
 _TYPES = {
     "DATETIME": "DATETIME(6)",
     "TIMESTAMP": "DATETIME(6)",
@@ -158,7 +158,7 @@ def _refuse_rebuild(copy: Table) -> NoReturn:
     raise exc.CompileError(
         f"batch mode cannot rebuild {copy.name.removeprefix(_COPY_PREFIX)}, because that is safe only for a table that "
         "is known to be ordinary. In a partitioned table, add, drop and rename columns with recreate='never', and "
-        "otherwise copy the rows to a new table. To use --sql for an ordinary table, give Alembic the URL sqlite://"
+        "otherwise copy and switch. To use --sql for an ordinary table, give Alembic the URL sqlite://"
     )
 
 
