@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/local/load.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "model/row/mutation.h"
@@ -91,11 +92,6 @@ const char *push_target_describe(const struct push_target *t)
 
 /* Translating rows. */
 
-static int compare_cells(const void *a, const void *b)
-{
-    return model_cell_order(a, b);
-}
-
 /* Appends the row with the target's column IDs, or nothing if it has only omitted cells. Cells that
  * expire by `dead_s` become tombstones. */
 static int map_row(struct push_target *t, struct base_slice encoded, int64_t dead_s,
@@ -123,16 +119,7 @@ static int map_row(struct push_target *t, struct base_slice encoded, int64_t dea
     }
     if (more < 0)
         return BASE_E_CORRUPT;
-    if (count > 1)
-        qsort(t->cells, count, sizeof cell, compare_cells);
-
-    struct model_row_builder builder;
-    base_buf_reset(out);
-    BASE_TRY(model_row_begin_like(&builder, out, &row));
-    for (size_t i = 0; i < count; i++)
-        BASE_TRY(model_row_put_cell(&builder, &t->cells[i]));
-    model_row_end(&builder);
-    return BASE_OK;
+    return backup_load_encode_row(row, t->cells, count, out);
 }
 
 /* Appends a mutation of the target's table for each row, and counts them in *count. */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backup/backup.h"
+#include "backup/local/load.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
@@ -276,18 +277,6 @@ static int create_objects(struct push_target *t, struct base_err *err)
 
 /* Matching the columns. */
 
-/* Works like model_type_equal(), but ignores the keyspaces and the names of user-defined types. */
-static bool is_same_type(const struct model_type *a, const struct model_type *b)
-{
-    bool is_same = a->kind == b->kind && a->frozen == b->frozen && a->dimension == b->dimension &&
-                   a->param_count == b->param_count;
-    for (uint32_t i = 0; is_same && i < a->param_count; i++)
-        is_same =
-            is_same_type(a->params[i], b->params[i]) &&
-            (a->kind != MODEL_TYPE_UDT || base_slice_equal(a->field_names[i], b->field_names[i]));
-    return is_same;
-}
-
 /* Returns the column's definition as ALTER TABLE takes it. */
 static struct base_buf describe_column(struct push_target *t, const struct model_column *column)
 {
@@ -306,7 +295,7 @@ static int match_column(struct push_target *t, const struct model_column *column
     const bool is_in_place = found && found->kind == column->kind &&
                              found->position == column->position &&
                              found->descending == column->descending;
-    *id = is_in_place && is_same_type(column->type, found->type) ? found->id : 0;
+    *id = is_in_place && backup_load_is_same_type(column->type, found->type, false) ? found->id : 0;
     if (*id || model_sql_has_prefix(column->name, MODEL_SQL_PENDING_PREFIX))
         return BASE_OK; /* A pending column has no committed values. */
 

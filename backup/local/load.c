@@ -263,38 +263,26 @@ static bool lower_timestamp(const struct loader *l, int64_t *ts, bool is_deletio
     return true;
 }
 
-/* Orders cells as a row does. A complex deletion has an empty path, and so comes first. */
 static int compare_cells(const void *a, const void *b)
 {
-    const struct model_cell *x = a, *y = b;
-    return x->column != y->column ? (x->column > y->column) - (x->column < y->column)
-                                  : base_slice_compare(x->path, y->path);
+    return model_cell_order(a, b);
 }
 
-/* Encodes the header of `row` and the first `count` of l->cells in l->converted. */
-static int encode_row(struct loader *l, const struct model_row *row, size_t count)
+int backup_load_encode_row(struct model_row head, struct model_cell *cells, size_t count,
+                           struct base_buf *out)
 {
-    const bool is_live = row->flags & MODEL_ROW_LIVENESS;
     struct model_row_builder b;
     if (count > 1)
-        qsort(l->cells, count, sizeof *l->cells, compare_cells);
+        qsort(cells, count, sizeof *cells, compare_cells);
 
-    base_buf_reset(&l->converted);
-    BASE_TRY(model_row_begin(&b, &l->converted,
-                             is_live                           ? row->row_ts
-                             : count                           ? l->cells[0].ts
-                             : row->flags & MODEL_ROW_DELETION ? row->deletion.ts
-                                                               : row->row_ts));
+    /* This is the canonical timestamp of a row without a marker. */
+    if (!(head.flags & MODEL_ROW_LIVENESS) && (count || head.flags & MODEL_ROW_DELETION))
+        head.row_ts = count ? cells[0].ts : head.deletion.ts;
 
-    if (is_live)
-        BASE_TRY(model_row_put_liveness(&b, row->ttl, row->expires_s));
-    if (row->flags & MODEL_ROW_DELETION)
-        BASE_TRY(model_row_put_deletion(&b, row->deletion));
-    if (row->originals.len)
-        BASE_TRY(model_row_put_originals(&b, row->originals));
-
+    base_buf_reset(out);
+    BASE_TRY(model_row_begin_like(&b, out, &head));
     for (size_t i = 0; i < count; i++)
-        BASE_TRY(model_row_put_cell(&b, &l->cells[i]));
+        BASE_TRY(model_row_put_cell(&b, &cells[i]));
     model_row_end(&b);
     return BASE_OK;
 }
@@ -340,7 +328,7 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
         BASE_TRY(model_overwrite_renumber_lists(l->load->to, l->cells, count, l->ts_max, &l->arena,
                                                 &is_changed));
     if (is_changed)
-        BASE_TRY(encode_row(l, &head, count));
+        BASE_TRY(backup_load_encode_row(head, l->cells, count, &l->converted));
     return base_arena_copy(&l->arena, is_changed ? base_buf_view(&l->converted) : encoded, out);
 }
 

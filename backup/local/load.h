@@ -3,6 +3,7 @@
 #define BACKUP_LOCAL_LOAD_H
 
 #include "base/bytes.h"
+#include "model/row/row.h"
 
 struct base_err;
 struct model_source;
@@ -34,6 +35,11 @@ struct backup_load {
     bool (*progress)(void *ctx, uint64_t rows, uint64_t bytes);
     void *ctx;
 };
+
+/* Sorts cells that have received another table's column IDs, and replaces the contents of `out` by
+ * a row with them and the header `head`. Fails with NOMEM or LIMIT. */
+BASE_MUST int backup_load_encode_row(struct model_row head, struct model_cell *cells, size_t count,
+                                     struct base_buf *out);
 
 /* Returns whether values of `from` mean the same as values of `to`. The names of user types do not
  * matter, and with `may_grow` neither do fields that were appended to them. */
