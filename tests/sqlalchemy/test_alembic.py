@@ -100,13 +100,32 @@ def test_batch_mode(notes):
             batch.drop_column("price")
         with op.batch_alter_table("teams") as batch:
             batch.create_unique_constraint("one_name", ["name"])
+
+    assert sa.inspect(notes).get_table_names() == ["notes", "teams"]
+    assert run(notes, "SELECT title, stars, ringlet_ttl > 0 FROM notes") == [("a", 1.5, 1)]
+
+
+def test_only_an_embedded_table_is_renamed(notes):
+    is_cluster = bool(notes.url.host)
+    with pytest.raises(sa.exc.OperationalError, match="switch") if is_cluster else contextlib.nullcontext(), migrate(notes) as op:
         op.rename_table("notes", "memos")
-
-    assert sa.inspect(notes).get_table_names() == ["memos", "teams"]
-    assert run(notes, "SELECT title, stars, ringlet_ttl > 0 FROM memos") == [("a", 1.5, 1)]
+    assert is_partitioned(notes, "notes" if is_cluster else "memos")
 
 
-def test_copy_and_switch(notes):
+def test_change_after_a_write(notes):
+    with notes.connect() as connection:
+        context = MigrationContext.configure(connection, opts={"transactional_ddl": True})
+        with context.begin_transaction():
+            op = Operations(context)
+            op.execute("INSERT INTO teams VALUES (1, 'a')")
+            with pytest.raises(sa.exc.CompileError, match="autocommit_block"):
+                op.drop_column("notes", "price")
+            with context.autocommit_block():
+                op.drop_column("notes", "price")
+    assert run(notes, "SELECT name FROM teams UNION ALL SELECT name FROM ringlet_columns('notes') WHERE name = 'price'") == [("a",)]
+
+
+def test_explicit_move_to_an_ordinary_table(notes):
     with notes.connect() as connection:
         context = MigrationContext.configure(connection, opts={"transactional_ddl": True})
         with context.begin_transaction():

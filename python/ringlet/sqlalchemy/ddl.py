@@ -29,6 +29,8 @@ _SECONDS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 # Alembic's batch mode copies a table to one whose name has this prefix, and at most this length.
 _COPY_PREFIX, _COPY_LENGTH = "_alembic_tmp_", 50
 
+_COMMIT_FIRST = "commit first, or in Alembic use op.get_context().autocommit_block()"
+
 
 def is_partitioned(table: Any) -> bool:
     """Return True for a Table that has one of the dialect's options."""
@@ -184,6 +186,8 @@ class ExecutionContext(SQLiteExecutionContext):
         if isinstance(change, CreateTable) and change.element.indexes and is_partitioned(change.element):
             if connection.exec_driver_sql("SELECT ringlet_location() LIKE 'cassandra:%'").scalar():
                 _refuse(change.element, "a new index over cassandra://", "create it over http://, or with CQL")
+            if connection.connection.in_transaction:
+                _refuse(change.element, "a new index in a transaction", _COMMIT_FIRST)
 
         # SQLite cannot index or alter a virtual table. Alembic's forms of ALTER TABLE have a table_name.
         if isinstance(change, (CreateIndex, DropIndex)) and change.element.table is not None:
@@ -191,6 +195,8 @@ class ExecutionContext(SQLiteExecutionContext):
         else:
             needs_function = hasattr(change, "table_name") and is_stored(change.table_name, change.schema)
 
+        if needs_function and connection.connection.in_transaction:
+            raise exc.CompileError(f"a partitioned table cannot be altered or indexed in a transaction; {_COMMIT_FIRST}")
         if needs_function:
             compiled = PartitionedCompiler(self.dialect, change, translations or None, bool(translations))
             self.statement = f"SELECT 1 WHERE ringlet_alter({_quote(compiled)})"  # it leaves no row to fetch
