@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/local/load.h"
+#include "backup/backup.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "model/row/mutation.h"

@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "backup/backup.h"
-#include "backup/local/load.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
