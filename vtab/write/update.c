@@ -172,6 +172,7 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
     cmd->prefers_own_writes =
+        !w->has_writetime &&
         node_txn_get_protection(link->session, w->schema) >= NODE_PROTECT_RECORD;
     cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
