@@ -52,7 +52,8 @@ class Workload:
                          if features.change_feeds and table.kind != MATERIALIZED and feed_rng.random() < FEED_RATE]
         self.changes_indexes = features.changes_indexes and not self.schema.disconnects
         self.counters = self.schema.select(COUNTERS)
-        self.migrations = Migrations(self.rng, self.schema, harness) if self.schema.has_owned_tables else None
+        can_rebuild = self.schema.has_owned_tables and not features.is_main_database
+        self.migrations = Migrations(self.rng, self.schema, harness) if can_rebuild else None
         self.migrating = []  # The tables of `migrations` that are in schema.tables.
         self.wide = WideTable(seed, features) if seed % WIDE_EVERY == 1 and not self.schema.disconnects else None
         self.vectors = VectorTable(seed) if not self.wide and not self.schema.disconnects else None
