@@ -21,6 +21,7 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/sqlite/time.h"
 #include "vtab/sqlite/vector.h"
 #include "vtab/table/open.h"
+#include "vtab/table/txn.h"
 
 /* Tests whether the extension was loaded into this connection before. */
 static bool is_loaded(sqlite3 *db)

@@ -31,7 +31,9 @@
 #include "vtab/table/drops.h"
 #include "vtab/table/mirror.h"
 #include "vtab/table/mixed.h"
+#include "vtab/table/owned.h"
 #include "vtab/table/partitioned.h"
+#include "vtab/table/txn.h"
 #include "vtab/write/write.h"
 
 /* Create and connect. */
@@ -65,7 +67,7 @@ static void table_free(struct vtabi_table *table)
     vtabi_key_set_clear(&table->replaced_keys);
     vtabi_key_set_clear(&table->static_increments);
     vtabi_binding_release(table->binding);
-    writer_for_each_buffer(&table->writer, base_buf_fini);
+    writer_for_each_buffer(table->writer, base_buf_fini);
     base_arena_fini(&table->arena);
     base_arena_fini(&table->constraint_arena);
 
@@ -77,7 +79,7 @@ static void table_free(struct vtabi_table *table)
 
 static struct vtabi_table *table_new(struct vtabi_host *host, const char *const *argv)
 {
-    struct vtabi_table *table = sqlite3_malloc64(sizeof *table);
+    struct vtabi_table *table = sqlite3_malloc64(sizeof *table + sizeof *table->writer);
     if (!table)
         return NULL;
 
@@ -87,8 +89,9 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
 
     base_arena_init(&table->arena);
     base_arena_init(&table->constraint_arena);
-    writer_for_each_buffer(&table->writer, writer_buf_init);
-    base_buf_init_shared(&table->writer.mutation, VTABI_BUF_MAX);
+    table->writer = (struct vtabi_writer *)(table + 1);
+    writer_for_each_buffer(table->writer, writer_buf_init);
+    base_buf_init_shared(&table->writer->mutation, VTABI_BUF_MAX);
 
     table->schema = sqlite3_mprintf("%s", argv[1]);
     table->name = sqlite3_mprintf("%s", argv[2]);

@@ -3,7 +3,6 @@
 #include "vtab/definition/convert.h"
 
 #include "vtab/definition/parser.h"
-#include "vtab/sqlite/value.h"
 
 /* The first words of the clauses that may follow a column's type. */
 #define COMMON_CLAUSES "not default "
@@ -48,7 +47,7 @@ static bool is_cql_check(const struct conversion *c, struct base_slice clause)
     struct base_buf text;
     struct vtabi_definition trial;
     const struct vtabi_declared_column *columns = c->definition->declared;
-    base_buf_init_in_arena(&text, c->out->arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&text, c->out->arena, VTABI_TEXT_MAX);
     for (int i = 0; i < c->definition->column_count; i++) {
         const struct model_column *stored = vtabi_find_listed_column(c->table, &columns[i]);
         base_buf_record(&text, model_put_quoted(&text, columns[i].name));

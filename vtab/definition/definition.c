@@ -9,7 +9,6 @@
 #include "model/sql/column.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
-#include "vtab/sqlite/value.h"
 
 #define ATTACH_SETS_OPTIONS                                                                        \
     "a definition without columns attaches an existing table and cannot set its options; use "     \
@@ -21,7 +20,7 @@ static int join_arguments(struct base_arena *arena, int argc, const char *const 
                           struct base_slice *out, struct base_err *err)
 {
     struct base_buf joined;
-    base_buf_init_in_arena(&joined, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&joined, arena, VTABI_TEXT_MAX);
     for (int i = 3; i < argc; i++) {
         if (i > 3)
             base_buf_add_u8(&joined, ',');

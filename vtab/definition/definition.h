@@ -203,4 +203,12 @@ struct vtabi_current_time {
 void vtabi_default_evaluate(const struct vtabi_default *clause, int64_t now_s,
                             struct vtabi_current_time *now, struct model_sql_value *out);
 
+/* The collation of DATETIME columns. It orders like that of timestamps. */
+#define VTABI_DATETIME_COLLATION "ringlet_datetime"
+/* Returns true if the type's values are TEXT in SQL and have a collation other than BINARY. */
+bool vtabi_has_collation(const struct model_type *type);
+/* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
+ * for example, or "BINARY" if the type has none. */
+const char *vtabi_collation_name(const struct model_type *type);
+
 #endif

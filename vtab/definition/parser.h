@@ -8,6 +8,8 @@
 #include "vtab/definition/definition.h"
 #include "vtab/sqlite/token.h"
 
+#define VTABI_TEXT_MAX ((size_t)1 << 30) /* SQLite's limit on a statement is below this */
+
 /* A column that the PRIMARY KEY clause names. */
 struct vtabi_key_part {
     struct base_slice name;

@@ -1,17 +1,15 @@
 /* Rewrites the text of a definition for ALTER TABLE (alter.h). Only the tokens that must change do
  * so, and the result is parsed again, so this file need not understand types or constraints. */
 #include "base/checksum.h"
+#include "base/digits.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
 #include "model/sql/column.h"
 #include "vtab/definition/alter.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
-#include "vtab/sqlite/value.h"
 
 #include <stdio.h>
-
-SQLITE_EXTENSION_INIT3
 
 /* References to columns. */
 
@@ -167,7 +165,7 @@ int vtabi_definition_add(struct base_arena *arena, struct vtabi_definition *defi
 {
     struct base_buf out;
     int left = definition->column_count;
-    base_buf_init_in_arena(&out, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&out, arena, VTABI_TEXT_MAX);
 
     for (const struct vtabi_element *e = definition->elements; e; e = e->next) {
         put_element(e->text, &out);
@@ -197,8 +195,8 @@ int vtabi_definition_rename(struct base_arena *arena, struct vtabi_definition *d
     struct base_buf out, quoted;
     struct vtabi_parser p;
     vtabi_parser_init(&p, arena, new_name, definition, err);
-    base_buf_init_in_arena(&out, arena, VTABI_BUF_MAX);
-    base_buf_init_in_arena(&quoted, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&out, arena, VTABI_TEXT_MAX);
+    base_buf_init_in_arena(&quoted, arena, VTABI_TEXT_MAX);
 
     /* The other quotes mean a string in a CHECK, or nothing in CQL. */
     if (vtabi_is_quoted(new_name)) {
@@ -272,7 +270,7 @@ static int correct_columns(struct base_arena *arena, const struct model_table *t
             continue;
 
         struct base_buf name;
-        base_buf_init_in_arena(&name, arena, VTABI_BUF_MAX);
+        base_buf_init_in_arena(&name, arena, VTABI_TEXT_MAX);
         if (column && model_put_quoted(&name, column->name) != BASE_OK)
             return base_err_no_memory(err, NULL);
         BASE_TRY(
@@ -286,7 +284,7 @@ int vtabi_definition_complete(struct base_arena *arena, const struct model_schem
                               struct base_err *err)
 {
     struct base_buf added;
-    base_buf_init_in_arena(&added, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&added, arena, VTABI_TEXT_MAX);
     BASE_TRY(correct_columns(arena, table, definition, err));
 
     for (size_t i = 0; i < table->column_count; i++) {
@@ -312,7 +310,7 @@ int vtabi_definition_spell_floats(struct base_arena *arena, const struct model_t
 {
     const struct vtabi_declared_column *listed = definition->declared;
     struct base_buf out;
-    base_buf_init_in_arena(&out, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&out, arena, VTABI_TEXT_MAX);
 
     for (const struct vtabi_element *e = definition->elements; e; e = e->next) {
         struct base_slice rest, type = {0};
@@ -342,11 +340,18 @@ int vtabi_definition_spell_floats(struct base_arena *arena, const struct model_t
     return parse_again(arena, &out, definition, err);
 }
 
+/* Adds a number with a decimal point, whatever the host's locale. */
+static void put_number(double number, struct base_buf *out)
+{
+    const locale_t before = uselocale(basei_c_locale());
+    base_buf_addf(out, "%.15g", number);
+    uselocale(before);
+}
+
 /* Adds an option to `out`, or in CQL syntax to `maps` if it is a map. */
 static void put_option(const struct model_table_option *option, union model_table_option_ref value,
                        struct base_buf *out, struct base_buf *maps)
 {
-    char number[32];
     if (option->kind == MODEL_OPTION_MAP) {
         base_buf_addf(maps, "%s%s = {", maps->len ? " AND " : "", option->name);
         for (size_t i = 0; i < value.map->count; i++) {
@@ -365,16 +370,16 @@ static void put_option(const struct model_table_option *option, union model_tabl
         base_buf_addf(out, "'%s'", option->on ? option->on : *value.flag ? "true" : "false");
     else if (option->kind == MODEL_OPTION_I32)
         base_buf_addf(out, "%d", (int)*value.i32);
-    else /* unlike printf(), SQLite ignores the locale */
-        base_buf_add_str(out, sqlite3_snprintf(sizeof number, number, "%.15g", *value.number));
+    else
+        put_number(*value.number, out);
 }
 
 int vtabi_definition_update_options(struct base_arena *arena, const struct model_table *table,
                                     struct vtabi_definition *definition, struct base_err *err)
 {
     struct base_buf out, maps;
-    base_buf_init_in_arena(&out, arena, VTABI_BUF_MAX);
-    base_buf_init_in_arena(&maps, arena, VTABI_BUF_MAX);
+    base_buf_init_in_arena(&out, arena, VTABI_TEXT_MAX);
+    base_buf_init_in_arena(&maps, arena, VTABI_TEXT_MAX);
 
     /* The key is written again, because its order may have been a part of the option with=. */
     for (const struct vtabi_element *e = definition->elements; e; e = e->next) {

@@ -10,9 +10,9 @@
  * Their values have the format that hosts expect of these names (enum vtabi_format). */
 #include "model/schema/index_options.h"
 #include "model/schema/schema.h"
+#include "model/sql/time.h"
 #include "vtab/definition/parser.h"
 #include "vtab/definition/times.h"
-#include "vtab/sqlite/collation.h"
 
 #include <ctype.h>
 #include <float.h>
@@ -307,4 +307,23 @@ const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
                                    : qualify_type_name(p, type, base_slice(written.data, name_len));
     }
     return type;
+}
+
+/* Collation names by type, such as "ringlet_date". */
+#define X(name, row, id) [MODEL_TYPE_##name] = "ringlet_" #row,
+static const char *const collation_names[MODEL_TYPE_LIST] = {MODEL_TYPE_SCALARS(X)};
+#undef X
+
+/* Durations are excluded because they have no meaningful order. */
+bool vtabi_has_collation(const struct model_type *type)
+{
+    return type->kind < MODEL_TYPE_LIST && model_type_traits[type->kind]->sql == MODEL_SQL_TEXT &&
+           !model_type_is_textual(type) && type->kind != MODEL_TYPE_DURATION;
+}
+
+const char *vtabi_collation_name(const struct model_type *type)
+{
+    if (type == &model_sql_datetime_us)
+        return "ringlet_microseconds";
+    return vtabi_has_collation(type) ? collation_names[type->kind] : "BINARY";
 }

@@ -12,7 +12,7 @@
 #include "node/session/ddl.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/token.h"
-#include "vtab/write/write.h"
+#include "vtab/table/txn.h"
 
 /* Tables. */
 
@@ -591,7 +591,8 @@ static int check_index_name(struct vtabi_alter *a, const char *schema, bool *is_
 }
 
 /* Takes the write locks of the files that the statement may change, before it reads them. SQLite
- * does not call the busy handler for a transaction that has read. Errors other than BUSY are left to the statement. */
+ * does not call the busy handler for a transaction that has read. Errors other than BUSY are left
+ * to the statement. */
 static int lock_files(struct vtabi_alter *a)
 {
     sqlite3 *db = a->host->db;

@@ -4,7 +4,6 @@
 
 #include "node/query/alter_table.h"
 #include "vtab/definition/alter.h"
-#include "vtab/functions/functions.h"
 #include "vtab/table/table.h"
 
 /* A table of the connection. The list is in the order in which SQLite resolves a name. */
@@ -32,6 +31,9 @@ struct vtabi_alter {
 
 /* alter.c. */
 
+/* Executes one statement of ringlet_alter. After a failure it has no effect. Returns CONDITION if
+ * the rows violate a new UNIQUE index. */
+BASE_MUST int vtabi_run_alter(struct vtabi_host *host, const char *text, struct base_err *err);
 /* Lists the tables and views that have this schema and name. NULL matches any. */
 BASE_MUST int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const char *name,
                                       struct vtabi_table_name **out);
@@ -45,12 +47,6 @@ BASE_MUST int vtabi_alter_set_entry(struct vtabi_alter *a, const char *key, stru
 BASE_MUST int vtabi_alter_take_text(struct vtabi_alter *a, char *text, const char **out);
 
 /* indexes.c. */
-
-/* Initializes `a`, and opens the table that the arguments (table [, schema]) of the cursor's
- * function name. The caller must finalize `a` if a->host has been set. */
-BASE_MUST int vtabi_alter_open_argument(struct vtabi_alter *a,
-                                        const struct vtabi_function_cursor *cursor, int argc,
-                                        sqlite3_value **argv, struct base_err *err);
 
 /* Sets *out to the Ringlet table in `schema`, or in any database if that is NULL, that has the
  * statement's index. Sets it to NULL if there is none. The search changes the open table. */

@@ -4,6 +4,8 @@
 #include "cdc/cdc.h"
 #include "vtab/definition/times.h"
 #include "vtab/functions/functions.h"
+#include "vtab/table/owned.h"
+#include "vtab/table/txn.h"
 
 enum {
     COLUMN_CURSOR,

@@ -27,6 +27,9 @@
 #include "cql/cql.h"
 #include "model/type/key.h"
 #include "node/query/keyspace.h"
+#include "vtab/functions/alter.h"
+#include "vtab/table/owned.h"
+#include "vtab/table/txn.h"
 
 /* One call of a function. If the function fails, call_function() replaces its result with the
  * error. */

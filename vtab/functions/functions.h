@@ -87,12 +87,6 @@ int vtabi_functions_confine(struct vtabi_host *host);
  * result code. */
 int vtabi_eponymous_register(struct vtabi_host *host);
 
-/* alter.c. */
-
-/* Executes one statement of ringlet_alter. After a failure it has no effect. Returns CONDITION if
- * the rows violate a new UNIQUE index. */
-BASE_MUST int vtabi_run_alter(struct vtabi_host *host, const char *text, struct base_err *err);
-
 /* push.c. */
 
 /* Implements ringlet_push(), whose `registration` keeps the target. `options` are the arguments

@@ -1,15 +1,15 @@
-/* ringlet_alter's CREATE INDEX and DROP INDEX, and the table-valued function ringlet_indexes.
+/* ringlet_alter's CREATE INDEX and DROP INDEX.
  *
- * A table stores its SQL indexes as they were declared. Each is served by a CQL index, which all SQL
- * indexes of that column share, and which is dropped with the last of them. An index of release
+ * A table stores its SQL indexes as they were declared. Each is served by a CQL index, which all
+ * SQL indexes of that column share, and which is dropped with the last of them. An index of release
  * 0.5.0 may have further terms and a condition, which have no effect. */
 #include "vtab/functions/alter.h"
 
 #include <stdio.h>
 
-#include "base/json.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/owned_tables.h"
+#include "vtab/table/owned.h"
 
 /* Finding indexes. */
 
@@ -206,145 +206,3 @@ int vtabi_alter_drop_index(struct vtabi_alter *a)
     a->change.dropped_index_id = cql ? cql->id : 0;
     return store_indexes(a, index, NULL);
 }
-
-/* ringlet_indexes. */
-
-enum { COLUMN_NAME, COLUMN_UNIQUE, COLUMN_ORIGIN, COLUMN_COLUMNS, COLUMN_SQL, RESULT_COUNT };
-
-struct index_cursor {
-    struct vtabi_function_cursor base; /* must be first */
-    struct vtabi_alter alter;
-    const struct vtabi_index *index; /* the current row */
-};
-
-/* Adds the indexes that CQL has created to a->indexes. */
-static int append_cql_indexes(struct vtabi_alter *a)
-{
-    struct vtabi_index **end = &a->indexes;
-    while (*end)
-        end = &(*end)->next;
-
-    for (size_t i = 0; i < a->found->index_count; i++) {
-        const struct model_index *index = &a->found->indexes[i];
-        const struct model_column *column = model_table_column_by_id(a->found, index->column);
-        if (model_sql_is_own_index(index) || model_sql_is_hidden_column(column))
-            continue;
-
-        if (!(*end = base_arena_alloc(&a->arena, sizeof **end)))
-            return base_err_no_memory(a->err, NULL);
-        **end =
-            (struct vtabi_index){.name = index->name, .columns = &column->name, .column_count = 1};
-        end = &(*end)->next;
-    }
-    return BASE_OK;
-}
-
-int vtabi_alter_open_argument(struct vtabi_alter *a, const struct vtabi_function_cursor *cursor,
-                              int argc, sqlite3_value **argv, struct base_err *err)
-{
-    struct vtabi_table_name *name;
-    const char *table = argc ? (const char *)sqlite3_value_text(argv[0]) : NULL;
-    if (!table)
-        return base_err_set(err, BASE_E_INVALID, "%s(table [, schema])", cursor->function->name);
-
-    *a = (struct vtabi_alter){.host = cursor->host, .err = err};
-    base_arena_init(&a->arena);
-    BASE_TRY(vtabi_alter_list_tables(a, argc > 1 ? (const char *)sqlite3_value_text(argv[1]) : NULL,
-                                     table, &name));
-    return vtabi_alter_open(a, name);
-}
-
-static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct base_err *err)
-{
-    struct index_cursor *c = cursor;
-    BASE_TRY(vtabi_alter_open_argument(&c->alter, &c->base, argc, argv, err));
-    if (!c->alter.table)
-        return BASE_OK;
-    return append_cql_indexes(&c->alter);
-}
-
-static int advance_listing(void *cursor, struct base_err *err)
-{
-    struct index_cursor *c = cursor;
-    (void)err;
-    c->index = c->index ? c->index->next : c->alter.indexes;
-    c->base.has_row = c->index != NULL;
-    return BASE_OK;
-}
-
-static void stop_listing(void *cursor)
-{
-    struct index_cursor *c = cursor;
-    if (c->alter.host)
-        vtabi_alter_fini(&c->alter);
-}
-
-/* Adds the columns as a JSON array, spelled as the table declares them. An expression is null. */
-static void put_columns(const struct index_cursor *c, struct base_buf *out)
-{
-    const struct vtabi_table *table = c->alter.table;
-    for (size_t i = 0; i < c->index->column_count; i++) {
-        const struct base_slice name = c->index->columns[i];
-        const int column = vtabi_find_column(table, name) - table->first_user_column;
-        const bool is_declared = column >= 0 && column < table->column_count;
-
-        base_buf_add_str(out, i ? "," : "[");
-        if (name.len)
-            base_buf_record(
-                out, base_json_put_string(
-                         out, is_declared ? vtabi_get_sql_name(&table->declared[column]) : name));
-        else
-            base_buf_add_str(out, "null");
-    }
-    base_buf_add_u8(out, ']');
-}
-
-static int get_listing_column(void *cursor, sqlite3_context *context, int column)
-{
-    struct index_cursor *c = cursor;
-    const struct vtabi_index *index = c->index;
-    struct base_buf *out = &c->base.scratch;
-    base_buf_reset(out);
-
-    if (column == COLUMN_NAME) {
-        base_buf_add_slice(out, index->name);
-    } else if (column == COLUMN_UNIQUE) {
-        sqlite3_result_int(context, index->is_unique);
-    } else if (column == COLUMN_ORIGIN) {
-        base_buf_add_str(out, index->body.len ? "c" : "cql");
-    } else if (column == COLUMN_COLUMNS) {
-        put_columns(c, out);
-    } else if (index->body.len) {
-        base_buf_add_str(out, index->is_unique ? "CREATE UNIQUE INDEX " : "CREATE INDEX ");
-        base_buf_record(out, model_put_quoted(out, index->name));
-        base_buf_add_str(out, " ON ");
-        base_buf_record(out, model_put_quoted(out, base_slice_str(c->alter.table->name)));
-        base_buf_addf(out, " %.*s", BASE_SLICE_ARG(index->body));
-    }
-
-    if (base_buf_end(out) != BASE_OK)
-        return SQLITE_NOMEM;
-    if (out->len)
-        vtabi_set_text_result(context, column == COLUMN_COLUMNS ? MODEL_SQL_JSON : MODEL_SQL_TEXT,
-                              base_buf_view(out));
-    return SQLITE_OK;
-}
-
-/** `ringlet_indexes(table [, schema])`: Lists the indexes of a Ringlet table, with the columns
- * `name`, `unique`, `origin`, `columns` (a JSON array) and `sql`. The origin is `c` for CREATE
- * INDEX, and `cql` for an index of CQL. */
-const struct vtabi_table_function vtabi_indexes_function = {
-    .name = "ringlet_indexes",
-    .allows_restricted = true,
-    .columns = "name TEXT, \"unique\" INTEGER, origin TEXT, columns TEXT, sql TEXT, "
-               "\"table\" HIDDEN, schema HIDDEN",
-    .result_count = RESULT_COUNT,
-    .argument_count = 2,
-    .estimated_cost = 100,
-    .estimated_rows = 5,
-    .cursor_size = sizeof(struct index_cursor),
-    .start = start_listing,
-    .next = advance_listing,
-    .get_column = get_listing_column,
-    .stop = stop_listing,
-};

@@ -4,6 +4,8 @@
 #include "vtab/functions/functions.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/table/mixed.h"
+#include "vtab/table/owned.h"
+#include "vtab/table/txn.h"
 
 #define VALUES_MAX (VTABI_ARGUMENTS_MAX - 1)
 #define PAGE_ROWS 1000

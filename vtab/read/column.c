@@ -1,6 +1,6 @@
 /* xColumn, which returns the values of a cursor's current row. The slow paths are not inlined, so
  * that the paths within a batch need no stack frame. */
-#include "vtab/read/cursor.h"
+#include "vtab/read/search.h"
 
 #include "model/row/cell_times.h"
 

@@ -7,7 +7,7 @@
  * query. It ignores whatever else it meets, because a wrong refusal would break a valid
  * statement. */
 #include "model/sql/time.h"
-#include "vtab/read/read.h"
+#include "vtab/read/terms.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/token.h"

@@ -21,10 +21,12 @@
  * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
  *    through its selected rows. */
 #include "vtab/read/cursor.h"
+#include "vtab/read/search.h"
 
 #include "base/consistency.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/drops.h"
+#include "vtab/table/txn.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
@@ -872,7 +874,7 @@ static void reset_write_state(struct cursor *c)
 
     if (c->link->joined_count && c->has_snapshot)
         vtabi_txn_choose_locks(table, c->plan.kind != VTABI_PLAN_SCAN && c->request.part_count <= 1,
-                               get_history(c));
+                               &get_history(c)->write_isolation);
 }
 
 /* The description is copied, because vtabi_cursor_close() may pass it to another statement. */

@@ -30,7 +30,8 @@
 #include "vtab/read/plan.h"
 #include "admin/admin.h"
 #include "model/row/index_terms.h"
-#include "vtab/read/read.h"
+#include "model/row/rank.h"
+#include "vtab/read/terms.h"
 #include "vtab/sqlite/collation.h"
 
 #define TOKEN_COLUMNS_MAX 8
@@ -45,10 +46,12 @@ void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan)
     memcpy(plan, idx_str + strlen(idx_str) + 1, sizeof *plan);
 }
 
+enum { HISTORY_COUNT = 251 };
+
 struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
                                                   const struct vtabi_plan *plan)
 {
-    struct vtabi_plan_history *history = &host->histories[plan->id % BASE_COUNT(host->histories)];
+    struct vtabi_plan_history *history = &host->histories[plan->id % HISTORY_COUNT];
     if (history->plan_id != plan->id)
         *history = (struct vtabi_plan_history){.plan_id = plan->id};
     return history;
@@ -1200,6 +1203,11 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct planner p = {
         .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
+
+    if (!table->host->histories)
+        table->host->histories = calloc(HISTORY_COUNT, sizeof *table->host->histories);
+    if (!table->host->histories)
+        return SQLITE_NOMEM;
 
     BASE_TRY(vtabi_search_plan_begin(table, info, &p.plan));
     BASE_TRY(bind_for_planning(&p));

@@ -12,10 +12,11 @@
 #ifndef VTAB_READ_PLAN_H
 #define VTAB_READ_PLAN_H
 
-#include <sqlite3ext.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "vtab/table/table.h"
+
+/* The most rows that a scan of a whole table may visit without allow_filtering. It bounds a scan
+ * that has a LIMIT. */
+#define VTABI_SCAN_ROWS_MAX 10000u
 
 enum vtabi_plan_kind {
     /* The statement cannot run. Either the table was not available, or SQLite has compiled the
@@ -169,9 +170,21 @@ struct vtabi_plan {
     struct vtabi_plan_search search;
 };
 
-struct vtabi_binding;
-struct vtabi_plan_history;
-struct vtabi_table;
+/* What the executions of a plan have found out. It only saves time, so it may be forgotten. */
+struct vtabi_plan_history {
+    uint64_t plan_id;
+    bool is_text_searched;
+    unsigned constructs; /* if so, the result of vtabi_find_constructs() */
+    /* SQLite stops after the first row for min() and max(), but does not tell the planner. The
+     * cursor records whether an execution has stopped there, and whether a later one read on. */
+    bool has_stopped_at_first_row, has_read_past_first_row;
+    enum node_isolation write_isolation; /* what vtabi_txn_choose_locks() has found, or NONE */
+    bool has_builtin_aggregate;          /* the plan's min() or max() is known to be SQLite's own */
+    bool is_k_as_written, has_no_stored_sql; /* results of vtab/read/search_text.c */
+    /* What vtabi_check_comparisons() has found in the statement's text. */
+    enum { VTABI_TEXT_UNCHECKED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
+    uint64_t quiet_until_ns; /* see vtabi_usage_end() */
+};
 
 /* Sets `may_be_minimum` and the order of a finished plan if it is a scan that uses exactly one
  * indexed column. SQLite presents min(column) like any other scan. */
@@ -194,7 +207,6 @@ static inline bool vtabi_plan_is_literal(const struct vtabi_plan *plan, size_t a
 }
 /* Copies the plan from `idx_str`, which must come from vtabi_best_index(). */
 void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan);
-struct vtabi_host;
 /* Returns the connection's entry for the plan. The next call may reuse it for another plan. */
 struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
                                                   const struct vtabi_plan *plan);

@@ -1,7 +1,7 @@
 /* Returns the rows of a scan in the order of an indexed column or of a distance, through a ranking
  * (model/row/ranking.h). If the rows that SQLite wants do not fit into its memory, the table is
  * read once more and sorted in a temporary SQLite database. */
-#include "vtab/read/cursor.h"
+#include "vtab/read/search.h"
 
 #include "model/row/ranking.h"
 #include "vtab/sqlite/statement.h"

@@ -5,8 +5,7 @@
 #include "model/columnar/vectors.h"
 #include "model/row/rank.h"
 #include "model/row/times.h"
-#include "vtab/read/plan.h"
-#include "vtab/table/table.h"
+#include "vtab/read/terms.h"
 
 struct vtabi_row;
 
@@ -23,29 +22,12 @@ struct vtabi_filter {
     size_t operand_count;
     struct base_buf list; /* the operand of an IN or a prefix that is pushed down */
 };
-/* Returns a byte as the NOCASE collation compares it. */
-static inline uint8_t vtabi_fold_case(uint8_t c)
-{
-    return c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
-}
 /* Builds the plan's filters from xFilter's arguments, starting at argv[first]. The caller frees
  * *filters with vtabi_filters_free(), even after a failure. */
 BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
                                   struct vtabi_filter **filters, struct base_err *err);
-/* Returns INVALID if SQLite would misread the operand of one of the `count` retested terms of the
- * plan in `idx_str`. `argv` holds xFilter's arguments. */
-BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
-                                         const struct vtabi_binding *binding, const char *idx_str,
-                                         size_t count, sqlite3_value **argv, struct base_err *err);
-/* Returns INVALID, with the remedy, if the table is strict and the text of the running statement
- * has a comparison that SQLite would evaluate wrongly. Call it once for each execution of a plan,
- * from xFilter. It may also fail with NOMEM. */
-BASE_MUST int vtabi_check_comparisons(const struct vtabi_table *table,
-                                      const struct vtabi_plan *plan, struct base_err *err);
-/* Returns the kind of comparison that a filter's operator makes. */
-enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
@@ -73,46 +55,10 @@ BASE_MUST int vtabi_filters_match(const struct vtabi_filter *filters, size_t cou
 /* Deselects the rows of row->vectors for which vtabi_filters_match() would not match. */
 BASE_MUST int vtabi_filters_select(const struct vtabi_filter *filters, size_t count,
                                    struct vtabi_row *row, struct base_err *err);
-/* Returns true if the type has signed zeros, so that one equality may match two keys. */
-static inline bool vtabi_has_signed_zeros(const struct model_type *type)
-{
-    return type->kind == MODEL_TYPE_DOUBLE || type->kind == MODEL_TYPE_FLOAT;
-}
 /* Compares serialized values as the type does, except that -0.0 equals 0.0 as in SQL. */
 int vtabi_compare_values(const struct model_type *type, struct base_slice a, struct base_slice b);
 /* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
 void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
-/* Returns the secondary index that serves a filter with the operator `op` on the column, or
- * NULL. */
-const struct model_index *vtabi_find_index(const struct vtabi_table *table,
-                                           const struct vtabi_binding *binding,
-                                           const struct model_column *column, enum vtabi_op op);
-/* Returns true if a bound on a text column cannot be placed in the stored order: SQLite may compare
- * it as a number, or it is not valid text for the type. Such a bound is left to SQLite. */
-bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *in, bool is_literal);
-/* Returns true if `in` is TEXT that a column of this textual type can hold. */
-bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in);
-/* Returns INVALID if a text column is to be looked up by a number that is not a literal. SQLite may
- * compare such a number numerically, so that 5 equals '05' (docs/decisions/0086). */
-BASE_MUST int vtabi_check_text_operand(const struct vtabi_table *table,
-                                       const struct model_column *column, sqlite3_value *in,
-                                       bool is_literal, struct base_err *err);
-/* Some types accept a second SQL form of their values, such as TEXT 'true' for a boolean, which is
- * normally INTEGER 1. SQLite's own comparison never finds the two forms equal. Returns the storage
- * class (SQLITE_*) of that second form, or 0 if the type has none. */
-int vtabi_alternative_storage_class(const struct vtabi_table *table,
-                                    const struct model_column *column);
-/* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). */
-BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
-                                    const struct model_column *column, sqlite3_value *in,
-                                    enum vtabi_comparison comparison, enum model_operand *operand,
-                                    struct base_buf *out, struct base_err *err);
-/* Appends the serialized operand of an equality to `out`. If no value of the column's type equals
- * the operand, it sets *none and appends nothing. */
-BASE_MUST int vtabi_convert_equality_operand(const struct vtabi_table *table,
-                                             const struct model_column *column, sqlite3_value *in,
-                                             struct base_buf *out, bool *none,
-                                             struct base_err *err);
 
 /* Returns INVALID if a value for the hidden column ttl or writetime is neither NULL nor a number,
  * or if it looks like the present time in seconds or milliseconds. */

@@ -3,7 +3,7 @@
  * silently select other rows than the cursor does. Such operands are refused here, as are those
  * that are invalid anywhere. */
 #include "model/sql/column.h"
-#include "vtab/read/read.h"
+#include "vtab/read/terms.h"
 #include "vtab/sqlite/collation.h"
 
 /* Sets *differs unless `in` is the text that a column with the serialized `value` returns. */

@@ -9,7 +9,7 @@
  * 3. If that sequence ends before the LIMIT is reached, an exact pass adds the missed rows. They
  *    come out of order, so ORDER BY is always left to SQLite.
  * 4. Any other search is exact, unless it sets the effort. */
-#include "vtab/read/cursor.h"
+#include "vtab/read/search.h"
 
 #include "model/row/rank.h"
 #include "vtab/read/search_text.h"

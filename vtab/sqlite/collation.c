@@ -29,25 +29,6 @@ struct collation {
     struct base_buf left, right; /* scratch buffers for the two serialized operands */
 };
 
-/* Collation names by type, such as "ringlet_date". */
-#define X(name, row, id) [MODEL_TYPE_##name] = "ringlet_" #row,
-static const char *const collation_names[MODEL_TYPE_LIST] = {MODEL_TYPE_SCALARS(X)};
-#undef X
-
-/* Durations are excluded because they have no meaningful order. */
-bool vtabi_has_collation(const struct model_type *type)
-{
-    return type->kind < MODEL_TYPE_LIST && model_type_traits[type->kind]->sql == MODEL_SQL_TEXT &&
-           !model_type_is_textual(type) && type->kind != MODEL_TYPE_DURATION;
-}
-
-const char *vtabi_collation_name(const struct model_type *type)
-{
-    if (type == &model_sql_datetime_us)
-        return "ringlet_microseconds";
-    return vtabi_has_collation(type) ? collation_names[type->kind] : "BINARY";
-}
-
 /* The values of a type whose texts sort in the same order as they do, in the integer form that SQL
  * accepts for the type. */
 struct text_ordered_range {
@@ -359,7 +340,7 @@ int vtabi_collations_register(sqlite3 *db)
     for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
         const struct model_type *type = model_type_scalar(kind);
         if (type && vtabi_has_collation(type))
-            BASE_TRY(register_collation(db, collation_names[kind], type));
+            BASE_TRY(register_collation(db, vtabi_collation_name(type), type));
     }
     return SQLITE_OK;
 }

@@ -7,9 +7,7 @@
 #include <stdbool.h>
 
 #include "model/sql/column.h"
-
-/* The collation of DATETIME columns. It orders like that of timestamps. */
-#define VTABI_DATETIME_COLLATION "ringlet_datetime"
+#include "vtab/definition/definition.h"
 
 /* What a comparison does with the values that equal its operand. */
 enum vtabi_comparison {
@@ -30,12 +28,7 @@ BASE_MUST int vtabi_locate_operand(const struct model_type *type, bool is_dateti
 
 /* Registers all collations on the connection. Returns an SQLite result code. */
 int vtabi_collations_register(sqlite3 *db);
-/* Returns true if the type's values are TEXT in SQL and have a collation other than BINARY. */
-bool vtabi_has_collation(const struct model_type *type);
 /* Returns true for timestamps, dates and times of day, which a number can also stand for. */
 bool vtabi_is_temporal(const struct model_type *type);
-/* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
- * for example, or "BINARY" if the type has none. */
-const char *vtabi_collation_name(const struct model_type *type);
 
 #endif

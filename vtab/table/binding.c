@@ -10,7 +10,9 @@
 #include "model/schema/sql_definition.h"
 #include "node/query/owned_tables.h"
 #include "vtab/definition/times.h"
+#include "vtab/table/owned.h"
 #include "vtab/table/table.h"
+#include "vtab/table/txn.h"
 
 #define OPEN_ERROR_LIFETIME_US 1000000 /* a statement that runs later tries to connect again */
 

@@ -8,6 +8,7 @@
 #include "node/query/alter_table.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/mirror.h"
+#include "vtab/table/txn.h"
 
 static bool was_copied(const struct vtabi_link *link, struct base_uuid id)
 {

@@ -18,7 +18,9 @@
 #include "vtab/database/vfs.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
+#include "vtab/table/owned.h"
 #include "vtab/table/partitioned.h"
+#include "vtab/table/txn.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -136,6 +138,7 @@ void vtabi_host_release(void *arg)
             (void)rmdir(link->dir); /* the node has removed it, unless it was never opened */
         link_free(link);
     }
+    free(host->histories);
     sqlite3_free(host);
 }
 

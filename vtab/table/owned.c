@@ -14,7 +14,7 @@
  *
  * SQLite calls xCommit only after the database has committed, but SQL must not run there. The
  * registry is therefore read in xSync, when nothing can change it before the commit. */
-#include "vtab/table/table.h"
+#include "vtab/table/owned.h"
 
 #include "model/schema/outbox.h"
 #include "node/query/create_table.h"
@@ -25,6 +25,7 @@
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/token.h"
 #include "vtab/table/drops.h"
+#include "vtab/table/txn.h"
 
 #define KEYSPACE BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)
 

@@ -8,6 +8,7 @@
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/mirror.h"
+#include "vtab/table/txn.h"
 
 /* See "Database File Format" in SQLite's documentation. */
 enum { COUNTER_AT = 24, COOKIE_AT = 40, ENCODING_AT = 56, VALID_FOR_AT = 92 };

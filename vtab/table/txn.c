@@ -23,7 +23,7 @@
  * 6. SQLite commits its files after the last xSync. If it has changed one, it may have deleted the
  *    only durable copy of the rows that were just applied, so a write barrier syncs the stores
  *    first (vtab/sqlite/commit_order.h, tests/proc/power_cut_test). */
-#include "vtab/table/table.h"
+#include "vtab/table/txn.h"
 
 #include "base/consistency.h"
 #include "model/row/old_migration.h"
@@ -33,6 +33,7 @@
 #include "vtab/sqlite/statement.h"
 #include "vtab/table/drops.h"
 #include "vtab/table/mixed.h"
+#include "vtab/table/owned.h"
 #include "vtab/table/partitioned.h"
 
 /* Discards the reads that the session has recorded for validation. */
@@ -471,16 +472,16 @@ static bool is_simple_write(const struct vtabi_table *table)
 }
 
 void vtabi_txn_choose_locks(const struct vtabi_table *table, bool is_by_key,
-                            struct vtabi_plan_history *history)
+                            enum node_isolation *of_plan)
 {
     struct vtabi_link *link = table->link;
     if (link->isolation != NODE_ISOLATION_NONE || !sqlite3_get_autocommit(table->host->db))
         return;
 
-    if (is_by_key && history->write_isolation == NODE_ISOLATION_NONE)
-        history->write_isolation =
+    if (is_by_key && *of_plan == NODE_ISOLATION_NONE)
+        *of_plan =
             is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION : NODE_ISOLATION_LOCK_TABLES;
-    link->isolation = is_by_key ? history->write_isolation : NODE_ISOLATION_LOCK_TABLES;
+    link->isolation = is_by_key ? *of_plan : NODE_ISOLATION_LOCK_TABLES;
 }
 
 /* Chooses the isolation of a link that takes part in SQLite's transaction. A statement cannot be

@@ -18,7 +18,7 @@
 #include "model/row/multicell.h"
 #include "model/row/row.h"
 #include "model/sql/column.h"
-#include "vtab/sqlite/statement.h"
+#include "vtab/table/owned.h"
 
 /* Expiry. */
 
@@ -380,8 +380,10 @@ static int put_null(struct vtabi_write *w, struct model_row_builder *row,
     return model_row_put_cell(row, &cell);
 }
 
-int vtabi_put_value(struct vtabi_write *w, struct model_row_builder *row,
-                    const struct model_column *c, struct base_slice value)
+/* Adds a serialized value of the column `c` to a row, with the write's timestamp and expiry time.
+ * Returns INVALID if the latter is unknown. */
+static int put_value(struct vtabi_write *w, struct model_row_builder *row,
+                     const struct model_column *c, struct base_slice value)
 {
     const int64_t expires_s = c->kind == MODEL_COLUMN_STATIC ? w->static_expires_s : w->expires_s;
     const bool is_multicell = model_type_is_multicell(c->type);
@@ -442,7 +444,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
     if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
                                     &value)) {
         *wrote = true;
-        const int rc = vtabi_put_value(w, row, c, value);
+        const int rc = put_value(w, row, c, value);
         return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
     }
 
@@ -467,7 +469,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
                          "set it to 0, or add to coalesce(counter, 0)"));
 
     *wrote = true;
-    int rc = sql.kind == MODEL_SQL_NULL ? put_null(w, row, c) : vtabi_put_value(w, row, c, value);
+    int rc = sql.kind == MODEL_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
 

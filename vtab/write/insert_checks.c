@@ -3,8 +3,6 @@
  * only refusals (docs/decisions/0086 and 0111). */
 #include "vtab/write/write.h"
 
-#include "vtab/sqlite/statement.h"
-
 /* Returns INVALID if the INSERT stores a default in a column that its
  * RETURNING clause uses. SQLite evaluates that clause on the values as supplied, and would return
  * NULL. */

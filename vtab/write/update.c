@@ -29,7 +29,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/type/key.h"
 #include "node/buffer/deletion_runs.h"
-#include "vtab/sqlite/statement.h"
+#include "vtab/table/txn.h"
 
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
 
@@ -442,8 +442,8 @@ static enum vtabi_extent get_new_row_extent(const struct vtabi_write *w)
     return w->conflict == SQLITE_REPLACE ? VTABI_REPLACING_ROW : VTABI_WHOLE_ROW;
 }
 
-/* Gives the cells of the new `row` their own times, if writetime is the ringlet_row_image of another
- * table. `ckey` is empty for the static row. */
+/* Gives the cells of the new `row` their own times, if writetime is the ringlet_row_image of
+ * another table. `ckey` is empty for the static row. */
 static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struct base_buf *row)
 {
     struct model_sql_value times;
@@ -625,7 +625,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
  * checks of xUpdate. Returns false, having deleted nothing, if that is not possible. */
 static bool extend_deletion_run(struct vtabi_table *table, sqlite3_value *key_argument)
 {
-    struct base_buf *key = &table->writer.old_key;
+    struct base_buf *key = &table->writer->old_key;
     if (!table->wrote || !table->link->session || table->hex_key_column < 0 ||
         table->dropped_column_read)
         return false;
@@ -1013,7 +1013,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         .table = table,
         .binding = table->binding,
         .schema = table->binding->table,
-        .writer = &table->writer,
+        .writer = table->writer,
         .argv = argc > 1 ? argv + 2 : NULL,
         .insert = argc > 1 && sqlite3_value_type(argv[0]) == SQLITE_NULL,
         .conflict = argc > 1 ? sqlite3_vtab_on_conflict(table->host->db) : SQLITE_ABORT,

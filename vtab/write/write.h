@@ -3,8 +3,17 @@
 #define VTAB_WRITE_WRITE_H
 
 #include "vtab/read/read.h"
+#include "vtab/sqlite/statement.h"
 
-/* cells.c. */
+/* Scratch buffers for building a write. They are reused to avoid allocation. `pk` is the serialized
+ * partition key, `pkey` the token and that key in comparable form, and `ckey` the clustering key.
+ * `originals` holds the clustering values as written if `ckey` does not preserve them, as for the
+ * decimal 1.50. */
+struct vtabi_writer {
+    struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation;
+    struct base_buf old_key;            /* ringlet_key of the row to change */
+    struct vtabi_write_facts statement; /* see vtabi_write_get_statement() */
+};
 
 /* The state of one xUpdate call. */
 struct vtabi_write {
@@ -75,10 +84,6 @@ BASE_MUST int vtabi_serialize_new_value(struct vtabi_write *w, int column,
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
 /* Returns the write's current time in seconds. The clock is read at the first call. */
 int64_t vtabi_write_get_now_s(struct vtabi_write *w);
-/* Adds a serialized value of the column `c` to a row, with the write's timestamp and expiry time.
- * Returns INVALID if the latter is unknown. */
-BASE_MUST int vtabi_put_value(struct vtabi_write *w, struct model_row_builder *row,
-                              const struct model_column *c, struct base_slice value);
 /* How much of a row a write contains. A whole row has a row marker (its primary key liveness), and
  * in an UPDATE also the unassigned values of w->old. */
 enum vtabi_extent {

@@ -2,8 +2,6 @@
  * the existing row and the table's default (docs/decisions/0082). */
 #include "vtab/write/write.h"
 
-#include "vtab/sqlite/statement.h"
-
 sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hidden_column kind)
 {
     for (int i = VTABI_HIDDEN_NAMES - 1; w->argv && i >= 0; i--) {
