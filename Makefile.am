@@ -39,6 +39,7 @@ include ring/Makefile.inc
 include lsm/Makefile.inc
 include catalog/Makefile.inc
 include cql/Makefile.inc
+include sql/Makefile.inc
 include net/Makefile.inc
 include replication/Makefile.inc
 include node/Makefile.inc

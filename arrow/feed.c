@@ -3,7 +3,7 @@
 
 #include "arrow/store.h"
 #include "cdc/cdc.h"
-#include "vtab/definition/times.h"
+#include "sql/times.h"
 
 #define EVENT_BYTES_MAX ((size_t)1 << 30)
 
@@ -32,7 +32,7 @@ int ringlet_feed_open(struct ringlet_store *store, const char *table, const char
         rc = cdc_events_open(feed->op.session, base_slice_str(name),
                              base_slice_str(cursor ? cursor : ""), &feed->events, &err);
     if (rc == BASE_OK) {
-        cdc_events_use_sql_types(feed->events, vtabi_list_sql_types);
+        cdc_events_use_sql_types(feed->events, sql_list_types);
         *out = feed;
     } else {
         ringlet_feed_close(feed);

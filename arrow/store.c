@@ -178,8 +178,8 @@ static bool ends_with(const char *text, const char *suffix)
     return len >= suffix_len && strcmp(text + len - suffix_len, suffix) == 0;
 }
 
-/* Opens a data directory, or that of a database file under the rules of vtab/table/access.c. It
- * must not open the file, because closing it would release the locks of the process's SQLite. */
+/* Opens a data directory, or that of a database file under the rules of vtab/connection/access.c.
+ * It must not open the file, because closing it would release the locks of the process's SQLite. */
 static int open_path(const char *path, bool is_read_only, struct node **out, struct base_err *err)
 {
     char file[PATH_MAX], dir[PATH_MAX + sizeof STORE_SUFFIX], target[PATH_MAX];

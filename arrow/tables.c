@@ -5,7 +5,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
-#include "vtab/definition/alter.h"
+#include "sql/alter.h"
 
 #define TEXT_SIZE_MAX (16u << 20)
 
@@ -25,10 +25,10 @@ static bool add_definition(const struct model_schema *schema, const struct model
     if (stored.len || table->has_checks)
         return stored.len > 0;
 
-    struct vtabi_definition definition = {0};
+    struct sql_definition definition = {0};
     struct base_arena arena;
     base_arena_init(&arena);
-    const int rc = vtabi_definition_complete(&arena, schema, table, &definition, NULL);
+    const int rc = sql_definition_complete(&arena, schema, table, &definition, NULL);
     if (rc == BASE_OK)
         base_buf_add_slice(out, definition.arguments);
     base_buf_record(out, rc == BASE_E_NOMEM ? rc : BASE_OK);

@@ -9,7 +9,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
 #include "model/type/arith.h"
-#include "vtab/definition/times.h"
+#include "sql/times.h"
 
 /* The limits of a dictionary in the schema and in a scan, which repeats it in every batch. */
 enum { STORED_DICTIONARY_SIZE_MAX = 16 << 10, DICTIONARY_SIZE_MAX = 4 << 20 };
@@ -458,16 +458,16 @@ static const struct model_column *find_column(const struct model_table *table,
 static int read_declared_sizes(struct base_arena *arena, const struct model_table *table,
                                struct arrowi_type *types)
 {
-    struct vtabi_definition definition;
-    if (vtabi_definition_parse_stored(arena, table, &definition, NULL) == BASE_E_NOMEM)
+    struct sql_definition definition;
+    if (sql_definition_parse_stored(arena, table, &definition, NULL) == BASE_E_NOMEM)
         return BASE_E_NOMEM;
 
     for (size_t i = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[i];
         if (column->type->kind != MODEL_TYPE_DECIMAL || types[i].format.code)
             continue;
-        const struct vtabi_declared_column *declared = vtabi_definition_find_column(
-            &definition, column->name, vtabi_get_key_position(table, column));
+        const struct sql_declared_column *declared = sql_definition_find_column(
+            &definition, column->name, sql_get_key_position(table, column));
         char text[64];
         int precision, scale = 0;
         snprintf(text, sizeof text, "%.*s",
@@ -489,7 +489,7 @@ int arrowi_read_types(struct base_arena *arena, const struct model_schema *schem
         table->view ? model_schema_table_by_id(schema, table->view->table_id) : NULL;
     struct arrowi_type *inherited = NULL;
     const struct model_type **sql_types;
-    BASE_TRY(vtabi_list_sql_types(arena, schema, table, &sql_types));
+    BASE_TRY(sql_list_types(arena, schema, table, &sql_types));
     if (base)
         BASE_TRY(arrowi_read_types(arena, schema, base, &inherited));
     if (!(*types = base_arena_alloc(arena, table->column_count * sizeof **types)))

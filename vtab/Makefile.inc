@@ -6,84 +6,88 @@ libvtab_la_SOURCES = \
 	vtab/extension.c \
 	vtab/extension.h \
 	vtab/module.c \
-	vtab/upgrade.c \
-	vtab/upgrade.h \
+	vtab/module.h \
 	vtab/move.c \
 	vtab/move.h \
-	vtab/module.h \
+	vtab/upgrade.c \
+	vtab/upgrade.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
+	vtab/connection/access.c \
+	vtab/connection/host.c \
+	vtab/connection/host.h \
+	vtab/connection/mixed.c \
+	vtab/connection/mixed.h \
+	vtab/connection/open.c \
+	vtab/connection/open.h \
+	vtab/connection/slow_log.c \
+	vtab/connection/slow_log.h \
+	vtab/connection/txn.c \
+	vtab/connection/txn.h \
 	vtab/database/database_private.h \
 	vtab/database/dispatch.c \
 	vtab/database/dispatch.h \
 	vtab/database/file.c \
+	vtab/database/journal.c \
 	vtab/database/link.c \
 	vtab/database/link.h \
-	vtab/database/journal.c \
 	vtab/database/pragmas.c \
 	vtab/database/scan.c \
 	vtab/database/vfs.c \
 	vtab/database/vfs.h \
-	vtab/definition/alter.h \
-	vtab/definition/checks.c \
-	vtab/definition/columns.c \
-	vtab/definition/convert.c \
-	vtab/definition/convert.h \
-	vtab/definition/defaults.c \
-	vtab/definition/definition.c \
-	vtab/definition/definition.h \
-	vtab/definition/options.c \
-	vtab/definition/parser.c \
-	vtab/definition/parser.h \
-	vtab/definition/pushed.c \
-	vtab/definition/pushed.h \
-	vtab/definition/rewrite.c \
-	vtab/definition/statement.c \
-	vtab/definition/stored.c \
-	vtab/definition/times.c \
-	vtab/definition/times.h \
-	vtab/definition/types.c \
-	vtab/functions/alter.c \
-	vtab/functions/alter.h \
 	vtab/functions/changes.c \
 	vtab/functions/eponymous.c \
 	vtab/functions/functions.c \
 	vtab/functions/functions.h \
-	vtab/functions/indexes.c \
 	vtab/functions/push.c \
 	vtab/functions/query.c \
 	vtab/functions/reflection.c \
 	vtab/functions/scan.c \
 	vtab/functions/table_function.c \
-	vtab/owned/ownership.c \
-	vtab/owned/ownership.h \
-	vtab/owned/reconcile.c \
-	vtab/owned/reconcile.h \
-	vtab/owned/registry.c \
-	vtab/owned/registry.h \
+	vtab/plan/comparisons.c \
+	vtab/plan/plan.c \
+	vtab/plan/plan.h \
+	vtab/plan/retested.c \
+	vtab/plan/search_plan.c \
+	vtab/plan/terms.c \
+	vtab/plan/terms.h \
 	vtab/read/column.c \
-	vtab/read/comparisons.c \
 	vtab/read/cursor.c \
 	vtab/read/cursor.h \
 	vtab/read/filter.c \
 	vtab/read/noted.c \
-	vtab/read/plan.c \
-	vtab/read/plan.h \
-	vtab/read/ranked.c \
 	vtab/read/read.h \
 	vtab/read/request.c \
-	vtab/read/retested.c \
 	vtab/read/row.c \
-	vtab/read/search.c \
-	vtab/read/search_plan.c \
-	vtab/read/search_text.c \
-	vtab/read/search_text.h \
+	vtab/schema/alter.c \
+	vtab/schema/alter.h \
+	vtab/schema/binding.c \
+	vtab/schema/define.c \
+	vtab/schema/drops.c \
+	vtab/schema/drops.h \
+	vtab/schema/indexes.c \
+	vtab/schema/mirror.c \
+	vtab/schema/mirror.h \
+	vtab/schema/owned.c \
+	vtab/schema/owned.h \
+	vtab/schema/ownership.c \
+	vtab/schema/ownership.h \
+	vtab/schema/partitioned.c \
+	vtab/schema/partitioned.h \
+	vtab/schema/reconcile.c \
+	vtab/schema/reconcile.h \
+	vtab/schema/registry.c \
+	vtab/schema/registry.h \
+	vtab/schema/table.h \
+	vtab/search/ranked.c \
+	vtab/search/search.c \
+	vtab/search/search.h \
+	vtab/search/search_text.c \
+	vtab/search/search_text.h \
 	vtab/sqlite/boundary.c \
 	vtab/sqlite/boundary.h \
 	vtab/sqlite/collation.c \
 	vtab/sqlite/collation.h \
-	vtab/sqlite/commit_order.c \
-	vtab/sqlite/commit_order.h \
 	vtab/sqlite/grouping.c \
 	vtab/sqlite/grouping.h \
 	vtab/sqlite/peek.c \
@@ -92,46 +96,36 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/statement.h \
 	vtab/sqlite/time.c \
 	vtab/sqlite/time.h \
-	vtab/sqlite/token.c \
-	vtab/sqlite/token.h \
 	vtab/sqlite/update_from.c \
 	vtab/sqlite/update_from.h \
 	vtab/sqlite/value.c \
 	vtab/sqlite/value.h \
 	vtab/sqlite/vector.c \
 	vtab/sqlite/vector.h \
-	vtab/table/access.c \
-	vtab/table/binding.c \
-	vtab/table/define.c \
-	vtab/table/drops.c \
-	vtab/table/drops.h \
-	vtab/table/host.c \
-	vtab/table/mirror.c \
-	vtab/table/mirror.h \
-	vtab/table/mixed.c \
-	vtab/table/mixed.h \
-	vtab/table/open.c \
-	vtab/table/open.h \
-	vtab/table/partitioned.c \
-	vtab/table/partitioned.h \
-	vtab/table/owned.c \
-	vtab/table/slow_log.h \
-	vtab/table/table.h \
-	vtab/table/slow_log.c \
-	vtab/table/txn.c \
+	vtab/sqlite/write_barrier.c \
+	vtab/sqlite/write_barrier.h \
 	vtab/write/cells.c \
 	vtab/write/insert_checks.c \
 	vtab/write/update.c \
 	vtab/write/write.h \
 	vtab/write/write_times.c
-EXTRA_DIST += vtab/README.md vtab/database/README.md vtab/definition/README.md vtab/owned/README.md vtab/sqlite/README.md
+EXTRA_DIST += \
+	vtab/README.md \
+	vtab/connection/README.md \
+	vtab/database/README.md \
+	vtab/plan/README.md \
+	vtab/read/README.md \
+	vtab/schema/README.md \
+	vtab/search/README.md \
+	vtab/sqlite/README.md \
+	vtab/write/README.md
 
 pkglib_LTLIBRARIES = ringlet.la
 ringlet_la_SOURCES =
 ringlet_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath $(pkglibdir) \
 	-export-symbols-regex '^(sqlite3_)?ringlet_' \
 	-Wl,-Bsymbolic -Wl,-z,defs -Wl,-z,nodelete
-ringlet_la_LIBADD = libvtab.la libarrow.la $(NODE_LIBS)
+ringlet_la_LIBADD = libvtab.la libarrow.la libsql.la $(NODE_LIBS)
 
 # Users and tests load the extension from this path.
 ringlet.so: ringlet.la

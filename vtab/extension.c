@@ -12,6 +12,8 @@
 
 SQLITE_EXTENSION_INIT1
 
+#include "vtab/connection/open.h"
+#include "vtab/connection/txn.h"
 #include "vtab/database/link.h"
 #include "vtab/extension.h"
 #include "vtab/functions/functions.h"
@@ -20,8 +22,6 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/time.h"
 #include "vtab/sqlite/vector.h"
-#include "vtab/table/open.h"
-#include "vtab/table/txn.h"
 
 /* Tests whether the extension was loaded into this connection before. */
 static bool is_loaded(sqlite3 *db)
@@ -32,7 +32,7 @@ static bool is_loaded(sqlite3 *db)
     /* Builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack that pragma. A listed collation proves
      * nothing, because the schema may merely name it. */
     if (vtabi_pragma_contains(db, "main", "collation_list", 1, "BINARY") &&
-        !vtabi_pragma_contains(db, "main", "collation_list", 1, VTABI_DATETIME_COLLATION))
+        !vtabi_pragma_contains(db, "main", "collation_list", 1, SQL_DATETIME_COLLATION))
         return false;
 
     /* This is the last resort, because newer versions of SQLite load the schema for any SELECT. */

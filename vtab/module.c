@@ -8,8 +8,8 @@
  *    definition's text or the shadow table, and the first use reports the error. DROP, RENAME and
  *    .schema work without the node.
  * 2. xDestroy never removes data, because a ROLLBACK may restore the table. An owned table is
- *    removed after the commit (vtab/table/owned.c), and one of a mirror by the commit
- *    (vtab/table/drops.c). Any other is only detached.
+ *    removed after the commit (vtab/schema/owned.c), and one of a mirror by the commit
+ *    (vtab/schema/drops.c). Any other is only detached.
  * 3. Columns are declared in the order that they had when the table was created, which the
  *    definition or the shadow table records. Columns that were added later follow
  *    (vtabi_list_columns). */
@@ -20,20 +20,20 @@
 #include "node/query/alter_table.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
+#include "sql/alter.h"
+#include "sql/times.h"
 #include "vtab/backup/backup.h"
+#include "vtab/connection/mixed.h"
+#include "vtab/connection/txn.h"
 #include "vtab/database/vfs.h"
-#include "vtab/definition/alter.h"
-#include "vtab/definition/times.h"
-#include "vtab/owned/registry.h"
+#include "vtab/schema/drops.h"
+#include "vtab/schema/mirror.h"
+#include "vtab/schema/owned.h"
+#include "vtab/schema/partitioned.h"
+#include "vtab/schema/registry.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/drops.h"
-#include "vtab/table/mirror.h"
-#include "vtab/table/mixed.h"
-#include "vtab/table/owned.h"
-#include "vtab/table/partitioned.h"
-#include "vtab/table/txn.h"
 #include "vtab/write/write.h"
 
 /* Create and connect. */
@@ -103,12 +103,12 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
 }
 
 /* Returns the definition's columns in CQL, for the user-defined types that exist now. */
-static int translate_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+static int translate_columns(struct vtabi_table *table, const struct sql_definition *definition,
                              struct base_slice *out, struct base_err *err)
 {
     BASE_TRY(node_refresh_schema(table->link->session, false, err));
     struct model_schema *schema = node_schema(table->link->node);
-    int rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
+    int rc = sql_definition_resolve_types(&table->arena, definition, schema, out, err);
     model_schema_release(schema);
     return rc;
 }
@@ -116,7 +116,7 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
 /* Returns true if the definition is in an attached database, takes its keyspace from that
  * database's name, and the store or cluster of the open link has no such keyspace. */
 static bool lacks_implied_keyspace(const struct vtabi_table *table,
-                                   const struct vtabi_definition *definition)
+                                   const struct sql_definition *definition)
 {
     struct model_schema *schema = node_schema(table->link->node);
     const bool exists = model_schema_keyspace(schema, table->keyspace) != NULL;
@@ -126,8 +126,7 @@ static bool lacks_implied_keyspace(const struct vtabi_table *table,
 }
 
 /* Returns true if the definition is of the kind that owns its table. The link must be open. */
-static bool can_own_table(const struct vtabi_table *table,
-                          const struct vtabi_definition *definition)
+static bool can_own_table(const struct vtabi_table *table, const struct sql_definition *definition)
 {
     if (!table->is_anonymous || !vtabi_link_can(table->link, VTABI_OWN_TABLES))
         return false;
@@ -138,7 +137,7 @@ static bool can_own_table(const struct vtabi_table *table,
 
 /* Creates the CQL table of a definition that does not own it, or checks that the existing one
  * matches. */
-static int create_or_compare(struct vtabi_table *table, const struct vtabi_definition *definition,
+static int create_or_compare(struct vtabi_table *table, const struct sql_definition *definition,
                              struct base_err *err)
 {
     struct node_definition cql = {.keyspace = table->keyspace,
@@ -149,7 +148,7 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
                                   .refusal = definition->generator_error};
     if (table->is_mirrored) {
         cql.sql_name = table->name;
-        cql.sql_options = vtabi_definition_get_own_options(definition);
+        cql.sql_options = sql_definition_get_own_options(definition);
         if (!cql.refusal)
             BASE_TRY(admin_create_keyspace(table->link->session, table->host->keyspace, err));
     }
@@ -171,7 +170,7 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
 }
 
 /* Opens the link. In the definition form, also creates or finds the CQL table. */
-static int create_in_node(struct vtabi_table *table, struct vtabi_definition definition,
+static int create_in_node(struct vtabi_table *table, struct sql_definition definition,
                           struct base_err *err)
 {
     /* A definition that can only attach an existing table must not create a store either. */
@@ -212,7 +211,7 @@ static int create_in_node(struct vtabi_table *table, struct vtabi_definition def
  * table records the columns, returns CLOSED instead, so that the caller declares the recorded
  * columns without any network I/O. A shadow table that lacks the collations is not enough, because
  * only the cluster can supply them. */
-static int connect_to_node(struct vtabi_table *table, const struct vtabi_definition *definition,
+static int connect_to_node(struct vtabi_table *table, const struct sql_definition *definition,
                            const struct vtabi_shadow *shadow, struct base_err *err)
 {
     if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
@@ -238,7 +237,7 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
 }
 
 /* Sets the table's columns to those in the node's schema, allocated in the table's arena. */
-static int get_schema_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+static int get_schema_columns(struct vtabi_table *table, const struct sql_definition *definition,
                               const struct vtabi_shadow *recorded, struct base_err *err)
 {
     struct model_schema *schema;
@@ -256,12 +255,12 @@ static int get_schema_columns(struct vtabi_table *table, const struct vtabi_defi
 
 /* Appends a "did you mean" suggestion to the error, if there is one. */
 static void append_spelling_suggestion(const struct vtabi_table *table,
-                                       const struct vtabi_definition *definition,
+                                       const struct sql_definition *definition,
                                        struct base_err *err)
 {
     struct model_schema *schema =
         table->link && table->link->node ? node_schema(table->link->node) : NULL;
-    vtabi_definition_suggest_spelling(definition, schema, err);
+    sql_definition_suggest_spelling(definition, schema, err);
     model_schema_release(schema);
 }
 
@@ -283,7 +282,7 @@ static int resolve_initial_link(struct vtabi_table *table, bool create, struct b
 
 /* Sets the columns to declare: the node's if it is available, otherwise, for xConnect, those
  * that the definition or the shadow table records. */
-static int find_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+static int find_columns(struct vtabi_table *table, const struct sql_definition *definition,
                         bool create, struct base_err *err)
 {
     struct vtabi_shadow recorded = {.columns = definition->declared,
@@ -317,7 +316,7 @@ static int find_columns(struct vtabi_table *table, const struct vtabi_definition
         table->declared = base_arena_alloc(&table->arena, sizeof *table->declared);
         if (!table->declared)
             return base_err_no_memory(err, NULL);
-        *table->declared = (struct vtabi_declared_column){
+        *table->declared = (struct sql_declared_column){
             .name = BASE_SLICE_LIT("missing_table"), .sql_type = "TEXT", .collation = "BINARY"};
         rc = BASE_OK;
     }
@@ -339,16 +338,16 @@ static bool is_self_contained(const struct vtabi_table *table)
 static int table_setup(struct vtabi_table *table, int argc, const char *const *argv, bool create,
                        struct base_err *err)
 {
-    struct vtabi_definition definition;
-    BASE_TRY(vtabi_definition_parse(&table->arena, argc, argv, &definition, err));
+    struct sql_definition definition;
+    BASE_TRY(sql_definition_parse(&table->arena, argc, argv, &definition, err));
 
     if (create && definition.ignored_text_error)
         return base_err_set(err, BASE_E_SYNTAX, "%s", definition.ignored_text_error);
     if (create && definition.removed_constraint)
-        return base_err_set(err, BASE_E_INVALID, VTABI_CONSTRAINT_REFUSAL,
+        return base_err_set(err, BASE_E_INVALID, SQL_CONSTRAINT_REFUSAL,
                             definition.removed_constraint);
     for (int i = 0; create && i < definition.column_count; i++)
-        BASE_TRY(vtabi_check_visible(&definition.declared[i], err));
+        BASE_TRY(sql_check_visible(&definition.declared[i], err));
 
     /* A definition gets into a replicated file only by a copy of pages, and can only be dropped. */
     const bool is_replicated = vtabi_file_find(table->host->db, table->schema) != NULL;

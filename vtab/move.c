@@ -7,8 +7,8 @@
 #include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
 #include "node/query/keyspace.h"
-#include "vtab/sqlite/token.h"
-#include "vtab/table/mirror.h"
+#include "sql/token.h"
+#include "vtab/schema/mirror.h"
 
 /* The plan's schema is not shared, so its parts may be changed. */
 #define EDIT(type, pointer) ((struct type *)(uintptr_t)(pointer))
@@ -132,22 +132,22 @@ static bool uses_partitioned(const struct vtabi_host *host, struct base_slice sq
 {
     uint64_t in_from = 0; /* one bit for each level of parentheses, with the innermost lowest */
     bool is_table = false;
-    for (struct base_slice token; (token = vtabi_next_token(&sql)).len;) {
+    for (struct base_slice token; (token = sql_next_token(&sql)).len;) {
         for (const struct vtabi_table *t = host->tables; is_table && t; t = t->next)
-            if (vtabi_may_be_name(token, base_slice_str(t->name)))
+            if (sql_may_be_name(token, base_slice_str(t->name)))
                 return true;
 
-        if (vtabi_token_is(token, "("))
+        if (sql_token_is(token, "("))
             in_from = in_from << 1 | is_table;
-        else if (vtabi_token_is(token, ")"))
+        else if (sql_token_is(token, ")"))
             in_from >>= 1;
-        else if (vtabi_is_one_of(token, "from select where group order values ;"))
-            in_from = (in_from & ~UINT64_C(1)) | vtabi_token_is(token, "from");
+        else if (sql_is_one_of(token, "from select where group order values ;"))
+            in_from = (in_from & ~UINT64_C(1)) | sql_token_is(token, "from");
 
-        if (!vtabi_is_one_of(vtabi_strip_quotes(token),
-                             "main . = or abort fail ignore replace rollback"))
-            is_table = vtabi_is_one_of(token, is_virtual ? "content" : "from join into update") ||
-                       ((in_from & 1) && vtabi_is_one_of(token, ", ("));
+        if (!sql_is_one_of(sql_strip_quotes(token),
+                           "main . = or abort fail ignore replace rollback"))
+            is_table = sql_is_one_of(token, is_virtual ? "content" : "from join into update") ||
+                       ((in_from & 1) && sql_is_one_of(token, ", ("));
     }
     return false;
 }
@@ -169,9 +169,9 @@ static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *tabl
     if (!moved)
         return base_err_set(err, BASE_E_INVALID, "%s is not in the store; drop it", table->name);
 
-    const struct vtabi_definition own = {.allows_filtering = table->allows_filtering,
-                                         .long_names_only = table->long_names_only};
-    const struct base_slice options = base_slice_str(vtabi_definition_get_own_options(&own));
+    const struct sql_definition own = {.allows_filtering = table->allows_filtering,
+                                       .long_names_only = table->long_names_only};
+    const struct base_slice options = base_slice_str(sql_definition_get_own_options(&own));
     note(&plan->obstacles,
          !base_slice_equal(moved->name, name) && !node_may_be_named_after(moved->name, table->name),
          name, "its CQL table has another name; rename it to that, or define it in temp");
@@ -205,7 +205,7 @@ static int plan_object(struct vtab_move_plan *plan, struct vtabi_host *host,
 
     bool is_taken = vtabi_mirror_has_table(target, name);
     for (size_t i = 0; plan->schema && i < plan->schema->table_count; i++)
-        is_taken |= vtabi_token_is(plan->schema->tables_by_id[i]->name, name) &&
+        is_taken |= sql_token_is(plan->schema->tables_by_id[i]->name, name) &&
                     !cql_keyspace_is_system(plan->schema->tables_by_id[i]->keyspace);
     note(&plan->obstacles, is_table && is_taken, base_slice_str(name),
          "the store or the target has a partitioned table of this name; rename one of them");

@@ -17,9 +17,9 @@
 #include "node/os/testing.h"
 #include "node/query/alter_table.h"
 #include "node/query/owned_tables.h"
-#include "vtab/definition/alter.h"
-#include "vtab/definition/convert.h"
-#include "vtab/table/table.h"
+#include "sql/alter.h"
+#include "sql/convert.h"
+#include "vtab/schema/table.h"
 
 /* The name of a copy consists of this prefix, the table's ID and its name in SQL. */
 #define COPY_PREFIX "ringlet_upgrade_"
@@ -68,15 +68,15 @@ static int check_definition(struct vtab_upgrade *u, const struct model_table *ta
     BASE_TRY(check_loss(u, table->has_masks, "the masks"));
     BASE_TRY(check_loss(u, model_table_has_vector_index(table), "the vector index"));
 
-    struct vtabi_definition stored;
-    BASE_TRY(vtabi_definition_parse_stored(&u->arena, table, &stored, u->err));
+    struct sql_definition stored;
+    BASE_TRY(sql_definition_parse_stored(&u->arena, table, &stored, u->err));
     for (const struct model_column *c = table->columns; c < table->columns + table->column_count;
          c++) {
-        const struct vtabi_declared_column *listed =
-            vtabi_definition_find_column(&stored, c->name, vtabi_get_key_position(table, c));
+        const struct sql_declared_column *listed =
+            sql_definition_find_column(&stored, c->name, sql_get_key_position(table, c));
         struct model_check_term term;
         for (struct base_reader in = base_reader(c->check); model_check_get_term(&in, &term);)
-            BASE_TRY(check_loss(u, !listed || !vtabi_find_check(listed, &term), "a CHECK of CQL"));
+            BASE_TRY(check_loss(u, !listed || !sql_find_check(listed, &term), "a CHECK of CQL"));
         BASE_TRY(check_loss(u, model_sql_has_prefix(c->name, MODEL_SQL_ORPHAN_PREFIX),
                             "the column of an interrupted migration"));
     }
@@ -153,9 +153,9 @@ static int find_sql_name(struct vtab_upgrade *u, const struct model_table *table
 /* An index of CQL has no text. Each statement is prepared alone, because its text is untrusted. */
 static int copy_indexes(struct vtab_upgrade *u, const struct model_table *table, const char *copy)
 {
-    struct vtabi_index *index;
+    struct sql_index *index;
     const char *none;
-    BASE_TRY(vtabi_indexes_read(&u->arena, table, &index, u->err));
+    BASE_TRY(sql_indexes_read(&u->arena, table, &index, u->err));
     for (; index; index = index->next)
         BASE_TRY(SELECT(u, &none, "CREATE %s INDEX main.\"%.*w\" ON \"%w\" %.*s",
                         index->is_unique ? "UNIQUE" : "", BASE_SLICE_ARG(index->name), copy,
@@ -297,26 +297,26 @@ int vtab_upgrade_drop_constraints(struct vtab_upgrade *u, const struct model_tab
     struct base_buf history = text, indexes = text;
 
     /* With the old definition in its history, the table's files follow the new one. */
-    struct vtabi_definition definition;
-    BASE_TRY(vtabi_definition_parse_stored(&u->arena, table, &definition, u->err));
+    struct sql_definition definition;
+    BASE_TRY(sql_definition_parse_stored(&u->arena, table, &definition, u->err));
     base_buf_add_slice(&history,
                        model_options_get(&table->options.extensions, MODEL_SQL_HISTORY_KEY));
-    model_sql_put_item(base_slice_str(vtabi_definition_hash(&definition).text), &history);
+    model_sql_put_item(base_slice_str(sql_definition_hash(&definition).text), &history);
 
-    BASE_TRY(vtabi_definition_complete(&u->arena, u->schema, table, &definition, u->err));
-    BASE_TRY(vtabi_definition_spell_floats(&u->arena, table, &definition, u->err));
-    BASE_TRY(vtabi_definition_update_options(&u->arena, table, &definition, u->err));
-    vtabi_definition_convert(&definition, table, false, &text);
+    BASE_TRY(sql_definition_complete(&u->arena, u->schema, table, &definition, u->err));
+    BASE_TRY(sql_definition_spell_floats(&u->arena, table, &definition, u->err));
+    BASE_TRY(sql_definition_update_options(&u->arena, table, &definition, u->err));
+    sql_definition_convert(&definition, table, false, &text);
 
-    struct vtabi_index *index;
-    BASE_TRY(vtabi_indexes_read(&u->arena, table, &index, u->err));
+    struct sql_index *index;
+    BASE_TRY(sql_indexes_read(&u->arena, table, &index, u->err));
     for (; index; index = index->next)
         if (!index->is_unique)
-            vtabi_index_put(index, &indexes);
+            sql_index_put(index, &indexes);
 
     if (base_buf_end(&text) || base_buf_end(&history) || base_buf_end(&indexes))
         return base_err_no_memory(u->err, NULL);
-    BASE_TRY(vtabi_definition_parse_columns(&u->arena, base_buf_view(&text), &definition, u->err));
+    BASE_TRY(sql_definition_parse_columns(&u->arena, base_buf_view(&text), &definition, u->err));
 
     const struct node_alteration change = {
         .table = table,

@@ -11,8 +11,8 @@
 #include "model/type/key.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
-#include "vtab/definition/definition.h"
-#include "vtab/sqlite/token.h"
+#include "sql/definition.h"
+#include "sql/token.h"
 
 #define STATEMENT_SIZE_MAX (16u << 20)
 
@@ -215,9 +215,9 @@ static void copy_formats(const struct arrowi_source *field, struct arrowi_type *
 static bool is_descending(const char *with, struct base_slice name)
 {
     struct base_slice text = base_slice_str(with ? with : ""), previous = {0}, token;
-    for (; (token = vtabi_next_token(&text)).len; previous = token)
-        if (previous.len && vtabi_token_is(token, "desc") &&
-            base_slice_equal_nocase(vtabi_strip_quotes(previous), name))
+    for (; (token = sql_next_token(&text)).len; previous = token)
+        if (previous.len && sql_token_is(token, "desc") &&
+            base_slice_equal_nocase(sql_strip_quotes(previous), name))
             return true;
     return false;
 }
@@ -302,10 +302,10 @@ static int plan_new_table(struct arrowi_load *load)
 /* Adds a target for a column of the table, if the frame or the SQL definition gives it a value, or
  * if a new row would need one. */
 static int add_target(struct arrowi_load *load, const struct model_column *column,
-                      const struct vtabi_definition *definition, struct vtabi_current_time *now)
+                      const struct sql_definition *definition, struct sql_current_time *now)
 {
-    const struct vtabi_declared_column *declared = vtabi_definition_find_column(
-        definition, column->name, vtabi_get_key_position(load->table, column));
+    const struct sql_declared_column *declared = sql_definition_find_column(
+        definition, column->name, sql_get_key_position(load->table, column));
     struct arrowi_target target = {*column, find_field(load, column->name),
                                    .is_not_null = (declared && declared->is_not_null) ||
                                                   model_check_is_not_null(column),
@@ -313,8 +313,8 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
     struct arrowi_type *type = &load->types[column - load->table->columns];
 
     target.refuses_nan = declared && (declared->is_not_null || declared->key_position);
-    target.is_finite = declared && declared->format == VTABI_FORMAT_BLOB &&
-                       column->type->kind == MODEL_TYPE_VECTOR;
+    target.is_finite =
+        declared && declared->format == SQL_FORMAT_BLOB && column->type->kind == MODEL_TYPE_VECTOR;
 
     if (target.field)
         BASE_TRY(arrowi_check_zone(type, column->name, arrowi_get_zone(&target.field->format),
@@ -322,13 +322,13 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
     if (target.field && !arrowi_type_is_default(type))
         target.arrow_type = type;
 
-    const enum vtabi_default_kind kind =
-        declared && !target.field ? declared->default_value.kind : VTABI_DEFAULT_NONE;
-    if (kind != VTABI_DEFAULT_NONE && !vtabi_default_varies_by_row(kind)) {
+    const enum sql_default_kind kind =
+        declared && !target.field ? declared->default_value.kind : SQL_DEFAULT_NONE;
+    if (kind != SQL_DEFAULT_NONE && !sql_default_varies_by_row(kind)) {
         struct model_sql_value sql;
         struct base_buf value;
         base_buf_init_in_arena(&value, &load->arena, STATEMENT_SIZE_MAX);
-        vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, now, &sql);
+        sql_default_evaluate(&declared->default_value, node_wall_us() / 1000000, now, &sql);
         BASE_TRY(model_sql_to_column(type->cql, &sql, &value, load->err));
         target.default_value = base_buf_view(&value);
         if (target.checked)
@@ -340,7 +340,7 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
                 "is in the primary key, but not in the frame; add it, or rename a column");
         if (model_check_is_not_null(column))
             return fail_column(load, column->name, "is NOT NULL, but is not in the frame; add it");
-        if (!(target.lacks_default = target.is_not_null || kind != VTABI_DEFAULT_NONE))
+        if (!(target.lacks_default = target.is_not_null || kind != SQL_DEFAULT_NONE))
             return BASE_OK;
     }
 
@@ -362,8 +362,8 @@ static bool is_same_key(const char *const *names, size_t count, const struct mod
 static bool has_keyword(const char *with, const char *keyword)
 {
     struct base_slice text = base_slice_str(with), token;
-    while ((token = vtabi_next_token(&text)).len)
-        if (vtabi_token_is(token, keyword))
+    while ((token = sql_next_token(&text)).len)
+        if (sql_token_is(token, keyword))
             return true;
     return false;
 }
@@ -420,8 +420,8 @@ static int plan_append(struct arrowi_load *load)
 {
     const struct model_table *table = load->table;
     const struct ringlet_import_options *options = load->options;
-    struct vtabi_definition definition;
-    struct vtabi_current_time now = {0};
+    struct sql_definition definition;
+    struct sql_current_time now = {0};
 
     if (table->view)
         return base_err_set(load->err, BASE_E_INVALID,
@@ -442,7 +442,7 @@ static int plan_append(struct arrowi_load *load)
                            "is a counter, which cannot be assigned: add to it with UPDATE, or "
                            "write to a new table");
 
-    BASE_TRY(vtabi_definition_parse_stored(&load->arena, table, &definition, load->err));
+    BASE_TRY(sql_definition_parse_stored(&load->arena, table, &definition, load->err));
     load->rejects_duplicates = definition.rejects_duplicates;
     BASE_TRY(arrowi_read_types(&load->arena, load->schema, table, &load->types));
 

@@ -16,7 +16,7 @@
 #include "cli/core/wait.h"
 #include "node/client.h"
 #include "push/request.h"
-#include "vtab/definition/pushed.h"
+#include "sql/pushed.h"
 
 enum { SLEEP_SLICE_MS = 100, LINE_LEN_MAX = 1 << 24 };
 
@@ -326,7 +326,7 @@ int cli_push(const struct cli_options *options, const struct cli_command *comman
     target->ca = options->cacert;
     target->certificate = options->cert;
     target->key = options->key;
-    target->compare_tables = vtab_compare_pushed_tables;
+    target->compare_tables = sql_compare_pushed_tables;
     target->is_interrupted = cli_is_interrupted;
     BASE_TRY(parse_options(&job, command, argc + 1, words));
 

@@ -1,7 +1,7 @@
 /* Fuzz target: the arguments of a table definition, as a database file of unknown origin stores
  * them. Each line of the input is one argument. Nothing may crash, and the `node=` option must be
  * one string: what the access check sees is also what a system call would see. */
-#include "vtab/table/table.h"
+#include "vtab/schema/table.h"
 
 #include <stdlib.h>
 
@@ -15,7 +15,7 @@ static void require(bool holds)
         abort();
 }
 
-static void check_definition(const struct vtabi_definition *definition)
+static void check_definition(const struct sql_definition *definition)
 {
     const struct base_slice node = definition->node_spec;
     struct node_location location;
@@ -32,17 +32,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const char *argv[ARGUMENTS_MAX] = {"ringlet", "main", "t"};
     int argc = FIXED_ARGUMENTS;
     struct base_arena arena;
-    struct vtabi_definition definition;
+    struct sql_definition definition;
     char *text = strndup(size ? (const char *)data : "", size), *rest = text;
     require(text);
     while (rest && argc < ARGUMENTS_MAX)
         argv[argc++] = strsep(&rest, "\n");
     base_arena_init(&arena);
-    if (vtabi_definition_parse(&arena, argc, argv, &definition, NULL) == BASE_OK)
+    if (sql_definition_parse(&arena, argc, argv, &definition, NULL) == BASE_OK)
         check_definition(&definition);
     /* The same text as the definition that a table stores. */
-    if (vtabi_definition_parse_columns(&arena, base_slice(data, size), &definition, NULL) ==
-        BASE_OK)
+    if (sql_definition_parse_columns(&arena, base_slice(data, size), &definition, NULL) == BASE_OK)
         check_definition(&definition);
     base_arena_fini(&arena);
     free(text);

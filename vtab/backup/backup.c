@@ -10,7 +10,7 @@
 #include "backup/backup.h"
 #include "base/json.h"
 #include "node/client.h"
-#include "vtab/owned/ownership.h"
+#include "vtab/schema/ownership.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

@@ -2,10 +2,10 @@
  * of a table's change feed (docs/cdc.md). A scan is one pass over the feed, so it ends even if the
  * statement writes to the table. A column is formatted only when SQLite asks for it. */
 #include "cdc/cdc.h"
-#include "vtab/definition/times.h"
+#include "sql/times.h"
+#include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"
-#include "vtab/table/owned.h"
-#include "vtab/table/txn.h"
+#include "vtab/schema/owned.h"
 
 enum {
     COLUMN_CURSOR,
@@ -86,7 +86,7 @@ static int start_scan(void *cursor, int argc, sqlite3_value **argv, struct base_
     c->base.rowid = 1;
     c->event = NULL;
     BASE_TRY(cdc_events_open(c->base.link->session, table, since, &c->feed, err));
-    cdc_events_use_sql_types(c->feed, vtabi_list_sql_types);
+    cdc_events_use_sql_types(c->feed, sql_list_types);
     return BASE_OK;
 }
 

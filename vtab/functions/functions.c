@@ -7,12 +7,12 @@
 #include "vtab/functions/functions.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
+#include "sql/times.h"
 #include "vtab/backup/backup.h"
 #include "vtab/database/vfs.h"
-#include "vtab/definition/times.h"
+#include "vtab/schema/mirror.h"
+#include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/time.h"
-#include "vtab/table/mirror.h"
-#include "vtab/table/partitioned.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -27,9 +27,9 @@
 #include "cql/cql.h"
 #include "model/type/key.h"
 #include "node/query/keyspace.h"
-#include "vtab/functions/alter.h"
-#include "vtab/table/owned.h"
-#include "vtab/table/txn.h"
+#include "vtab/connection/txn.h"
+#include "vtab/schema/alter.h"
+#include "vtab/schema/owned.h"
 
 /* One call of a function. If the function fails, call_function() replaces its result with the
  * error. */
@@ -432,7 +432,7 @@ static int compute_token(const struct call *call, const struct model_schema *sch
     const struct model_type **types;
     struct base_arena arena;
     base_arena_init(&arena);
-    const int rc = vtabi_list_sql_types(&arena, schema, table, &types) == BASE_OK
+    const int rc = sql_list_types(&arena, schema, table, &types) == BASE_OK
                        ? vtabi_compute_partition_token(table, types, call->argc - 1, call->argv + 1,
                                                        token, err)
                        : base_err_no_memory(err, NULL);
@@ -584,7 +584,7 @@ static bool has_same_columns(const struct vtabi_table *imported, const struct mo
             continue;
         if (count == imported->column_count)
             return false;
-        const struct vtabi_declared_column *declared = &imported->declared[count++];
+        const struct sql_declared_column *declared = &imported->declared[count++];
         if (!base_slice_equal(declared->name, column->name) ||
             !vtabi_is_declared_as(declared, column->type))
             return false;

@@ -2,7 +2,7 @@
 #ifndef VTAB_FUNCTIONS_FUNCTIONS_H
 #define VTAB_FUNCTIONS_FUNCTIONS_H
 
-#include "vtab/table/table.h"
+#include "vtab/schema/table.h"
 
 /* table_function.c. */
 

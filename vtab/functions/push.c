@@ -2,7 +2,7 @@
 #include "vtab/functions/functions.h"
 
 #include "push/request.h"
-#include "vtab/definition/pushed.h"
+#include "sql/pushed.h"
 
 /* The target that a connection has used last, which stays connected. */
 struct cached_target {
@@ -67,7 +67,7 @@ int vtabi_push(struct vtabi_registration *registration, struct vtabi_table *tabl
     request.target.url = url;
     request.target.is_interrupted = vtabi_host_is_interrupted;
     request.target.ctx = table->host;
-    request.target.compare_tables = vtab_compare_pushed_tables;
+    request.target.compare_tables = sql_compare_pushed_tables;
     for (int i = 0; i < option_count; i++) {
         const char *text = (const char *)sqlite3_value_text(options[i]);
         const size_t len = text ? strcspn(text, "=") : 0;

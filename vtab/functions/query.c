@@ -1,11 +1,11 @@
 /* CQL statements with bind values from SQL: the function ringlet_cql(text, value…), and the
  * table-valued function ringlet_query(cql, value…), which reads its result one page at a time. */
 #include "cql/exec.h"
+#include "vtab/connection/mixed.h"
+#include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"
+#include "vtab/schema/owned.h"
 #include "vtab/sqlite/peek.h"
-#include "vtab/table/mixed.h"
-#include "vtab/table/owned.h"
-#include "vtab/table/txn.h"
 
 #define VALUES_MAX (VTABI_ARGUMENTS_MAX - 1)
 #define PAGE_ROWS 1000

@@ -5,17 +5,17 @@
 #include "base/json.h"
 #include "model/schema/legacy.h"
 #include "model/schema/sql_definition.h"
-#include "vtab/definition/convert.h"
-#include "vtab/functions/alter.h"
+#include "sql/convert.h"
+#include "sql/token.h"
 #include "vtab/functions/functions.h"
-#include "vtab/sqlite/token.h"
+#include "vtab/schema/alter.h"
 
 struct element_cursor {
     struct vtabi_function_cursor base; /* must be first */
     struct vtabi_alter alter;
-    struct vtabi_definition definition;
-    const struct vtabi_element *element; /* the current row */
-    const struct vtabi_index *index;     /* that of ringlet_indexes */
+    struct sql_definition definition;
+    const struct sql_element *element; /* the current row */
+    const struct sql_index *index;     /* that of ringlet_indexes */
 };
 
 /* Initializes `a`, and opens the table that the arguments (table [, schema]) of the cursor's
@@ -44,17 +44,17 @@ static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct ba
         return BASE_OK;
 
     /* A table that stores no definition may have one in this database file. */
-    BASE_TRY(vtabi_definition_parse_stored(&a->arena, a->found, &c->definition, err));
+    BASE_TRY(sql_definition_parse_stored(&a->arena, a->found, &c->definition, err));
     if (!c->definition.column_count && a->table->definition_declared.len)
-        BASE_TRY(vtabi_definition_parse_columns(&a->arena, a->table->definition_declared,
-                                                &c->definition, err));
-    BASE_TRY(vtabi_definition_complete(&a->arena, a->schema, a->found, &c->definition, err));
-    BASE_TRY(vtabi_definition_spell_floats(&a->arena, a->found, &c->definition, err));
+        BASE_TRY(sql_definition_parse_columns(&a->arena, a->table->definition_declared,
+                                              &c->definition, err));
+    BASE_TRY(sql_definition_complete(&a->arena, a->schema, a->found, &c->definition, err));
+    BASE_TRY(sql_definition_spell_floats(&a->arena, a->found, &c->definition, err));
 
     c->definition.allows_filtering = a->table->allows_filtering;
     c->definition.long_names_only = a->table->long_names_only;
     c->definition.last_write_wins |= a->table->last_write_wins;
-    return vtabi_definition_update_options(&a->arena, a->found, &c->definition, err);
+    return sql_definition_update_options(&a->arena, a->found, &c->definition, err);
 }
 
 static int advance_listing(void *cursor, struct base_err *err)
@@ -64,7 +64,7 @@ static int advance_listing(void *cursor, struct base_err *err)
 
     do
         c->element = c->element ? c->element->next : c->definition.elements;
-    while (c->element && c->element->kind != VTABI_ELEMENT_COLUMN &&
+    while (c->element && c->element->kind != SQL_ELEMENT_COLUMN &&
            c->base.function == &vtabi_columns_function);
 
     /* ringlet_as_ordinary has one row. */
@@ -85,15 +85,15 @@ static void stop_listing(void *cursor)
 static struct base_slice find_operand(struct base_slice text, const char *keyword)
 {
     const uint8_t *start = NULL;
-    struct base_slice previous = {0}, token = vtabi_next_token(&text), next;
+    struct base_slice previous = {0}, token = sql_next_token(&text), next;
 
-    for (int depth = 0; (next = vtabi_next_token(&text)).len; previous = token, token = next) {
+    for (int depth = 0; (next = sql_next_token(&text)).len; previous = token, token = next) {
         /* The first token is the column's name, and MASKED WITH DEFAULT has no operand. */
-        if (!depth && previous.len && vtabi_token_is(token, keyword) &&
-            !vtabi_token_is(previous, "with"))
+        if (!depth && previous.len && sql_token_is(token, keyword) &&
+            !sql_token_is(previous, "with"))
             start = next.data;
 
-        depth += vtabi_token_is(next, "(") - vtabi_token_is(next, ")");
+        depth += sql_token_is(next, "(") - sql_token_is(next, ")");
         if (start && !depth && (!text.len || text.data[0] == ' ' || strchr(")'", next.data[0])))
             return base_slice(start, (size_t)(next.data + next.len - start));
     }
@@ -103,10 +103,10 @@ static struct base_slice find_operand(struct base_slice text, const char *keywor
 static int get_column_property(void *cursor, sqlite3_context *context, int index)
 {
     const struct element_cursor *c = cursor;
-    const struct vtabi_declared_column *listed = &c->definition.declared[c->base.rowid];
-    const struct model_column *column = vtabi_find_listed_column(c->alter.found, listed);
+    const struct sql_declared_column *listed = &c->definition.declared[c->base.rowid];
+    const struct model_column *column = sql_find_listed_column(c->alter.found, listed);
     const struct base_slice text = c->element->text,
-                            texts[] = {vtabi_get_sql_name(listed), listed->source_type,
+                            texts[] = {sql_get_column_name(listed), listed->source_type,
                                        find_operand(text, "default"), find_operand(text, "as"),
                                        text};
     const int numbers[] = {listed->is_not_null, (int)listed->key_position,
@@ -122,10 +122,10 @@ static int get_column_property(void *cursor, sqlite3_context *context, int index
 
 static int get_element_property(void *cursor, sqlite3_context *context, int index)
 {
-    static const char *const kinds[] = {[VTABI_ELEMENT_OPTION] = "option",
-                                        [VTABI_ELEMENT_COLUMN] = "column",
-                                        [VTABI_ELEMENT_CONSTRAINT] = "constraint"};
-    const struct vtabi_element *element = ((struct element_cursor *)cursor)->element;
+    static const char *const kinds[] = {[SQL_ELEMENT_OPTION] = "option",
+                                        [SQL_ELEMENT_COLUMN] = "column",
+                                        [SQL_ELEMENT_CONSTRAINT] = "constraint"};
+    const struct sql_element *element = ((struct element_cursor *)cursor)->element;
 
     vtabi_set_text_result(context, MODEL_SQL_TEXT,
                           index ? element->text : base_slice_str(kinds[element->kind]));
@@ -138,7 +138,7 @@ static int get_ordinary_property(void *cursor, sqlite3_context *context, int ind
     struct base_buf text;
     base_buf_init_in_arena(&text, &c->alter.arena, VTABI_BUF_MAX);
     if (index == 0)
-        vtabi_definition_convert(&c->definition, c->alter.found, true, &text);
+        sql_definition_convert(&c->definition, c->alter.found, true, &text);
     else if (c->definition.has_autoincrement)
         base_buf_add_slice(&text, model_options_get(&c->alter.found->options.extensions,
                                                     MODEL_LEGACY_SEQUENCE_KEY));
@@ -200,7 +200,7 @@ enum { COLUMN_NAME, COLUMN_UNIQUE, COLUMN_ORIGIN, COLUMN_COLUMNS, COLUMN_SQL, RE
 /* Adds the indexes that CQL has created to a->indexes. */
 static int append_cql_indexes(struct vtabi_alter *a)
 {
-    struct vtabi_index **end = &a->indexes;
+    struct sql_index **end = &a->indexes;
     while (*end)
         end = &(*end)->next;
 
@@ -213,7 +213,7 @@ static int append_cql_indexes(struct vtabi_alter *a)
         if (!(*end = base_arena_alloc(&a->arena, sizeof **end)))
             return base_err_no_memory(a->err, NULL);
         **end =
-            (struct vtabi_index){.name = index->name, .columns = &column->name, .column_count = 1};
+            (struct sql_index){.name = index->name, .columns = &column->name, .column_count = 1};
         end = &(*end)->next;
     }
     return BASE_OK;
@@ -250,7 +250,7 @@ static void put_columns(const struct element_cursor *c, struct base_buf *out)
         if (name.len)
             base_buf_record(
                 out, base_json_put_string(
-                         out, is_declared ? vtabi_get_sql_name(&table->declared[column]) : name));
+                         out, is_declared ? sql_get_column_name(&table->declared[column]) : name));
         else
             base_buf_add_str(out, "null");
     }
@@ -260,7 +260,7 @@ static void put_columns(const struct element_cursor *c, struct base_buf *out)
 static int get_index_property(void *cursor, sqlite3_context *context, int column)
 {
     struct element_cursor *c = cursor;
-    const struct vtabi_index *index = c->index;
+    const struct sql_index *index = c->index;
     struct base_buf *out = &c->base.scratch;
     base_buf_reset(out);
 

@@ -1,6 +1,6 @@
 /* The virtual table module that all table-valued functions share (struct vtabi_table_function). */
+#include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"
-#include "vtab/table/txn.h"
 
 /* SQLite honours `omit` only for this many constraints, of which those of the WHERE clause come
  * first. It evaluates a later argument again and compares it with its hidden column, so a NULL or a

@@ -1,6 +1,6 @@
 /* xColumn, which returns the values of a cursor's current row. The slow paths are not inlined, so
  * that the paths within a batch need no stack frame. */
-#include "vtab/read/search.h"
+#include "vtab/search/search.h"
 
 #include "model/row/cell_times.h"
 
@@ -35,8 +35,7 @@ static int get_blob(struct cursor *c, int column, struct model_sql_value *out, s
         vector++;
     if (c->notes_values)
         BASE_TRY(vtabi_cursor_note_value(c, vector, err));
-    return vtabi_row_get_sql_value(&c->row, c->binding->columns[vector], VTABI_FORMAT_BLOB, out,
-                                   err);
+    return vtabi_row_get_sql_value(&c->row, c->binding->columns[vector], SQL_FORMAT_BLOB, out, err);
 }
 
 /* Returns the value of a user's column, of NAME_blob, or of one of the kinds in enum
@@ -194,7 +193,7 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
         return prepare_batch_column(c, context, column);
     if (BASE_UNLIKELY(c->notes_values))
         return result_noted_column(c, context, column);
-    if (BASE_LIKELY(table->declared[index].format == VTABI_FORMAT_STANDARD &&
+    if (BASE_LIKELY(table->declared[index].format == SQL_FORMAT_STANDARD &&
                     vtabi_row_try_fast_result(&c->row, c->binding->columns[column], context)))
         return SQLITE_OK;
     return result_column_slow(c, context, column);

@@ -21,12 +21,12 @@
  * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
  *    through its selected rows. */
 #include "vtab/read/cursor.h"
-#include "vtab/read/search.h"
+#include "vtab/search/search.h"
 
 #include "base/consistency.h"
+#include "vtab/connection/txn.h"
+#include "vtab/schema/drops.h"
 #include "vtab/sqlite/statement.h"
-#include "vtab/table/drops.h"
-#include "vtab/table/txn.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */

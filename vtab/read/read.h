@@ -5,7 +5,7 @@
 #include "model/columnar/vectors.h"
 #include "model/row/rank.h"
 #include "model/row/times.h"
-#include "vtab/read/terms.h"
+#include "vtab/plan/terms.h"
 
 struct vtabi_row;
 
@@ -213,7 +213,7 @@ BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct model_colu
                                   struct base_slice *value, bool *present, struct base_err *err);
 /* Works like vtabi_row_get_value(), but converts the value to an SQL value in `format`. */
 BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
-                                      enum vtabi_format format, struct model_sql_value *out,
+                                      enum sql_format format, struct model_sql_value *out,
                                       struct base_err *err);
 /* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
  * set, if the caller must use vtabi_row_get_sql_value() instead. */

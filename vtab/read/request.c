@@ -10,7 +10,7 @@
  * 3. A bound is a position before or after a value. For a descending column, the lower and upper
  *    bounds are swapped.
  * 4. On a text column the result may include too many rows, because SQLite tests the term again
- *    (plan.c). A lookup that could include too few is refused. */
+ *    (vtab/plan/plan.c). A lookup that could include too few is refused. */
 #include "vtab/read/read.h"
 
 #include <stdio.h>
@@ -168,7 +168,7 @@ int vtabi_request_check_collation(const struct vtabi_request *request,
 
     if (vtabi_plan_is_literal(request->plan, argument) ||
         !(model_type_is_textual(column->type) ||
-          vtabi_has_collation(vtabi_get_sql_type(request->table->binding, column))))
+          sql_has_collation(vtabi_get_sql_type(request->table->binding, column))))
         return BASE_OK;
 
     if (!in)

@@ -457,15 +457,15 @@ static int get_vector_blob(struct vtabi_row *row, const struct model_column *col
 }
 
 int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
-                            enum vtabi_format format, struct model_sql_value *out,
+                            enum sql_format format, struct model_sql_value *out,
                             struct base_err *err)
 {
-    if (format == VTABI_FORMAT_BLOB)
+    if (format == SQL_FORMAT_BLOB)
         return get_vector_blob(row, column, out, err);
     BASE_TRY(get_standard_value(row, column, out, err));
-    if (out->kind == MODEL_SQL_NULL || format == VTABI_FORMAT_STANDARD)
+    if (out->kind == MODEL_SQL_NULL || format == SQL_FORMAT_STANDARD)
         return BASE_OK;
-    if (format == VTABI_FORMAT_NUMBER)
+    if (format == SQL_FORMAT_NUMBER)
         return convert_to_number(row, out, err);
     if (vtabi_get_sql_type(row->binding, column) != column->type)
         return BASE_OK;
@@ -493,7 +493,7 @@ void vtabi_row_set_projection(struct vtabi_row *row, uint64_t columns_used)
 
 /* Converts a column that has the same value throughout a partition, once for the whole batch. */
 static int prepare_constant(struct vtabi_row *row, const struct model_column *column,
-                            enum vtabi_format format, struct vtabi_batch_column *out,
+                            enum sql_format format, struct vtabi_batch_column *out,
                             struct base_err *err)
 {
     struct model_sql_value *value = &out->constant;
@@ -562,7 +562,7 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
                        : prepare_constant(row, column, table->declared[index].format, out, err);
 
     if (column) /* NUMERIC must not take the fast path of doubles */
-        out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER
+        out->kind = table->declared[index].format == SQL_FORMAT_NUMBER
                         ? MODEL_TYPE_DECIMAL
                         : vtabi_get_sql_type(row->binding, column)->kind;
     out->integers = rc == BASE_OK ? convert_integers(&row->vectors, out) : NULL;

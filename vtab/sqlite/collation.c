@@ -334,13 +334,13 @@ static int register_collation(sqlite3 *db, const char *name, const struct model_
 int vtabi_collations_register(sqlite3 *db)
 {
     BASE_TRY(
-        register_collation(db, VTABI_DATETIME_COLLATION, model_type_scalar(MODEL_TYPE_TIMESTAMP)));
-    BASE_TRY(register_collation(db, vtabi_collation_name(&model_sql_datetime_us),
-                                &model_sql_datetime_us));
+        register_collation(db, SQL_DATETIME_COLLATION, model_type_scalar(MODEL_TYPE_TIMESTAMP)));
+    BASE_TRY(
+        register_collation(db, sql_collation_name(&model_sql_datetime_us), &model_sql_datetime_us));
     for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
         const struct model_type *type = model_type_scalar(kind);
-        if (type && vtabi_has_collation(type))
-            BASE_TRY(register_collation(db, vtabi_collation_name(type), type));
+        if (type && sql_has_collation(type))
+            BASE_TRY(register_collation(db, sql_collation_name(type), type));
     }
     return SQLITE_OK;
 }

@@ -3,7 +3,7 @@
 #include "vtab/sqlite/statement.h"
 
 #include "base/checksum.h"
-#include "vtab/sqlite/token.h"
+#include "sql/token.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
@@ -46,7 +46,7 @@ struct base_slice vtabi_find_caller(sqlite3 *db, const char *table)
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         int score = sqlite3_data_count(s) ? 0 : 2;
         for (struct base_slice text = text_of(s); text.len;)
-            score |= vtabi_may_be_name(vtabi_next_token(&text), base_slice_str(table));
+            score |= sql_may_be_name(sql_next_token(&text), base_slice_str(table));
 
         if (score > best_score) {
             best = text_of(s);
@@ -60,12 +60,12 @@ bool vtabi_is_select_without_table(sqlite3 *db)
 {
     sqlite3_stmt *first = next_running_statement(db, NULL);
     for (sqlite3_stmt *s = first; s; s = next_running_statement(db, s)) {
-        struct base_slice text = text_of(s), token = vtabi_next_token(&text);
-        if (!vtabi_token_is(token, "select"))
+        struct base_slice text = text_of(s), token = sql_next_token(&text);
+        if (!sql_token_is(token, "select"))
             return false;
 
-        while (token.len && !vtabi_token_is(token, "from") && !vtabi_token_is(token, "in"))
-            token = vtabi_next_token(&text);
+        while (token.len && !sql_token_is(token, "from") && !sql_token_is(token, "in"))
+            token = sql_next_token(&text);
         if (token.len)
             return false;
     }
@@ -86,10 +86,10 @@ bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter)
     bool has_max = false;
     *may_filter = false;
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
-        for (struct base_slice text = text_of(s), token; (token = vtabi_next_token(&text)).len;) {
-            has_max |= vtabi_token_is(token, "max");
+        for (struct base_slice text = text_of(s), token; (token = sql_next_token(&text)).len;) {
+            has_max |= sql_token_is(token, "max");
             *may_filter |=
-                vtabi_token_is(token, "limit") || (has_max && vtabi_token_is(token, "where"));
+                sql_token_is(token, "limit") || (has_max && sql_token_is(token, "where"));
         }
     return has_max || *may_filter;
 }
@@ -98,7 +98,7 @@ bool vtabi_is_running(sqlite3 *db, const char *words)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         struct base_slice text = text_of(s), rest = base_slice_str(words);
-        while (base_slice_equal_nocase(vtabi_next_token(&text), vtabi_next_token(&rest)))
+        while (base_slice_equal_nocase(sql_next_token(&text), sql_next_token(&rest)))
             if (!rest.len)
                 return true;
     }
@@ -109,10 +109,10 @@ bool vtabi_may_use_unqualified(sqlite3 *db, const char *name)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         struct base_slice text = text_of(s), token, last = {0};
-        for (; (token = vtabi_next_token(&text)).len; last = token)
-            if (last.len ? token.data[0] != '\'' && !vtabi_token_is(last, ".") &&
-                               vtabi_may_be_name(token, base_slice_str(name))
-                         : vtabi_token_is(token, "begin"))
+        for (; (token = sql_next_token(&text)).len; last = token)
+            if (last.len ? token.data[0] != '\'' && !sql_token_is(last, ".") &&
+                               sql_may_be_name(token, base_slice_str(name))
+                         : sql_token_is(token, "begin"))
                 return true;
     }
     return !sqlite3_get_autocommit(db);
@@ -123,7 +123,7 @@ bool vtabi_may_use_unqualified(sqlite3 *db, const char *name)
 static bool accept_word(struct base_slice *text, const char *word)
 {
     struct base_slice rest = *text;
-    if (!vtabi_token_is(vtabi_next_token(&rest), word))
+    if (!sql_token_is(sql_next_token(&rest), word))
         return false;
     *text = rest;
     return true;
@@ -132,20 +132,20 @@ static bool accept_word(struct base_slice *text, const char *word)
 /* Reads [qualifier.]name and returns the name's token. */
 static struct base_slice read_name(struct base_slice *text)
 {
-    const struct base_slice token = vtabi_next_token(text);
-    return accept_word(text, ".") ? vtabi_next_token(text) : token;
+    const struct base_slice token = sql_next_token(text);
+    return accept_word(text, ".") ? sql_next_token(text) : token;
 }
 
 static bool is_identifier(struct base_slice token, struct base_slice name)
 {
     return token.len && token.data[0] != '\'' &&
-           base_slice_equal_nocase(vtabi_strip_quotes(token), name);
+           base_slice_equal_nocase(sql_strip_quotes(token), name);
 }
 
 static bool accept_digits(struct base_slice *text)
 {
     struct base_slice rest = *text;
-    const struct base_slice token = vtabi_next_token(&rest);
+    const struct base_slice token = sql_next_token(&rest);
     if (!token.len || token.data[0] < '0' || token.data[0] > '9')
         return false;
     *text = rest;
@@ -158,13 +158,13 @@ static bool accept_operand(struct base_slice *text)
     (void)accept_word(text, "-");
     if (accept_digits(text))
         return !accept_word(text, ".") || accept_digits(text);
-    const struct base_slice token = vtabi_next_token(text);
+    const struct base_slice token = sql_next_token(text);
     if (!token.len || !strchr("?:@$'", token.data[0]))
         return false;
     if (token.data[0] == '?')
         (void)accept_digits(text);
     else if (token.data[0] != '\'')
-        (void)vtabi_next_token(text);
+        (void)sql_next_token(text);
     return true;
 }
 
@@ -189,15 +189,14 @@ static bool is_single_aggregate(struct base_slice text, const char *function,
         !accept_word(&text, ")"))
         return false;
     if (accept_word(&text, "as"))
-        (void)vtabi_next_token(&text);
-    if (!accept_word(&text, "from") ||
-        !is_identifier(vtabi_next_token(&text), base_slice_str(table)))
+        (void)sql_next_token(&text);
+    if (!accept_word(&text, "from") || !is_identifier(sql_next_token(&text), base_slice_str(table)))
         return false;
     for (const char *word = "where"; accept_word(&text, word); word = "and")
         if (!accept_comparison(&text, &term_count))
             return false;
     (void)accept_word(&text, ";");
-    return term_count == 0 && !vtabi_next_token(&text).len;
+    return term_count == 0 && !sql_next_token(&text).len;
 }
 
 enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
@@ -236,7 +235,7 @@ bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
 /* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
 static struct base_slice read_insert_target(struct base_slice *text)
 {
-    while (text->len && !vtabi_token_is(vtabi_next_token(text), "into"))
+    while (text->len && !sql_token_is(sql_next_token(text), "into"))
         ;
     return read_name(text);
 }
@@ -244,10 +243,10 @@ static struct base_slice read_insert_target(struct base_slice *text)
 /* Reads a write up to the end of its target and of an INSERT's list of columns. */
 static void parse_head(struct base_slice *text, struct vtabi_parsed_write *out)
 {
-    const struct base_slice verb = vtabi_next_token(text);
-    if (vtabi_token_is(verb, "update") || vtabi_token_is(verb, "delete")) {
+    const struct base_slice verb = sql_next_token(text);
+    if (sql_token_is(verb, "update") || sql_token_is(verb, "delete")) {
         if (accept_word(text, "or"))
-            (void)vtabi_next_token(text);
+            (void)sql_next_token(text);
         (void)accept_word(text, "from");
         out->target = read_name(text);
         out->facts.is_direct = true;
@@ -256,13 +255,13 @@ static void parse_head(struct base_slice *text, struct vtabi_parsed_write *out)
 
     out->target = read_insert_target(text);
     out->facts.is_insert = true;
-    out->facts.is_direct = vtabi_token_is(verb, "insert") || vtabi_token_is(verb, "replace");
+    out->facts.is_direct = sql_token_is(verb, "insert") || sql_token_is(verb, "replace");
     if (accept_word(text, "as"))
-        (void)vtabi_next_token(text);
+        (void)sql_next_token(text);
 
     if (accept_word(text, "(")) {
         out->facts.columns = *text;
-        (void)vtabi_skip_parenthesized(text);
+        (void)sql_skip_parenthesized(text);
         out->facts.columns.len -= text->len;
 
         struct base_slice rest = *text;
@@ -273,29 +272,29 @@ static void parse_head(struct base_slice *text, struct vtabi_parsed_write *out)
     }
 }
 
-/* Reads the rest of a write. It stops at an INSERT's second row unless RETURNING may follow, so that
- * a long list of VALUES is not verified again for each of its rows. */
+/* Reads the rest of a write. It stops at an INSERT's second row unless RETURNING may follow, so
+ * that a long list of VALUES is not verified again for each of its rows. */
 static void parse_body(struct base_slice *text, struct vtabi_parsed_write *out)
 {
     bool in_values = false, has_many_rows = false, has_many_cursors = false;
 
     for (int depth = 0; text->len && (!has_many_rows || out->has_results);) {
-        const struct base_slice token = vtabi_next_token(text);
-        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
+        const struct base_slice token = sql_next_token(text);
+        depth += sql_token_is(token, "(") - sql_token_is(token, ")");
 
         /* A cursor gets all values of an IN at once, unless they are row values. */
-        has_many_cursors |= vtabi_token_is(token, "select") || vtabi_token_is(token, "from") ||
-                            (depth == 0 && vtabi_token_is(token, "or")) ||
-                            (vtabi_token_is(token, ")") && accept_word(text, "in"));
+        has_many_cursors |= sql_token_is(token, "select") || sql_token_is(token, "from") ||
+                            (depth == 0 && sql_token_is(token, "or")) ||
+                            (sql_token_is(token, ")") && accept_word(text, "in"));
         if (!out->facts.is_insert || depth > 0 || out->facts.returning.len)
             continue;
 
         /* A result column does not prove RETURNING, because PRAGMA count_changes adds one too. */
-        if (out->has_results && vtabi_token_is(token, "returning"))
+        if (out->has_results && sql_token_is(token, "returning"))
             out->facts.returning = *text;
-        has_many_rows |= vtabi_token_is(token, "from") || vtabi_token_is(token, "union") ||
-                         (in_values && vtabi_token_is(token, ","));
-        in_values |= vtabi_token_is(token, "values");
+        has_many_rows |= sql_token_is(token, "from") || sql_token_is(token, "union") ||
+                         (in_values && sql_token_is(token, ","));
+        in_values |= sql_token_is(token, "values");
     }
 
     out->facts.is_single_row_insert = out->facts.is_insert && !has_many_rows;
@@ -338,7 +337,7 @@ struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_ca
         /* If the target is another table, this one is written by a trigger, if at all. */
         const struct vtabi_parsed_write *parsed = parse_write(cache, s);
         struct vtabi_write_facts own = {0};
-        if (vtabi_may_be_name(parsed->target, base_slice_str(table)))
+        if (sql_may_be_name(parsed->target, base_slice_str(table)))
             own = parsed->facts;
 
         /* A statement that has produced a row has finished writing. Of the others, the newest is
@@ -364,8 +363,8 @@ struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_ca
 enum vtabi_source vtabi_find_source(const struct vtabi_write_facts *facts, struct base_slice column)
 {
     /* A comma or the closing parenthesis follows each name. */
-    for (struct base_slice list = facts->columns; list.len; (void)vtabi_next_token(&list))
-        if (vtabi_may_be_name(vtabi_next_token(&list), column))
+    for (struct base_slice list = facts->columns; list.len; (void)sql_next_token(&list))
+        if (sql_may_be_name(sql_next_token(&list), column))
             return facts->source;
     return facts->columns.len ? VTABI_SOURCE_NONE : facts->source;
 }
@@ -373,8 +372,8 @@ enum vtabi_source vtabi_find_source(const struct vtabi_write_facts *facts, struc
 bool vtabi_is_copying(sqlite3 *db)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
-        for (struct base_slice text = text_of(s), token; (token = vtabi_next_token(&text)).len;)
-            if (vtabi_token_is(token, "select") && !sqlite3_stmt_readonly(s))
+        for (struct base_slice text = text_of(s), token; (token = sql_next_token(&text)).len;)
+            if (sql_token_is(token, "select") && !sqlite3_stmt_readonly(s))
                 return true;
     return false;
 }
@@ -383,12 +382,12 @@ bool vtabi_may_return_column(struct base_slice clause, struct base_slice column)
 {
     bool starts_item = true;
     for (struct base_slice text = clause; text.len;) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if ((starts_item && vtabi_token_is(token, "*")) || vtabi_may_be_name(token, column))
+        const struct base_slice token = sql_next_token(&text);
+        if ((starts_item && sql_token_is(token, "*")) || sql_may_be_name(token, column))
             return true;
-        if (vtabi_token_is(token, "as"))
-            (void)vtabi_next_token(&text); /* an alias or a type */
-        starts_item = vtabi_token_is(token, ",");
+        if (sql_token_is(token, "as"))
+            (void)sql_next_token(&text); /* an alias or a type */
+        starts_item = sql_token_is(token, ",");
     }
     return false;
 }
@@ -410,7 +409,7 @@ sqlite3_stmt *vtabi_find_changeset_insert(sqlite3 *db, const char *table)
 
         struct base_slice text = text_of(first);
         if (count == BASE_COUNT(patterns) &&
-            vtabi_may_be_name(read_insert_target(&text), base_slice_str(table)))
+            sql_may_be_name(read_insert_target(&text), base_slice_str(table)))
             return first;
     }
     return NULL;
@@ -420,22 +419,22 @@ sqlite3_stmt *vtabi_find_changeset_insert(sqlite3 *db, const char *table)
 
 static bool starts_subquery(struct base_slice text)
 {
-    const struct base_slice token = vtabi_next_token(&text);
-    return vtabi_token_is(token, "select") || vtabi_token_is(token, "with") ||
-           vtabi_token_is(token, "values") || vtabi_token_is(token, "(");
+    const struct base_slice token = sql_next_token(&text);
+    return sql_token_is(token, "select") || sql_token_is(token, "with") ||
+           sql_token_is(token, "values") || sql_token_is(token, "(");
 }
 
 /* Returns true if the list in `text`, which follows "(", has several elements. */
 static bool is_row_value(struct base_slice text)
 {
     while (text.len) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, ","))
+        const struct base_slice token = sql_next_token(&text);
+        if (sql_token_is(token, ","))
             return true;
-        if (vtabi_token_is(token, ")"))
+        if (sql_token_is(token, ")"))
             break;
-        if (vtabi_token_is(token, "("))
-            (void)vtabi_skip_parenthesized(&text);
+        if (sql_token_is(token, "("))
+            (void)sql_skip_parenthesized(&text);
     }
     return false;
 }
@@ -444,23 +443,23 @@ static bool is_row_value(struct base_slice text)
  * The collation of a column that it takes from a view or another subquery yields to the table's. */
 static bool is_collated_subquery(struct base_slice text)
 {
-    if (!vtabi_token_is(vtabi_next_token(&text), "(") || !starts_subquery(text))
+    if (!sql_token_is(sql_next_token(&text), "(") || !starts_subquery(text))
         return false;
 
     bool in_result = true;
     for (struct base_slice previous = {0}; text.len;) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, ")"))
+        const struct base_slice token = sql_next_token(&text);
+        if (sql_token_is(token, ")"))
             break;
 
-        if (vtabi_token_is(token, "with") || vtabi_token_is(token, "where") ||
-            (vtabi_token_is(token, "from") && !vtabi_token_is(previous, "distinct")))
+        if (sql_token_is(token, "with") || sql_token_is(token, "where") ||
+            (sql_token_is(token, "from") && !sql_token_is(previous, "distinct")))
             in_result = false;
-        else if (vtabi_token_is(token, "select") || vtabi_token_is(token, "values"))
+        else if (sql_token_is(token, "select") || sql_token_is(token, "values"))
             in_result = true;
 
-        const bool has_collate = vtabi_token_is(token, "(") ? vtabi_skip_parenthesized(&text)
-                                                            : vtabi_token_is(token, "collate");
+        const bool has_collate = sql_token_is(token, "(") ? sql_skip_parenthesized(&text)
+                                                          : sql_token_is(token, "collate");
         if (has_collate && in_result)
             return true;
         previous = token;
@@ -474,8 +473,8 @@ static unsigned classify_row_value(struct base_slice text)
 {
     if (!is_row_value(text))
         return 0;
-    const bool on_left = vtabi_skip_parenthesized(&text);
-    if (!vtabi_token_is(vtabi_next_token(&text), "in"))
+    const bool on_left = sql_skip_parenthesized(&text);
+    if (!sql_token_is(sql_next_token(&text), "in"))
         return 0;
     return VTABI_ROW_VALUE_IN |
            (on_left || is_collated_subquery(text) ? VTABI_COLLATED_ROW_VALUE : 0);
@@ -484,7 +483,7 @@ static unsigned classify_row_value(struct base_slice text)
 /* Returns true if a parenthesis after this token opens the arguments of a function. */
 static bool is_function_name(struct base_slice token)
 {
-    return token.len && vtabi_is_word_byte(token.data[0]) &&
+    return token.len && sql_is_word_byte(token.data[0]) &&
            !sqlite3_keyword_check((const char *)token.data, (int)token.len);
 }
 
@@ -492,13 +491,12 @@ static unsigned find_in_text(struct base_slice text)
 {
     unsigned found = 0;
     for (struct base_slice previous = {0}; text.len;) {
-        const struct base_slice token = vtabi_next_token(&text);
-        if (vtabi_token_is(token, "in") && is_collated_subquery(text))
+        const struct base_slice token = sql_next_token(&text);
+        if (sql_token_is(token, "in") && is_collated_subquery(text))
             found |= VTABI_COLLATED_SUBQUERY;
-        if (vtabi_token_is(token, "(") && !is_function_name(previous))
+        if (sql_token_is(token, "(") && !is_function_name(previous))
             found |= classify_row_value(text);
-        if (vtabi_token_is(previous, "collate") &&
-            vtabi_token_is(vtabi_strip_quotes(token), "binary"))
+        if (sql_token_is(previous, "collate") && sql_token_is(sql_strip_quotes(token), "binary"))
             found |= VTABI_COLLATED_BINARY;
         previous = token;
     }
@@ -559,13 +557,13 @@ static void search_text(struct search *search, struct base_slice text)
 {
     const struct base_slice table = base_slice_str(search->query->table);
     while (text.len && (search->stored || !search->names_table)) {
-        const struct base_slice token = vtabi_next_token(&text);
-        search->names_table |= vtabi_may_be_name(token, table);
+        const struct base_slice token = sql_next_token(&text);
+        search->names_table |= sql_may_be_name(token, table);
         for (struct stored_sql *s = search->stored; s; s = s->next) {
             if (s->is_searched || (s->is_trigger && !search->writes))
                 continue;
             s->is_searched =
-                (s->is_trigger && search->has_foreign_keys) || vtabi_may_be_name(token, s->name);
+                (s->is_trigger && search->has_foreign_keys) || sql_may_be_name(token, s->name);
             if (s->is_searched)
                 search_text(search, s->sql);
         }
@@ -631,7 +629,7 @@ struct base_slice vtabi_get_view_text(const struct vtabi_text_query *query, stru
 {
     struct base_slice text = {0};
     for (const struct stored_sql *s = query->stored; s; s = s->next)
-        if (!s->is_trigger && vtabi_may_be_name(token, s->name))
+        if (!s->is_trigger && sql_may_be_name(token, s->name))
             text = base_slice(s->sql.data, text.data ? 0 : s->sql.len);
     return text;
 }

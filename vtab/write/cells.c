@@ -18,7 +18,7 @@
 #include "model/row/multicell.h"
 #include "model/row/row.h"
 #include "model/sql/column.h"
-#include "vtab/table/owned.h"
+#include "vtab/schema/owned.h"
 
 /* Expiry. */
 
@@ -275,15 +275,15 @@ bool vtabi_takes_default(struct vtabi_write *w, int column)
 int vtabi_prepare_defaults(struct vtabi_write *w)
 {
     for (int i = 0; i < w->table->column_count; i++) {
-        struct vtabi_default *clause = &w->table->declared[i].default_value;
+        struct sql_default *clause = &w->table->declared[i].default_value;
         const int column = w->table->first_user_column + i;
-        if (BASE_LIKELY(!vtabi_default_varies_by_row(clause->kind)) ||
+        if (BASE_LIKELY(!sql_default_varies_by_row(clause->kind)) ||
             !vtabi_write_get_column(w, column))
             continue;
 
-        if (clause->kind == VTABI_DEFAULT_UUID)
+        if (clause->kind == SQL_DEFAULT_UUID)
             base_uuid_print(vtabi_make_random_uuid(), clause->uuid);
-        else if (clause->kind == VTABI_DEFAULT_TIMEUUID)
+        else if (clause->kind == SQL_DEFAULT_TIMEUUID)
             base_uuid_print(vtabi_make_timeuuid(w->table->host, NULL), clause->uuid);
         else if (vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column) &&
                  vtabi_takes_default(w, column))
@@ -298,10 +298,10 @@ int vtabi_prepare_defaults(struct vtabi_write *w)
 
 void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out)
 {
-    const struct vtabi_declared_column *declared =
+    const struct sql_declared_column *declared =
         &w->table->declared[column - w->table->first_user_column];
     sqlite3_value *in = w->argv[column];
-    if (declared->format == VTABI_FORMAT_NUMBER)
+    if (declared->format == SQL_FORMAT_NUMBER)
         vtabi_value_get_numeric(in, out);
     else
         vtabi_value_get(in, out);
@@ -317,9 +317,9 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_val
         out->kind = MODEL_SQL_NULL;
     if (BASE_LIKELY(out->kind != MODEL_SQL_NULL))
         return;
-    if (declared->default_value.kind != VTABI_DEFAULT_NONE && vtabi_takes_default(w, column))
-        vtabi_default_evaluate(&declared->default_value, node_wall_us() / 1000000, &w->current_time,
-                               out);
+    if (declared->default_value.kind != SQL_DEFAULT_NONE && vtabi_takes_default(w, column))
+        sql_default_evaluate(&declared->default_value, node_wall_us() / 1000000, &w->current_time,
+                             out);
 }
 
 bool vtabi_is_new_value_null(struct vtabi_write *w, int column)
@@ -339,11 +339,10 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
 {
     const struct model_type *type =
         vtabi_get_sql_type(w->binding, vtabi_write_get_column(w, column));
-    const enum vtabi_format format =
-        w->table->declared[column - w->table->first_user_column].format;
+    const enum sql_format format = w->table->declared[column - w->table->first_user_column].format;
 
     if (type->kind == MODEL_TYPE_DOUBLE && value->kind == MODEL_SQL_INTEGER &&
-        format == VTABI_FORMAT_NUMBER && (__int128)(double)value->integer != value->integer)
+        format == SQL_FORMAT_NUMBER && (__int128)(double)value->integer != value->integer)
         return base_err_set(w->err, BASE_E_INVALID,
                             "NUMERIC is stored as a double, which would round %lld: declare the "
                             "column as INTEGER, or as DECIMAL without a size",
@@ -354,7 +353,7 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
     BASE_TRY(
         model_sql_convert(type, value, vtabi_get_value_check(w->binding, format), out, w->err));
 
-    if (format != VTABI_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
+    if (format != SQL_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
         return BASE_OK;
     /* JSON must not store an infinity, because the BLOB that is read could not be written. */
     return model_nearest_check(MODEL_METRIC_EUCLIDEAN, type->dimension,

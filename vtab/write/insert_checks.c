@@ -11,7 +11,7 @@ static int check_no_returned_default(struct vtabi_write *w)
     const struct vtabi_table *table = w->table;
     for (int i = 0; i < table->column_count; i++) {
         const int column = table->first_user_column + i;
-        if (table->declared[i].default_value.kind == VTABI_DEFAULT_NONE ||
+        if (table->declared[i].default_value.kind == SQL_DEFAULT_NONE ||
             sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
             continue;
 

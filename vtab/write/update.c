@@ -29,7 +29,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/type/key.h"
 #include "node/buffer/deletion_runs.h"
-#include "vtab/table/txn.h"
+#include "vtab/connection/txn.h"
 
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
 
@@ -92,7 +92,7 @@ static int check_column(struct vtabi_write *w, const struct model_column *c)
     if (rc != BASE_E_INVALID)
         return rc;
 
-    const struct vtabi_check *check = vtabi_find_check(vtabi_get_declaration(w->table, c), &term);
+    const struct sql_check *check = sql_find_check(vtabi_get_declaration(w->table, c), &term);
     if (check)
         base_err_set(w->err, rc, "CHECK constraint failed: %.*s", BASE_SLICE_ARG(check->label));
     return fail_constraint(w, SQLITE_CONSTRAINT_CHECK, rc);
@@ -235,7 +235,7 @@ static int put_key_value(struct vtabi_write *w, int column)
             w, fail_column(w, column,
                            c->kind == MODEL_COLUMN_PARTITION_KEY
                                ? "a partition key column cannot be NULL; supply a value. For "
-                                 "generated keys, " VTABI_KEY_ADVICE
+                                 "generated keys, " SQL_KEY_ADVICE
                                : "a clustering column cannot be NULL; supply a value"));
     int rc = vtabi_serialize_new_value(w, column, &sql);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
@@ -357,7 +357,7 @@ static int fail_duplicate_key(struct vtabi_write *w)
     names[0] = 0;
     for (size_t i = 0; i < w->schema->partition_key_count + w->schema->clustering_count; i++) {
         const struct base_slice name =
-            vtabi_get_sql_name(vtabi_get_declaration(w->table, &w->schema->columns[i]));
+            sql_get_column_name(vtabi_get_declaration(w->table, &w->schema->columns[i]));
         int n = snprintf(names + at, sizeof names - at, "%s%s.%.*s", i ? ", " : "", w->table->name,
                          BASE_SLICE_ARG(name));
         at += n > 0 && (size_t)n < sizeof names - at ? (size_t)n : 0;

@@ -34,12 +34,12 @@ struct vtabi_write {
     /* the expiry times of the regular and the static values that are written */
     int64_t expires_s, static_expires_s;
     int consistency;
-    bool local_serial;                      /* a conditional insert (LWT) uses LOCAL_SERIAL */
-    struct vtabi_row *old;                  /* the existing row, if it was read */
-    unsigned guards;                        /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
-    struct base_slice old_pkey;             /* UPDATE: the partition of the row */
-    struct base_slice state;                /* UPDATE: see vtabi_row_put_state() */
-    struct vtabi_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
+    bool local_serial;                    /* a conditional insert (LWT) uses LOCAL_SERIAL */
+    struct vtabi_row *old;                /* the existing row, if it was read */
+    unsigned guards;                      /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
+    struct base_slice old_pkey;           /* UPDATE: the partition of the row */
+    struct base_slice state;              /* UPDATE: see vtabi_row_put_state() */
+    struct sql_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
     struct base_err *err;
     int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
 };
@@ -68,7 +68,7 @@ BASE_MUST int vtabi_check_assignable(const struct vtabi_write *w);
 /* Returns true if the default of this user column would replace a NULL. */
 bool vtabi_takes_default(struct vtabi_write *w, int column);
 /* Chooses the UUIDs that the row's defaults need. Call it once for a row that may take defaults,
- * before the following functions. Returns INVALID if the row needs VTABI_DEFAULT_EXPRESSION. */
+ * before the following functions. Returns INVALID if the row needs SQL_DEFAULT_EXPRESSION. */
 BASE_MUST int vtabi_prepare_defaults(struct vtabi_write *w);
 /* Returns the value to write to an assigned user column that has not been dropped. This is the
  * statement's value, except that an INSERT treats empty text for a non-text type as NULL, and that

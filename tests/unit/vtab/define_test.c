@@ -1,7 +1,7 @@
 /* Tests the parsing of virtual table definitions, which needs no SQLite connection. Without these
  * tests, a comma inside MAP<TEXT,TEXT>, a quote or a comment could cut off a column. */
 #include "tests/lib/ck.h"
-#include "vtab/table/table.h"
+#include "vtab/schema/table.h"
 
 static struct base_arena arena;
 static struct base_err err;
@@ -19,14 +19,14 @@ static void tear_down(void)
     ck_assert_msg(base_slice_equal(slice, base_slice_str(text)), "%.*s, expected %s",              \
                   BASE_SLICE_ARG(slice), text)
 
-static int parse(struct vtabi_definition *d, int argc, const char *const *args)
+static int parse(struct sql_definition *d, int argc, const char *const *args)
 {
     const char *argv[20] = {"ringlet", "main", "Readings"};
     BASE_ASSERT(argc <= 17);
     for (int i = 0; i < argc; i++)
         argv[3 + i] = args[i];
     base_err_clear(&err);
-    return vtabi_definition_parse(&arena, 3 + argc, argv, d, &err);
+    return sql_definition_parse(&arena, 3 + argc, argv, d, &err);
 }
 #define PARSE(d, ...)                                                                              \
     parse(d, (int)BASE_COUNT(((const char *[]){__VA_ARGS__})), (const char *[]){__VA_ARGS__})
@@ -35,7 +35,7 @@ TEST_GROUP(.setup = set_up, .teardown = tear_down);
 
 TEST(test_definition)
 {
-    struct vtabi_definition d;
+    struct sql_definition d;
     /* SQLite splits the arguments at commas, even inside <>. */
     ck_assert_int_eq(PARSE(&d, "keyspace='lab'", "sensor TEXT", "tags MAP<TEXT", "TEXT>",
                            "note text /* a, b */", "PRIMARY KEY ((sensor, day), ts)",
@@ -53,7 +53,7 @@ TEST(test_definition)
 
 TEST(test_attach)
 {
-    struct vtabi_definition d;
+    struct sql_definition d;
     ck_assert_int_eq(PARSE(&d, "Lab.Readings", "node='x'"), BASE_OK);
     ck_slice(d.keyspace, "lab");
     ck_slice(d.table, "readings");
@@ -70,7 +70,7 @@ TEST(test_attach)
 
 TEST(test_refused)
 {
-    struct vtabi_definition d;
+    struct sql_definition d;
     ck_fails(PARSE(&d, "colour='red'"), BASE_E_INVALID, err);
     ck_fails(PARSE(&d, "lab.r", "node=''"), BASE_E_INVALID, err);
     ck_fails(PARSE(&d, "lab.r", "a TEXT"), BASE_E_SYNTAX, err);
@@ -79,11 +79,11 @@ TEST(test_refused)
 
 TEST(test_columns_from_text)
 {
-    struct vtabi_definition d;
+    struct sql_definition d;
     ck_ok(PARSE(&d, "Id INT PRIMARY KEY", "\"My Col\" frozen<list<int>>", "s double STATIC",
                 "place my_type", "primary_colour blob", "d decimal"),
           err);
-    const struct vtabi_declared_column *columns = d.declared;
+    const struct sql_declared_column *columns = d.declared;
     const int count = d.column_count;
     ck_assert(d.omits_keyspace);
     static const char *const expected[][2] = {

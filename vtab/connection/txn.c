@@ -1,0 +1,949 @@
+/* SQL transactions. All tables of a link share one transaction of its session.
+ *
+ * A link is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
+ * becomes a participant of the transaction. The session buffers the transaction's writes as one
+ * batch. It also records reads of transactional tables, to validate them at COMMIT.
+ *
+ * The code relies on these facts about SQLite, which tests/sql/cases/transactions.sql and
+ * late_busy.sql demonstrate:
+ * 1. xSync may fail but xCommit may not, so the batch is applied at the last xSync. SQLite waits
+ *    for the readers of its own files only afterwards, so xSync does that first.
+ * 2. If a COMMIT fails with SQLITE_BUSY, the next COMMIT calls xSync again for every table. A new
+ *    round of counting therefore starts when a table that was already counted is synced again.
+ *    Applying the batch a second time does nothing.
+ * 3. A newly created table takes part without xBegin, and receives no xRollbackTo until it has
+ *    received an xSavepoint.
+ * 4. A savepoint is announced to each table separately, when it is opened or when the table joins,
+ *    and a joining table is notified only of the innermost one. A level at or below a known one
+ *    must not be set again. xRollbackTo may name a level that was never announced; the session then
+ *    undoes everything since the next lower savepoint.
+ * 5. No table is notified of a read-only transaction, but its recorded reads must be discarded when
+ *    it ends. A sentinel detects that: a lock on a private database, which SQLite releases at the
+ *    end (vtab/sqlite/boundary.h).
+ * 6. SQLite commits its files after the last xSync. If it has changed one, it may have deleted the
+ *    only durable copy of the rows that were just applied, so a write barrier syncs the stores
+ *    first (vtab/sqlite/write_barrier.h, tests/proc/power_cut_test). */
+#include "vtab/connection/txn.h"
+
+#include "base/consistency.h"
+#include "model/row/old_migration.h"
+#include "node/session/outcome.h"
+#include "node/session/sync.h"
+#include "vtab/connection/mixed.h"
+#include "vtab/schema/drops.h"
+#include "vtab/schema/owned.h"
+#include "vtab/schema/partitioned.h"
+#include "vtab/sqlite/peek.h"
+#include "vtab/sqlite/statement.h"
+
+/* Discards the reads that the session has recorded for validation. */
+static void discard_reads(struct vtabi_link *link)
+{
+    if (link->session && !node_is_forked(link->node))
+        node_txn_discard_reads(link->session);
+    link->recorded_scope = NODE_READS_SEPARATE;
+}
+
+void vtabi_txn_end_statement(struct vtabi_link *link)
+{
+    if (link->recorded_scope == NODE_READS_STATEMENT && !link->joined_count)
+        discard_reads(link);
+}
+
+/* Discards the reads of the transaction in which the sentinel of the struct vtabi_host at `arg` was
+ * set, which has ended. */
+static void end_watched_transaction(void *arg)
+{
+    struct vtabi_host *host = arg;
+    if (!host->sentinel.is_set)
+        return;
+
+    host->sentinel.is_set = false;
+    for (struct vtabi_link *link = host->links; link; link = link->next)
+        if (!link->joined_count)
+            discard_reads(link);
+}
+
+void vtabi_txn_discard_ended_reads(struct vtabi_host *host)
+{
+    if (host->sentinel.is_set &&
+        ((sqlite3_get_autocommit(host->db) && !host->is_sentinel_for_statement) ||
+         vtabi_txn_sentinel_has_ended(&host->sentinel, host->db)))
+        end_watched_transaction(host);
+}
+
+static void set_sentinel(struct vtabi_host *host)
+{
+    host->sentinel.on_end = end_watched_transaction;
+    host->sentinel.arg = host;
+    vtabi_txn_sentinel_set(&host->sentinel, host->db);
+    host->is_sentinel_for_statement = host->sentinel.is_exact && sqlite3_get_autocommit(host->db);
+}
+
+int vtabi_txn_hold_snapshot(struct vtabi_link *link, const struct model_table *schema,
+                            struct node_snapshot_hold *out, struct base_err *err)
+{
+    vtabi_txn_discard_ended_reads(link->host); /* the hold must not keep their snapshot */
+    return node_session_hold_snapshot(link->session, schema, out, err);
+}
+
+int vtabi_txn_advance_snapshot(struct vtabi_link *link, struct base_err *err)
+{
+    vtabi_txn_discard_ended_reads(link->host);
+    const int rc = node_session_advance_snapshot(link->session, err);
+    return rc == BASE_E_CONFLICT
+               ? base_err_wrap(err, rc, "a change feed should be read before any table")
+               : rc;
+}
+
+bool vtabi_txn_has_reads(struct vtabi_link *link)
+{
+    vtabi_txn_discard_ended_reads(link->host);
+    return link->recorded_scope >= NODE_READS_TRANSACTION;
+}
+
+int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err)
+{
+    vtabi_txn_discard_ended_reads(table->host);
+    if (!node_txn_has_read(table->link->session, table->binding->table->id))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_CONFLICT,
+                        "%s was restored or created again after it had been read: run the "
+                        "statement again, or ROLLBACK and run the transaction again",
+                        table->name);
+}
+
+/* Returns INVALID if the transaction would span two stores while it uses transactional tables,
+ * because one commit cannot atomically validate reads in one store and write to another. The
+ * transaction is about to use a transactional table of `link` if `is_transactional` is set, and
+ * otherwise to write to `link`. */
+static int check_single_store(const struct vtabi_link *link, bool is_transactional,
+                              struct base_err *err)
+{
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
+        const bool is_used = other->joined_count || other->recorded_scope >= NODE_READS_TRANSACTION;
+        if (other != link &&
+            (is_transactional ? is_used : other->recorded_scope == NODE_READS_TRANSACTION))
+            return base_err_set(err, BASE_E_INVALID,
+                                "a transaction that uses transactional tables cannot span both %s "
+                                "and %s: split it, or if they are the same cluster, spell its "
+                                "address the same way",
+                                other->dir, link->dir);
+    }
+    return BASE_OK;
+}
+
+/* Returns INVALID if the open transaction has written the same CQL table through another URL of the
+ * cluster. Each URL has its own link, which buffers its own writes, so this table would not see
+ * them. */
+int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_err *err)
+{
+    if (!table->link->location || sqlite3_get_autocommit(table->host->db))
+        return BASE_OK;
+    for (const struct vtabi_table *other = table->host->tables; other; other = other->next)
+        if (other->wrote && other->link != table->link && other->link->location && other->binding &&
+            base_uuid_equal(other->binding->table->id, table->binding->table->id))
+            return base_err_set(err, BASE_E_INVALID,
+                                "%s: the transaction has written this table through %s: commit "
+                                "first, or spell the cluster's address the same way",
+                                table->name, other->link->dir);
+    return BASE_OK;
+}
+
+int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    if (table->joined)
+        return BASE_OK;
+
+    vtabi_txn_end_statement(link);
+    BASE_TRY(check_single_store(link, vtabi_txn_has_reads(link), err));
+    BASE_TRY(node_txn_begin(link->session, err));
+
+    if (link->joined_count++ == 0) {
+        link->synced_count = 0;
+        link->sync_round = 1;
+        link->savepoint_count = 0;
+        link->isolation = NODE_ISOLATION_NONE;
+        link->has_updated = link->has_cql_write = link->has_guarded_insert = false;
+        node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
+                                                   ? NODE_READS_SEPARATE
+                                                   : NODE_READS_TRANSACTION);
+    }
+
+    table->joined = true;
+    table->wrote = table->may_default_ttl = false;
+    table->sync_round = 0;
+    return BASE_OK;
+}
+
+void vtabi_txn_leave(struct vtabi_table *table)
+{
+    struct vtabi_link *link = table->link;
+    if (!table->joined)
+        return;
+    BASE_ASSERT(link && link->joined_count > 0);
+    vtabi_write_barrier_clear(&table->host->barrier);
+    table->joined = false;
+    table->wrote = false;
+    if (table->sync_round == link->sync_round && link->synced_count)
+        link->synced_count--;
+    if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
+        node_txn_end(link->session);
+        vtabi_drops_clear(link);
+        link->has_dropped = link->has_refused_rebuild = false;
+        link->has_failed_copy = link->must_roll_back = link->has_stored = false;
+        link->recorded_scope = NODE_READS_SEPARATE;
+    }
+}
+
+static bool is_enlisted(const struct vtabi_link *link)
+{
+    return link->participant && link->participant->joined;
+}
+
+static int join_participant(struct vtabi_link *link, struct base_err *err)
+{
+    if (!link->participant) {
+        link->participant = sqlite3_malloc64(sizeof *link->participant);
+        if (!link->participant)
+            return base_err_no_memory(err, NULL);
+        *link->participant = (struct vtabi_table){.host = link->host, .link = link};
+    }
+    return vtabi_txn_join(link->participant, err);
+}
+
+/* An INSERT of no rows brings the internal table ringlet_enlist into SQLite's transaction. That
+ * table passes SQLite's calls on to the participant of every enlisted link. */
+int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
+{
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next)
+        if (is_enlisted(other))
+            return join_participant(link, err);
+    link->host->enlisting_link = link;
+    int rc = vtabi_exec(link->host->db, err, "INSERT INTO %s.ringlet_enlist SELECT 0 WHERE 0",
+                        vtabi_partitioned_choose_enlist_schema(link->host));
+    link->host->enlisting_link = NULL;
+    if (rc == BASE_OK && !is_enlisted(link))
+        rc = base_err_set(
+            err, BASE_E_EXISTS,
+            "a table named ringlet_enlist hides Ringlet's internal table of that name; rename it");
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
+}
+
+void vtabi_txn_note_failed_copy(const struct vtabi_table *table)
+{
+    struct vtabi_link *link = table->link;
+    table->host->has_failed_rebuild = true;
+    if (!link || !link->node || node_is_forked(link->node) ||
+        sqlite3_get_autocommit(table->host->db))
+        return;
+
+    (void)!vtabi_txn_enlist(link, NULL); /* so that it learns of the end of the transaction */
+    link->has_failed_copy = link->joined_count > 0;
+}
+
+/* Returns true if the running statement may be the copy of a rebuild. */
+static bool is_filling_new_table(const struct vtabi_host *host)
+{
+    struct vtabi_table *target = host->tables;
+    while (target && !vtabi_table_classify_write(target).is_direct)
+        target = target->next;
+    return (!target || target->is_new) && vtabi_is_copying(host->db);
+}
+
+int vtabi_txn_note_result(const struct vtabi_table *table, int sqlite_rc)
+{
+    if (sqlite_rc != SQLITE_OK && sqlite_rc != SQLITE_SCHEMA &&
+        (sqlite_rc & 0xff) != SQLITE_CONSTRAINT && is_filling_new_table(table->host))
+        vtabi_txn_note_failed_copy(table);
+    return sqlite_rc;
+}
+
+void vtabi_txn_note_drop(struct vtabi_host *host)
+{
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        link->must_roll_back |= link->has_failed_copy;
+        link->has_dropped = link->joined_count > 0;
+    }
+}
+
+/* Refuses to commit the DROP of a rebuild of which another step has failed, or will fail. */
+static int check_rebuilds(const struct vtabi_host *host, struct base_err *err)
+{
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        if (link->has_refused_rebuild)
+            return base_err_set(err, BASE_E_INVALID, "nothing was committed: " VTABI_NO_REBUILD);
+        if (link->drops)
+            BASE_TRY(vtabi_drops_prepare_commit(link, err));
+        if (link->must_roll_back)
+            return base_err_set(err, BASE_E_CONFLICT,
+                                "the transaction has dropped a table after a CREATE or "
+                                "a copy had failed, which could lose rows; nothing was committed: "
+                                "run the transaction again");
+    }
+    return BASE_OK;
+}
+
+/* A cluster commits guarded inserts one by one, before the other writes. If the transaction then
+ * lost a conflict, they would remain, so it would not be serializable. */
+static int refuse_guards_with_transactional(struct base_err *err)
+{
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "a transaction that uses a transactional table cannot also insert into a "
+        "non-transactional table with ON CONFLICT ABORT, or in a cluster with OR IGNORE; give that "
+        "table transactional_mode='full', or commit in between");
+}
+
+/* Takes the exclusive locks that SQLite is about to need for the files that the transaction has
+ * reserved in rollback-journal mode. Otherwise a reader could make the commit fail with SQLITE_BUSY
+ * after our writes have been applied. SQLite releases the locks when the transaction ends. */
+static int lock_database_files(void *db, struct base_err *err)
+{
+    /* Database 1 is temp, which has no other readers. */
+    const char *schema = "main";
+    for (int next = 2; schema; schema = vtabi_get_schema_name(db, next++)) {
+        sqlite3_file *file = NULL;
+        int lock = SQLITE_LOCK_NONE;
+        /* NULL names main without a search. */
+        if (sqlite3_file_control(db, next > 2 ? schema : NULL, SQLITE_FCNTL_LOCKSTATE, &lock) !=
+                SQLITE_OK ||
+            lock < SQLITE_LOCK_RESERVED || sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
+            sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
+            continue;
+
+        const int code = file->pMethods->xLock(file, SQLITE_LOCK_EXCLUSIVE);
+        if (code != SQLITE_OK)
+            return base_err_set(err, code == SQLITE_BUSY ? BASE_E_BUSY : BASE_E_IO, "%s",
+                                sqlite3_errstr(code));
+    }
+    return BASE_OK;
+}
+
+int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err)
+{
+    return vtabi_host_retry_while_busy(host, lock_database_files, host->db, err);
+}
+
+/* Returns true if the running statement inserts at most one row, directly into the table. */
+static bool is_single_row_insert(const struct vtabi_table *table)
+{
+    sqlite3 *db = table->host->db;
+    const char *other;
+
+    /* The statement may insert into a namesake in another database, whose trigger is running. */
+    for (int i = 0; (other = vtabi_get_schema_name(db, i)); i++)
+        if (sqlite3_stricmp(other, table->schema) != 0 &&
+            sqlite3_txn_state(db, other) == SQLITE_TXN_WRITE)
+            return false;
+    return vtabi_table_classify_write(table).is_single_row_insert;
+}
+
+int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsigned *flags,
+                                         struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    sqlite3 *db = table->host->db;
+    const bool is_blind = vtabi_table_is_blind(table) && !table->rejects_duplicates;
+    *flags = is_blind ? NODE_INSERT_BLIND : 0;
+
+    if (!sqlite3_get_autocommit(db)) {
+        *flags |= NODE_INSERT_AFTER_BEGIN;
+        if (is_blind || table->binding->table->options.transactional ||
+            node_txn_get_protection(link->session, NULL) != NODE_PROTECT_VALUES)
+            return BASE_OK;
+        if (vtabi_txn_has_reads(link))
+            return refuse_guards_with_transactional(err);
+        link->has_guarded_insert = true;
+    } else if (!link->has_updated && is_single_row_insert(table)) {
+        /* The only row is written at once, after which the statement must not fail. */
+        *flags = NODE_INSERT_ONLY_ROW;
+        return vtabi_host_retry_while_busy(table->host, lock_database_files, db, err);
+    }
+    return BASE_OK;
+}
+
+/* Ensures that the end of the explicit transaction, which the link has not joined, is noticed. */
+static void watch_for_end(struct vtabi_link *link)
+{
+    struct vtabi_host *host = link->host;
+    /* After BEGIN IMMEDIATE, SQLite locks every database, so a sentinel cannot tell this
+     * transaction from the next. Join instead. If that fails, an inexact sentinel is used. */
+    if (vtabi_txn_sentinel_is_ambiguous(host->db))
+        (void)!vtabi_txn_enlist(link, NULL);
+    if (!link->joined_count)
+        set_sentinel(host);
+}
+
+/* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
+ * chooses which reads the session records for validation. An autocommit SELECT records only its
+ * lookups by whole primary key. An explicit transaction records all reads, so its end must be
+ * detected: by xCommit or xRollback if the link has joined, and otherwise by a sentinel (fact
+ * 5). */
+int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    const bool autocommit = sqlite3_get_autocommit(host->db);
+
+    vtabi_txn_discard_ended_reads(host);
+    if (autocommit && !link->joined_count) {
+        const bool is_lookup = link->is_looking_up_rows;
+        link->recorded_scope = is_lookup ? NODE_READS_STATEMENT : link->recorded_scope;
+        node_txn_set_read_scope(link->session,
+                                is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
+        return BASE_OK;
+    }
+
+    if (link->joined_count && link->has_guarded_insert)
+        return refuse_guards_with_transactional(err);
+    vtabi_txn_end_statement(link);
+    BASE_TRY(check_single_store(link, true, err));
+
+    if (!link->joined_count && writes)
+        BASE_TRY(vtabi_txn_enlist(link, err)); /* a write by ringlet_cql must wait for COMMIT */
+    if (!link->joined_count)
+        watch_for_end(link);
+
+    link->recorded_scope = link->joined_count || host->sentinel.is_exact ? NODE_READS_TRANSACTION
+                                                                         : NODE_READS_UNKNOWN_START;
+    node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
+    return BASE_OK;
+}
+
+/* Returns true if a table that takes part in the transaction stands for `schema`, or for the base
+ * table of that view. */
+static bool is_written(const struct vtabi_link *link, const struct model_table *schema)
+{
+    const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
+    for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
+        if (table->joined && table->link == link && table->binding &&
+            base_uuid_equal(table->binding->table->id, id))
+            return true;
+    return false;
+}
+
+/* SQLite calls xBegin for all tables that a statement and its triggers write before it reads any.
+ * An autocommit statement cannot be run again from here, so it locks what it reads from them. In an
+ * explicit transaction any read may be followed by a write. */
+static enum node_tracking choose_tracking(void *arg, const struct model_table *schema)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    if (sqlite3_get_autocommit(host->db))
+        return link->joined_count && is_written(link, schema) ? NODE_TRACK_LOCKED : NODE_TRACK_NONE;
+    vtabi_txn_discard_ended_reads(host);
+    vtabi_txn_end_statement(link); /* it would later discard this read too */
+    if (!link->joined_count && !host->sentinel.is_set)
+        watch_for_end(link);
+    return NODE_TRACK_RECORDED;
+}
+
+/* Implements node_tracker.is_checked. */
+static bool is_checked(void *arg, const struct model_table *schema)
+{
+    const struct vtabi_link *link = arg;
+    const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
+    if (model_table_has_counters(schema))
+        return false;
+    if (schema->options.transactional)
+        return true;
+
+    for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
+        if (table->last_write_wins && table->link == link && table->binding &&
+            base_uuid_equal(table->binding->table->id, id))
+            return false;
+    return !link->host->last_write_wins;
+}
+
+static uint64_t get_busy_timeout_ns(void *arg)
+{
+    const struct vtabi_link *link = arg;
+    return (uint64_t)vtabi_get_busy_timeout_ms(link->host->db) * 1000000;
+}
+
+/* Returns true if the running statement writes only `table`, and reads it with one cursor at
+ * most. */
+static bool is_simple_write(const struct vtabi_table *table)
+{
+    return table->joined && table->link->joined_count == 1 &&
+           vtabi_table_classify_write(table).is_simple;
+}
+
+void vtabi_txn_choose_locks(const struct vtabi_table *table, bool is_by_key,
+                            enum node_isolation *of_plan)
+{
+    struct vtabi_link *link = table->link;
+    if (link->isolation != NODE_ISOLATION_NONE || !sqlite3_get_autocommit(table->host->db))
+        return;
+
+    if (is_by_key && *of_plan == NODE_ISOLATION_NONE)
+        *of_plan =
+            is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION : NODE_ISOLATION_LOCK_TABLES;
+    link->isolation = is_by_key ? *of_plan : NODE_ISOLATION_LOCK_TABLES;
+}
+
+/* Chooses the isolation of a link that takes part in SQLite's transaction. A statement cannot be
+ * run again from here, so outside BEGIN it locks before it reads. */
+static enum node_isolation choose_joined_isolation(const struct vtabi_link *link)
+{
+    const struct vtabi_host *host = link->host;
+    if (!sqlite3_get_autocommit(host->db))
+        return !host->sentinel.is_set && vtabi_is_immediate_transaction(host->db)
+                   ? NODE_ISOLATION_LOCK_TABLES
+                   : NODE_ISOLATION_TRANSACTION;
+
+    const struct vtabi_table *table = host->tables;
+    while (table && !(table->joined && table->link == link))
+        table = table->next;
+    return table && is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION
+                                           : NODE_ISOLATION_LOCK_TABLES;
+}
+
+/* Implements node_tracker.choose_isolation. */
+static enum node_isolation choose_isolation(void *arg)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    vtabi_txn_discard_ended_reads(host);
+
+    if (link->joined_count) {
+        if (link->isolation == NODE_ISOLATION_NONE)
+            link->isolation = choose_joined_isolation(link);
+        return link->isolation;
+    }
+
+    /* The cursors of a trigger close before the statement that has fired it ends. */
+    if (sqlite3_get_autocommit(host->db)) {
+        if (!host->sentinel.is_set && sqlite3_txn_state(host->db, NULL) == SQLITE_TXN_WRITE)
+            set_sentinel(host);
+        return host->sentinel.is_set && host->is_sentinel_for_statement ? NODE_ISOLATION_TRANSACTION
+                                                                        : NODE_ISOLATION_STATEMENT;
+    }
+
+    /* Locks must be released at once, so a transaction that takes them joins. */
+    if (!host->sentinel.is_set && vtabi_is_immediate_transaction(host->db) &&
+        vtabi_txn_enlist(link, NULL) == BASE_OK)
+        return link->isolation = NODE_ISOLATION_LOCK_TABLES;
+
+    if (!host->sentinel.is_set)
+        set_sentinel(host);
+    return host->sentinel.is_exact ? NODE_ISOLATION_TRANSACTION : NODE_ISOLATION_UNSURE;
+}
+
+static bool is_local_serial(void *arg)
+{
+    const struct vtabi_link *link = arg;
+    return link->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
+}
+
+const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolation,
+                                               .choose = choose_tracking,
+                                               .get_busy_timeout_ns = get_busy_timeout_ns,
+                                               .is_checked = is_checked,
+                                               .is_local_serial = is_local_serial};
+
+int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
+{
+    BASE_TRY(vtabi_mixed_check_write(link, false, err));
+    const bool must_join = !link->joined_count && (!sqlite3_get_autocommit(link->host->db) ||
+                                                   vtabi_writes_database(link->host));
+    const int rc = must_join ? vtabi_txn_enlist(link, err) : BASE_OK;
+    link->has_cql_write = true;
+    return rc;
+}
+
+int vtabi_txn_finish_cql_write(struct vtabi_link *link, struct base_err *err)
+{
+    const bool may_change_file = sqlite3_txn_state(link->host->db, NULL) == SQLITE_TXN_WRITE;
+    return may_change_file && !link->joined_count ? node_sync(link->session, err) : BASE_OK;
+}
+
+/* Keeps the link in the transaction if `table`, which is about to be dropped, is its only
+ * participant and the session holds reads or ringlet_cql writes. SQLite sends no xSync to a dropped
+ * table, so they would otherwise never be committed. */
+int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    if (!table->joined || link->joined_count > 1 ||
+        !(link->has_cql_write || vtabi_txn_has_reads(link)))
+        return BASE_OK;
+    return vtabi_txn_enlist(link, err);
+}
+
+int vtabi_txn_begin(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err;
+    base_err_clear(&err);
+    int rc = vtabi_table_bind(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_owned_cancel_drop(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_txn_join(table, &err);
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+int vtabi_txn_begin_created(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    if (sqlite3_get_autocommit(table->host->db))
+        return SQLITE_OK;
+    /* SQLite sends a table that this transaction has created no xRollbackTo until it has had an
+     * xSavepoint (fact 3). An INSERT ... SELECT of no rows opens a statement savepoint, and so
+     * causes that call. */
+    return vtabi_report_status(
+        vtab,
+        vtabi_exec(table->host->db, &err, "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
+                   table->schema, table->name, BASE_SLICE_ARG(table->declared[0].name)),
+        &err);
+}
+
+/* Syncs the stores that take part in the transaction of the struct vtabi_host at `arg`. Returns
+ * false after logging a failure, because SQLite reports it only as an I/O error. */
+static bool sync_stores(void *arg)
+{
+    const struct vtabi_host *host = arg;
+    struct base_err err = {0};
+
+    for (const struct vtabi_link *link = host->links; link; link = link->next)
+        if (link->joined_count && node_sync(link->session, &err) != BASE_OK) {
+            sqlite3_log(SQLITE_IOERR_FSYNC, "ringlet: %s", err.text);
+            return false;
+        }
+    return true;
+}
+
+/* Ensures that the link's store is synced before SQLite commits a change to a file (fact 6). */
+static int order_commits(struct vtabi_link *link, struct base_err *err)
+{
+    struct vtabi_host *host = link->host;
+    if (link->location || link->temporary)
+        return BASE_OK;
+
+    host->barrier.before_write = sync_stores;
+    host->barrier.arg = host;
+    return vtabi_write_barrier_set(&host->barrier, host->db) ? BASE_OK
+                                                             : node_sync(link->session, err);
+}
+
+/* Returns true if another table has taken the place of `bound` in a cluster, or if a client of
+ * release 0.5.0 has migrated it since. */
+static bool is_replaced(struct node *node, const struct model_table *bound)
+{
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *now = model_schema_table_by_id(schema, bound->id);
+    bool result;
+    if (now)
+        result = !base_slice_equal(
+            model_options_get(&now->options.extensions, MODEL_OLD_MIGRATION_KEY),
+            model_options_get(&bound->options.extensions, MODEL_OLD_MIGRATION_KEY));
+    else
+        result =
+            !node_is_standalone(node) && model_schema_table(schema, bound->keyspace, bound->name);
+
+    model_schema_release(schema);
+    return result;
+}
+
+/* Returns CONFLICT if a table that was written has been replaced. */
+static int check_not_replaced(const struct vtabi_link *link, struct base_err *err)
+{
+    for (const struct vtabi_table *t = link->host->tables; t; t = t->next) {
+        if (!t->wrote || t->link != link ||
+            t->binding->schema->epoch == node_schema_epoch(link->node))
+            continue;
+
+        if (is_replaced(link->node, t->binding->table))
+            return base_err_set(err, BASE_E_CONFLICT,
+                                "table %s has been replaced; nothing was written: run the "
+                                "statement or the transaction again",
+                                t->name);
+    }
+    return BASE_OK;
+}
+
+static int apply_writes(struct vtabi_link *link, struct base_err *err)
+{
+    /* The replicas would also refuse a write to a replaced table, but its outcome would
+     * then be unknown. */
+    if (link->has_updated && !node_is_foreign(link->node)) {
+        BASE_TRY(node_refresh_schema(link->session, false, err));
+        BASE_TRY(check_not_replaced(link, err));
+    }
+
+    const bool has_writes = node_txn_has_writes(link->session);
+    BASE_TRY(node_txn_apply(link->session, err));
+    link->has_stored |= has_writes;
+
+    /* The writes come first, because they may hold the rows of a table that is dropped. */
+    if (link->drops)
+        return vtabi_drops_commit(link, err);
+    return BASE_OK;
+}
+
+/* Returns the code for a COMMIT that has failed with `rc`. It must not invite a retry if an earlier
+ * step, or another link, has stored writes. */
+static int explain_failed_commit(const struct vtabi_host *host, int rc, struct base_err *err)
+{
+    for (const struct vtabi_link *link = host->links; link; link = link->next)
+        if (link->has_stored && node_code_after_partial_write(rc) != rc)
+            return base_err_wrap(err, BASE_E_UNKNOWN,
+                                 "partial write: the writes to %s are stored; for the rest",
+                                 link->dir);
+    return rc;
+}
+
+/* Commits the link's writes. It runs when the last joined table gets its xSync. */
+static int commit_link(struct vtabi_link *link, struct base_err *err)
+{
+    BASE_TRY(check_rebuilds(link->host, err));
+    BASE_TRY(vtabi_owned_prepare_commit(link, err));
+    BASE_TRY(vtabi_txn_lock_files(link->host, err));
+
+    BASE_TRY(vtabi_mixed_commit(link, apply_writes, err));
+
+    BASE_TRY(vtabi_owned_mark_drops(link, err));
+    return order_commits(link, err);
+}
+
+int vtabi_txn_sync(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    struct base_err err;
+    base_err_clear(&err);
+
+    vtabi_partitioned_finish_move(table->host);
+    if (!table->joined)
+        return SQLITE_OK;
+
+    if (table->sync_round == link->sync_round) { /* already counted, so COMMIT is being retried */
+        link->sync_round++;
+        link->synced_count = 0;
+    }
+    table->sync_round = link->sync_round;
+    if (++link->synced_count < link->joined_count)
+        return SQLITE_OK;
+
+    if (node_is_forked(link->node))
+        return vtabi_report_status(
+            vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
+            &err);
+    const int rc = commit_link(link, &err);
+    return vtabi_report_status(vtab, explain_failed_commit(link->host, rc, &err), &err);
+}
+
+/* Removes the table from a transaction that has ended. The last table completes its DDL,
+ * while the transaction still has its locks. */
+static void leave_ended_transaction(struct vtabi_table *table, bool is_committed)
+{
+    if (table->joined && table->link->joined_count == 1)
+        vtabi_owned_end_transaction(table->link, is_committed);
+    table->is_new &= !(is_committed && table->wrote);
+    vtabi_txn_leave(table);
+}
+
+int vtabi_txn_commit(sqlite3_vtab *vtab)
+{
+    leave_ended_transaction((struct vtabi_table *)vtab, true);
+    return SQLITE_OK;
+}
+
+/* Implements xRollback. SQLite calls it for every table of the transaction. The first call undoes
+ * the writes of all of them, because a statement may read another table before that table's
+ * call. */
+int vtabi_txn_rollback(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    if (table->joined && link->session && !node_is_forked(link->node))
+        node_txn_end(link->session);
+    leave_ended_transaction(table, false);
+    return SQLITE_OK;
+}
+
+int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    struct base_err err = {0};
+    table->may_default_ttl = false;
+    if (!table->joined || level < link->savepoint_count)
+        return SQLITE_OK;
+    int rc = node_txn_savepoint(link->session, level, &err);
+    if (rc == BASE_OK)
+        link->savepoint_count = level + 1;
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+int vtabi_txn_release(sqlite3_vtab *vtab, int level)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    if (!table->joined)
+        return SQLITE_OK;
+    if (link->savepoint_count > level)
+        link->savepoint_count = level;
+    node_txn_savepoint_release(link->session, level);
+    return SQLITE_OK;
+}
+
+int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    if (!table->joined)
+        return SQLITE_OK;
+    if (link->savepoint_count > level + 1)
+        link->savepoint_count = level + 1;
+    node_txn_rollback_to(link->session, level);
+    return SQLITE_OK;
+}
+
+/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting_link to the
+ * transaction. A link's participant uses only the transaction fields of struct vtabi_table. */
+
+struct enlist_table {
+    sqlite3_vtab base; /* must be first */
+    struct vtabi_host *host;
+    /* It is in the transaction. SQLite may disconnect an obsolete instance during another's. */
+    bool has_begun;
+};
+
+static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *argv,
+                          sqlite3_vtab **out, char **message)
+{
+    (void)argc, (void)argv, (void)message;
+    BASE_TRY(sqlite3_declare_vtab(db, "CREATE TABLE x(unused)"));
+    BASE_TRY(sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY));
+    struct enlist_table *table = sqlite3_malloc64(sizeof *table);
+    if (!table)
+        return SQLITE_NOMEM;
+    *table = (struct enlist_table){.host = host};
+    vtabi_host_acquire(host);
+    *out = &table->base;
+    return SQLITE_OK;
+}
+
+/* Calls `end`, or `mark` with `level`, for each enlisted link, until one call fails. */
+static int call_participants(sqlite3_vtab *vtab, int (*end)(sqlite3_vtab *),
+                             int (*mark)(sqlite3_vtab *, int), int level)
+{
+    const struct vtabi_host *host = ((struct enlist_table *)vtab)->host;
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        if (!is_enlisted(link))
+            continue;
+        sqlite3_vtab *participant = &link->participant->base;
+        const int rc = end ? end(participant) : mark(participant, level);
+        if (rc != SQLITE_OK) {
+            sqlite3_free(vtab->zErrMsg);
+            vtab->zErrMsg = participant->zErrMsg;
+            participant->zErrMsg = NULL;
+            return rc;
+        }
+    }
+    return SQLITE_OK;
+}
+
+static int enlist_sync(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_sync, NULL, 0);
+}
+
+static int enlist_commit(sqlite3_vtab *vtab)
+{
+    ((struct enlist_table *)vtab)->has_begun = false;
+    return call_participants(vtab, vtabi_txn_commit, NULL, 0);
+}
+
+static int enlist_rollback(sqlite3_vtab *vtab)
+{
+    ((struct enlist_table *)vtab)->has_begun = false;
+    return call_participants(vtab, vtabi_txn_rollback, NULL, 0);
+}
+
+static int enlist_savepoint(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_savepoint, level);
+}
+
+static int enlist_release(sqlite3_vtab *vtab, int level)
+{
+    vtabi_partitioned_finish_move(((struct enlist_table *)vtab)->host);
+    return call_participants(vtab, NULL, vtabi_txn_release, level);
+}
+
+static int enlist_rollback_to(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_rollback_to, level);
+}
+
+static int enlist_disconnect(sqlite3_vtab *vtab)
+{
+    if (((struct enlist_table *)vtab)->has_begun)
+        (void)enlist_rollback(vtab);
+    vtabi_host_release(((struct enlist_table *)vtab)->host);
+    sqlite3_free(vtab);
+    return SQLITE_OK;
+}
+
+static int enlist_destroy(sqlite3_vtab *vtab)
+{
+    (void)vtab;
+    return SQLITE_LOCKED;
+}
+
+static int enlist_begin(sqlite3_vtab *vtab)
+{
+    struct vtabi_link *link = ((struct enlist_table *)vtab)->host->enlisting_link;
+    struct base_err err = {0};
+    int rc = link ? join_participant(link, &err)
+                  : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
+    ((struct enlist_table *)vtab)->has_begun = rc == BASE_OK;
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+static int enlist_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    (void)vtab, (void)info;
+    return SQLITE_OK;
+}
+
+/* The statement in vtabi_txn_enlist() reads and changes no row, and no other is supported. */
+static int enlist_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
+{
+    (void)vtab, (void)out;
+    return SQLITE_MISUSE;
+}
+
+static int enlist_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    (void)vtab, (void)argc, (void)argv, (void)rowid;
+    return SQLITE_MISUSE;
+}
+
+int vtabi_txn_register_enlist_table(struct vtabi_host *host)
+{
+    static const sqlite3_module module = {
+        .iVersion = 2,
+        .xConnect = enlist_connect,
+        .xBestIndex = enlist_best_index,
+        .xDisconnect = enlist_disconnect,
+        .xDestroy = enlist_destroy,
+        .xOpen = enlist_open,
+        .xUpdate = enlist_update,
+        .xBegin = enlist_begin,
+        .xSync = enlist_sync,
+        .xCommit = enlist_commit,
+        .xRollback = enlist_rollback,
+        .xSavepoint = enlist_savepoint,
+        .xRelease = enlist_release,
+        .xRollbackTo = enlist_rollback_to,
+    };
+
+    vtabi_host_acquire(host);
+    return sqlite3_create_module_v2(host->db, "ringlet_enlist", &module, host, vtabi_host_release);
+}

@@ -1,0 +1,161 @@
+/* DROP TABLE in a mirror (drops.h).
+ *
+ * SQLite does not report every rollback of a statement, so a DROP counts only while sqlite_schema
+ * lacks the definition. Nothing but a rollback can bring that back: RENAME is refused, and so is a
+ * CREATE of the same name. */
+#include "vtab/schema/drops.h"
+
+#include "node/query/alter_table.h"
+#include "vtab/connection/txn.h"
+#include "vtab/schema/mirror.h"
+#include "vtab/sqlite/statement.h"
+
+static bool was_copied(const struct vtabi_link *link, struct base_uuid id)
+{
+    const struct base_buf *ids = &link->copied_ids;
+    for (size_t at = 0; at < ids->len; at += sizeof id)
+        if (memcmp(ids->data + at, &id, sizeof id) == 0)
+            return true;
+    return ids->failure != BASE_OK; /* the list is incomplete */
+}
+
+void vtabi_drops_note_read(const struct vtabi_table *table)
+{
+    const struct base_uuid id = table->binding->table->id;
+    for (const struct vtabi_table *target = table->host->tables; target; target = target->next)
+        if (target->joined && strcmp(target->name, table->name) != 0 &&
+            !was_copied(table->link, id) && vtabi_table_classify_write(target).is_insert)
+            base_buf_add(&table->link->copied_ids, &id, sizeof id);
+}
+
+static void remove_entry(struct vtabi_drop **at)
+{
+    struct vtabi_drop *drop = *at;
+    *at = drop->earlier;
+    sqlite3_free(drop->schema);
+    sqlite3_free(drop->sql_name);
+    sqlite3_free(drop->cql_name);
+    sqlite3_free(drop);
+}
+
+static int add_entry(const struct vtabi_table *table, const struct model_table *found,
+                     struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    BASE_TRY(vtabi_txn_enlist(link, err)); /* a dropped table gets no xSync */
+    struct vtabi_drop *drop = sqlite3_malloc64(sizeof *drop);
+    if (!drop)
+        return base_err_no_memory(err, NULL);
+
+    *drop = (struct vtabi_drop){.earlier = link->drops,
+                                .table_id = found->id,
+                                .schema = sqlite3_mprintf("%s", table->schema),
+                                .sql_name = sqlite3_mprintf("%s", table->name),
+                                .cql_name = vtabi_strdup(found->name)};
+    link->drops = drop;
+    if (drop->schema && drop->sql_name && drop->cql_name)
+        return BASE_OK;
+
+    remove_entry(&link->drops);
+    return base_err_no_memory(err, NULL);
+}
+
+int vtabi_drops_add(struct vtabi_table *table, struct base_err *err)
+{
+    struct model_schema *schema;
+    const struct model_table *found;
+    BASE_ASSERT(table->is_mirrored);
+    BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
+
+    int rc = vtabi_table_look_up(table, &schema, &found, err);
+    if (rc == BASE_OK)
+        rc = add_entry(table, found, err);
+    model_schema_release(schema);
+    return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* another client has dropped it */
+}
+
+int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *err)
+{
+    for (const struct vtabi_drop *drop = table->link->drops; drop; drop = drop->earlier)
+        if (sqlite3_stricmp(drop->sql_name, table->name) == 0)
+            return base_err_set(err, BASE_E_INVALID,
+                                "cannot create table %s: the name of a dropped table is free only "
+                                "after COMMIT, and " VTABI_NO_REBUILD,
+                                table->name);
+    return BASE_OK;
+}
+
+int vtabi_drops_update(struct vtabi_link *link, struct base_err *err)
+{
+    for (struct vtabi_drop **at = &link->drops; *at;) {
+        sqlite3_stmt *row;
+        BASE_TRY(
+            vtabi_prepare(link->host->db, &row, err,
+                          "SELECT sql FROM \"%w\".sqlite_schema WHERE type = 'table' AND name = %Q",
+                          (*at)->schema, (*at)->sql_name));
+        if (sqlite3_step(row) == SQLITE_ROW &&
+            vtabi_defines_ringlet_table(sqlite3_column_text(row, 0)))
+            remove_entry(at);
+        else
+            at = &(*at)->earlier;
+        BASE_TRY(vtabi_finalize(link->host->db, row, BASE_OK, err));
+    }
+    return BASE_OK;
+}
+
+int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err)
+{
+    BASE_TRY(vtabi_drops_update(link, err));
+
+    for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier) {
+        const bool is_copied = was_copied(link, drop->table_id);
+        if (is_copied || link->host->has_failed_rebuild)
+            return base_err_set(err, BASE_E_INVALID,
+                                "cannot drop table %s after %s: " VTABI_NO_REBUILD
+                                ", or delete its rows with ringlet_cql('DROP TABLE ...')",
+                                drop->sql_name,
+                                is_copied ? "copying it" : "a failed CREATE or copy");
+    }
+    return BASE_OK;
+}
+
+static int drop_with_cql(const struct vtabi_link *link, const char *name, struct base_err *err)
+{
+    struct base_buf result = {.len_max = VTABI_BUF_MAX};
+    char cql[512];
+    sqlite3_snprintf(sizeof cql, cql, "DROP TABLE IF EXISTS \"%w\".\"%w\"", link->host->keyspace,
+                     name);
+
+    const int rc = node_cql(link->session, base_slice_str(cql), &result, err);
+    base_buf_fini(&result);
+    return rc;
+}
+
+int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err)
+{
+    if (!vtabi_link_can(link, VTABI_DROP_ATOMICALLY)) {
+        for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier) {
+            BASE_TRY(drop_with_cql(link, drop->cql_name, err));
+            link->has_stored = true;
+        }
+        return BASE_OK;
+    }
+
+    struct base_buf ids = {.len_max = VTABI_BUF_MAX};
+    for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier)
+        base_buf_add(&ids, &drop->table_id, sizeof drop->table_id);
+
+    int rc = base_err_explain(err, base_buf_end(&ids), "DROP TABLE");
+    if (rc == BASE_OK)
+        rc = node_drop_tables(link->session, (const struct base_uuid *)ids.data,
+                              ids.len / sizeof(struct base_uuid), err);
+    base_buf_fini(&ids);
+    link->has_stored |= rc == BASE_OK;
+    return rc;
+}
+
+void vtabi_drops_clear(struct vtabi_link *link)
+{
+    while (link->drops)
+        remove_entry(&link->drops);
+}

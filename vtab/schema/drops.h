@@ -1,0 +1,36 @@
+/* DROP TABLE in a database that mirrors a keyspace (mirror.h, docs/decisions/0115). The statement
+ * removes only the definition, and COMMIT deletes the table.
+ *
+ * A cluster cannot rebuild a table, but a script learns that only from its RENAME, which follows
+ * the DROP. A DROP that looks like a step of a rebuild therefore does not commit. */
+#ifndef VTAB_SCHEMA_DROPS_H
+#define VTAB_SCHEMA_DROPS_H
+
+#include "vtab/schema/table.h"
+
+/* Precedes a read of a bound table of the mirror, and notes whether the statement copies it to
+ * another partitioned table. */
+void vtabi_drops_note_read(const struct vtabi_table *table);
+/* Records the DROP of a table of the mirror, whose declaration need not be valid. */
+BASE_MUST int vtabi_drops_add(struct vtabi_table *table, struct base_err *err);
+/* Returns INVALID if a new table of the mirror has the name of one that the transaction has
+ * dropped. xCreate calls it before vtabi_drops_update(), which would take the new definition for
+ * the old. */
+BASE_MUST int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *err);
+/* Removes the entries that have been rolled back from link->drops. It runs SQL. */
+BASE_MUST int vtabi_drops_update(struct vtabi_link *link, struct base_err *err);
+/* Updates link->drops, and returns INVALID if one of them may belong to a rebuild. */
+BASE_MUST int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err);
+/* Deletes the tables that have passed that check, atomically except over cassandra://. */
+BASE_MUST int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err);
+/* Empties link->drops. It runs no SQL. */
+void vtabi_drops_clear(struct vtabi_link *link);
+
+/* An entry of link->drops. It owns its strings. */
+struct vtabi_drop {
+    struct vtabi_drop *earlier;
+    struct base_uuid table_id;
+    char *schema, *sql_name, *cql_name;
+};
+
+#endif

@@ -1,0 +1,370 @@
+/* A database that mirrors a keyspace (mirror.h).
+ *
+ * The rows of sqlite_schema are written directly, so a table costs nothing but its text until a
+ * statement uses it. The connection's own CREATE and DROP change those rows as in any
+ * database. A refresh replaces them all, and never calls xDestroy. */
+#include "vtab/schema/mirror.h"
+
+#include <stdio.h>
+
+#include "backup/backup.h"
+#include "base/checksum.h"
+#include "model/schema/database.h"
+#include "model/schema/sql_definition.h"
+#include "node/query/keyspace.h"
+#include "sql/token.h"
+#include "vtab/schema/partitioned.h"
+
+/* Names. */
+
+static struct base_slice get_entry(const struct model_table *table, const char *key)
+{
+    return model_options_get(&table->options.extensions, key);
+}
+
+static struct node_cql_name copy_cql_name(const struct model_table *table)
+{
+    struct node_cql_name name;
+    snprintf(name.text, sizeof name.text, "%.*s", BASE_SLICE_ARG(table->name));
+    return name;
+}
+
+/* Returns the table's name in SQL, or an empty slice if SQL does not show the table. A recorded
+ * name does not count once a restore has given the table another. */
+static struct base_slice get_sql_name(const struct model_table *table)
+{
+    const struct base_slice recorded = get_entry(table, NODE_SQL_NAME_KEY);
+    if (model_is_database_table(table->name))
+        return BASE_SLICE_LIT("");
+
+    char *text = recorded.len ? vtabi_strdup(recorded) : NULL;
+    const bool is_valid = text && node_may_be_named_after(table->name, text);
+    sqlite3_free(text);
+    if (is_valid)
+        return recorded;
+
+    const bool is_staged =
+        backup_get_mark(table).len && model_sql_has_prefix(table->name, BACKUP_STAGED_PREFIX);
+    return is_staged ? BASE_SLICE_LIT("") : table->name;
+}
+
+/* Returns the table that SQL calls `name`, or NULL. Of several tables whose names differ only in
+ * case, SQL has the one in lower case, or else the first. */
+static const struct model_table *find_table(const struct model_schema *schema,
+                                            struct base_slice keyspace, const char *name)
+{
+    const struct base_slice wanted = base_slice_str(name);
+    const struct node_cql_name usual = node_make_preferred_name(name, (struct base_uuid){{0}});
+    const struct model_table *table =
+        model_schema_table(schema, keyspace, base_slice_str(usual.text));
+    if (table && base_slice_equal_nocase(get_sql_name(table), wanted))
+        return table;
+
+    const struct model_keyspace *all = model_schema_keyspace(schema, keyspace);
+    for (size_t i = 0; all && i < all->table_count; i++) {
+        table = all->tables[i];
+        if ((base_slice_equal_nocase(table->name, wanted) ||
+             base_slice_equal_nocase(get_entry(table, NODE_SQL_NAME_KEY), wanted)) &&
+            base_slice_equal_nocase(get_sql_name(table), wanted))
+            return table;
+    }
+    return NULL;
+}
+
+/* Returns the CQL name of the table that SQL calls `sql_name`, or the one that it would get. */
+static struct node_cql_name get_cql_name(const struct vtabi_host *host, const char *sql_name)
+{
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
+    const struct node_cql_name name =
+        table ? copy_cql_name(table) : node_make_shared_name(sql_name);
+    model_schema_release(schema);
+    return name;
+}
+
+bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
+{
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const bool exists = find_table(schema, base_slice_str(host->keyspace), sql_name) != NULL;
+    model_schema_release(schema);
+    return exists;
+}
+
+int vtabi_mirror_resolve(struct vtabi_table *table, struct sql_definition *definition,
+                         struct base_err *err)
+{
+    const struct vtabi_host *host = table->host;
+    table->is_mirrored = (host->keyspace[0] && strcmp(table->schema, "main") == 0) ||
+                         vtabi_is_partitioned_schema(host, table->schema);
+    if (!table->is_mirrored)
+        return BASE_OK;
+
+    BASE_TRY(node_refresh_schema(host->default_link->session, false, err));
+    const struct node_cql_name name = get_cql_name(host, table->name);
+    if (definition->node_spec.len ||
+        (definition->names_table &&
+         !base_slice_equal(definition->table, base_slice_str(name.text))) ||
+        !(definition->omits_keyspace ||
+          base_slice_equal(definition->keyspace, base_slice_str(host->keyspace))))
+        return base_err_set(err, BASE_E_INVALID,
+                            "the main database is the keyspace %s, so table %s cannot name another "
+                            "keyspace, another table or a node; omit these, or create it in temp",
+                            host->keyspace, table->name);
+
+    definition->omits_keyspace = true;
+    definition->names_table = false;
+    definition->keyspace = base_slice_str(host->keyspace);
+    return base_arena_copy(&table->arena, base_slice_str(name.text), &definition->table) == BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(err, NULL);
+}
+
+/* Rewriting sqlite_schema. */
+
+bool vtabi_defines_ringlet_table(const unsigned char *sql)
+{
+    struct base_slice rest = base_slice_str(sql ? (const char *)sql : ""), token;
+    while ((token = sql_next_token(&rest)).len && !sql_token_is(token, "using"))
+        ;
+    return sql_token_is(sql_strip_quotes(sql_next_token(&rest)), "ringlet");
+}
+
+int vtabi_delete_definitions(sqlite3 *db, sqlite3_int64 *last_rowid, struct base_err *err)
+{
+    sqlite3_stmt *row;
+    sqlite3_str *rowids = sqlite3_str_new(NULL);
+    int rc = vtabi_prepare(db, &row, err,
+                           "SELECT rowid, type = 'table' AND rootpage = 0, sql FROM "
+                           "main.sqlite_schema ORDER BY rowid");
+    *last_rowid = 0;
+    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
+        if (sqlite3_column_int(row, 1) && vtabi_defines_ringlet_table(sqlite3_column_text(row, 2)))
+            sqlite3_str_appendf(rowids, ", %lld", sqlite3_column_int64(row, 0));
+        else
+            *last_rowid = sqlite3_column_int64(row, 0);
+    rc = vtabi_finalize(db, row, rc, err);
+
+    if (rc == BASE_OK && sqlite3_str_errcode(rowids) != SQLITE_OK)
+        rc = base_err_no_memory(err, NULL);
+    if (rc == BASE_OK)
+        rc = vtabi_exec(db, err, "DELETE FROM main.sqlite_schema WHERE rowid IN (NULL%s)",
+                        sqlite3_str_value(rowids));
+    sqlite3_free(sqlite3_str_finish(rowids));
+    return rc;
+}
+
+/* Returns the table's stored definition, or else its entry in `list`. An entry is the ID of a
+ * table, its arguments and a NUL. */
+static struct base_slice find_definition(const struct model_table *table, struct base_slice list)
+{
+    struct base_slice found = model_table_get_sql_definition(table), text;
+    for (size_t at = 0; !found.len && at < list.len; at += sizeof table->id + text.len + 1) {
+        text = base_slice_str((const char *)list.data + at + sizeof table->id);
+        if (memcmp(list.data + at, &table->id, sizeof table->id) == 0)
+            found = text;
+    }
+    return found;
+}
+
+int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_name,
+                                struct base_slice arguments, struct base_buf *definitions)
+{
+    BASE_TRY(base_buf_reserve(definitions, sizeof(struct base_uuid) + arguments.len + 2));
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
+    if (table && !find_definition(table, base_buf_view(definitions)).len) {
+        base_buf_add(definitions, &table->id, sizeof table->id);
+        base_buf_addf(definitions, "%.*s%c", BASE_SLICE_ARG(arguments), 0);
+    }
+    model_schema_release(schema);
+    return BASE_OK;
+}
+
+/* Returns the table's arguments in their parentheses, or NULL if memory is exhausted. They are
+ * empty, which is the attach form, if it has no definition. So they are if SQLite cannot parse
+ * that, because one malformed row would make it refuse the whole schema. */
+static char *format_arguments(sqlite3 *db, const struct model_table *table,
+                              struct base_slice definitions)
+{
+    const struct base_slice definition = find_definition(table, definitions),
+                            options = get_entry(table, NODE_SQL_OPTIONS_KEY);
+    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(definition),
+                                 options.len ? ", " : "", BASE_SLICE_ARG(options));
+    if (!text)
+        return NULL;
+
+    /* SQLite only parses this statement, because the table exists. */
+    sqlite3_stmt *probe;
+    const int rc = vtabi_prepare(db, &probe, NULL,
+                                 "CREATE VIRTUAL TABLE IF NOT EXISTS main.sqlite_master USING "
+                                 "ringlet%s",
+                                 text);
+    sqlite3_finalize(probe);
+    if (rc == BASE_OK && definition.len)
+        return text;
+
+    sqlite3_free(text);
+    return rc == BASE_E_NOMEM ? NULL : sqlite3_mprintf("");
+}
+
+static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
+                      const struct model_table *table, struct base_slice definitions,
+                      struct base_err *err)
+{
+    sqlite3 *db = sqlite3_db_handle(insert);
+    char *name = vtabi_strdup(get_sql_name(table)),
+         *arguments = format_arguments(db, table, definitions);
+    char *sql = name && arguments ? sqlite3_mprintf("CREATE VIRTUAL TABLE \"%w\" USING ringlet%s",
+                                                    name, arguments)
+                                  : NULL;
+    int rc = sql ? BASE_OK : base_err_no_memory(err, NULL);
+
+    if (sql && name[0] && sqlite3_strnicmp(name, "sqlite_", strlen("sqlite_")) != 0 &&
+        find_table(schema, table->keyspace, name) == table) {
+        sqlite3_bind_text(insert, 1, name, -1, SQLITE_STATIC);
+        sqlite3_bind_text(insert, 2, sql, -1, SQLITE_STATIC);
+        if (sqlite3_step(insert) != SQLITE_DONE)
+            rc = base_err_set(err, BASE_E_INVALID, "cannot add table %s to the main database: %s",
+                              name, sqlite3_errmsg(db));
+        sqlite3_reset(insert);
+    }
+
+    sqlite3_free(sql);
+    sqlite3_free(arguments);
+    sqlite3_free(name);
+    return rc;
+}
+
+/* An ordinary table, view or index of the connection hides the table of its name. */
+int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_slice definitions,
+                      struct base_err *err)
+{
+    sqlite3_int64 last_rowid;
+    sqlite3_stmt *insert;
+    BASE_TRY(vtabi_delete_definitions(db, &last_rowid, err));
+
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(schema, base_slice_str(host->keyspace));
+    int rc = vtabi_prepare(db, &insert, err,
+                           "INSERT INTO main.sqlite_schema VALUES ('table', ?1, ?1, 0, ?2)");
+    for (size_t i = 0; rc == BASE_OK && keyspace && i < keyspace->table_count; i++)
+        rc = insert_row(insert, schema, keyspace->tables[i], definitions, err);
+    model_schema_release(schema);
+    sqlite3_finalize(insert);
+    BASE_TRY(rc);
+
+    return vtabi_exec(db, err,
+                      "DELETE FROM main.sqlite_schema WHERE rowid > %lld AND name COLLATE NOCASE "
+                      "IN (SELECT name FROM main.sqlite_schema WHERE rowid <= %lld AND type <> "
+                      "'trigger')",
+                      last_rowid, last_rowid);
+}
+
+/* Replaces the rows in one transaction, whatever protects them from the application, and makes
+ * SQLite read them again. */
+static int rewrite_schema(const struct vtabi_host *host, struct base_err *err)
+{
+    sqlite3 *db = host->db;
+    const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
+    const bool is_query_only = vtabi_check_writable(host->default_link, NULL) == BASE_E_READONLY;
+    const struct vtabi_protection protection = vtabi_unprotect_schema(db);
+
+    int rc = vtabi_exec(db, err, "PRAGMA query_only = 0; BEGIN");
+    if (rc == BASE_OK)
+        rc = vtabi_mirror_fill(db, host, (struct base_slice){0}, err);
+    if (rc == BASE_OK)
+        rc = vtabi_exec(db, err, "COMMIT; PRAGMA writable_schema = RESET");
+    if (rc != BASE_OK)
+        (void)!vtabi_exec(db, NULL, "ROLLBACK");
+
+    (void)!vtabi_exec(db, NULL, "PRAGMA query_only = %d", is_query_only);
+    vtabi_protect_schema(db, protection);
+    sqlite3_set_last_insert_rowid(db, last_rowid);
+    return rc;
+}
+
+/* Refreshing. */
+
+static uint64_t mix(uint64_t hash, struct base_slice bytes)
+{
+    return base_checksum_seeded(bytes.data, bytes.len, hash);
+}
+
+uint64_t vtabi_mirror_hash(const struct vtabi_host *host, uint64_t hash)
+{
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(schema, base_slice_str(host->keyspace));
+
+    for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
+        const struct model_table *table = keyspace->tables[t];
+        const struct base_slice name = get_sql_name(table);
+        if (!name.len)
+            continue;
+
+        hash = mix(mix(hash, name), base_slice(table->id.bytes, sizeof table->id.bytes));
+        hash = mix(mix(hash, model_table_get_sql_definition(table)),
+                   get_entry(table, NODE_SQL_OPTIONS_KEY));
+        for (size_t i = 0; i < table->column_count; i++)
+            hash = mix(hash + table->columns[i].id, table->columns[i].name);
+    }
+    model_schema_release(schema);
+    return hash;
+}
+
+int vtabi_mirror_refresh(struct vtabi_host *host, bool *has_changed, struct base_err *err)
+{
+    struct vtabi_link *link = host->default_link;
+    *has_changed = false;
+    if (!host->keyspace[0] || host->partitioned || !sqlite3_get_autocommit(host->db) ||
+        sqlite3_txn_state(host->db, NULL) != SQLITE_TXN_NONE)
+        return BASE_OK;
+
+    BASE_TRY(vtabi_link_open(link, NULL, 0, false, err));
+    const uint64_t epoch = node_schema_epoch(link->node);
+    if (host->mirrored_hash && host->mirrored_epoch == epoch)
+        return BASE_OK;
+
+    /* The cookie counts the connection's own changes, which another client may have reversed. */
+    int cookie;
+    BASE_TRY(vtabi_get_schema_cookie(host->db, "main", &cookie, err));
+    const uint64_t hash = vtabi_mirror_hash(host, (uint64_t)cookie + 1);
+    *has_changed = hash != host->mirrored_hash;
+
+    host->mirrored_hash = 0;
+    if (*has_changed)
+        BASE_TRY(rewrite_schema(host, err));
+    host->mirrored_hash = hash;
+    host->mirrored_epoch = epoch;
+    return BASE_OK;
+}
+
+/* The keyspace. */
+
+int vtabi_mirror_connect(struct vtabi_host *host, const struct node_location *location,
+                         const char *keyspace, const char *const options[VTABI_CONNECT_OPTIONS],
+                         struct base_err *err)
+{
+    if (location->protocol == NODE_PROTOCOL_NATIVE)
+        return base_err_set(err, BASE_E_INVALID,
+                            "a keyspace cannot be the main database over cassandra://, which has "
+                            "no migrations; use the cluster's http:// URL, or omit "
+                            "the keyspace and call ringlet_import");
+
+    sqlite3_stmt *row;
+    BASE_TRY(vtabi_prepare(host->db, &row, err, "SELECT 1 FROM main.sqlite_schema"));
+    const bool is_empty = sqlite3_step(row) == SQLITE_DONE;
+    BASE_TRY(vtabi_finalize(host->db, row, BASE_OK, err));
+    if (!is_empty || vtabi_host_get_database_file(host, "main") ||
+        !sqlite3_get_autocommit(host->db))
+        return base_err_set(err, BASE_E_INVALID,
+                            "a URL with a keyspace replaces the main database; open an empty "
+                            "':memory:' database and begin no transaction, or omit the keyspace");
+
+    bool has_changed;
+    BASE_TRY(vtabi_host_connect(host, location, options, err));
+    snprintf(host->keyspace, sizeof host->keyspace, "%s", keyspace);
+    node_session_use_keyspace(host->default_link->session, keyspace);
+    return vtabi_mirror_refresh(host, &has_changed, err);
+}

@@ -1,0 +1,388 @@
+/* The partitioned tables beside a replicated database (partitioned.h).
+ *
+ * Much of this code runs inside a method of a file, where the host's connection must not be used.
+ * It reads and builds databases through private connections instead. */
+#include "vtab/schema/partitioned.h"
+
+#include "vtab/connection/txn.h"
+#include "vtab/database/vfs.h"
+#include "vtab/schema/mirror.h"
+#include "vtab/sqlite/peek.h"
+#include "vtab/sqlite/statement.h"
+
+/* See "Database File Format" in SQLite's documentation. */
+enum { COUNTER_AT = 24, COOKIE_AT = 40, ENCODING_AT = 56, VALID_FOR_AT = 92 };
+
+#define IS_TABLE "type IN ('table', 'view')"
+
+struct vtabi_partitioned {
+    sqlite3_io_methods methods; /* of the mirror's file; must be first */
+    const sqlite3_io_methods *original;
+    struct vtabi_host *host;
+
+    /* The keyspace's tables have this hash at this epoch. It is 0 if there are none. */
+    uint64_t epoch, hash;
+    /* The file was built for this hash with this schema cookie. Both are 0 while it is empty. */
+    uint64_t built_hash;
+    uint32_t built_cookie;
+    uint32_t encoding; /* in the header of the main database */
+    bool needs_enlist; /* the file must be built even if the keyspace has no tables */
+    bool has_placeholder;
+    bool is_past; /* the main database is a past commit, so the mirror has no tables */
+    struct base_buf definitions; /* see vtabi_mirror_fill() */
+
+    /* The names that have both kinds of table, each followed by a NUL, at this hash and this schema
+     * cookie of the main database. */
+    struct base_buf collisions;
+    uint64_t checked_hash;
+    uint32_t checked_cookie;
+};
+
+static sqlite3_file *find_file(sqlite3 *db, const char *schema)
+{
+    sqlite3_file *file = NULL;
+    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+    return file;
+}
+
+/* Returns a field of the header of a locked database, or 0 if it cannot be read. */
+static uint32_t read_field(sqlite3_file *file, int offset)
+{
+    uint8_t bytes[4];
+    return file->pMethods->xRead(file, bytes, 4, offset) == SQLITE_OK ? base_get_be32(bytes) : 0;
+}
+
+/* Updates p->hash. An outage is left for the statement to report. */
+static void follow_keyspace(struct vtabi_partitioned *p)
+{
+    const struct vtabi_link *link = p->host->default_link;
+    p->host->is_in_vfs = true;
+    (void)!node_refresh_schema(link->session, false, NULL);
+    p->host->is_in_vfs = false;
+
+    const uint64_t epoch = node_schema_epoch(link->node);
+    if (epoch != p->epoch && !p->is_past)
+        p->hash = vtabi_mirror_hash(p->host, 0);
+    p->epoch = epoch;
+}
+
+/* The mirror's file. */
+
+/* Returns a new mirror, to be freed with sqlite3_free(), or NULL. An eponymous table belongs to the
+ * main database and would lock it, so those that reach partitioned rows are defined here too. */
+static uint8_t *build_image(const struct vtabi_partitioned *p, sqlite3_int64 *size)
+{
+    static const char *const encodings[] = {"UTF-8", "UTF-8", "UTF-16le", "UTF-16be"};
+    sqlite3 *db = NULL;
+    uint8_t *image = NULL;
+
+    if (sqlite3_open(":memory:", &db) == SQLITE_OK &&
+        sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL) == SQLITE_OK &&
+        vtabi_exec(
+            db, NULL,
+            "PRAGMA encoding = %Q; PRAGMA writable_schema = 1; CREATE VIEW v AS SELECT 1; "
+            "DROP VIEW v; INSERT INTO sqlite_schema SELECT 'table', n, n, 0, 'CREATE VIRTUAL "
+            "TABLE ' || n || ' USING ' || n FROM (SELECT 'ringlet_' || column1 AS n FROM "
+            "(VALUES ('enlist'), ('changes'), ('query'), ('scan')))",
+            encodings[p->encoding % BASE_COUNT(encodings)]) == BASE_OK &&
+        (p->is_past ||
+         vtabi_mirror_fill(db, p->host, base_buf_view(&p->definitions), NULL) == BASE_OK))
+        image = sqlite3_serialize(db, "main", size, 0);
+
+    sqlite3_close(db);
+    return image;
+}
+
+/* Implements xLock. When a transaction begins, it replaces a file that is out of date or that the
+ * connection has changed. */
+static int lock_mirror(sqlite3_file *file, int level)
+{
+    struct vtabi_partitioned *p = (struct vtabi_partitioned *)file->pMethods;
+    if (level != SQLITE_LOCK_SHARED)
+        return p->original->xLock(file, level);
+
+    follow_keyspace(p);
+    const uint64_t hash = p->hash ? p->hash : p->needs_enlist;
+    const uint32_t cookie = read_field(file, COOKIE_AT);
+    if (hash == p->built_hash && cookie == p->built_cookie)
+        return p->original->xLock(file, level);
+
+    sqlite3_int64 size;
+    uint8_t *image = build_image(p, &size);
+    if (!image)
+        return SQLITE_IOERR_NOMEM;
+
+    const uint32_t counter = read_field(file, COUNTER_AT) + 1;
+    base_put_be32(image + COUNTER_AT, counter);
+    base_put_be32(image + VALID_FOR_AT, counter);
+    base_put_be32(image + COOKIE_AT, cookie + 1);
+    const int rc = p->original->xWrite(file, image, (int)size, 0);
+    sqlite3_free(image);
+    BASE_TRY(rc);
+
+    p->built_hash = hash;
+    p->built_cookie = cookie + 1;
+    return p->original->xLock(file, level);
+}
+
+/* Implements xFileControl. It refuses to commit objects that the next image would lack. */
+static int control_mirror(sqlite3_file *file, int op, void *arg)
+{
+    const struct vtabi_partitioned *p = (const struct vtabi_partitioned *)file->pMethods;
+    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    if (op != SQLITE_FCNTL_SYNC || read_field(file, COOKIE_AT) == p->built_cookie)
+        return p->original->xFileControl(file, op, arg);
+
+    const int rc =
+        vtabi_peek_names(file,
+                         "tbl_name NOT GLOB 'sqlite_*' AND tbl_name <> 'ringlet_owned_tables' AND "
+                         "sql NOT LIKE 'CREATE VIRTUAL%ringlet%'",
+                         &names, NULL);
+    const bool is_refused = rc == BASE_OK && names.len;
+    base_buf_fini(&names);
+    return is_refused ? SQLITE_AUTH : SQLITE_OK;
+}
+
+/* Collisions. */
+
+/* Appends the names in the main database `file` that partitioned tables have too. */
+static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file,
+                           struct base_buf *out, struct base_err *err)
+{
+    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    int rc = p->hash ? vtabi_peek_names(file, IS_TABLE, &names, err) : BASE_OK;
+
+    for (size_t at = 0, size; rc == BASE_OK && at < names.len; at += size) {
+        const char *name = (const char *)names.data + at;
+        size = strlen(name) + 1;
+        if (vtabi_mirror_has_table(p->host, name))
+            rc = base_buf_put(out, name, size);
+    }
+    base_buf_fini(&names);
+    return rc;
+}
+
+/* Refuses a commit that adds a collision. One that removes some of several must succeed. */
+static int check_commit(const struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
+{
+    struct base_buf found = {.len_max = VTABI_BUF_MAX};
+    int rc = list_collisions(p, file, &found, err);
+    if (rc == BASE_OK && found.len > p->collisions.len)
+        rc = base_err_set(err, BASE_E_EXISTS,
+                          "a partitioned table named %s already exists; choose another name",
+                          (const char *)found.data + p->collisions.len);
+    base_buf_fini(&found);
+    return rc;
+}
+
+/* Implements vtabi_check_fn. CQL can give a partitioned table the name of an ordinary one, which
+ * SQLite would then prefer. A VFS is called only for the first statement of a transaction, so
+ * explicit transactions are refused too. */
+static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct base_err *err)
+{
+    /* In shared-cache mode, the file may be another connection's main database. */
+    const struct vtabi_host *host = vtabi_host_find(db);
+    if (!host || !host->partitioned || find_file(db, "main") != file)
+        return BASE_OK;
+
+    struct vtabi_partitioned *p = host->partitioned;
+    const uint32_t cookie = read_field(file, COOKIE_AT);
+    p->encoding = read_field(file, ENCODING_AT);
+    if (is_commit && cookie == p->checked_cookie)
+        return BASE_OK;
+
+    follow_keyspace(p);
+    if (is_commit)
+        return check_commit(p, file, err);
+
+    if (cookie != p->checked_cookie || p->hash != p->checked_hash) {
+        base_buf_reset(&p->collisions);
+        BASE_TRY(list_collisions(p, file, &p->collisions, err));
+        p->checked_cookie = cookie;
+        p->checked_hash = p->hash;
+    }
+
+    const char *names = (const char *)p->collisions.data;
+    for (size_t at = 0; at < p->collisions.len; at += strlen(names + at) + 1)
+        if (vtabi_may_use_unqualified(p->host->db, names + at))
+            return base_err_set(
+                err, BASE_E_EXISTS,
+                "%s is the name of both an ordinary and a partitioned table; outside "
+                "a transaction, rename or drop main.%s, or drop " VTABI_PARTITIONED ".%s",
+                names + at, names + at, names + at);
+    return BASE_OK;
+}
+
+/* Returns EXISTS if the database `schema` has a table or a view called `name`. */
+static int check_unused(sqlite3 *db, const char *schema, const char *name, struct base_err *err)
+{
+    sqlite3_stmt *row;
+    int rc = vtabi_prepare(db, &row, err,
+                           "SELECT 1 FROM %s.sqlite_schema WHERE " IS_TABLE " AND "
+                           "name = %Q COLLATE NOCASE",
+                           schema, name);
+    if (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
+        rc = base_err_set(err, BASE_E_EXISTS, "table %s.%s already exists", schema, name);
+    return vtabi_finalize(db, row, rc, err);
+}
+
+int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
+                                 struct base_err *err)
+{
+    if (!table->is_mirrored || !table->host->partitioned)
+        return BASE_OK;
+
+    /* An earlier snapshot may lack the name. Only the turn proves that it is still the latest. */
+    sqlite3 *db = table->host->db;
+    if (sqlite3_txn_state(db, "main") == SQLITE_TXN_READ) {
+        const struct vtabi_protection protection = vtabi_unprotect_schema(db);
+        const int locked = vtabi_exec(db, err, "DELETE FROM main.sqlite_schema WHERE 0");
+        vtabi_protect_schema(db, protection);
+        BASE_TRY(locked);
+    }
+
+    int rc = check_unused(db, "main", name, err);
+    if (rc != BASE_E_STALE)
+        return rc;
+
+    /* Recent versions of SQLite reload no schema inside xCreate. The transaction cannot
+     * have changed a stale one, and the query has locked the file, so that is up to date. */
+    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    char *condition = sqlite3_mprintf(IS_TABLE " AND name = %Q COLLATE NOCASE", name);
+    rc = vtabi_peek_names(find_file(db, "main"), condition, &names, err);
+    if (rc == BASE_OK && names.len)
+        rc = base_err_set(err, BASE_E_EXISTS, "table main.%s already exists", name);
+    sqlite3_free(condition);
+    base_buf_fini(&names);
+    return rc;
+}
+
+/* Attaching. */
+
+int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
+{
+    sqlite3 *db = host->db;
+    struct vtabi_partitioned *p = host->partitioned = sqlite3_malloc64(sizeof *p);
+    if (!p)
+        return base_err_no_memory(err, NULL);
+    *p = (struct vtabi_partitioned){
+        .host = host, .definitions.len_max = VTABI_BUF_MAX, .collisions.len_max = VTABI_BUF_MAX};
+    p->is_past = vtabi_file_is_past(vtabi_file_find(db, "main"));
+    vtabi_file_set_check(vtabi_file_find(db, "main"), check_names);
+
+    /* A malformed database must open, as a local one does, so that it can be replaced. */
+    const int code =
+        sqlite3_exec(db, "ATTACH ':memory:' AS " VTABI_PARTITIONED, NULL, NULL, NULL) & 0xff;
+    if (code == SQLITE_CORRUPT || code == SQLITE_NOTADB)
+        return vtabi_exec(db, err, "");
+    if (code != SQLITE_OK)
+        return base_err_set(err, BASE_E_IO, "%s", vtabi_describe_error(db));
+
+    const unsigned flags = SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE;
+    if (!sqlite3_api->deserialize ||
+        sqlite3_deserialize(db, VTABI_PARTITIONED, NULL, 0, 0, flags) != SQLITE_OK)
+        return base_err_set(err, BASE_E_INVALID, "this SQLite cannot deserialize a database");
+
+    sqlite3_file *file = find_file(db, VTABI_PARTITIONED);
+    p->original = file->pMethods;
+    p->methods = *p->original;
+    p->methods.xLock = lock_mirror;
+    p->methods.xFileControl = control_mirror;
+    file->pMethods = &p->methods;
+    return BASE_OK;
+}
+
+void vtabi_partitioned_free(struct vtabi_host *host)
+{
+    if (!host->partitioned)
+        return;
+    base_buf_fini(&host->partitioned->definitions);
+    base_buf_fini(&host->partitioned->collisions);
+    sqlite3_free(host->partitioned);
+}
+
+bool vtabi_is_partitioned_schema(const struct vtabi_host *host, const char *schema)
+{
+    const sqlite3_file *file = host->partitioned ? find_file(host->db, schema) : NULL;
+    return file && file->pMethods == &host->partitioned->methods;
+}
+
+/* Statements. */
+
+const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host)
+{
+    sqlite3 *db = host->db;
+    if (!host->partitioned || sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE)
+        return "main";
+
+    host->partitioned->needs_enlist = true;
+    const int rc = check_unused(db, VTABI_PARTITIONED, "ringlet_enlist", NULL);
+    return rc == BASE_E_EXISTS ? VTABI_PARTITIONED : "main";
+}
+
+int vtabi_partitioned_remember(const struct vtabi_table *table, struct base_slice arguments,
+                               struct base_err *err)
+{
+    struct vtabi_partitioned *p = table->host->partitioned;
+    const size_t len = p->definitions.len;
+    if (vtabi_mirror_add_definition(table->host, table->name, arguments, &p->definitions))
+        return base_err_no_memory(err, NULL);
+
+    if (p->definitions.len != len)
+        p->built_hash = 0;
+    return BASE_OK;
+}
+
+/* Undoes what CREATE VIRTUAL TABLE has written to the main database, and repeats it in the mirror.
+ * The last step restores the schema cookie. SQLite reloads the schema at its next use after that
+ * pragma, which would free the table that it is creating, so no statement may follow here. */
+static int move_definition(struct vtabi_table *table, const struct sql_definition *definition,
+                           struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    const bool may_exist = definition->attach || vtabi_is_running(db, "CREATE VIRTUAL TABLE IF");
+    int cookie;
+    if (!sqlite3_get_autocommit(db)) /* the placeholder gets no xRelease */
+        BASE_TRY(vtabi_txn_enlist(table->host->default_link, err));
+
+    BASE_TRY(vtabi_exec(
+        db, err, "DELETE FROM main.sqlite_schema WHERE type = 'table' AND name = %Q", table->name));
+    if (may_exist && !definition->attach)
+        BASE_TRY(vtabi_partitioned_remember(table, definition->arguments, err));
+    BASE_TRY(vtabi_exec(
+        db, err, "CREATE VIRTUAL TABLE %s " VTABI_PARTITIONED ".\"%w\" USING ringlet(%.*s)",
+        may_exist ? "IF NOT EXISTS" : "", table->name, BASE_SLICE_ARG(definition->arguments)));
+
+    /* Outside BEGIN the table exists now, whatever becomes of the main database's commit. */
+    if (sqlite3_get_autocommit(db))
+        vtabi_file_note_committed_rows(vtabi_file_find(db, "main"));
+
+    BASE_TRY(vtabi_get_schema_cookie(db, "main", &cookie, err));
+    return vtabi_exec(db, err, "PRAGMA main.schema_version = %lld", cookie - 1LL);
+}
+
+int vtabi_partitioned_move(struct vtabi_table *table, const struct sql_definition *definition,
+                           struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    if (sqlite3_declare_vtab(db, "CREATE TABLE x(moved)") != SQLITE_OK)
+        return vtabi_convert_error(db, err);
+
+    const struct vtabi_protection protection = vtabi_unprotect_schema(db);
+    const int rc = move_definition(table, definition, err);
+    vtabi_protect_schema(db, protection);
+
+    /* Inside BEGIN, SQLite also remembers the table of a statement that has failed. */
+    table->host->partitioned->has_placeholder = rc == BASE_OK || !sqlite3_get_autocommit(db);
+    return rc;
+}
+
+void vtabi_partitioned_finish_move(struct vtabi_host *host)
+{
+    if (!host->partitioned || !host->partitioned->has_placeholder)
+        return;
+
+    /* After a failure, the next statement that uses the main database has the same effect. */
+    host->partitioned->has_placeholder = false;
+    (void)!check_unused(host->db, "main", "", NULL);
+}

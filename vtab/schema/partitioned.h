@@ -1,0 +1,36 @@
+/* The partitioned tables of a connection whose main database is replicated (docs/decisions/0132).
+ * They are defined in a mirror (mirror.h) that is attached as "partitioned". SQLite treats it as a
+ * file that another process changes, and so reloads it without the application's help. */
+#ifndef VTAB_SCHEMA_PARTITIONED_H
+#define VTAB_SCHEMA_PARTITIONED_H
+
+#include "vtab/schema/table.h"
+
+#define VTABI_PARTITIONED "partitioned"
+
+/* Attaches the mirror of host->keyspace, and from then on refuses collisions of names. It reads the
+ * schema of the main database, and fails if that is unavailable. */
+BASE_MUST int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err);
+/* Frees host->partitioned, which may be NULL, after the connection has closed its files. */
+void vtabi_partitioned_free(struct vtabi_host *host);
+/* Returns true if `schema` is that mirror. */
+bool vtabi_is_partitioned_schema(const struct vtabi_host *host, const char *schema);
+
+/* Returns the database whose table ringlet_enlist a link should write. It may run SQL. */
+const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host);
+/* Returns EXISTS if `table` is in the mirror, and an ordinary table or a view is called `name`. */
+BASE_MUST int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
+                                           struct base_err *err);
+/* Makes the connection declare the new table with these arguments as long as the cluster stores no
+ * definition for it, which Apache Cassandra never does. Returns NOMEM on failure. */
+BASE_MUST int vtabi_partitioned_remember(const struct vtabi_table *table,
+                                         struct base_slice arguments, struct base_err *err);
+
+/* Implements xCreate in the replicated main database: deletes the definition there, and creates the
+ * table in the mirror. `table` becomes a placeholder that lasts until the end of the statement. */
+BASE_MUST int vtabi_partitioned_move(struct vtabi_table *table,
+                                     const struct sql_definition *definition, struct base_err *err);
+/* Makes SQLite forget such a placeholder, if there is one. Call it from xSync and xRelease. */
+void vtabi_partitioned_finish_move(struct vtabi_host *host);
+
+#endif

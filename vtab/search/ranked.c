@@ -1,0 +1,413 @@
+/* Returns the rows of a scan in the order of an indexed column or of a distance, through a ranking
+ * (model/row/ranking.h). If the rows that SQLite wants do not fit into its memory, the table is
+ * read once more and sorted in a temporary SQLite database. */
+#include "vtab/search/search.h"
+
+#include "model/row/ranking.h"
+#include "vtab/sqlite/statement.h"
+
+#define RANKING_BYTES_MAX ((size_t)8 << 20)
+/* SQLite may discard rows by terms that the cursor does not know. Spare rows make it unlikely that
+ * a second round is needed, which can conflict with writes. */
+enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256 };
+
+/* The virtual table through which the temporary database reads the rows, in its first step. */
+struct input_table {
+    sqlite3_vtab base;          /* must be first */
+    sqlite3_vtab_cursor cursor; /* the table is scanned only once */
+    struct cursor *source;
+    int rc; /* of the last read, which `err` describes */
+    struct base_err *err;
+};
+
+struct vtabi_ranked {
+    struct model_order orders[VTABI_PLAN_ORDERS_MAX];
+    struct model_ranking ranking;
+    bool is_full;            /* the ranking has run out of its memory */
+    sqlite3 *db;             /* the temporary database, or NULL */
+    sqlite3_stmt *statement; /* selects the rows there in order */
+    uint64_t read_count;     /* rows that the current read has yielded */
+    /* The sorter's current input, or empty at the end: a sort key, the parts of its row, and their
+     * 32-bit lengths. No sort key is a prefix of another, so records sort like their keys. */
+    struct base_buf record;
+    struct input_table input;
+};
+
+void vtabi_ranked_free(struct vtabi_ranked *r)
+{
+    model_ranking_fini(&r->ranking);
+    sqlite3_finalize(r->statement);
+    sqlite3_close(r->db);
+    base_buf_fini(&r->record);
+    sqlite3_free(r);
+}
+
+void vtabi_ranked_rewind(struct vtabi_ranked *r)
+{
+    r->ranking.next = 0;
+    sqlite3_reset(r->statement);
+}
+
+bool vtabi_ranked_is_approximate(const struct vtabi_ranked *r)
+{
+    return !r->db && !r->ranking.is_complete && r->ranking.limit.count &&
+           model_order_is_approximate(&r->ranking.limit.order);
+}
+
+bool vtabi_ranked_may_have_missed(const struct vtabi_ranked *r)
+{
+    return r->ranking.has_skipped || vtabi_ranked_is_approximate(r);
+}
+
+/* Returns true if a filter may stand for a row value, as v <= ? does for (v, k) < (?, ?). */
+static bool may_have_row_value(const struct vtabi_plan *plan)
+{
+    for (size_t i = 0; plan->order_count > 1 && i < plan->filter_count; i++)
+        if (plan->filters[i].column == plan->orders[0].column &&
+            plan->filters[i].op == (plan->orders[0].descending ? VTABI_OP_LE : VTABI_OP_GE))
+            return true;
+    return false;
+}
+
+enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
+{
+    const struct vtabi_plan *plan = &c->plan;
+    const struct model_column *column = c->binding->columns[plan->orders[0].column];
+    if (!column || plan->omitted_count < 0)
+        return VTABI_MATCH_NONE;
+
+    const struct base_slice alias = vtabi_get_declaration(get_table(c), column)->written_name;
+    struct vtabi_host *host = get_table(c)->host;
+    const char *function = plan->may_be_minimum ? "min" : "max";
+    const enum vtabi_match match =
+        vtabi_match_aggregate(host->db, function, alias.len ? alias : column->name,
+                              get_table(c)->name, plan->omitted_count);
+    if (match == VTABI_MATCH_NONE || vtabi_plan_get_history(host, plan)->has_builtin_aggregate)
+        return match;
+
+    /* An application's function may need every row. A statement keeps the function with which it
+     * was compiled, so one check holds for the life of the plan. */
+    if (!vtabi_is_builtin_function(host->db, function))
+        return VTABI_MATCH_NONE;
+    vtabi_plan_get_history(host, plan)->has_builtin_aggregate = true;
+    return match;
+}
+
+/* Returns true if the first row in the plan's order certainly decides the statement's result. */
+static bool needs_only_extreme(const struct cursor *c)
+{
+    for (size_t i = 0; i < c->plan.filter_count; i++)
+        if (c->filters[i].ignored)
+            return false;
+    return vtabi_match_extreme_of_plan(c) == VTABI_MATCH_CALLER;
+}
+
+/* Returns the number of rows that SQLite will probably take. */
+static uint64_t estimate_wanted_rows(const struct cursor *c)
+{
+    struct vtabi_host *host = get_table(c)->host;
+    bool may_filter;
+    if (c->search)
+        return c->expected_rows;
+    if (c->plan.limit)
+        return c->expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
+                   ? 2 * c->expected_rows + SPARE_TIES
+                   : c->expected_rows;
+    if (vtabi_plan_get_history(host, &c->plan)->has_read_past_first_row ||
+        !vtabi_may_stop_early(host->db, &may_filter))
+        return UINT64_MAX;
+    return may_filter ? ROWS_FOR_UNKNOWN_TERMS : 1;
+}
+
+int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, struct base_err *err)
+{
+    const bool is_extreme = !nearest && needs_only_extreme(c);
+    if (c->plan.may_be_minimum && !is_extreme)
+        return BASE_OK;
+
+    struct vtabi_ranked *r = sqlite3_malloc64(sizeof *r);
+    if (!r)
+        return base_err_no_memory(err, NULL);
+    *r = (struct vtabi_ranked){0};
+
+    struct model_ranking_config config = {.table = c->binding->table,
+                                          .orders = r->orders,
+                                          .omits_nulls = is_extreme,
+                                          .orders_ties = nearest != NULL,
+                                          .wanted = is_extreme ? 1 : estimate_wanted_rows(c),
+                                          .bytes_max = RANKING_BYTES_MAX};
+    for (size_t i = 0; i < c->plan.order_count; i++) {
+        const struct model_column *column = c->binding->columns[c->plan.orders[i].column];
+        if (column) /* a column that was dropped after planning is NULL in all rows */
+            r->orders[config.order_count++] = (struct model_order){
+                .column = column->id, .descending = c->plan.orders[i].descending};
+    }
+
+    if (!config.order_count) {
+        sqlite3_free(r);
+        return BASE_OK;
+    }
+
+    for (size_t i = 0; i < c->plan.filter_count; i++)
+        config.omits_nulls |=
+            c->filters[i].column == c->plan.orders[0].column && !c->filters[i].ignored;
+    r->orders[0].nearest = nearest;
+
+    model_ranking_init(&r->ranking, &config);
+    base_buf_init(&r->record, INT32_MAX);
+    c->ranked = r;
+    c->expected_rows = UINT64_MAX;
+    c->cmd.takes_batches = c->accepts_batches = false;
+    return BASE_OK;
+}
+
+/* Converts the result of a call on the temporary database. */
+static int check_sorter(int sqlite_rc, struct base_err *err)
+{
+    if (sqlite_rc == SQLITE_OK || sqlite_rc == SQLITE_ROW || sqlite_rc == SQLITE_DONE)
+        return BASE_OK;
+    if (sqlite_rc == SQLITE_NOMEM)
+        return base_err_no_memory(err, "sort rows");
+    return base_err_set(
+        err, sqlite_rc == SQLITE_FULL ? BASE_E_NOSPACE : BASE_E_IO,
+        "sort rows in a temporary file: %s; check SQLITE_TMPDIR, or use a smaller LIMIT",
+        sqlite3_errstr(sqlite_rc));
+}
+
+/* Adds a message to a failure of the ranking. */
+static int check_ranking(const struct cursor *c, int rc, struct base_err *err)
+{
+    if (rc != BASE_E_CONFLICT)
+        return base_err_explain(err, rc, "sort rows");
+    if (c->search)
+        return base_err_set(err, rc,
+                            "a write during the search has changed the order of the rows that it "
+                            "has read; run it again");
+    return base_err_set(err, rc,
+                        "a write during the statement has changed the order of the rows that it "
+                        "has read; run it again, or order by +column to read all rows at once");
+}
+
+static void rewind_read(struct cursor *c)
+{
+    vtabi_cursor_rewind(c);
+    c->ranked->read_count = 0;
+}
+
+/* Sets c->row to the next row of c->cmd, and *match to whether it passes the filters. */
+static int read_row(struct cursor *c, bool *match, struct base_err *err)
+{
+    *match = false;
+    BASE_TRY(vtabi_cursor_read_row(c, &c->row.live, err));
+    if (!c->row.live.pkey.len)
+        return BASE_OK;
+    if (c->ranked->read_count++ == c->visited_rows_max)
+        return vtabi_fail_missing_key(get_table(c), c->binding, &c->plan, err);
+    return vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, match, err);
+}
+
+/* Reads c->cmd from its start, and passes the rows to the ranking until that is full. */
+static int read_round(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_ranked *r = c->ranked;
+    rewind_read(c);
+    for (;;) {
+        bool match;
+        BASE_TRY(read_row(c, &match, err));
+        if (!c->row.live.pkey.len)
+            return BASE_OK;
+        const int rc = model_ranking_add(&r->ranking, &c->row.live, match);
+        r->is_full = rc == BASE_E_LIMIT;
+        if (rc != BASE_OK)
+            return r->is_full ? BASE_OK : check_ranking(c, rc, err);
+    }
+}
+
+/* Over cassandra://, a search that returns too few rows may have missed others
+ * (cassandra/nearest.c). Such a round is read again without its limit. */
+static int complete_round(struct cursor *c, struct base_err *err)
+{
+    struct model_top *top = &c->ranked->ranking.top;
+    if (c->ranked->is_full || top->count == top->count_max || !c->cmd.rank ||
+        !model_order_is_approximate(&c->cmd.rank->order) ||
+        vtabi_link_can(c->link, VTABI_RANK_ROWS))
+        return BASE_OK;
+    model_top_clear(top);
+    c->cmd.rank = NULL;
+    return read_round(c, err);
+}
+
+/* The sorter's input is a virtual table, so that the rows are not stored before they are sorted. */
+
+/* Replaces the record with that of the next row that has yet to be returned. */
+static int read_record(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_ranked *r = c->ranked;
+    const struct model_live_row *row = &c->row.live;
+    struct base_slice key = {0};
+
+    base_buf_reset(&r->record);
+    for (bool is_due = false; !is_due;) {
+        BASE_TRY(read_row(c, &is_due, err));
+        if (!row->pkey.len)
+            return BASE_OK;
+        if (is_due)
+            BASE_TRY(check_ranking(c, model_ranking_get_key(&r->ranking, row, &key, &is_due), err));
+    }
+
+    const uint32_t lens[] = {(uint32_t)row->pkey.len, (uint32_t)row->ckey.len,
+                             (uint32_t)row->static_row.len, (uint32_t)row->row.len};
+    const struct base_slice parts[] = {key, row->pkey, row->ckey, row->static_row, row->row};
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(parts); i++)
+        rc = base_buf_put_slice(&r->record, parts[i]);
+    return check_ranking(c, rc == BASE_OK ? base_buf_put(&r->record, lens, sizeof lens) : rc, err);
+}
+
+static int input_connect(sqlite3 *db, void *source, int argc, const char *const *argv,
+                         sqlite3_vtab **out, char **message)
+{
+    (void)argc, (void)argv, (void)message;
+    *out = &((struct cursor *)source)->ranked->input.base;
+    return sqlite3_declare_vtab(db, "CREATE TABLE input(prefix, record)");
+}
+
+static int input_best_index(sqlite3_vtab *table, sqlite3_index_info *info)
+{
+    (void)table, (void)info;
+    return SQLITE_OK;
+}
+
+static int input_disconnect(sqlite3_vtab *table)
+{
+    (void)table;
+    return SQLITE_OK;
+}
+
+static int input_open(sqlite3_vtab *table, sqlite3_vtab_cursor **out)
+{
+    *out = &((struct input_table *)table)->cursor;
+    return SQLITE_OK;
+}
+
+static int input_close(sqlite3_vtab_cursor *cursor)
+{
+    (void)cursor;
+    return SQLITE_OK;
+}
+
+static struct cursor *get_source(sqlite3_vtab_cursor *cursor)
+{
+    return ((struct input_table *)cursor->pVtab)->source;
+}
+
+static int input_next(sqlite3_vtab_cursor *cursor)
+{
+    struct input_table *input = (struct input_table *)cursor->pVtab;
+    input->rc = read_record(input->source, input->err);
+    return input->rc == BASE_OK ? SQLITE_OK : SQLITE_ERROR;
+}
+
+static int input_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
+                        sqlite3_value **argv)
+{
+    (void)idx_num, (void)idx_str, (void)argc, (void)argv;
+    rewind_read(get_source(cursor));
+    return input_next(cursor);
+}
+
+static int input_eof(sqlite3_vtab_cursor *cursor)
+{
+    return get_source(cursor)->ranked->record.len == 0;
+}
+
+/* The prefix is the first 63 bits of the record. SQLite compares integers faster than blobs. */
+static int input_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column)
+{
+    const struct base_buf *record = &get_source(cursor)->ranked->record;
+    if (column == 0)
+        sqlite3_result_int64(context, (int64_t)(base_get_be64(record->data) >> 1));
+    else
+        sqlite3_result_blob64(context, record->data, record->len, SQLITE_TRANSIENT);
+    return SQLITE_OK;
+}
+
+static int open_sorter(struct cursor *c, struct base_err *err)
+{
+    static const sqlite3_module module = {.xConnect = input_connect,
+                                          .xBestIndex = input_best_index,
+                                          .xDisconnect = input_disconnect,
+                                          .xOpen = input_open,
+                                          .xClose = input_close,
+                                          .xFilter = input_filter,
+                                          .xNext = input_next,
+                                          .xEof = input_eof,
+                                          .xColumn = input_column};
+    static const char query[] = "SELECT record FROM input ORDER BY prefix, record";
+
+    struct vtabi_ranked *r = c->ranked;
+    model_top_clear(&r->ranking.top);
+    c->cmd.rank = NULL;
+    r->input.source = c;
+
+    BASE_TRY(check_sorter(
+        sqlite3_open_v2("", &r->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL), err));
+    BASE_TRY(check_sorter(sqlite3_create_module(r->db, "input", &module, c), err));
+    return check_sorter(sqlite3_prepare_v2(r->db, query, -1, &r->statement, NULL), err);
+}
+
+/* The first call reads the whole input. */
+static int take_from_sorter(struct vtabi_ranked *r, struct model_live_row *row,
+                            struct base_err *err)
+{
+    struct base_slice *const parts[] = {&row->pkey, &row->ckey, &row->static_row, &row->row};
+
+    r->input.err = err;
+    const int sqlite_rc = sqlite3_step(r->statement);
+    *row = (struct model_live_row){0};
+    BASE_TRY(r->input.rc);
+    if (sqlite_rc != SQLITE_ROW)
+        return check_sorter(sqlite_rc, err);
+
+    const uint8_t *record = sqlite3_column_blob(r->statement, 0);
+    size_t left = (size_t)sqlite3_column_bytes(r->statement, 0);
+    uint32_t lens[BASE_COUNT(parts)];
+    if (!record || left < sizeof lens)
+        return check_sorter(record ? SQLITE_CORRUPT : SQLITE_NOMEM, err);
+    left -= sizeof lens;
+    memcpy(lens, record + left, sizeof lens);
+
+    for (size_t i = BASE_COUNT(parts); i-- > 0;) {
+        if (lens[i] > left)
+            return check_sorter(SQLITE_CORRUPT, err);
+        left -= lens[i];
+        *parts[i] = base_slice(lens[i] ? record + left : NULL, lens[i]);
+    }
+    return BASE_OK;
+}
+
+int vtabi_ranked_next(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_ranked *r = c->ranked;
+    if (c->plan.may_be_minimum && c->visited_rows) {
+        c->row.live = (struct model_live_row){0};
+        return BASE_OK;
+    }
+
+    while (!r->db && !model_ranking_next(&r->ranking, &c->row.live)) {
+        if (c->visited_rows)
+            vtabi_plan_get_history(get_table(c)->host, &c->plan)->has_read_past_first_row = true;
+        if (model_ranking_begin_round(&r->ranking, &c->cmd.rank) != BASE_OK)
+            return base_err_no_memory(err, "sort rows");
+        BASE_TRY(read_round(c, err));
+        BASE_TRY(complete_round(c, err));
+        if (r->is_full)
+            BASE_TRY(open_sorter(c, err));
+        else
+            model_ranking_end_round(&r->ranking);
+    }
+
+    const int rc = r->db ? take_from_sorter(r, &c->row.live, err) : BASE_OK;
+    vtabi_row_invalidate(&c->row);
+    return rc;
+}

@@ -1,0 +1,39 @@
+/* Cursors that return their rows in the order of an indexed column (ranked.c) or of a vector's
+ * distance (search.c). */
+#ifndef VTAB_SEARCH_SEARCH_H
+#define VTAB_SEARCH_SEARCH_H
+
+#include "vtab/read/cursor.h"
+
+/* Looks for a running statement that selects only the first value in the order of the cursor's
+ * plan, which must have one. */
+enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c);
+/* Sets c->ranked if the plan's orders apply, once its arguments are parsed. `nearest` is the
+ * query of a vector search, which must outlive c->ranked, or NULL. Fails with NOMEM. */
+BASE_MUST int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest,
+                                struct base_err *err);
+/* Sets c->row to the next row in the plan's order. Its pkey is empty at the end. */
+BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
+/* Returns to the first row. No more rows may have been taken than the first round was to have. */
+void vtabi_ranked_rewind(struct vtabi_ranked *ranked);
+/* Returns true if the current row comes from a round that may have missed rows. */
+bool vtabi_ranked_is_approximate(const struct vtabi_ranked *ranked);
+/* Returns true if a row that sorts before the current one may not have been returned. */
+bool vtabi_ranked_may_have_missed(const struct vtabi_ranked *ranked);
+void vtabi_ranked_free(struct vtabi_ranked *ranked); /* the cursor's reads must be closed */
+
+/* Sets c->search, and perhaps c->ranked, from xFilter's arguments once the others are parsed.
+ * Returns INVALID for an unsuitable query, k or effort, or if the plan would give k another meaning
+ * than the statement does. The caller frees c->search even after a failure. */
+BASE_MUST int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err);
+/* Sets c->row to the next row of the search. Its pkey is empty at the end. */
+BASE_MUST int vtabi_search_next(struct cursor *c, struct base_err *err);
+/* Returns the value of distance, k or search_effort. Fails with INVALID if the statement names one
+ * that has no value, as in a query without MATCH. */
+BASE_MUST int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_column kind,
+                                     struct model_sql_value *out, struct base_err *err);
+/* Returns that error. */
+BASE_MUST int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err);
+void vtabi_search_free(struct vtabi_search *search); /* the cursor's reads must be closed */
+
+#endif
