@@ -295,9 +295,10 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
         recorded.lacks_collations |= recorded.columns[i].type == &model_sql_datetime_us;
 
     int rc = resolve_initial_link(table, create, err);
-    if (rc == BASE_OK)
-        rc = create ? create_in_node(table, *definition, err)
-                    : connect_to_node(table, definition, &recorded, err);
+    if (rc == BASE_OK && create)
+        rc = create_in_node(table, *definition, err);
+    else if (rc == BASE_OK)
+        rc = connect_to_node(table, definition, &recorded, err);
     if (rc == BASE_OK)
         rc = get_schema_columns(table, definition, &recorded, err);
     if (rc == BASE_OK)
@@ -399,8 +400,10 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     if (!create)
         return BASE_OK;
 
-    BASE_TRY(table->attached ? vtabi_shadow_create(table, err)
-                             : vtabi_create_declared_indexes(table, err));
+    if (table->attached)
+        BASE_TRY(vtabi_shadow_create(table, err));
+    else
+        BASE_TRY(vtabi_create_declared_indexes(table, err));
     if (table->is_mirrored && table->host->partitioned && !table->attached)
         BASE_TRY(vtabi_partitioned_remember(table, definition.arguments, err));
     if (table->definition_to_store.len)
@@ -624,18 +627,18 @@ static int check_write(struct vtabi_table *table)
 static int recover_declaration(struct vtabi_table *table, int rc, bool is_before_writes)
 {
     const bool may_repeat = is_before_writes || vtabi_is_first_step_of_query(table->host->db);
-    return table->is_outdated && vtabi_host_reset_schema(table->host) && may_repeat
-               ? SQLITE_SCHEMA
-               : vtabi_txn_note_result(table, rc);
+    if (table->is_outdated && vtabi_host_reset_schema(table->host) && may_repeat)
+        return SQLITE_SCHEMA;
+    return vtabi_txn_note_result(table, rc);
 }
 
 static int module_filter(sqlite3_vtab_cursor *cursor, int plan_number, const char *plan, int argc,
                          sqlite3_value **argv)
 {
     const int rc = vtabi_cursor_filter(cursor, plan_number, plan, argc, argv);
-    return BASE_LIKELY(rc == SQLITE_OK)
-               ? rc
-               : recover_declaration((struct vtabi_table *)cursor->pVtab, rc, false);
+    if (BASE_LIKELY(rc == SQLITE_OK))
+        return rc;
+    return recover_declaration((struct vtabi_table *)cursor->pVtab, rc, false);
 }
 
 /* The slow-query log times a write outside BEGIN from xBegin, and a COMMIT from xSync. */
@@ -647,7 +650,9 @@ static int module_begin(sqlite3_vtab *vtab)
         vtabi_usage_begin(&table->write_usage, table->link);
 
     const int rc = check_write(table);
-    return rc == SQLITE_OK ? vtabi_txn_begin(vtab) : recover_declaration(table, rc, true);
+    if (rc != SQLITE_OK)
+        return recover_declaration(table, rc, true);
+    return vtabi_txn_begin(vtab);
 }
 
 static int module_sync(sqlite3_vtab *vtab)
@@ -691,7 +696,9 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     if (rc == SQLITE_OK)
         rc = vtabi_update(vtab, argc, argv, rowid);
     table->write_usage.rows += rc == SQLITE_OK;
-    return BASE_LIKELY(rc == SQLITE_OK) ? rc : vtabi_txn_note_result(table, rc);
+    if (BASE_LIKELY(rc == SQLITE_OK))
+        return rc;
+    return vtabi_txn_note_result(table, rc);
 }
 
 /* Implements xIntegrity for a table in a data directory. A cluster is not contacted. */

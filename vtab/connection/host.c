@@ -94,7 +94,7 @@ static void link_close(struct vtabi_link *link)
         node_session_free(link->session);
         node_release(link->node);
     }
-    BASE_ASSERT(link->cursor_count == 0);
+    BASE_ASSERT(link->cursor_count == 0); /* README.md, invariant 2 */
     link->probe = NULL;
     link->spare_read_count = 0;
     link->session = NULL;
@@ -128,6 +128,7 @@ void vtabi_host_release(void *arg)
     *at = host->next;
     vtabi_globals_unlock(sqlite3_api);
 
+    BASE_ASSERT(!host->tables); /* README.md, invariant 1 */
     vtabi_partitioned_free(host);
     while (host->links) {
         struct vtabi_link *link = host->links;
@@ -332,8 +333,8 @@ static int resolve_link(struct vtabi_host *host, const char *schema, struct base
 
     if (node_is_url(node_spec)) {
         struct node_location location;
-        const int rc = node_location_parse(node_spec, &location, err);
-        return rc == BASE_OK ? find_cluster_link(host, &location, out, err) : rc;
+        BASE_TRY(node_location_parse(node_spec, &location, err));
+        return find_cluster_link(host, &location, out, err);
     }
 
     if (node_spec.len == 0 && host->default_link) {

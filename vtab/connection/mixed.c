@@ -80,5 +80,7 @@ int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct ba
 
     for (int at = -1; link->has_stored && (file = next_file(db, &at));)
         vtabi_file_note_committed_rows(file);
-    return rc == BASE_OK && changed ? node_sync(link->session, err) : rc;
+    if (rc == BASE_OK && changed)
+        return node_sync(link->session, err);
+    return rc;
 }

@@ -91,9 +91,9 @@ int vtabi_txn_advance_snapshot(struct vtabi_link *link, struct base_err *err)
 {
     vtabi_txn_discard_ended_reads(link->host);
     const int rc = node_session_advance_snapshot(link->session, err);
-    return rc == BASE_E_CONFLICT
-               ? base_err_wrap(err, rc, "a change feed should be read before any table")
-               : rc;
+    if (rc == BASE_E_CONFLICT)
+        return base_err_wrap(err, rc, "a change feed should be read before any table");
+    return rc;
 }
 
 bool vtabi_txn_has_reads(struct vtabi_link *link)
@@ -182,12 +182,14 @@ void vtabi_txn_leave(struct vtabi_table *table)
     struct vtabi_link *link = table->link;
     if (!table->joined)
         return;
-    BASE_ASSERT(link && link->joined_count > 0);
+
+    BASE_ASSERT(link && link->joined_count > 0); /* README.md, invariant 3 */
     vtabi_write_barrier_clear(&table->host->barrier);
     table->joined = false;
     table->wrote = false;
     if (table->sync_round == link->sync_round && link->synced_count)
         link->synced_count--;
+
     if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
         node_txn_end(link->session);
         vtabi_drops_clear(link);
@@ -220,6 +222,8 @@ int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
     for (const struct vtabi_link *other = link->host->links; other; other = other->next)
         if (is_enlisted(other))
             return join_participant(link, err);
+
+    /* xBegin takes no argument, and the link must join there to learn of the open savepoints. */
     link->host->enlisting_link = link;
     int rc = vtabi_exec(link->host->db, err, "INSERT INTO %s.ringlet_enlist SELECT 0 WHERE 0",
                         vtabi_partitioned_choose_enlist_schema(link->host));
@@ -359,7 +363,7 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsign
     } else if (!link->has_updated && is_single_row_insert(table)) {
         /* The only row is written at once, after which the statement must not fail. */
         *flags = NODE_INSERT_ONLY_ROW;
-        return vtabi_host_retry_while_busy(table->host, lock_database_files, db, err);
+        return vtabi_txn_lock_files(table->host, err);
     }
     return BASE_OK;
 }
@@ -390,7 +394,8 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     vtabi_txn_discard_ended_reads(host);
     if (autocommit && !link->joined_count) {
         const bool is_lookup = link->is_looking_up_rows;
-        link->recorded_scope = is_lookup ? NODE_READS_STATEMENT : link->recorded_scope;
+        if (is_lookup)
+            link->recorded_scope = NODE_READS_STATEMENT;
         node_txn_set_read_scope(link->session,
                                 is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
         return BASE_OK;
@@ -478,6 +483,7 @@ void vtabi_txn_choose_locks(const struct vtabi_table *table, bool is_by_key,
     if (link->isolation != NODE_ISOLATION_NONE || !sqlite3_get_autocommit(table->host->db))
         return;
 
+    /* A statement that locked its partitions one by one could deadlock with another. */
     if (is_by_key && *of_plan == NODE_ISOLATION_NONE)
         *of_plan =
             is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION : NODE_ISOLATION_LOCK_TABLES;
@@ -549,15 +555,18 @@ int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
     BASE_TRY(vtabi_mixed_check_write(link, false, err));
     const bool must_join = !link->joined_count && (!sqlite3_get_autocommit(link->host->db) ||
                                                    vtabi_writes_database(link->host));
-    const int rc = must_join ? vtabi_txn_enlist(link, err) : BASE_OK;
+    if (must_join)
+        BASE_TRY(vtabi_txn_enlist(link, err));
     link->has_cql_write = true;
-    return rc;
+    return BASE_OK;
 }
 
 int vtabi_txn_finish_cql_write(struct vtabi_link *link, struct base_err *err)
 {
     const bool may_change_file = sqlite3_txn_state(link->host->db, NULL) == SQLITE_TXN_WRITE;
-    return may_change_file && !link->joined_count ? node_sync(link->session, err) : BASE_OK;
+    if (may_change_file && !link->joined_count)
+        return node_sync(link->session, err);
+    return BASE_OK;
 }
 
 /* Keeps the link in the transaction if `table`, which is about to be dropped, is its only
@@ -623,10 +632,12 @@ static int order_commits(struct vtabi_link *link, struct base_err *err)
     if (link->location || link->temporary)
         return BASE_OK;
 
+    /* The barrier spares the sync if SQLite writes nothing. Without one, the store syncs now. */
     host->barrier.before_write = sync_stores;
     host->barrier.arg = host;
-    return vtabi_write_barrier_set(&host->barrier, host->db) ? BASE_OK
-                                                             : node_sync(link->session, err);
+    if (vtabi_write_barrier_set(&host->barrier, host->db))
+        return BASE_OK;
+    return node_sync(link->session, err);
 }
 
 /* Returns true if another table has taken the place of `bound` in a cluster, or if a client of
@@ -699,6 +710,9 @@ static int explain_failed_commit(const struct vtabi_host *host, int rc, struct b
 /* Commits the link's writes. It runs when the last joined table gets its xSync. */
 static int commit_link(struct vtabi_link *link, struct base_err *err)
 {
+    BASE_ASSERT(link->synced_count == link->joined_count); /* README.md, invariant 4 */
+
+    /* Applied writes cannot be undone, so whatever may refuse the commit comes first. */
     BASE_TRY(check_rebuilds(link->host, err));
     BASE_TRY(vtabi_owned_prepare_commit(link, err));
     BASE_TRY(vtabi_txn_lock_files(link->host, err));
@@ -837,7 +851,11 @@ static int call_participants(sqlite3_vtab *vtab, int (*end)(sqlite3_vtab *),
         if (!is_enlisted(link))
             continue;
         sqlite3_vtab *participant = &link->participant->base;
-        const int rc = end ? end(participant) : mark(participant, level);
+        int rc;
+        if (end)
+            rc = end(participant);
+        else
+            rc = mark(participant, level);
         if (rc != SQLITE_OK) {
             sqlite3_free(vtab->zErrMsg);
             vtab->zErrMsg = participant->zErrMsg;
@@ -900,8 +918,12 @@ static int enlist_begin(sqlite3_vtab *vtab)
 {
     struct vtabi_link *link = ((struct enlist_table *)vtab)->host->enlisting_link;
     struct base_err err = {0};
-    int rc = link ? join_participant(link, &err)
-                  : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
+    if (!link)
+        return vtabi_report_status(
+            vtab, base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only"),
+            &err);
+
+    const int rc = join_participant(link, &err);
     ((struct enlist_table *)vtab)->has_begun = rc == BASE_OK;
     return vtabi_report_status(vtab, rc, &err);
 }

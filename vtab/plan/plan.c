@@ -636,7 +636,7 @@ static void use_filters(struct planner *p)
         append_text(p, p->plan.filter_count ? " " : " filter ");
         append_column(p, column, op_symbols[op]);
         base_buf_addf(&p->text, "[%d]", column);
-        BASE_ASSERT(p->plan.filter_count < VTABI_PLAN_FILTERS_MAX);
+        BASE_ASSERT(p->plan.filter_count < VTABI_PLAN_FILTERS_MAX); /* README.md, invariant 1 */
         p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
 
         if ((indexes[index_count] = find_index(p, i, op)) == NULL)
@@ -1237,6 +1237,9 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             append_replicas(&p);
         }
     }
+
+    BASE_ASSERT(p.plan.kind != VTABI_PLAN_PARTITION || p.plan.key_layout); /* invariant 2 */
+    BASE_ASSERT(!p.plan.is_search || !info->orderByConsumed); /* invariant 2 of vtab/search/ */
 
     estimate_cost(&p);
     vtabi_search_plan_adjust_cost(&p.plan, info);

@@ -125,7 +125,7 @@ static void cursor_detach(struct cursor *c)
 {
     if (!c->link)
         return;
-    BASE_ASSERT(c->link->cursor_count > 0);
+    BASE_ASSERT(c->link->cursor_count > 0); /* README.md, invariant 1 */
     c->link->cursor_count--;
     if (c->trail)
         node_trail_release(c->link->session, c->trail);
@@ -395,7 +395,7 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
             return fail_missing_key(c, err);
     }
-    BASE_ASSERT(at + (int)c->plan.filter_count <= argc);
+    BASE_ASSERT(at + (int)c->plan.filter_count <= argc); /* README.md, invariant 3 */
     if (c->plan.filter_count)
         BASE_TRY(read_filters(c, argv, (size_t)at, err));
 
@@ -406,7 +406,9 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
 
     if (c->plan.is_search)
         return vtabi_search_open(c, argv, err);
-    return c->plan.order_count ? vtabi_ranked_open(c, NULL, err) : BASE_OK;
+    if (c->plan.order_count)
+        return vtabi_ranked_open(c, NULL, err);
+    return BASE_OK;
 }
 
 /* Reading. */
@@ -836,7 +838,7 @@ static int validate_plan(struct cursor *c, struct base_err *err)
 /* Sets the parts of the read command that do not depend on xFilter's arguments. */
 static void init_read_command(struct cursor *c)
 {
-    BASE_ASSERT(c->open_count == 0);
+    BASE_ASSERT(c->open_count == 0); /* README.md, invariant 2 */
     c->consistency = get_table(c)->host->consistency;
     c->next_part = 0;
 

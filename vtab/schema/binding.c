@@ -18,6 +18,7 @@
 
 struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding)
 {
+    BASE_ASSERT(binding->refs > 0 && binding->schema); /* README.md, invariant 1 */
     binding->refs++;
     return binding;
 }
@@ -175,8 +176,9 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
 static const struct model_table *find_in_schema(const struct vtabi_table *table,
                                                 const struct model_schema *schema)
 {
-    return table->is_owned ? vtabi_owned_find(table, table->link, schema)
-                           : model_schema_table(schema, table->keyspace, table->cql_name);
+    if (table->is_owned)
+        return vtabi_owned_find(table, table->link, schema);
+    return model_schema_table(schema, table->keyspace, table->cql_name);
 }
 
 int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **schema,
@@ -349,6 +351,6 @@ const struct sql_declared_column *vtabi_get_declaration(const struct vtabi_table
 {
     BASE_ASSERT(column->id < table->binding->id_count);
     const int index = table->binding->declared_by_id[column->id] - table->first_user_column;
-    BASE_ASSERT(index >= 0 && index < table->column_count);
+    BASE_ASSERT(index >= 0 && index < table->column_count); /* README.md, invariant 2 */
     return &table->declared[index];
 }

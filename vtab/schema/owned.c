@@ -752,6 +752,7 @@ static void apply_changes(const struct vtabi_link *link, const struct vtabi_owne
 
 void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
 {
+    BASE_ASSERT(link->joined_count == 1); /* README.md, invariant 3 */
     for (struct vtabi_owned_changes **at = &link->owned_changes, *changes; (changes = *at);) {
         /* A COMMIT that fails after xSync may have taken effect nevertheless, if the cause was an
          * I/O error. The new tables then stay until the registry has been read again. */

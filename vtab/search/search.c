@@ -220,6 +220,8 @@ static int open_without_k(struct cursor *c, struct base_err *err)
 int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
+    BASE_ASSERT(c->plan.is_search && !c->search); /* README.md, invariant 1 */
+
     struct vtabi_search *s = c->search = sqlite3_malloc64(sizeof *s);
     if (!s)
         return base_err_no_memory(err, NULL);

@@ -392,7 +392,9 @@ static int put_value(struct vtabi_write *w, struct model_row_builder *row,
         return fail_unknown_expiry(w);
     struct model_cell cell = {.column = c->id, .ts = w->ts, .value = value};
     set_cell_expiry(w, &cell, expires_s);
-    return is_multicell ? put_collection(w, row, c, cell) : model_row_put_cell(row, &cell);
+    if (is_multicell)
+        return put_collection(w, row, c, cell);
+    return model_row_put_cell(row, &cell);
 }
 
 /* Writes the increment that changes a counter from the value that the statement read to `count`. */
@@ -419,7 +421,8 @@ static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int
                                     .flags = MODEL_CELL_COUNTER,
                                     .value = base_buf_view(value)};
     *wrote = true;
-    return rc == BASE_OK ? model_row_put_cell(row, &cell) : rc;
+    BASE_TRY(rc);
+    return model_row_put_cell(row, &cell);
 }
 
 /* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it wrote
@@ -435,10 +438,11 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
     /* In UPDATE ... FROM, a counter that is assigned its old value looks unassigned. If it is
      * static, earlier rows of the partition may have changed it, and this row must then change it
      * back. In all other cases put_counter() finds an increment of 0 and writes nothing. */
-    if (!vtabi_is_assigned(w, column))
-        return is_counter && !sqlite3_value_nochange(w->argv[column])
-                   ? put_counter(w, row, column, get_old_counter_value(w, column), wrote)
-                   : BASE_OK;
+    if (!vtabi_is_assigned(w, column)) {
+        if (!is_counter || sqlite3_value_nochange(w->argv[column]))
+            return BASE_OK;
+        return put_counter(w, row, column, get_old_counter_value(w, column), wrote);
+    }
 
     if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
                                     &value)) {
@@ -468,7 +472,11 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
                          "set it to 0, or add to coalesce(counter, 0)"));
 
     *wrote = true;
-    int rc = sql.kind == MODEL_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
+    int rc;
+    if (sql.kind == MODEL_SQL_NULL)
+        rc = put_null(w, row, c);
+    else
+        rc = put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
 
@@ -525,8 +533,10 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
     if (!w->binding->has_static)
         return BASE_OK;
     BASE_TRY(model_row_begin(&row, &w->writer->static_row, w->ts));
-    BASE_TRY(renews_static_row(w) ? put_all_columns(w, &row, MODEL_COLUMN_STATIC, wrote)
-                                  : put_columns(w, &row, MODEL_COLUMN_STATIC, wrote));
+    if (renews_static_row(w))
+        BASE_TRY(put_all_columns(w, &row, MODEL_COLUMN_STATIC, wrote));
+    else
+        BASE_TRY(put_columns(w, &row, MODEL_COLUMN_STATIC, wrote));
     model_row_end(&row);
     BASE_TRY(model_index_check_row(w->schema, base_buf_view(&w->writer->static_row), w->err));
     if (!*wrote)

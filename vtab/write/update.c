@@ -82,8 +82,10 @@ static int check_column(struct vtabi_write *w, const struct model_column *c)
         return BASE_OK;
     if (column >= 0)
         vtabi_get_new_value(w, column, &sql);
+    if (sql.kind == MODEL_SQL_NULL && model_check_is_not_null(c))
+        return fail_not_null(w, c->name);
     if (sql.kind == MODEL_SQL_NULL)
-        return model_check_is_not_null(c) ? fail_not_null(w, c->name) : BASE_OK;
+        return BASE_OK;
 
     base_buf_reset(&w->writer->value);
     BASE_TRY(vtabi_serialize_new_value(w, column, &sql));
@@ -146,15 +148,15 @@ static int set_consistency(struct vtabi_write *w)
     w->consistency = scan >= 0 ? scan : w->table->host->consistency;
     w->local_serial = w->table->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
     sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_CONSISTENCY);
-    const int rc = value && sqlite3_value_type(value) != SQLITE_NULL
-                       ? set_explicit_consistency(w, value)
-                       : BASE_OK;
+    if (value && sqlite3_value_type(value) != SQLITE_NULL)
+        BASE_TRY(set_explicit_consistency(w, value));
+
     /* A serial level chooses the Paxos quorum, and the row is committed to the same quorum. */
     if (is_serial(w->consistency) && is_conditional_insert(w)) {
         w->local_serial = w->consistency == BASE_CL_LOCAL_SERIAL;
         w->consistency = w->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM;
     }
-    return rc;
+    return BASE_OK;
 }
 
 /* Reading the existing row. */
@@ -205,9 +207,9 @@ static void close_probe_read(struct vtabi_write *w)
  * such a row, which an ordinary table would store, under a generated key if it is an integer. */
 static int fail_missing_key(struct vtabi_write *w, int rc)
 {
-    return w->insert && w->conflict == SQLITE_IGNORE
-               ? rc
-               : fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL, rc);
+    if (w->insert && w->conflict == SQLITE_IGNORE)
+        return rc;
+    return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL, rc);
 }
 
 /* Appends the value of a key column of the new row to the writer's `value` buffer. If the statement
@@ -221,8 +223,8 @@ static int put_key_value(struct vtabi_write *w, int column)
 
     if (w->old && !vtabi_is_assigned(w, column)) {
         bool present;
-        int rc = vtabi_row_get_value(w->old, c, &value, &present, w->err);
-        return rc == BASE_OK ? base_buf_put_slice(&w->writer->value, value) : rc;
+        BASE_TRY(vtabi_row_get_value(w->old, c, &value, &present, w->err));
+        return base_buf_put_slice(&w->writer->value, value);
     }
 
     if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
@@ -258,6 +260,7 @@ static int build_pkey(struct vtabi_write *w)
         ends = (size_t *)(void *)(values + n);
     }
 
+    /* The buffer may move as it grows, so the slices are made when it is complete. */
     base_buf_reset(&b->value);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
         rc = put_key_value(w, w->binding->partition[i]);
@@ -270,8 +273,10 @@ static int build_pkey(struct vtabi_write *w)
     base_buf_reset(&b->pkey);
     if (rc == BASE_OK) {
         rc = model_pk_compose(values, n, &b->pk, w->err);
-        rc = rc == BASE_OK ? model_pkey_put(base_buf_view(&b->pk), &b->pkey)
-                           : base_err_wrap(w->err, rc, "%s", w->table->name);
+        if (rc == BASE_OK)
+            rc = model_pkey_put(base_buf_view(&b->pk), &b->pkey);
+        else
+            rc = base_err_wrap(w->err, rc, "%s", w->table->name);
     }
 
     if (values != inline_values)
@@ -327,21 +332,23 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
 static int submit_mutations(struct vtabi_write *w, size_t count)
 {
     struct node_session *session = w->table->link->session;
-    const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
+    const bool is_first = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
     struct model_write spec = {.mutations = base_buf_view(&w->writer->mutation),
                                .mutation_count = count,
                                .consistency = w->consistency,
                                .local_serial = w->local_serial,
                                .logged = count > 1};
-    if (standalone)
+    if (is_first)
         spec.bytes = base_buf_share(&w->writer->mutation);
+
     unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
     /* A conditional write would not keep the timestamp that the statement has chosen. */
     if (w->has_writetime || vtabi_table_is_blind(w->table))
         flags |= NODE_WRITE_BLIND;
     if (!w->insert && !model_table_has_counters(w->schema))
         flags |= NODE_WRITE_FOUND_ROW;
+
     int rc = node_write_rows(session, w->schema, &spec, flags, w->err);
     base_shared_release(spec.bytes);
     return rc;
@@ -374,7 +381,9 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
     bool found = false;
     int rc = probe(w, pkey, ckey, 0, &live, &found);
     close_probe_read(w);
-    return rc == BASE_OK && found ? fail_duplicate_key(w) : rc;
+    if (rc == BASE_OK && found)
+        return fail_duplicate_key(w);
+    return rc;
 }
 
 /* Writes the mutation of a conditional INSERT. */
@@ -389,7 +398,9 @@ static int submit_if_absent(struct vtabi_write *w)
     BASE_TRY(vtabi_txn_prepare_conditional_insert(table, &flags, w->err));
     table->wrote = true;
     int rc = node_insert_if_absent(table->link->session, w->schema, &spec, flags, w->err);
-    return rc == BASE_E_CONDITION ? fail_duplicate_key(w) : rc;
+    if (rc == BASE_E_CONDITION)
+        return fail_duplicate_key(w);
+    return rc;
 }
 
 /* Returns true if the INSERT writes only the static row: the table has static columns, and all
@@ -482,7 +493,7 @@ static int insert(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->writer;
     bool wrote = true, wrote_static;
-    bool standalone = is_static_insert(w);
+    bool is_static = is_static_insert(w);
 
     const int hex_key = w->table->hex_key_column;
     if (sqlite3_value_type(w->argv[w->table->row_key_column]) != SQLITE_NULL ||
@@ -503,18 +514,18 @@ static int insert(struct vtabi_write *w)
     base_buf_reset(&b->ckey);
     base_buf_reset(&b->row);
     base_buf_reset(&b->originals);
-    if (!standalone)
+    if (!is_static)
         BASE_TRY(build_ckey(w));
 
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
-    if (!standalone)
+    if (!is_static)
         BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
 
     if (w->schema->has_checks)
         BASE_TRY(check_constraints(w));
-    if (w->binding->has_undeclared && get_new_row_extent(w) == VTABI_REPLACING_ROW && !standalone)
+    if (w->binding->has_undeclared && get_new_row_extent(w) == VTABI_REPLACING_ROW && !is_static)
         BASE_TRY(check_replaceable(w));
-    if (standalone && !wrote_static)
+    if (is_static && !wrote_static)
         return fail_missing_key(
             w, base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT requires the clustering columns or a static column",
@@ -585,11 +596,14 @@ static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct 
                      struct base_slice *ckey)
 {
     base_buf_reset(&w->writer->old_key);
-    const int rc = w->table->sql_key_column >= 0
-                       ? encode_sql_key(w, key_argument)
-                       : vtabi_value_decode_hex(key_argument, &w->writer->old_key);
+    int rc;
+    if (w->table->sql_key_column >= 0)
+        rc = encode_sql_key(w, key_argument);
+    else
+        rc = vtabi_value_decode_hex(key_argument, &w->writer->old_key);
     if (rc != BASE_OK && rc != BASE_E_INVALID)
         return rc;
+
     const struct base_slice key = base_buf_view(&w->writer->old_key);
     const size_t len = rc == BASE_OK && key.len ? model_pkey_len(key) : 0;
     if (len == 0)
@@ -608,10 +622,14 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
                             "totals: set them to 0, or use ringlet_cql('DELETE …') for keys that "
                             "will never be used again",
                             w->table->name);
+
     BASE_TRY(split_key(w, key_argument, &pkey, &ckey));
     BASE_TRY(set_consistency(w));
     w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
-    BASE_TRY(ckey.len ? vtabi_build_row_deletion(w) : vtabi_build_static_deletion(w));
+    if (ckey.len)
+        BASE_TRY(vtabi_build_row_deletion(w));
+    else
+        BASE_TRY(vtabi_build_static_deletion(w));
     BASE_TRY(put_mutation(w, pkey, ckey));
     BASE_TRY(submit_mutations(w, 1));
 
@@ -672,10 +690,10 @@ static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey
              !base_slice_equal(base_buf_view(&w->writer->pkey), old_pkey))
         reason = "cannot move the row to another partition, because its static values belong to "
                  "the partition";
-    return reason ? base_err_set(w->err, BASE_E_INVALID,
-                                 "%s: %s; INSERT the new row and DELETE the old one",
-                                 w->table->name, reason)
-                  : BASE_OK;
+    if (!reason)
+        return BASE_OK;
+    return base_err_set(w->err, BASE_E_INVALID, "%s: %s; INSERT the new row and DELETE the old one",
+                        w->table->name, reason);
 }
 
 /* Records the new key in the writer as one to which UPDATE OR REPLACE has moved a row. */
@@ -695,20 +713,21 @@ static int remember_replaced(struct vtabi_write *w)
 static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
 {
     bool is_new = true;
-    int rc = w->table->replaced_keys.count
-                 ? vtabi_key_set_add(&w->table->replaced_keys, key, &is_new)
-                 : BASE_OK;
-    return is_new ? rc
-                  : base_err_set(w->err, BASE_E_INVALID,
-                                 "%s: UPDATE OR REPLACE moves a row onto one that it has yet to "
-                                 "update: change the keys one at a time",
-                                 w->table->name);
+    if (w->table->replaced_keys.count)
+        BASE_TRY(vtabi_key_set_add(&w->table->replaced_keys, key, &is_new));
+    if (is_new)
+        return BASE_OK;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s: UPDATE OR REPLACE moves a row onto one that it has yet to "
+                        "update: change the keys one at a time",
+                        w->table->name);
 }
 
 /* Makes the write depend on every column of w->old. A standalone store does so for any row. */
 static int depend_on_old_row(struct vtabi_write *w)
 {
     struct vtabi_link *link = w->table->link;
+    BASE_ASSERT(w->old); /* README.md, invariant 2 */
     w->guards |= NODE_WRITE_WHOLE_ROW;
     if (node_txn_get_protection(link->session, w->schema) != NODE_PROTECT_VALUES)
         return BASE_OK;
@@ -722,6 +741,7 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     struct vtabi_writer *b = w->writer;
     bool wrote;
 
+    /* The commit must fail if another client has inserted the new key in the meantime. */
     if (w->conflict != SQLITE_REPLACE &&
         (w->table->rejects_duplicates || !vtabi_table_is_blind(w->table)))
         w->guards = NODE_WRITE_NEW_ROW;
@@ -735,11 +755,13 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
 
     close_probe_read(w); /* the old row is no longer needed */
-    BASE_TRY(w->conflict == SQLITE_REPLACE
-                 ? remember_replaced(w)
-                 : check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
+    if (w->conflict == SQLITE_REPLACE)
+        BASE_TRY(remember_replaced(w));
+    else
+        BASE_TRY(check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
 
     BASE_TRY(vtabi_build_row_deletion(w));
+    BASE_ASSERT(b->mutation.len); /* the new row has not been submitted (README.md, invariant 1) */
     BASE_TRY(put_mutation(w, old_pkey, old_ckey));
     return submit_mutations(w, 2);
 }
@@ -750,6 +772,7 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
 {
     bool wrote_static = false, wrote = false;
 
+    /* An empty clustering key stands for a partition that has only static values. */
     if (!ckey.len)
         w->expires_s = w->static_expires_s;
     if (w->has_ttl || extent == VTABI_WHOLE_ROW)
@@ -847,6 +870,8 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     BASE_TRY(vtabi_row_init(&old, w->binding));
     int rc = probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
     w->old = &old;
+
+    /* A vanished row is skipped, unless the write was to renew it or depends on the read. */
     if (rc == BASE_OK && found)
         rc = update_old_row(w, pkey, ckey);
     else if (rc == BASE_OK && (w->has_ttl || w->table->link->probe_cmd.prefers_own_writes))
@@ -854,6 +879,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
                           "%s: a row was deleted or has expired since the statement read it; run "
                           "the statement again",
                           w->table->name);
+
     close_probe_read(w);
     w->old = NULL;
     vtabi_row_fini(&old);
@@ -945,6 +971,8 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
 
     if (w->conflict == SQLITE_REPLACE)
         BASE_TRY(vtabi_prepare_defaults(w));
+
+    /* SQLite marks no column as unchanged in an UPDATE ... FROM (point 3 above). */
     if (!sqlite3_value_nochange(new_key) ||
         !sqlite3_value_nochange(w->argv[w->table->row_key_column]))
         BASE_TRY(prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated));
@@ -960,6 +988,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     if (is_repeated)
         return BASE_OK;
 
+    /* Most updates write only the assigned cells, and so need not read the row again. */
     w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
     if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema))
         return update_after_read(w, pkey, ckey);
@@ -1009,6 +1038,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     if (rc != BASE_OK)
         return vtabi_report_status(vtab, rc, &err);
 
+    /* argv has the old key, which is NULL for an INSERT. Except for a DELETE, the new key and the
+     * values of all columns follow. */
     struct vtabi_write w = {
         .table = table,
         .binding = table->binding,
