@@ -197,7 +197,7 @@ int model_strings_decode(const struct model_strings *vector, size_t begin, size_
 bool model_strings_get_integer_bounds(const struct model_strings *v, int64_t *least,
                                       int64_t *greatest)
 {
-    uint64_t span;
+    uint64_t span = 0;
     if (v->encoding != MODEL_STRINGS_FIXED || v->len_max == 0 || v->len_max > sizeof(uint64_t) ||
         v->lane_count > 1)
         return false;
@@ -223,7 +223,7 @@ static double get_quotient(const struct model_strings *v, int64_t integer)
 bool model_strings_get_real_bounds(const struct model_strings *v, double *least, double *greatest)
 {
     enum { CORRECTION_MAX = 1 << 16 }; /* far too small to double a float */
-    uint64_t span, corrections_span;
+    uint64_t span = 0, corrections_span = 0;
     if (v->encoding != MODEL_STRINGS_DECIMAL || !model_numbers_get_span(v->numbers, &span) ||
         !model_numbers_get_span(&v->numbers[1], &corrections_span))
         return false;
