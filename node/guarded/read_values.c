@@ -199,9 +199,9 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
 }
 
 /* Notes one column of `live`, or only the existence of the row if `column` is NULL. */
-static int note_column(struct node_session *session, const struct model_table *table,
-                       const struct model_live_row *live, const struct model_column *column,
-                       struct base_err *err)
+static int note_column(struct node_session *session, const struct nodei_txn *txn,
+                       const struct model_table *table, const struct model_live_row *live,
+                       const struct model_column *column, struct base_err *err)
 {
     struct nodei_read_values *all = session->guarded.values;
     const bool is_static = column && column->kind == MODEL_COLUMN_STATIC;
@@ -217,12 +217,13 @@ static int note_column(struct node_session *session, const struct model_table *t
         return BASE_OK;
 
     const struct model_range range = {ckey, ckey};
-    struct nodei_own_write own;
+    struct nodei_own_write own = {0};
     struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table->id;
     cmd.pkey = live->pkey;
     cmd.slices = (struct model_slices){&range, is_static ? 0 : 1};
-    BASE_TRY(nodei_find_own_write(session, &cmd, id, &own, err));
+    if (txn)
+        BASE_TRY(nodei_find_own_write(session, &cmd, id, &own, err));
     if (own.has_column)
         return BASE_OK;
 
@@ -237,9 +238,9 @@ static int note_column(struct node_session *session, const struct model_table *t
     return column ? add_value(all, row, column, live, err) : BASE_OK;
 }
 
-int node_txn_note_values(struct node_session *session, const struct model_table *table,
-                         const struct model_live_row *row, const struct model_column *column,
-                         struct base_err *err)
+int nodei_note_values(struct node_session *session, const struct nodei_txn *txn,
+                      const struct model_table *table, const struct model_live_row *row,
+                      const struct model_column *column, struct base_err *err)
 {
     if (column && column->kind != MODEL_COLUMN_REGULAR && column->kind != MODEL_COLUMN_STATIC)
         return BASE_OK;
@@ -249,11 +250,18 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
         base_arena_init(&session->guarded.values->arena);
         session->guarded.values->rows.arena = &session->guarded.values->arena;
     }
-    BASE_TRY(note_column(session, table, row, column, err));
+    BASE_TRY(note_column(session, txn, table, row, column, err));
     for (size_t i = table->partition_key_count + table->clustering_count;
          !column && i < table->column_count; i++)
-        BASE_TRY(note_column(session, table, row, &table->columns[i], err));
+        BASE_TRY(note_column(session, txn, table, row, &table->columns[i], err));
     return BASE_OK;
+}
+
+int node_txn_note_values(struct node_session *session, const struct model_table *table,
+                         const struct model_live_row *row, const struct model_column *column,
+                         struct base_err *err)
+{
+    return nodei_note_values(session, &session->txn, table, row, column, err);
 }
 
 bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id)

@@ -5,10 +5,13 @@
 #define NODE_GUARDED_READ_VALUES_H
 
 #include "model/row/mutation.h"
+#include "node/session/protocol.h"
 
-struct model_read;
-struct model_table;
-struct node_session;
+/* Implements node_txn_note_values(). `txn` is NULL if `row` was read without the transaction's
+ * writes, so that all its values are committed ones. */
+BASE_MUST int nodei_note_values(struct node_session *session, const struct nodei_txn *txn,
+                                const struct model_table *table, const struct model_live_row *row,
+                                const struct model_column *column, struct base_err *err);
 
 /* What a transaction has written to one row. */
 struct nodei_own_write {

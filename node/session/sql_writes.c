@@ -9,6 +9,7 @@
 #include "model/row/condition.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
+#include "node/guarded/read_values.h"
 #include "node/session/read.h"
 #include "node/session/session.h"
 
@@ -79,7 +80,7 @@ int nodei_check_absent(struct node_session *session, const struct node_write_req
     if (rc == BASE_OK)
         rc = node_read_next(session->existence_read, &row, err);
     if (rc == BASE_OK && row.pkey.len && flags & NODEI_READ_COMMITTED)
-        rc = node_txn_note_values(session, write->table, &row, NULL, err);
+        rc = nodei_note_values(session, NULL, write->table, &row, NULL, err);
     node_read_close(session->existence_read);
     return rc == BASE_OK && row.pkey.len
                ? base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written")
