@@ -29,7 +29,8 @@ struct nodei_txn;
 struct node_stream {
     struct model_source *source; /* includes the transaction's writes; open, released or NULL */
     struct node_pages *pages;    /* remote pages (node/backend/backend.h) */
-    /* set before opening to record the stored rows of `pages` (read_record.h); may be NULL */
+    /* set before opening to record the stored rows of `pages` (node/checked/read_record.h); may be
+     * NULL */
     struct nodei_recorder *recorder;
     /* Set before opening: the session's transaction if the read is to see its writes, or NULL, and
      * what the read adds to their timestamps so that they supersede the stored data. */
@@ -133,8 +134,8 @@ struct node_backend {
      * can do so. NULL if the backend never can. `order_flags` is as in struct nodei_order. */
     int (*commit_spill)(struct node_session *session, struct lsm_spill *spill, uint8_t order_flags,
                         struct base_err *err);
-    /* Does what nodei_store_txn_update() does for session->serial.txn_state, without a read. NULL if the
-     * backend never leads to a standalone store. */
+    /* Does what nodei_store_txn_update() does for session->serial.txn_state, without a read. NULL
+     * if the backend never leads to a standalone store. */
     int (*update_txn)(struct node_session *session, struct base_err *err);
     /* Syncs the commit log of the data directory and, if `flushes` is set, flushes the tables of
      * keyspaces without durable_writes. NULL if the node never has a directory. */
@@ -144,7 +145,8 @@ struct node_backend {
     int (*read)(struct node_session *session, const struct model_table *table,
                 struct model_read *cmd, int consistency, struct node_stream *stream,
                 struct base_err *err);
-    /* Starts the reads that `read` has left in session->backend.read_group. NULL if it leaves none. */
+    /* Starts the reads that `read` has left in session->backend.read_group. NULL if it leaves
+     * none. */
     void (*submit_reads)(struct node_session *session);
     /* Ends the read and releases what it holds, but keeps the stream's memory for reuse. */
     void (*release_stream)(struct node_stream *stream);

@@ -5,10 +5,10 @@
  * writes in one call of transact(). Below, "transaction" alone means the serializable kind.
  *
  * Invariants:
- *  1. Every write is a commit of node/serial/conflict/, which holds the locks of its partitions. So the
- *     reads of a conditional write, a counter update or a transaction see the present state, and
- *     stay true until it has written. Timestamps are assigned under those locks, and a change feed
- *     has its writes in their order.
+ *  1. Every write is a commit of node/serial/conflict/, which holds the locks of its partitions. So
+ *     the reads of a conditional write, a counter update or a transaction see the present state,
+ *     and stay true until it has written. Timestamps are assigned under those locks, and a change
+ *     feed has its writes in their order.
  *  2. Inside a session transaction, a condition sees the snapshot and the session's own writes, and
  *     the write is buffered with them. The commit validates what the condition has read.
  *  3. Schema changes are serialized. After an error from the metadata log, nothing has changed. */
@@ -428,8 +428,8 @@ static int write_once(struct node_session *session, const struct node_write_requ
  * An attempt may read before it writes: the rows of a condition, a counter's value, or the old rows
  * for a view update. If the table is truncated in between, the write would be based on data that no
  * longer exists. The attempt therefore passes the schema epoch at which it began
- * (session->backend.write_epoch) to the store, which returns STALE if a TRUNCATE has happened since. The
- * attempt is repeated once the newer epoch is visible. */
+ * (session->backend.write_epoch) to the store, which returns STALE if a TRUNCATE has happened
+ * since. The attempt is repeated once the newer epoch is visible. */
 static bool end_attempt(struct node_session *session, int rc)
 {
     const uint64_t epoch = session->backend.write_epoch;

@@ -46,7 +46,7 @@ BASE_MUST int nodei_write_with_views(struct node_session *session, const struct 
 BASE_MUST int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err);
 /* Completes or discards the Paxos rounds that a node has left in the store. A standalone owner
  * calls it after recovery, before it serves any request. Returns CORRUPT, or the error of a read or
- * a write. (leftover_commits.c) */
+ * a write. (node/serial/leftover_commits.c) */
 BASE_MUST int nodei_complete_leftover_commits(struct node *node, struct base_err *err);
 
 /* A cluster. */

@@ -215,7 +215,8 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
         BASE_TRY(nodei_txn_open_shifted(session, cmd, stream->shift_us, &own, err));
 
     /* The transaction's writes can make a stored row match the filters. A remote index does not
-     * know those writes and would omit the row, so do not use one. lookup.c avoids this case. */
+     * know those writes and would omit the row, so do not use one. node/buffer/lookup.c avoids this
+     * case. */
     cmd->no_index |= own != NULL;
     cmd->live_only = cmd->pkey.len && !own && !stream->raw && !cmd->tombstones;
     cmd->takes_batches &= !own && !stream->raw;

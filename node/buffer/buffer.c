@@ -16,7 +16,8 @@
  *  3. `savepoints` is in ascending order of both level and len.
  *  4. If the bytes of the first write are reference-counted, they are kept by reference (`first`)
  *     and copied only if something other than COMMIT follows. Most transactions have one write.
- *  5. Every other write passes the checks of write_checks.h before it counts as buffered. */
+ *  5. Every other write passes the checks of node/session/write_checks.h before it counts as
+ *     buffered. */
 #include "node/buffer/buffer.h"
 
 #include "base/consistency.h"

@@ -6,7 +6,8 @@
 #include "node/backend/backend.h"
 
 /* Adds an unconditional write to write->txn, which must be open. A failure adds nothing. Returns
- * INVALID if that would mix counters with other writes, and the errors of write_checks.h. */
+ * INVALID if that would mix counters with other writes, and the errors of
+ * node/session/write_checks.h. */
 BASE_MUST int nodei_txn_append_write(struct node_session *session,
                                      const struct node_write_request *write, struct base_err *err);
 /* Discards all writes, buffered or spilled. Savepoints remain and move to the start. */

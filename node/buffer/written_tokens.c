@@ -1,4 +1,4 @@
-/* The tokens of the partitions in a transaction's buffer (session.h), as a hash set with linear
+/* The tokens of the partitions in a transaction's buffer (buffer.h), as a hash set with linear
  * probing. A read of any other partition needs no overlay.
  *
  * Invariants:

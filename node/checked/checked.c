@@ -134,8 +134,8 @@ static int commit(struct node_session *session, const struct node_write_request 
                   bool is_last, struct base_err *err)
 {
     (void)is_last;
-    BASE_ASSERT(!session->serial.txn_state ||
-                session->commit); /* invariant 1 of session/protocol.c */
+    /* Invariant 1 of node/session/protocol.c. */
+    BASE_ASSERT(!session->serial.txn_state || session->commit);
     return nodei_check_and_write(session, write, err);
 }
 

@@ -54,8 +54,8 @@ BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct ba
  * Returns NOMEM, or an I/O error of a temporary file. */
 BASE_MUST int nodei_follow_trails(struct node_session *session, struct base_uuid table_id,
                                   struct base_err *err);
-/* Moves the digests of the rows that `helper` has scanned with `records_all_reads` set to the session's
- * record, if that still has a read of the table. `helper` must have no open reads. */
+/* Moves the digests of the rows that `helper` has scanned with `records_all_reads` set to the
+ * session's record, if that still has a read of the table. `helper` must have no open reads. */
 void nodei_adopt_reads(struct node_session *session, struct node_session *helper,
                        struct base_uuid table_id);
 /* Records how far the open reads have come. */

@@ -2,7 +2,7 @@
  * The session records a digest of each read. Every further read, and the commit, repeats all
  * recorded reads in one round, which is a single atomic backend transaction
  * (model/row/transaction.h), and fails with CONFLICT if a digest has changed. A standalone store
- * needs none of this (isolation.h).
+ * needs none of this (node/serial/isolation.h).
  *
  * Invariants:
  *  1. Everything that a transaction has read by partition key was true at one moment: that of its

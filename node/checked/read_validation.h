@@ -28,7 +28,7 @@ BASE_MUST int nodei_open_validated_read(struct node_session *session,
                                         const struct model_table *table,
                                         const struct model_read *cmd, struct base_buf *page,
                                         struct model_source **out, struct base_err *err);
-/* Opens the prepared stream of `read` (read.h) with nodei_open_validated_read(). */
+/* Opens the prepared stream of `read` (node/session/read.h) with nodei_open_validated_read(). */
 BASE_MUST int nodei_read_validated(struct node_read *read, struct base_err *err);
 
 /* Returns true if the session has a record of reads of transactional tables, which its commit must

@@ -1,5 +1,5 @@
 /* Guards protect the writes of SQL over cassandra://, where CQL can express nothing else. Other
- * connections to a cluster use checked_commit.c.
+ * connections to a cluster use node/checked/checked_commit.c.
  *
  * A guard is a condition on the row that a buffered mutation writes, which the commit tests again:
  * the row must still be absent, or must still have the values that the transaction has read from it
@@ -7,8 +7,8 @@
  * and reports a partial write if one of them fails.
  *
  * Invariants:
- *  1. session->guarded.guards is in the order of the buffer. Their number is part of txn->tally, so a
- *     rollback to a savepoint removes them with their mutations.
+ *  1. session->guarded.guards is in the order of the buffer. Their number is part of txn->tally, so
+ *     a rollback to a savepoint removes them with their mutations.
  *  2. A guard applies to the committed state. It therefore includes nothing that the transaction
  *     has read from its own writes.
  *  3. Once a guard has `must_be_alone`, all later ones do, and the buffer has one partition. */
@@ -390,8 +390,8 @@ static int commit(struct node_session *session, const struct node_write_request 
     const bool is_buffer = !write->table;
     struct model_write guarded = *write->spec;
     (void)is_last;
-    BASE_ASSERT(!session->checked.record &&
-                !session->serial.txn_state); /* invariant 1 of session/protocol.c */
+    /* Invariant 1 of node/session/protocol.c. */
+    BASE_ASSERT(!session->checked.record && !session->serial.txn_state);
 
     /* CQL can validate a scan of a transactional table only by repeating it beforehand. */
     if (is_buffer && nodei_has_validated_reads(session)) {

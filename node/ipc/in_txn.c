@@ -3,7 +3,8 @@
  *
  * The request consists of:
  *  - the id of the client process and the busy timeout in nanoseconds, as varints
- *  - a varint that is ignored. The value 0 makes an owner of release 0.5.0 check a write against its
+ *  - a varint that is ignored. The value 0 makes an owner of release 0.5.0 check a write against
+ *  its
  *    running migrations. Without a head, it would refuse every table that it has ever migrated.
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
  *    in the order of list_numbers(), and the read set (varint length, bytes).

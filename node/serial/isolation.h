@@ -55,9 +55,9 @@ BASE_MUST int node_session_share_snapshot(struct node_session *session,
 /* For the rest of node/. */
 
 /* Records a read that is about to be opened, limits cmd->now_s to the time of the snapshot, and
- * prepares session->serial.txn_state for the backend. Sets *tracks_expiry if the expiry of the rows must
- * be passed to nodei_note_expiry(). After OK, the caller passes the result of opening the read to
- * nodei_end_isolated_open(), which returns it. Fails with NOMEM, or like a read. */
+ * prepares session->serial.txn_state for the backend. Sets *tracks_expiry if the expiry of the rows
+ * must be passed to nodei_note_expiry(). After OK, the caller passes the result of opening the read
+ * to nodei_end_isolated_open(), which returns it. Fails with NOMEM, or like a read. */
 BASE_MUST int nodei_begin_isolated_open(struct node_session *session,
                                         const struct model_table *table, struct model_read *cmd,
                                         unsigned flags, bool *tracks_expiry, struct base_err *err);

@@ -1,6 +1,6 @@
 /* Completes the commits that a node without peers had in progress when it left its directory
- * (backend.h). A standalone store does not run Paxos. Without this step, it would show such a
- * commit in part, and the next node would apply the rest on top of later writes.
+ * (node/backend/backend.h). A standalone store does not run Paxos. Without this step, it would show
+ * such a commit in part, and the next node would apply the rest on top of later writes.
  *
  * The writes keep their timestamps, and the accepted values are discarded after them, so an
  * interrupted attempt can be repeated. */

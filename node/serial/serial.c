@@ -1,6 +1,6 @@
 /* The serial protocol, which makes the transactions of a standalone store serializable. Every read
- * joins the read set (isolation.h), which the store's owner validates at the commit (conflict.h).
- * A write therefore needs no condition of its own. */
+ * joins the read set (isolation.h), which the store's owner validates at the commit
+ * (node/serial/conflict/conflict.h). A write therefore needs no condition of its own. */
 #include "node/serial/isolation.h"
 #include "node/session/read.h"
 #include "node/session/session.h"

@@ -32,7 +32,7 @@ struct node_read {
     unsigned age;                       /* node->age when opened; detects a fork */
     bool open;
     bool tracks_expiry, is_lookup; /* for nodei_note_expiry() */
-    bool has_page;                 /* the stream reads from `page`, or is a lookup (lookup.h) */
+    bool has_page; /* the stream reads from `page`, or is a lookup (node/buffer/lookup.h) */
     struct base_buf page;
     uint32_t row_count;
     /* Wraps `stream` for `rows` when a single call may run long and must check for interrupts: */

@@ -42,12 +42,13 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct model_tran
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
 /* Returns an upper bound of the table's committed timestamps, or INT64_MAX in a cluster. It may
- * ignore those from the clock, above which a commit is redated anyway (commit_order.h). */
+ * ignore those from the clock, above which a commit is redated anyway
+ * (node/serial/commit_order.h). */
 int64_t nodei_get_timestamp_bound(struct node_session *session, const struct model_table *table);
-/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. The write must replace the
- * data that the condition saw, even if that data has later timestamps, so its timestamps
- * are first raised above them. This step is skipped for a transactional
- * table, whose commit raises them, and for a backend whose replicas evaluate conditions. */
+/* Passes the single mutation of `write`, whose condition has been found to hold, to nodei_write().
+ * It must replace the data that the condition saw, even if that data has later timestamps, so its
+ * own are first raised above them. This step is skipped for a transactional table, whose commit
+ * raises them, and for a backend whose replicas evaluate conditions. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session,
                                        const struct node_write_request *write,
                                        struct base_err *err);

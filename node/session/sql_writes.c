@@ -2,7 +2,8 @@
  *
  * A conditional INSERT of a single row is one lightweight transaction. Otherwise each row is looked
  * up and buffered, so that a later failure leaves nothing. The commit validates that lookup like
- * any other read (isolation.h, read_record.h), or else the row gets a guard (guards.c). */
+ * any other read (node/serial/isolation.h, node/checked/read_record.h), or else the row gets a
+ * guard (node/guarded/guards.c). */
 #include "node/session/sql_writes.h"
 
 #include "base/consistency.h"

@@ -121,7 +121,8 @@ static bool needs_stamping(const struct node_session *session, const struct mode
              model_overwrite_extends_list(table, &m)));
 }
 
-/* Like nodei_txn_append_write(), but first gives the mutations of transactional tables the current time. */
+/* Like nodei_txn_append_write(), but first gives the mutations of transactional tables the current
+ * time. */
 static int append_stamped(struct node_session *session, struct node_write_request write,
                           struct base_err *err)
 {
@@ -169,7 +170,7 @@ static int write_plain(struct node_session *session, struct node_write_request *
         txn->was_raised = false;
         if (bypasses_buffer || txn->buf.len + spec->mutations.len > chunk)
             BASE_TRY(nodei_txn_send_chunk(session, err));
-        bypasses_buffer |= txn->was_raised; /* invariant 4 of checked_commit.c */
+        bypasses_buffer |= txn->was_raised; /* invariant 4 of node/checked/checked_commit.c */
     }
 
     if (bypasses_buffer) {

@@ -31,8 +31,8 @@ BASE_MUST int nodei_check_buffered_writes(struct node_session *session,
  * remaining statements in autocommit mode. */
 int nodei_describe_full_buffer(const struct node_session *session, int rc, struct base_err *err);
 
-/* Returns LIMIT for a transaction that has outgrown its buffer and cannot spill (spill.h). The
- * formatted text completes the sentence "... because". */
+/* Returns LIMIT for a transaction that has outgrown its buffer and cannot spill
+ * (node/buffer/spill.h). The formatted text completes the sentence "... because". */
 int nodei_report_size_exceeded(const struct node *node, struct base_err *err, const char *format,
                                ...) __attribute__((format(printf, 3, 4)));
 
@@ -44,7 +44,7 @@ int nodei_reject_write(struct node_session *session, int rc, struct base_err *er
 /* Returns the error that aborted the session's transaction, or BASE_OK if it is not aborted. */
 BASE_MUST int nodei_check_not_aborted(const struct node_session *session, struct base_err *err);
 
-/* nodei_backend_cluster.check_available (availability.c). */
+/* nodei_backend_cluster.check_available (node/backend/availability.c). */
 BASE_MUST int nodei_check_available_in_cluster(struct node_session *session,
                                                const struct model_table *table,
                                                struct base_slice pkey, int consistency,
