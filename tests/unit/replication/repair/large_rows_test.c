@@ -9,6 +9,7 @@
 #include "model/page/page.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
+#include "replication/core/core.h"
 #include "replication/replication.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
@@ -286,22 +287,38 @@ TEST(progress_postpones_the_deadline)
     end();
 }
 
-/* A large row cannot be repaired if its pieces are lost. */
+static bool limits_pages;
+
+/* Scales the limit on the size of a page down from REPLI_BODY_SIZE_MAX. */
+__typeof__(model_page_begin) __real_model_page_begin, __wrap_model_page_begin;
+void __wrap_model_page_begin(struct model_page_writer *writer, bool reversed, int64_t now_s,
+                             int64_t gc_before_s, const struct model_page_limits *limits,
+                             struct base_buf *out)
+{
+    if (limits_pages && out->len_max == REPLI_BODY_SIZE_MAX) {
+        base_buf_fini(out);
+        base_buf_init(out, MESSAGE_BYTES);
+    }
+    __real_model_page_begin(writer, reversed, now_s, gc_before_s, limits, out);
+}
+
+/* A row that fits into no page cannot be repaired. */
 TEST_LOOP(repair_skips_and_reports_a_bad_partition, 0, 3)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = scale_down});
     write_without(2, false);
-    w.options.lost_verb = REPL_VERB_PIECE;
+    limits_pages = true;
     const struct repl_outcome outcome = repair((size_t)_i, false);
     const int64_t a = model_token_get(model[0].pkey.data), b = model_token_get(model[1].pkey.data);
     char expected[100];
     snprintf(expected, sizeof expected, "wt.large: tokens (%" PRId64 ", %" PRId64 "]",
              (a < b ? a : b) - 1, a < b ? a : b);
-    ck_assert_int_eq(outcome.rc, BASE_E_TIMEOUT);
+    ck_assert_int_eq(outcome.rc, BASE_E_LIMIT);
     ck_assert_msg(strstr(outcome.err.text, expected), "%s", outcome.err.text);
     for (size_t k = 0; k < PARTITIONS; k++)
         ck_assert_msg(is_stored(2, k) == (k >= LARGE_PARTITIONS), "partition %zu", k);
-    ck_assert_int_eq(repair((size_t)_i, false).rc, BASE_E_TIMEOUT); /* it was not marked repaired */
+    ck_assert_int_eq(repair((size_t)_i, false).rc, BASE_E_LIMIT); /* it was not marked repaired */
+    limits_pages = false;
     end();
 }
 
