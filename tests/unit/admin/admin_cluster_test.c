@@ -165,10 +165,12 @@ TEST(endpoints_take_keys_as_people_write_them)
     "{\"datacenter\": \"dc2\", \"rack\": \"Süd\", \"address\": \"10.0.0.22:7001\", "              \
     "\"code\": \"DJ\", \"status\": \"Down\", \"state\": \"Joining\", \"load_bytes\": 0, "          \
     "\"tokens\": 0, \"owns\": null, \"host_id\": \"a\"}"
+#define NO_NOTES "\"repair_waits_for\": [], \"warnings\": [], "
 
 TEST(status_layout)
 {
-    render("status", "{\"ownership\": \"effective\", \"nodes\": [" NODE_A ", " NODE_B "]}");
+    render("status",
+           "{" NO_NOTES "\"ownership\": \"effective\", \"nodes\": [" NODE_A ", " NODE_B "]}");
     TEXT_IS("Datacenter: dc1\n"
             "===============\n"
             "Status=Up/Down\n"
@@ -187,7 +189,7 @@ TEST(status_layout)
             "DJ  10.0.0.22:7001  0 bytes   0       ?                 a                             "
             "        Süd\n"
             "\n");
-    render("status", "{\"ownership\": \"unknown\", \"nodes\": []}");
+    render("status", "{" NO_NOTES "\"ownership\": \"unknown\", \"nodes\": []}");
     TEXT_HAS("specify a keyspace");
     ck_assert_int_ne(admin_render("status", BASE_SLICE_LIT("{}"), false, &text, &fixture.err), 0);
     ck_assert_int_ne(admin_render("status", BASE_SLICE_LIT("{\"nodes\": [1]}"), false, &text, NULL),
@@ -214,6 +216,7 @@ TEST(other_layouts)
     render("describecluster",
            "{\"name\": \"c\", \"snitch\": \"SimpleSnitch\", \"dynamic_snitch\": "
            "true, \"partitioner\": \"p\", \"epoch\": 3, "
+           "\"messages_versions\": {}, \"features_waiting\": [], "
            "\"schema_versions\": {\"v\": [\"127.0.0.1:7000\", "
            "\"127.0.0.2:7000\"], \"UNREACHABLE\": []}, \"live\": 2, "
            "\"joining\": 0, \"leaving\": 1, \"unreachable\": 1, \"datacenters\": {\"d\": "
@@ -233,19 +236,21 @@ TEST(other_layouts)
     TEXT_HAS("\tMessages version: 1\n\t\t1: [127.0.0.3]\n\t\t2: [127.0.0.1]\n"
              "\tWaiting until all members are upgraded: views (lacking: 127.0.0.3:7000)\n");
     render("status",
-           "{\"ownership\": \"effective\", \"nodes\": [{\"datacenter\": \"d\", \"address\": "
+           "{" NO_NOTES
+           "\"ownership\": \"effective\", \"nodes\": [{\"datacenter\": \"d\", \"address\": "
            "\"127.0.0.3:7000\", \"code\": \"UN\", \"host_id\": \"h\", \"rack\": \"r\", "
            "\"clock_offset_seconds\": -2.5, \"clock_wrong\": true}]}");
     TEXT_HAS("\nNote: the clock of 127.0.0.3 is 2.500 s behind the cluster's\n");
     render("tpstats", "{\"pools\": [{\"name\": \"ReadStage\", \"active\": 1, \"pending\": 2, "
-                      "\"completed\": 3, \"blocked\": 0}], "
+                      "\"completed\": 3, \"blocked\": 0, \"threads\": 5, \"max_threads\": 6}], "
                       "\"dropped\": {\"expired\": 4}}");
-    TEXT_HAS(
-        "ReadStage                               1          2              3                 0\n");
+    TEXT_HAS("ReadStage                               1          2              3                 0"
+             "        5            6\n");
     TEXT_HAS("expired                                 4\n");
     render("netstats", "{\"mode\": \"NORMAL\", \"pools\": [], \"peers\": [{\"address\": "
                        "\"127.0.0.2:7000\", \"connected\": true, "
-                       "\"pending\": 1, \"completed\": 2, \"dropped\": 3}], \"bytes_sent\": 2048}");
+                       "\"pending\": 1, \"completed\": 2, \"dropped\": 3}], \"bytes_sent\": 2048, "
+                       "\"streams\": {\"files\": []}}");
     TEXT_HAS("/127.0.0.2 ");
     TEXT_HAS("Sent: 2.00 KiB");
     render("netstats", "{\"mode\": \"JOINING\", \"pools\": [], \"peers\": [], \"streams\": "

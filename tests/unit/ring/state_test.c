@@ -484,7 +484,7 @@ TEST(too_many_members)
     struct base_buf buf;
     struct ring_state *out;
     base_buf_init(&buf, 1 << 16);
-    ck_assert_int_eq(base_buf_put_u8(&buf, 1) | base_buf_put_varint(&buf, 1) |
+    ck_assert_int_eq(base_buf_put_u8(&buf, 4) | base_buf_put_varint(&buf, 1) |
                          base_buf_put(&buf, host(1).bytes, 16) |
                          base_buf_put_bytes(&buf, BASE_SLICE_LIT("c")) |
                          base_buf_put_varint(&buf, RING_MEMBERS_MAX + 1),

@@ -341,11 +341,11 @@ TEST(hellos_of_other_versions)
     static const struct {
         struct base_versions versions;
         unsigned status, agreed;
-    } hellos[] = {{{1, 1}, 200, 1}, {{1, 9}, 200, 4}, {{4, 5}, 200, 4},
-                  {{2, 2}, 200, 2}, {{5, 9}, 400, 0}, {{0, 0}, 400, 0}};
+    } hellos[] = {{{4, 6}, 200, 6}, {{1, 9}, 200, 7}, {{7, 8}, 200, 7},
+                  {{4, 5}, 400, 0}, {{8, 9}, 400, 0}, {{0, 0}, 400, 0}};
     struct net_internode_config other = client;
     struct base_err err = {0};
-    b.config.versions = (struct base_versions){1, 4};
+    b.config.versions = (struct base_versions){6, 7};
     reopen();
     for (size_t i = 0; i < BASE_COUNT(hellos); i++) {
         struct neti_hello h = {0};
