@@ -17,7 +17,6 @@
  * log change needs the feature, add it to required_feature(). */
 #include "model/row/old_migration.h"
 #include "model/schema/change.h"
-#include "model/schema/sql_definition.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -25,7 +24,6 @@
 #include <stdio.h>
 
 const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
-    [REPL_FEATURE_UNIQUE] = {"UNIQUE constraints", 6},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
     [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -76,10 +74,6 @@ int repl_require_feature(const struct repl *repl, enum repl_feature feature, str
 /* Returns the feature needed to apply the change, or REPL_FEATURE_COUNT if it needs none. */
 static enum repl_feature required_feature(const struct model_change *change)
 {
-    if (change->table_new &&
-        model_options_get(&change->table_new->options.extensions, MODEL_SQL_UNIQUE_KEY).len)
-        return REPL_FEATURE_UNIQUE;
-
     const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
     for (size_t i = 0; extensions && i < extensions->count; i++)

@@ -295,7 +295,6 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_UNIQUE,    /* tables with UNIQUE constraints */
     REPL_FEATURE_TEST_ONLY, /* for tests */
     REPL_FEATURE_COUNT,
 };
