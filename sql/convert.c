@@ -95,16 +95,22 @@ static void put_column(const struct conversion *c, const struct sql_declared_col
 
     /* An ordinary column gets the type that SQLite has known, whose affinity changes no value. */
     type = column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
-    base_buf_addf(c->out, "%s%.*s ", c->out->len ? ", " : "", BASE_SLICE_ARG(name));
-    if (c->is_ordinary)
-        base_buf_record(c->out, model_put_quoted(c->out, type));
-    else
-        base_buf_add_slice(c->out, column->source_type);
+    base_buf_add_str(c->out, c->out->len ? ", " : "");
+    if (c->is_ordinary) {
+        base_buf_record(c->out, model_put_quoted(c->out, sql_get_column_name(column)));
+        base_buf_addf(c->out, " \"%.*s\"", BASE_SLICE_ARG(type));
+    } else {
+        base_buf_addf(c->out, "%.*s %.*s", BASE_SLICE_ARG(name),
+                      BASE_SLICE_ARG(column->source_type));
+    }
 
-    /* The texts of these types do not compare as their values do, which constraints rely on. */
-    if (c->is_ordinary && column->format == SQL_FORMAT_STANDARD &&
+    /* The texts of some types do not compare as their values do, and a CHECK may spell a time in any
+     * way. Other columns get no collation, so that they work without the extension. */
+    const bool needs_collation =
+        column->checks ||
         sql_is_one_of(base_slice_str(column->collation),
-                      "ringlet_decimal ringlet_varint ringlet_timeuuid ringlet_inet"))
+                      "ringlet_decimal ringlet_varint ringlet_timeuuid ringlet_inet");
+    if (c->is_ordinary && needs_collation && column->format != SQL_FORMAT_NUMBER)
         base_buf_addf(c->out, " COLLATE %s", column->collation);
     if (c->is_ordinary && column->key_position && !column->is_not_null)
         base_buf_add_str(c->out, " NOT NULL");
