@@ -106,6 +106,7 @@ enum vtabi_capability {
     VTABI_RANK_ROWS,         /* a read returns all the first rows in the order of an index */
     VTABI_REPORT_TRUNCATION, /* a read fails if the client has missed a TRUNCATE */
     VTABI_RESCALE_KEYS,      /* a write can change only the scale of a decimal key */
+    VTABI_SET_CELL_TIMES,    /* a write can give the row marker and each cell their own times */
     VTABI_EDIT_DEFINITIONS,  /* the schema keeps the order of columns, and an editable definition */
     VTABI_DROP_ATOMICALLY,   /* one schema change can drop several tables */
     VTABI_PREPARE_CQL,       /* CQL is prepared in this process */

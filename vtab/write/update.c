@@ -462,7 +462,8 @@ static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struc
     if (times.kind != MODEL_SQL_BLOB || !(row->len || w->binding->has_static))
         return BASE_OK;
     if (!model_cell_times_check(times.bytes) || w->conflict != SQLITE_REPLACE ||
-        vtabi_get_hidden_value(w, VTABI_TTL) || node_is_foreign(w->table->link->node))
+        vtabi_get_hidden_value(w, VTABI_TTL) ||
+        !vtabi_link_can(w->table->link, VTABI_SET_CELL_TIMES))
         return base_err_set(
             w->err, BASE_E_INVALID,
             "%s.writetime: must be microseconds since 1970 or, in a REPLACE without "
