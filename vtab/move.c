@@ -5,6 +5,7 @@
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_changes.h"
 #include "node/query/create_table.h"
 #include "node/query/keyspace.h"
 #include "sql/token.h"
@@ -181,8 +182,8 @@ static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *tabl
 
     plan->has_definitions = true;
     BASE_TRY(node_set_sql_name(&plan->schema->arena, moved, table->name));
-    return node_set_extension(&plan->schema->arena, &moved->options.extensions,
-                              BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY), options);
+    return model_options_set(&plan->schema->arena, &moved->options.extensions,
+                             BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY), options);
 }
 
 /* Examines a row of the query in vtab_plan_move(). */

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_changes.h"
 #include "model/sql/column.h"
 #include "model/type/key.h"
 #include "node/query/create_table.h"
@@ -528,13 +529,13 @@ static void add_types_option(struct arrowi_load *load, const struct model_table 
     base_json_close_object(&w);
     base_buf_record(out, base_json_finish(&w));
 
-    base_buf_record(out, node_set_extension(&load->arena, &extensions,
-                                            BASE_SLICE_LIT(MODEL_SQL_ARROW_TYPES_KEY),
-                                            base_buf_view(&json)));
+    base_buf_record(out, model_options_set(&load->arena, &extensions,
+                                           BASE_SLICE_LIT(MODEL_SQL_ARROW_TYPES_KEY),
+                                           base_buf_view(&json)));
     if (!table)
-        base_buf_record(out, node_set_extension(&load->arena, &extensions,
-                                                BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
-                                                BASE_SLICE_LIT(MODEL_SQL_STRICT)));
+        base_buf_record(out, model_options_set(&load->arena, &extensions,
+                                               BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
+                                               BASE_SLICE_LIT(MODEL_SQL_STRICT)));
     base_buf_add_str(out, " WITH extensions = ");
     base_buf_record(out, cql_describe_map(&extensions, out));
 }
@@ -548,7 +549,7 @@ static int alter_types(struct arrowi_load *load, const struct model_table *plann
     for (size_t i = 0; i < all->count; i++)
         if (!model_is_sql_extension(all->items[i].key))
             BASE_TRY(
-                node_set_extension(&load->arena, &others, all->items[i].key, all->items[i].value));
+                model_options_set(&load->arena, &others, all->items[i].key, all->items[i].value));
 
     struct base_buf text = begin_statement(load, "ALTER TABLE", load->name);
     add_types_option(load, planned, others, &text);

@@ -31,6 +31,7 @@
 #include "model/row/read.h"
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"
+#include "model/schema/table_changes.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
 
@@ -343,12 +344,12 @@ static int replace_mark(struct editor *e, struct base_slice name, struct model_o
         base_buf_init_in_arena(&time, &e->arena, MARK_SIZE);
         BASE_TRY(base_buf_printf(&time, "%" PRId64,
                                  node_cluster_timestamp(node_session_node(e->session))));
-        BASE_TRY(node_set_extension(&e->arena, extensions,
-                                    BASE_SLICE_LIT(MODEL_DATABASE_RESTORED_KEY),
-                                    base_buf_view(&time)));
+        BASE_TRY(model_options_set(&e->arena, extensions,
+                                   BASE_SLICE_LIT(MODEL_DATABASE_RESTORED_KEY),
+                                   base_buf_view(&time)));
     }
 
-    return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(CQL_RESTORE_MARK_KEY), mark);
+    return model_options_set(&e->arena, extensions, BASE_SLICE_LIT(CQL_RESTORE_MARK_KEY), mark);
 }
 
 /* Links a restored table to its restored outbox, if it has one. That is the last step, because the
@@ -372,8 +373,8 @@ static int write_mark(struct editor *e, const struct backup_target_table *t, str
     struct model_options extensions = table->options.extensions;
     int rc = replace_mark(e, t->name, &extensions, mark);
     if (rc == BASE_OK && !model_table_get_sql_definition(table).len)
-        rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY),
-                                model_table_get_sql_definition(t->from));
+        rc = model_options_set(&e->arena, &extensions, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY),
+                               model_table_get_sql_definition(t->from));
     if (rc == BASE_OK && !mark.len)
         rc = link_outbox(e, t, table->id, &extensions);
 

@@ -12,6 +12,7 @@
 #include "cql/ddl/describe.h"
 #include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_changes.h"
 #include "model/schema/table_options.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -253,8 +254,8 @@ static struct model_table *add_definition(struct base_arena *arena, const struct
     const char *const keys[] = {MODEL_SQL_DEFINITION_KEY, MODEL_SQL_DROPPED_KEY,
                                 MODEL_SQL_HISTORY_KEY};
     for (size_t i = 0; i < BASE_COUNT(keys); i++)
-        if (node_set_extension(arena, &copy->options.extensions, base_slice_str(keys[i]),
-                               i ? BASE_SLICE_LIT("") : sql) != BASE_OK)
+        if (model_options_set(arena, &copy->options.extensions, base_slice_str(keys[i]),
+                              i ? BASE_SLICE_LIT("") : sql) != BASE_OK)
             return NULL;
     return copy;
 }
@@ -264,14 +265,14 @@ static int add_sql_extensions(struct base_arena *arena, struct model_table *tabl
                               const struct node_definition *d)
 {
     struct model_options *all = &table->options.extensions;
-    BASE_TRY(node_set_extension(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
-                                BASE_SLICE_LIT(MODEL_SQL_STRICT)));
+    BASE_TRY(model_options_set(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
+                               BASE_SLICE_LIT(MODEL_SQL_STRICT)));
     if (!d->sql_name)
         return BASE_OK;
 
     BASE_TRY(node_set_sql_name(arena, table, d->sql_name));
-    return node_set_extension(arena, all, BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY),
-                              base_slice_str(d->sql_options));
+    return model_options_set(arena, all, BASE_SLICE_LIT(NODE_SQL_OPTIONS_KEY),
+                             base_slice_str(d->sql_options));
 }
 
 struct creation {

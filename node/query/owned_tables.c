@@ -173,9 +173,9 @@ struct request {
     struct base_uuid id;
     const char *owning_db;
     struct base_slice name;
-    const char *sql_name;
     struct base_uuid original_id;
-    bool is_dropping;
+    const char *key; /* of an entry of `extensions` */
+    struct base_slice value;
 };
 
 bool node_is_abandoned_table(const struct model_table *table, const char *dir)
@@ -195,10 +195,10 @@ bool node_is_abandoned_table(const struct model_table *table, const char *dir)
 
 /* The entries of `extensions`. */
 
-int node_set_extension(struct base_arena *arena, struct model_options *extensions,
-                       struct base_slice key, struct base_slice value)
+static int set_entry(struct base_arena *arena, struct model_table *table, const char *key,
+                     struct base_slice value)
 {
-    return model_options_set(arena, extensions, key, value);
+    return model_options_set(arena, &table->options.extensions, base_slice_str(key), value);
 }
 
 static int set_owning_db(struct base_arena *arena, struct model_table *table,
@@ -209,14 +209,12 @@ static int set_owning_db(struct base_arena *arena, struct model_table *table,
         return BASE_E_NOMEM;
     format_prefix(table->id, value);
     memcpy(value + PREFIX_LEN, owning_db.data, owning_db.len);
-    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(OWNING_DB_KEY),
-                              base_slice(value, PREFIX_LEN + owning_db.len));
+    return set_entry(arena, table, OWNING_DB_KEY, base_slice(value, PREFIX_LEN + owning_db.len));
 }
 
 static int set_uncommitted(struct base_arena *arena, struct model_table *table, bool is_uncommitted)
 {
-    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(UNCOMMITTED_KEY),
-                              base_slice_str(is_uncommitted ? "true" : ""));
+    return set_entry(arena, table, UNCOMMITTED_KEY, base_slice_str(is_uncommitted ? "true" : ""));
 }
 
 int node_set_owning_db(struct base_arena *arena, struct model_table *table, const char *owning_db,
@@ -237,8 +235,7 @@ int node_set_original_id(struct base_arena *arena, struct model_table *table,
         if (base_arena_copy(arena, base_slice_str(text), &value) != BASE_OK)
             return BASE_E_NOMEM;
     }
-    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(ORIGINAL_KEY),
-                              value);
+    return set_entry(arena, table, ORIGINAL_KEY, value);
 }
 
 int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
@@ -249,19 +246,17 @@ int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
     if (!owning_db.len || !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         return BASE_OK;
     BASE_TRY(set_owning_db(arena, table, owning_db));
-    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(RESTORED_KEY),
-                              table->name);
+    return set_entry(arena, table, RESTORED_KEY, table->name);
 }
 
 int node_remove_owning_db(struct base_arena *arena, struct model_table *table)
 {
-    struct model_options *extensions = &table->options.extensions;
     const struct base_slice none = {0};
-    BASE_TRY(node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNING_DB_KEY), none));
+    BASE_TRY(set_entry(arena, table, OWNING_DB_KEY, none));
     BASE_TRY(node_set_original_id(arena, table, NULL));
     BASE_TRY(set_uncommitted(arena, table, false));
-    BASE_TRY(node_set_extension(arena, extensions, BASE_SLICE_LIT(MODEL_SQL_DROPPING_KEY), none));
-    return node_set_extension(arena, extensions, BASE_SLICE_LIT(RESTORED_KEY), none);
+    BASE_TRY(set_entry(arena, table, MODEL_SQL_DROPPING_KEY, none));
+    return set_entry(arena, table, RESTORED_KEY, none);
 }
 
 /* Schema changes. */
@@ -323,8 +318,7 @@ static int analyze_rename(struct node_session *session, struct base_arena *arena
     struct model_table *copy = node_begin_alter(arena, schema, table, change);
     if (!copy || set_uncommitted(arena, copy, false) != BASE_OK ||
         (renames &&
-         node_set_extension(arena, &copy->options.extensions, BASE_SLICE_LIT(MODEL_SQL_RENAMED_KEY),
-                            BASE_SLICE_LIT("true")) != BASE_OK))
+         set_entry(arena, copy, MODEL_SQL_RENAMED_KEY, BASE_SLICE_LIT("true")) != BASE_OK))
         return base_err_no_memory(err, NULL);
     if (renames)
         change->name = copy->name = request->name;
@@ -337,42 +331,23 @@ bool node_has_sql_name(const struct model_table *table, const char *sql_name)
                             node_make_sql_name_entry(sql_name));
 }
 
-static int analyze_sql_name(struct node_session *session, struct base_arena *arena,
-                            const struct model_schema *schema, void *ctx,
-                            struct model_change *change, bool *nothing, struct base_err *err)
+/* Sets one entry of `extensions`, unless it has that value already. */
+static int analyze_entry(struct node_session *session, struct base_arena *arena,
+                         const struct model_schema *schema, void *ctx, struct model_change *change,
+                         bool *nothing, struct base_err *err)
 {
     const struct request *request = ctx;
     const struct model_table *table = find_table(session, schema, request);
-    if ((*nothing = !table || node_has_sql_name(table, request->sql_name)))
-        return BASE_OK;
-
-    struct model_table *copy = node_begin_alter(arena, schema, table, change);
-    return copy && node_set_sql_name(arena, copy, request->sql_name) == BASE_OK
-               ? BASE_OK
-               : base_err_no_memory(err, NULL);
-}
-
-static int analyze_mark(struct node_session *session, struct base_arena *arena,
-                        const struct model_schema *schema, void *ctx, struct model_change *change,
-                        bool *nothing, struct base_err *err)
-{
-    const struct request *request = ctx;
-    const struct model_table *table = find_table(session, schema, request);
-    *nothing = !table || model_table_is_dropping(table) == request->is_dropping;
+    *nothing =
+        !table || base_slice_equal(model_options_get(&table->options.extensions, request->key),
+                                   request->value);
     if (*nothing)
         return BASE_OK;
 
-    char *id = base_arena_zalloc(arena, 37);
-    if (id && request->is_dropping)
-        base_uuid_print(table->id, id);
-
     struct model_table *copy = node_begin_alter(arena, schema, table, change);
-    return id && copy &&
-                   node_set_extension(arena, &copy->options.extensions,
-                                      BASE_SLICE_LIT(MODEL_SQL_DROPPING_KEY),
-                                      base_slice_str(id)) == BASE_OK
-               ? BASE_OK
-               : base_err_no_memory(err, NULL);
+    if (!copy || set_entry(arena, copy, request->key, request->value) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
 }
 
 static int analyze_adopt(struct node_session *session, struct base_arena *arena,
@@ -426,15 +401,19 @@ int node_rename_owned_table(struct node *node, struct base_uuid id, const char *
 int node_record_sql_name(struct node *node, struct base_uuid id, const char *owning_db,
                          const char *sql_name, struct base_err *err)
 {
-    struct request request = {.id = id, .owning_db = owning_db, .sql_name = sql_name};
-    return run_change(node, analyze_sql_name, &request, err);
+    struct request request = {id, owning_db, .key = NODE_SQL_NAME_KEY,
+                              .value = node_make_sql_name_entry(sql_name)};
+    return run_change(node, analyze_entry, &request, err);
 }
 
 int node_set_dropping(struct node *node, struct base_uuid id, const char *owning_db,
                       bool is_dropping, struct base_err *err)
 {
-    struct request request = {.id = id, .owning_db = owning_db, .is_dropping = is_dropping};
-    return run_change(node, analyze_mark, &request, err);
+    char mark[37];
+    base_uuid_print(id, mark);
+    struct request request = {id, owning_db, .key = MODEL_SQL_DROPPING_KEY,
+                              .value = base_slice_str(is_dropping ? mark : "")};
+    return run_change(node, analyze_entry, &request, err);
 }
 
 int node_adopt_table(struct node *node, struct base_uuid id, const char *owning_db,

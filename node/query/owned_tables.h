@@ -33,11 +33,6 @@ struct base_uuid node_make_adopted_id(const struct model_table *table, const cha
  * from the store's directory `dir`, does not exist. */
 bool node_is_abandoned_table(const struct model_table *table, const char *dir);
 
-/* Sets an entry of a table's `extensions` option, which stays sorted by key, or removes the entry
- * if `value` is empty. The new array is allocated in `arena`, and borrows `key` and `value`.
- * Returns OK or NOMEM. */
-BASE_MUST int node_set_extension(struct base_arena *arena, struct model_options *extensions,
-                                 struct base_slice key, struct base_slice value);
 /* Sets *change to an ALTER that replaces `table` with a copy in `arena`, and returns the copy, or
  * NULL if memory is exhausted. `table` belongs to the snapshot `schema`. */
 struct model_change;
