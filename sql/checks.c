@@ -117,8 +117,7 @@ static void add_term(struct translator *t, enum model_check_subject subject, enu
     *check = (struct sql_check){.term = {subject, op, literal}, .label = t->label};
 
     /* This fails if CQL has no such test for the type. A malformed pattern is reported later. */
-    struct base_buf encoded;
-    base_buf_init_in_arena(&encoded, t->parser->arena, t->parser->columns.len_max);
+    struct base_buf encoded = sqli_make_buffer(t->parser->arena);
     if (sqli_parser_check(t->parser, model_check_put_term(&check->term, &encoded)) &&
         subject != MODEL_CHECK_REGEXP_FIND) {
         const struct model_column column = {.name = t->column->name,
@@ -174,9 +173,8 @@ static void put_pattern(struct translator *t, struct model_sql_value constant, s
 static void add_comparison(struct translator *t, enum model_check_op op,
                            struct model_sql_value constant)
 {
-    struct base_buf bytes, text;
-    base_buf_init_in_arena(&bytes, t->parser->arena, t->parser->columns.len_max);
-    base_buf_init_in_arena(&text, t->parser->arena, t->parser->columns.len_max);
+    struct base_buf bytes = sqli_make_buffer(t->parser->arena);
+    struct base_buf text = sqli_make_buffer(t->parser->arena);
 
     if (!require(t, t->subject != MODEL_CHECK_JSON))
         return;
@@ -208,8 +206,7 @@ static void add_comparison(struct translator *t, enum model_check_op op,
 
 static void parse_text_list(struct translator *t, enum model_check_op op)
 {
-    struct base_buf pattern;
-    base_buf_init_in_arena(&pattern, t->parser->arena, t->parser->columns.len_max);
+    struct base_buf pattern = sqli_make_buffer(t->parser->arena);
     put_pattern(t, parse_constant(t), &pattern);
     while (sqli_parser_accept(t->parser, ",")) {
         SQLI_PARSER_PRINT(t->parser, &pattern, "|");
@@ -395,10 +392,9 @@ static void remove_redundant_terms(struct sqli_parser *p, struct sql_declared_co
 /* Appends the terms of a column as CQL. */
 static void put_terms(struct sqli_parser *p, struct sql_declared_column *declared)
 {
-    struct base_buf terms, name;
     remove_redundant_terms(p, declared);
-    base_buf_init_in_arena(&terms, p->arena, p->columns.len_max);
-    base_buf_init_in_arena(&name, p->arena, p->columns.len_max);
+    struct base_buf terms = sqli_make_buffer(p->arena);
+    struct base_buf name = sqli_make_buffer(p->arena);
     for (const struct sql_check *check = declared->checks; check; check = check->next)
         sqli_parser_check(p, model_check_put_term(&check->term, &terms));
     const struct model_column column = {.name = declared->name,
@@ -426,8 +422,7 @@ static bool translate(struct sqli_parser *p, const struct sqli_check_clause *cla
     /* A long expression would displace the remedy from the message. */
     const struct base_slice shown =
         clause->expression.len > 200 ? BASE_SLICE_LIT("…") : clause->expression;
-    struct base_buf name;
-    base_buf_init_in_arena(&name, p->arena, p->columns.len_max);
+    struct base_buf name = sqli_make_buffer(p->arena);
     if (SQLI_PARSER_PRINT(p, &name, "CHECK (%.*s), which CQL cannot express%s%c",
                           BASE_SLICE_ARG(shown),
                           t.needs_real ? " for FLOAT (declare it as REAL)" : "", 0))

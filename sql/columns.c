@@ -39,8 +39,7 @@ static bool parse_conflict_clause(struct sqli_parser *p)
         return false;
     if (sqli_parser_accept(p, "abort"))
         return true;
-    if (sqli_parser_is_at(p, "rollback") || sqli_parser_is_at(p, "fail") ||
-        sqli_parser_is_at(p, "ignore") || sqli_parser_is_at(p, "replace"))
+    if (sql_is_one_of(p->token, "rollback fail ignore replace"))
         sqli_parser_fail(p, BASE_E_INVALID,
                          "ON CONFLICT %.*s is not supported in a definition, only ON CONFLICT "
                          "ABORT; write INSERT OR %.*s in the statement",
@@ -349,8 +348,7 @@ static void parse_column(struct sqli_parser *p)
                          "column %.*s: declare an array as a list, such as LIST<TEXT>",
                          BASE_SLICE_ARG(column.written_name));
 
-    struct base_buf source;
-    base_buf_init_in_arena(&source, p->arena, p->columns.len_max);
+    struct base_buf source = sqli_make_buffer(p->arena);
     sqli_parser_put_tokens(p, start, &source);
     column.source_type = base_buf_view(&source);
     column.is_integer = type && sql_token_is(column.source_type, "integer");

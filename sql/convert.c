@@ -44,10 +44,9 @@ static struct base_slice take_clause(struct base_slice *text, struct base_slice 
  * definition with only this clause. Release 0.5.0 gave none to a generated column. */
 static bool is_cql_check(const struct conversion *c, struct base_slice clause)
 {
-    struct base_buf text;
     struct sql_definition trial;
     const struct sql_declared_column *columns = c->definition->declared;
-    base_buf_init_in_arena(&text, c->out->arena, SQLI_TEXT_MAX);
+    struct base_buf text = sqli_make_buffer(c->out->arena);
     for (int i = 0; i < c->definition->column_count; i++) {
         const struct model_column *stored = sql_find_listed_column(c->table, &columns[i]);
         base_buf_record(&text, model_put_quoted(&text, columns[i].name));

@@ -49,9 +49,8 @@ static bool parse_number(struct sqli_parser *p, struct base_buf *scratch,
 
 bool sqli_parse_constant(struct sqli_parser *p, struct model_sql_value *out)
 {
-    struct base_buf bytes, hex;
-    base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
-    base_buf_init_in_arena(&hex, p->arena, p->columns.len_max);
+    struct base_buf bytes = sqli_make_buffer(p->arena);
+    struct base_buf hex = sqli_make_buffer(p->arena);
 
     if (sqli_parser_accept(p, "null")) {
         *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
@@ -79,9 +78,8 @@ static void check_default(struct sqli_parser *p, const struct sql_declared_colum
 {
     struct sql_current_time now = {0};
     struct model_sql_value value;
-    struct base_buf bytes;
     struct base_err err = {0};
-    base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
+    struct base_buf bytes = sqli_make_buffer(p->arena);
 
     /* The sample time is not midnight, which a date would accept as CURRENT_TIMESTAMP. */
     struct sql_default sample = column->default_value;

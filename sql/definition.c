@@ -19,8 +19,7 @@
 static int join_arguments(struct base_arena *arena, int argc, const char *const *argv,
                           struct base_slice *out, struct base_err *err)
 {
-    struct base_buf joined;
-    base_buf_init_in_arena(&joined, arena, SQLI_TEXT_MAX);
+    struct base_buf joined = sqli_make_buffer(arena);
     for (int i = 3; i < argc; i++) {
         if (i > 3)
             base_buf_add_u8(&joined, ',');
@@ -58,8 +57,7 @@ static bool parse_attach(struct sqli_parser *p)
 static void add_element(struct sqli_parser *p, struct sqli_parser start, struct sql_element element,
                         struct sql_element ***end)
 {
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, p->columns.len_max);
+    struct base_buf text = sqli_make_buffer(p->arena);
     sqli_parser_put_tokens(p, start, &text);
     element.text = base_buf_view(&text);
 
@@ -76,8 +74,7 @@ static void add_element(struct sqli_parser *p, struct sqli_parser start, struct 
 static void parse_arguments(struct sqli_parser *p)
 {
     struct sql_element **end = &p->out->elements;
-    struct base_buf stored;
-    base_buf_init_in_arena(&stored, p->arena, p->columns.len_max);
+    struct base_buf stored = sqli_make_buffer(p->arena);
 
     while (p->token.len) {
         if (sqli_parser_accept(p, ","))

@@ -4,8 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define TEXT_LEN_MAX ((size_t)1 << 30)
-
 /* Tests whether `token` begins one of CQL's comments that start with two slashes. If so, advances
  * `text` to the end of the line and sets *comment to the text after the slashes. */
 static bool take_comment(struct base_slice token, struct base_slice *text,
@@ -48,9 +46,9 @@ void sqli_parser_init(struct sqli_parser *p, struct base_arena *arena, struct ba
                       struct sql_definition *out, struct base_err *err)
 {
     *p = (struct sqli_parser){.arena = arena, .err = err, .rest = text, .out = out};
-    base_buf_init_in_arena(&p->columns, arena, TEXT_LEN_MAX);
-    base_buf_init_in_arena(&p->options, arena, TEXT_LEN_MAX);
-    base_buf_init_in_arena(&p->option_names, arena, TEXT_LEN_MAX);
+    base_buf_init_in_arena(&p->columns, arena, SQLI_TEXT_MAX);
+    base_buf_init_in_arena(&p->options, arena, SQLI_TEXT_MAX);
+    base_buf_init_in_arena(&p->option_names, arena, SQLI_TEXT_MAX);
     p->token = next_token(&p->rest);
     check_comments(p, text);
 }
@@ -169,8 +167,7 @@ struct base_slice sqli_parser_take_expression(struct sqli_parser *p)
     }
     sqli_parser_expect(p, ")");
 
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, TEXT_LEN_MAX);
+    struct base_buf text = sqli_make_buffer(p->arena);
     sqli_parser_put_tokens(p, start, &text);
     return base_buf_view(&text);
 }

@@ -10,6 +10,12 @@
 
 #define SQLI_TEXT_MAX ((size_t)1 << 30) /* SQLite's limit on a statement is below this */
 
+/* Returns an empty buffer in `arena` for a part of a definition. */
+static inline struct base_buf sqli_make_buffer(struct base_arena *arena)
+{
+    return (struct base_buf){.arena = arena, .len_max = SQLI_TEXT_MAX};
+}
+
 /* A column that the PRIMARY KEY clause names. */
 struct sqli_key_part {
     struct base_slice name;

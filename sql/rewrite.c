@@ -16,28 +16,6 @@
 /* The clause that a token is in. Only a list takes a name in single quotes. */
 enum clause { CLAUSE_OTHER, CLAUSE_LIST, CLAUSE_EXPRESSION };
 
-/* Returns true if the token stands for `name`, ignoring case. */
-static bool is_token_for(struct base_slice token, struct base_slice name)
-{
-    const bool is_quoted = sql_is_quoted(token);
-    size_t len = 0;
-    for (size_t i = is_quoted; i < token.len - is_quoted; i++, len++) {
-        if (len == name.len ||
-            !base_slice_equal_nocase(base_slice(token.data + i, 1), base_slice(name.data + len, 1)))
-            return false;
-        i += is_quoted && token.data[i] == token.data[0] && token.data[0] != '[';
-    }
-    return len == name.len;
-}
-
-static bool has_token(struct base_slice text, struct base_slice token)
-{
-    while (text.len)
-        if (base_slice_equal_nocase(token, sql_next_token(&text)))
-            return true;
-    return false;
-}
-
 /* Returns true if `token`, which is between `previous` and `rest`, can only be a column. */
 static bool is_reference(enum clause clause, struct base_slice previous, struct base_slice token,
                          struct base_slice rest)
@@ -68,7 +46,7 @@ static bool replace_references(struct base_slice text, enum clause clause, struc
         const struct base_slice token = sql_next_token(&text);
         const bool matches = is_reference(is_index && depth > 1 ? CLAUSE_EXPRESSION : clause,
                                           previous, token, text) &&
-                             is_token_for(token, name);
+                             sql_may_be_name(token, name);
         is_found |= matches;
         if (out) {
             base_buf_add(out, from, (size_t)(token.data - from));
@@ -111,7 +89,8 @@ static struct base_slice split_element(const struct sql_element *element, struct
 static bool defines_column(const struct sql_element *element, struct base_slice name)
 {
     struct base_slice rest;
-    return element->kind == SQL_ELEMENT_COLUMN && is_token_for(split_element(element, &rest), name);
+    return element->kind == SQL_ELEMENT_COLUMN &&
+           sql_may_be_name(split_element(element, &rest), name);
 }
 
 static bool is_with_option(const struct sql_element *element)
@@ -162,9 +141,8 @@ static int parse_again(struct base_arena *arena, struct base_buf *text,
 int sql_definition_add(struct base_arena *arena, struct sql_definition *definition,
                        struct base_slice text, struct base_err *err)
 {
-    struct base_buf out;
     int left = definition->column_count;
-    base_buf_init_in_arena(&out, arena, SQLI_TEXT_MAX);
+    struct base_buf out = sqli_make_buffer(arena);
 
     for (const struct sql_element *e = definition->elements; e; e = e->next) {
         put_element(e->text, &out);
@@ -190,11 +168,10 @@ static void put_with_option(struct sqli_parser *p, struct base_slice with, struc
 int sql_definition_rename(struct base_arena *arena, struct sql_definition *definition,
                           struct base_slice name, struct base_slice new_name, struct base_err *err)
 {
-    struct base_buf out, quoted;
     struct sqli_parser p;
     sqli_parser_init(&p, arena, new_name, definition, err);
-    base_buf_init_in_arena(&out, arena, SQLI_TEXT_MAX);
-    base_buf_init_in_arena(&quoted, arena, SQLI_TEXT_MAX);
+    struct base_buf out = sqli_make_buffer(arena);
+    struct base_buf quoted = sqli_make_buffer(arena);
 
     /* The other quotes mean a string in a CHECK, or nothing in CQL. */
     if (sql_is_quoted(new_name)) {
@@ -267,8 +244,7 @@ static int correct_columns(struct base_arena *arena, const struct model_table *t
         if (column && base_slice_equal(column->name, listed->name))
             continue;
 
-        struct base_buf name;
-        base_buf_init_in_arena(&name, arena, SQLI_TEXT_MAX);
+        struct base_buf name = sqli_make_buffer(arena);
         if (column && model_put_quoted(&name, column->name) != BASE_OK)
             return base_err_no_memory(err, NULL);
         BASE_TRY(sql_definition_rename(arena, definition, listed->name, base_buf_view(&name), err));
@@ -280,8 +256,7 @@ int sql_definition_complete(struct base_arena *arena, const struct model_schema 
                             const struct model_table *table, struct sql_definition *definition,
                             struct base_err *err)
 {
-    struct base_buf added;
-    base_buf_init_in_arena(&added, arena, SQLI_TEXT_MAX);
+    struct base_buf added = sqli_make_buffer(arena);
     BASE_TRY(correct_columns(arena, table, definition, err));
 
     for (size_t i = 0; i < table->column_count; i++) {
@@ -305,8 +280,7 @@ int sql_definition_spell_floats(struct base_arena *arena, const struct model_tab
                                 struct sql_definition *definition, struct base_err *err)
 {
     const struct sql_declared_column *listed = definition->declared;
-    struct base_buf out;
-    base_buf_init_in_arena(&out, arena, SQLI_TEXT_MAX);
+    struct base_buf out = sqli_make_buffer(arena);
 
     for (const struct sql_element *e = definition->elements; e; e = e->next) {
         struct base_slice rest, type = {0};
@@ -315,8 +289,9 @@ int sql_definition_spell_floats(struct base_arena *arena, const struct model_tab
         if (e->kind == SQL_ELEMENT_COLUMN) {
             /* In a type that also has a FLOAT4, such as a map, FLOAT can only mean 64 bits. */
             const struct model_column *column = sql_find_listed_column(table, listed);
+            struct base_slice written = listed->source_type;
             if (column && model_sql_type_has(column->type, MODEL_TYPE_FLOAT) &&
-                !has_token(listed->source_type, BASE_SLICE_LIT("float4")))
+                !sql_skip_past(&written, "float4"))
                 type = listed->source_type;
             listed++;
         }
@@ -373,9 +348,8 @@ static void put_option(const struct model_table_option *option, union model_tabl
 int sql_definition_update_options(struct base_arena *arena, const struct model_table *table,
                                   struct sql_definition *definition, struct base_err *err)
 {
-    struct base_buf out, maps;
-    base_buf_init_in_arena(&out, arena, SQLI_TEXT_MAX);
-    base_buf_init_in_arena(&maps, arena, SQLI_TEXT_MAX);
+    struct base_buf out = sqli_make_buffer(arena);
+    struct base_buf maps = sqli_make_buffer(arena);
 
     /* The key is written again, because its order may have been a part of the option with=. */
     for (const struct sql_element *e = definition->elements; e; e = e->next) {

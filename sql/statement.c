@@ -39,8 +39,7 @@ static struct base_slice parse_qualified_name(struct sqli_parser *p, struct sql_
 static struct base_slice parse_rest(struct sqli_parser *p)
 {
     const struct sqli_parser start = *p;
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, p->columns.len_max);
+    struct base_buf text = sqli_make_buffer(p->arena);
 
     while (p->token.len && !sqli_parser_is_at(p, ";"))
         sqli_parser_take(p);

@@ -154,10 +154,8 @@ static const char *compare_column(const struct model_table *table,
 
 static bool sets_ttl(const struct sql_definition *definition)
 {
-    struct base_slice text = definition->with, token;
-    while ((token = sql_next_token(&text)).len && !sql_token_is(token, TTL_OPTION))
-        ;
-    return token.len > 0;
+    struct base_slice text = definition->with;
+    return sql_skip_past(&text, TTL_OPTION);
 }
 
 int sql_definition_compare(const struct sql_definition *wanted, const struct sql_definition *stored,

@@ -93,6 +93,14 @@ bool sql_may_be_name(struct base_slice token, struct base_slice name)
     return at == bare.len && i == name.len;
 }
 
+bool sql_skip_past(struct base_slice *text, const char *word)
+{
+    while (text->len)
+        if (sql_token_is(sql_next_token(text), word))
+            return true;
+    return false;
+}
+
 bool sql_skip_parenthesized(struct base_slice *text)
 {
     bool has_collate = false;

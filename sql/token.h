@@ -25,6 +25,9 @@ static inline bool sql_token_is(struct base_slice token, const char *word)
 bool sql_is_one_of(struct base_slice token, const char *words);
 /* Returns true if the token spells `name`, with or without quotes and ignoring ASCII case. */
 bool sql_may_be_name(struct base_slice token, struct base_slice name);
+/* Advances *text past the first token that is `word`. Returns false, at the end of the text, if
+ * there is none. */
+bool sql_skip_past(struct base_slice *text, const char *word);
 /* Advances *text past the parenthesis that closes one already read. Returns true if the word
  * COLLATE occurs in between. */
 bool sql_skip_parenthesized(struct base_slice *text);

@@ -203,11 +203,10 @@ static void parse_size(struct sqli_parser *p, struct base_buf *written)
 static struct base_slice qualify_type_name(struct sqli_parser *p, const struct model_type *type,
                                            struct base_slice name)
 {
-    struct base_buf out;
     /* ActiveRecord would take any type that contains "time" for a time. */
     if (type->kind == MODEL_TYPE_TIMEUUID)
         name = BASE_SLICE_LIT("UUID");
-    base_buf_init_in_arena(&out, p->arena, p->columns.len_max);
+    struct base_buf out = sqli_make_buffer(p->arena);
 
     /* Python's sqlite3 chooses a converter by the first word. ActiveRecord cannot reflect a type
      * that has "timestamp" in parentheses. */
@@ -253,9 +252,8 @@ apply_precision(struct sqli_parser *p, const struct model_type *type, int precis
 const struct model_type *sqli_parse_type(struct sqli_parser *p, struct sql_declared_column *column)
 {
     const struct model_type *type;
-    struct base_buf written;
     const size_t from = p->columns.len;
-    base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
+    struct base_buf written = sqli_make_buffer(p->arena);
 
     const bool is_datetime = sqli_parser_is_at(p, "datetime") && find_alias(p);
     const bool is_numeric = sqli_parser_is_at(p, "numeric") && find_alias(p);

@@ -224,9 +224,8 @@ static int read_schema_row(struct vtabi_alter *a, struct schema_row *out)
     if (a->table->attached)
         return BASE_OK;
 
-    struct base_slice rest = base_slice_str(out->sql), token;
-    while ((token = sql_next_token(&rest)).len && !sql_token_is(token, "("))
-        ;
+    struct base_slice rest = base_slice_str(out->sql);
+    sql_skip_past(&rest, "(");
     out->prefix_len = strlen(out->sql) - rest.len;
     const uint8_t *end = memrchr(rest.data, ')', rest.len);
     rest.len = end ? (size_t)(end - rest.data) : 0;

@@ -123,9 +123,8 @@ int vtabi_mirror_resolve(struct vtabi_table *table, struct sql_definition *defin
 
 bool vtabi_defines_ringlet_table(const unsigned char *sql)
 {
-    struct base_slice rest = base_slice_str(sql ? (const char *)sql : ""), token;
-    while ((token = sql_next_token(&rest)).len && !sql_token_is(token, "using"))
-        ;
+    struct base_slice rest = base_slice_str(sql ? (const char *)sql : "");
+    sql_skip_past(&rest, "using");
     return sql_token_is(sql_strip_quotes(sql_next_token(&rest)), "ringlet");
 }
 

@@ -235,8 +235,7 @@ bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
 /* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
 static struct base_slice read_insert_target(struct base_slice *text)
 {
-    while (text->len && !sql_token_is(sql_next_token(text), "into"))
-        ;
+    sql_skip_past(text, "into");
     return read_name(text);
 }
 
@@ -420,8 +419,7 @@ sqlite3_stmt *vtabi_find_changeset_insert(sqlite3 *db, const char *table)
 static bool starts_subquery(struct base_slice text)
 {
     const struct base_slice token = sql_next_token(&text);
-    return sql_token_is(token, "select") || sql_token_is(token, "with") ||
-           sql_token_is(token, "values") || sql_token_is(token, "(");
+    return sql_is_one_of(token, "select with values (");
 }
 
 /* Returns true if the list in `text`, which follows "(", has several elements. */
