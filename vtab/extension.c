@@ -89,7 +89,7 @@ static bool has_unresolved_link(sqlite3 *db)
 {
     char text[sizeof VTAB_LINK_MAGIC] = "";
     sqlite3_file *file = NULL;
-    if (vtabi_get_path(db, "main")[0] &&
+    if (vtabi_get_path(db, "main") &&
         sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, &file) == SQLITE_OK &&
         file->pMethods)
         (void)file->pMethods->xRead(file, text, sizeof text - 1, 0);

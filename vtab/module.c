@@ -132,7 +132,7 @@ static bool can_own_table(const struct vtabi_table *table, const struct sql_defi
         return false;
     const char *file = vtabi_get_path(table->host->db, table->schema);
     return strcmp(table->schema, "main") == 0 || table->is_temporary ||
-           (file && file[0] && lacks_implied_keyspace(table, definition));
+           (file && lacks_implied_keyspace(table, definition));
 }
 
 /* Creates the CQL table of a definition that does not own it, or checks that the existing one
@@ -331,7 +331,7 @@ static bool is_self_contained(const struct vtabi_table *table)
 {
     const char *file = vtabi_get_path(table->host->db, table->schema);
     return table->link && table->link->node && !table->node_spec.len &&
-           !table->host->default_link && ((file && file[0]) || strcmp(table->schema, "main") == 0);
+           !table->host->default_link && (file || strcmp(table->schema, "main") == 0);
 }
 
 /* Does the work of xCreate, if `create` is set, or of xConnect: parses the definition, finds the

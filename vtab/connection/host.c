@@ -224,9 +224,7 @@ bool vtabi_host_reset_schema(struct vtabi_host *host)
 const char *vtabi_host_get_database_file(const struct vtabi_host *host, const char *schema)
 {
     const char *file = vtabi_get_path(host->db, schema);
-    if (!file || !file[0])
-        file = vtabi_get_path(host->db, "main");
-    return file && file[0] ? file : NULL;
+    return file ? file : vtabi_get_path(host->db, "main");
 }
 
 bool vtabi_is_same_directory(const char *a, const char *b)
@@ -424,7 +422,7 @@ static bool is_store_of(const struct vtabi_link *link, const char *schema)
 {
     const char *file = vtabi_get_path(link->host->db, schema);
     char path[VTABI_PATH_SIZE];
-    if (link->location || !file || !file[0] ||
+    if (link->location || !file ||
         snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) >= (int)sizeof path)
         return false;
     return vtabi_is_same_directory(path, link->dir);

@@ -441,7 +441,7 @@ static bool precedes_local_commit(struct vtabi_file *file)
     bool has_local_write = false;
     for (int i = 0; (schema = vtabi_get_schema_name(*file->db, i)); i++)
         has_local_write |= sqlite3_txn_state(*file->db, schema) == SQLITE_TXN_WRITE &&
-                           vtabi_get_path(*file->db, schema)[0];
+                           vtabi_get_path(*file->db, schema) != NULL;
 
     uint8_t counter[4];
     return has_local_write && db_get_size(get_connection(file)) >= HEADER_SIZE &&

@@ -107,10 +107,10 @@ static bool has_virtual_tables(sqlite3 *db)
  * statement. After a failure, those connections keep their columns. */
 static void notify_other_connections(sqlite3 *db)
 {
-    const char *file = vtabi_get_path(db, "main");
     const bool commits = sqlite3_get_autocommit(db);
-    if (!file || !file[0] || (commits && sqlite3_txn_state(db, NULL) != SQLITE_TXN_NONE) ||
-        !has_virtual_tables(db) || vtabi_exec(db, NULL, "SAVEPOINT ringlet_notify") != BASE_OK)
+    if (!vtabi_get_path(db, "main") ||
+        (commits && sqlite3_txn_state(db, NULL) != SQLITE_TXN_NONE) || !has_virtual_tables(db) ||
+        vtabi_exec(db, NULL, "SAVEPOINT ringlet_notify") != BASE_OK)
         return;
     if (vtabi_exec(db, NULL,
                    "CREATE VIEW main.ringlet_notify AS SELECT 1; "

@@ -615,8 +615,7 @@ enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
 /* Returns true if the table should have a shadow table. */
 static bool needs_shadow_table(const struct vtabi_table *table)
 {
-    const char *file = vtabi_get_path(table->host->db, table->schema);
-    return table->attached && file && file[0];
+    return table->attached && vtabi_get_path(table->host->db, table->schema);
 }
 
 /* Determines what kind of object is named NAME_columns. Tables, views and indexes share one

@@ -49,7 +49,7 @@ static const char *identify_database(const struct vtabi_link *link, const char *
                                      struct base_arena *arena)
 {
     const char *file = vtabi_get_path(link->host->db, schema);
-    if (file && file[0])
+    if (file)
         return vtabi_is_own_directory(link, schema)
                    ? "."
                    : vtabi_make_relative_path(node_dir(link->node), file, arena);
@@ -315,7 +315,7 @@ static bool may_take_over(const struct vtabi_table *table, const struct vtabi_li
                           const struct model_table *stored)
 {
     const char *file = vtabi_get_path(table->host->db, table->schema);
-    return ((file && file[0]) || link->temporary) && !table->is_temporary && !stored->view &&
+    return (file || link->temporary) && !table->is_temporary && !stored->view &&
            node_is_abandoned_table(stored, node_dir(link->node));
 }
 

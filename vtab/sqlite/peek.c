@@ -34,7 +34,7 @@ sqlite3 *vtabi_peek_begin(sqlite3 *db, const char *schema)
 {
     const char *path = vtabi_get_path(db, schema);
     if (sqlite3_get_autocommit(db) || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE || !path ||
-        !path[0] || sqlite3_db_readonly(db, schema))
+        sqlite3_db_readonly(db, schema))
         return db;
 
     /* The path must still name the same file, and `db` must not keep that locked. */

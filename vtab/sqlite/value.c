@@ -422,13 +422,13 @@ const char *vtabi_get_path(sqlite3 *db, const char *schema)
     const char *path = sqlite3_db_filename(db, schema);
     sqlite3_vfs *vfs = NULL;
     if (!path || !path[0])
-        return path;
+        return NULL;
 
     /* Older versions of SQLite report a path for a deserialized database. */
     (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_VFS_POINTER, &vfs);
     if ((vfs && strcmp(vfs->zName, "memdb") == 0) ||
         sqlite3_file_control(db, schema, VTABI_FCNTL_IS_REPLICATED, NULL) == SQLITE_OK)
-        return "";
+        return NULL;
     return path;
 }
 

@@ -82,7 +82,7 @@ BASE_MUST int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, int rc, struc
  * list attached databases, so there only "main" is returned. */
 const char *vtabi_get_schema_name(sqlite3 *db, int i);
 
-/* Works like sqlite3_db_filename(), but returns "" for every database that is not a local file. */
+/* Works like sqlite3_db_filename(), but returns NULL for a database that is not a local file. */
 const char *vtabi_get_path(sqlite3 *db, const char *schema);
 /* Only a replicated database returns SQLITE_OK for this file control. The number is arbitrary. */
 enum { VTABI_FCNTL_IS_REPLICATED = 0x52696e67 };

@@ -15,9 +15,8 @@ SQLITE_EXTENSION_INIT3
 /* Returns the open file of the database `schema`, or NULL unless it is on a local disk. */
 static sqlite3_file *find_permanent_file(sqlite3 *db, const char *schema)
 {
-    const char *path = vtabi_get_path(db, schema);
     sqlite3_file *file = NULL;
-    if (path && path[0])
+    if (vtabi_get_path(db, schema))
         (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
     return file && file->pMethods ? file : NULL;
 }
