@@ -345,7 +345,7 @@ static int build_types(struct build *b, const struct model_keyspace *from,
  * non-frozen collection. */
 static int check_column_type(struct build *b, const struct model_column *column)
 {
-    if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
+    if (model_column_is_key(column))
         return model_type_check_key(column->type, b->err);
     if (column->type->kind != MODEL_TYPE_UDT || column->type->frozen)
         return BASE_OK;

@@ -80,10 +80,8 @@ static double get_double(struct decoder *d)
 
 static struct base_uuid get_uuid(struct decoder *d)
 {
-    struct base_uuid id = {{0}};
-    struct base_slice s;
-    if (require(d, base_get_raw(&d->in, sizeof id.bytes, &s)))
-        memcpy(id.bytes, s.data, sizeof id.bytes);
+    struct base_uuid id;
+    require(d, base_get_uuid(&d->in, &id));
     return id;
 }
 

@@ -111,8 +111,7 @@ const char *model_metric_get_name(enum model_metric metric)
 enum model_metric model_metric_parse(struct base_slice name)
 {
     for (size_t i = MODEL_METRIC_COSINE; i < BASE_COUNT(metric_names); i++)
-        if (name.len == strlen(metric_names[i]) &&
-            strncasecmp((const char *)name.data, metric_names[i], name.len) == 0)
+        if (base_slice_equal_nocase(name, base_slice_str(metric_names[i])))
             return (enum model_metric)i;
     return MODEL_METRIC_NONE;
 }

@@ -294,8 +294,7 @@ static int get_index_property(void *cursor, sqlite3_context *context, int column
 const struct vtabi_table_function vtabi_indexes_function = {
     .name = "ringlet_indexes",
     .allows_restricted = true,
-    .columns = "name TEXT, \"unique\" INTEGER, origin TEXT, columns TEXT, sql TEXT, "
-               "\"table\" HIDDEN, schema HIDDEN",
+    .columns = "name TEXT, \"unique\" INTEGER, origin TEXT, columns TEXT, sql TEXT" ARGUMENTS,
     .result_count = RESULT_COUNT,
     .argument_count = 2,
     .estimated_cost = 100,

@@ -414,8 +414,7 @@ static int get_standard_value(struct vtabi_row *row, const struct model_column *
     base_buf_reset(&row->scratch);
     int rc = model_sql_from_column(type, value, out, &row->scratch, err);
     /* As NULL, a NaN in the key would be out of order and could not identify its row. */
-    if (rc == BASE_OK && out->kind == MODEL_SQL_NULL && value.len &&
-        (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING))
+    if (rc == BASE_OK && out->kind == MODEL_SQL_NULL && value.len && model_column_is_key(column))
         rc = base_err_set(err, BASE_E_INVALID,
                           "a key is NaN, which SQLite lacks: exclude the row with a range such as "
                           "<= 9e999, or read or delete it with ringlet_cql");

@@ -237,19 +237,13 @@ static int write_schema_row(struct vtabi_alter *a, const struct schema_row *row,
                             const char *name, struct base_slice sql)
 {
     sqlite3 *db = a->host->db;
-    int is_defensive = 0, is_writable = 0;
-    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, -1, &is_defensive);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &is_writable);
-
-    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1, NULL);
+    const struct vtabi_protection protection = vtabi_unprotect_schema(db);
     const int rc =
         vtabi_exec(db, a->err,
                    "UPDATE \"%w\".sqlite_schema SET type = %Q, name = %Q, tbl_name = %Q, "
                    "sql = '%.*q' WHERE rowid = %lld",
                    a->table->schema, type, name, name, BASE_SLICE_ARG(sql), row->rowid);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, is_writable, NULL);
-    sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, is_defensive, NULL);
+    vtabi_protect_schema(db, protection);
     return rc;
 }
 

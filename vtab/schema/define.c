@@ -885,8 +885,7 @@ static bool is_other_key(const struct vtabi_shadow *recorded, const struct model
         const struct model_column *column = model_table_column(found, recorded->columns[i].name);
         const bool was_key = recorded->columns[i].key_position > 0;
         key_count += was_key;
-        has_moved_column |= column && was_key != (column->kind == MODEL_COLUMN_PARTITION_KEY ||
-                                                  column->kind == MODEL_COLUMN_CLUSTERING);
+        has_moved_column |= column && was_key != model_column_is_key(column);
     }
     return key_count > 0 &&
            (has_moved_column || key_count != found->partition_key_count + found->clustering_count);

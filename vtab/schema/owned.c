@@ -781,12 +781,7 @@ void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
  * read_uncommitted, it would see the open transactions of other connections. */
 static bool reads_committed_data(sqlite3 *db)
 {
-    sqlite3_stmt *pragma;
-    if (vtabi_prepare(db, &pragma, NULL, "PRAGMA read_uncommitted") != BASE_OK)
-        return false;
-    const bool is_off = sqlite3_step(pragma) == SQLITE_ROW && sqlite3_column_int(pragma, 0) == 0;
-    sqlite3_finalize(pragma);
-    return is_off;
+    return vtabi_pragma_contains(db, "main", "read_uncommitted", 0, "0");
 }
 
 /* Sets *records to the committed registry, and returns true if the store lags behind it. */

@@ -326,12 +326,12 @@ int vtabi_compute_partition_token(const struct model_table *table,
                             BASE_SLICE_ARG(table->name), n, argc);
 
     struct base_slice *parts = sqlite3_malloc64(n * sizeof *parts);
-    size_t *ends = sqlite3_malloc64(n * sizeof *ends);
-    int rc = parts && ends ? BASE_OK : base_err_no_memory(err, NULL);
+    int rc = parts ? BASE_OK : base_err_no_memory(err, NULL);
     base_buf_init(&values, VTABI_BUF_MAX);
     base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
 
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
+        const size_t start = values.len;
         struct model_sql_value sql;
         vtabi_value_get(argv[i], &sql);
         rc = sql.kind == MODEL_SQL_NULL
@@ -340,11 +340,11 @@ int vtabi_compute_partition_token(const struct model_table *table,
         if (rc != BASE_OK)
             rc = base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(table->name),
                                BASE_SLICE_ARG(table->columns[i].name));
-        ends[i] = values.len;
+        parts[i].len = values.len - start;
     }
 
-    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
-        parts[i] = base_slice(values.data + from, ends[i] - from);
+    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from += parts[i++].len)
+        parts[i].data = values.data + from;
     if (rc == BASE_OK)
         rc = model_pk_compose(parts, n, &pk, err);
     if (rc == BASE_OK)
@@ -353,7 +353,6 @@ int vtabi_compute_partition_token(const struct model_table *table,
     base_buf_fini(&values);
     base_buf_fini(&pk);
     sqlite3_free(parts);
-    sqlite3_free(ends);
     return rc;
 }
 

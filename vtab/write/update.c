@@ -359,9 +359,8 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
 /* Returns the constraint error for a primary key that exists, with SQLite's message. */
 static int fail_duplicate_key(struct vtabi_write *w)
 {
-    char names[512];
+    char names[512] = "";
     size_t at = 0;
-    names[0] = 0;
     for (size_t i = 0; i < w->schema->partition_key_count + w->schema->clustering_count; i++) {
         const struct base_slice name =
             sql_get_column_name(vtabi_get_declaration(w->table, &w->schema->columns[i]));
