@@ -25,6 +25,7 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "base/redact/redact.h"
+#include "model/row/multicell.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
@@ -88,14 +89,9 @@ struct nodei_trace {
  * timestamps strictly increase. */
 struct base_uuid nodei_timeuuid(struct node *node)
 {
-    /* units of 100 ns since 1582 */
-    uint64_t ticks = (uint64_t)node_date_write(node, NULL, node_timestamp(node)) * 10 +
-                     UINT64_C(0x01B21DD213814000);
-    struct base_uuid id = node->identity.host_id;
-    base_put_be32(id.bytes, (uint32_t)ticks);
-    base_put_be16(id.bytes + 4, (uint16_t)(ticks >> 32));
-    base_put_be16(id.bytes + 6, (uint16_t)(0x1000 | (ticks >> 48 & 0x0fff)));
-    id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3f) | 0x80);
+    /* units of 100 ns since 1970 */
+    const uint64_t ticks = (uint64_t)node_date_write(node, NULL, node_timestamp(node)) * 10;
+    struct base_uuid id = model_list_position((int64_t)ticks, node->identity.host_id.bytes + 8);
     id.bytes[10] |= 0x01; /* the multicast bit marks it as not a MAC address */
     return id;
 }
