@@ -231,25 +231,6 @@ static int put_number(const struct cli_format *f, const char *text, struct cli_t
     return put_text(out, CLI_GREEN, base_slice(localized, n));
 }
 
-/* Converts days since 1970-01-01 to a date in the proleptic Gregorian calendar. */
-static void civil_from_days(int64_t days, int64_t *year, unsigned *month, unsigned *day)
-{
-    int64_t z = days + 719468, era = (z >= 0 ? z : z - 146096) / 146097;
-    int64_t doe = z - era * 146097, yoe = (doe - doe / 1460 + doe / 36524 - doe / 146096) / 365;
-    int64_t doy = doe - (365 * yoe + yoe / 4 - yoe / 100), mp = (5 * doy + 2) / 153;
-    *day = (unsigned)(doy - (153 * mp + 2) / 5 + 1);
-    *month = (unsigned)(mp < 10 ? mp + 3 : mp - 9);
-    *year = yoe + era * 400 + (*month <= 2);
-}
-
-/* Returns the number of days from 1 January to the date, as in `tm_yday`. */
-static int get_day_of_year(int64_t year, unsigned month, unsigned day)
-{
-    static const int days_before[] = {0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334};
-    const bool is_leap_year = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    return days_before[month - 1] + (is_leap_year && month > 2) + (int)day - 1;
-}
-
 /* Appends a UTC time in a strftime() format, enclosed in `quote_mark`. Expands %f (microseconds)
  * and %z (always +0000) itself, because strftime() does not supply them for UTC. */
 static int put_strftime(const char *format, const struct tm *tm, unsigned ms,
@@ -286,13 +267,13 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
     char text[80];
     const char *quote_mark = quote ? "'" : "";
     int64_t year = 0, ms_of_day = 0, days = 0;
-    unsigned month = 1, day = 1;
+    int month = 1, day = 1;
 
     bool is_in_range = ms > -63000000000000 && ms < 254000000000000;
     if (is_in_range) {
         days = ms / 86400000 - (ms % 86400000 < 0);
         ms_of_day = ms - days * 86400000;
-        civil_from_days(days, &year, &month, &day);
+        model_civil_from_days(days, &year, &month, &day);
     }
 
     unsigned h = (unsigned)(ms_of_day / 3600000), m = (unsigned)(ms_of_day / 60000 % 60),
@@ -303,16 +284,16 @@ static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, str
         snprintf(text, sizeof text, "%s%lld%s", quote_mark, (long long)ms, quote_mark);
     } else if (f->date_time_format) {
         struct tm tm = {.tm_year = (int)year - 1900,
-                        .tm_mon = (int)month - 1,
-                        .tm_mday = (int)day,
+                        .tm_mon = month - 1,
+                        .tm_mday = day,
                         .tm_hour = (int)h,
                         .tm_min = (int)m,
                         .tm_sec = (int)s,
-                        .tm_yday = get_day_of_year(year, month, day),
+                        .tm_yday = (int)(days - model_days_from_civil(year, 1, 1)),
                         .tm_wday = (int)(((days + 4) % 7 + 7) % 7)};
         return put_strftime(f->date_time_format, &tm, fraction, quote_mark, out);
     } else {
-        snprintf(text, sizeof text, "%s%04d-%02u-%02u %02u:%02u:%02u.%03u%s+0000%s", quote_mark,
+        snprintf(text, sizeof text, "%s%04d-%02d-%02d %02u:%02u:%02u.%03u%s+0000%s", quote_mark,
                  (int)year, month, day, h, m, s, fraction, f->milliseconds ? "" : "000",
                  quote_mark);
     }

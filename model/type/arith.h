@@ -73,4 +73,9 @@ BASE_MUST int model_duration_encode(const struct model_duration *duration, struc
 BASE_MUST bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int64_t times,
                                    int64_t *out);
 
+/* These convert between a date of the proleptic Gregorian calendar and days since 1970-01-01, for
+ * years within ±300 million. The month and the day count from 1. */
+int64_t model_days_from_civil(int64_t year, int month, int day);
+void model_civil_from_days(int64_t days, int64_t *year, int *month, int *day);
+
 #endif

@@ -12,9 +12,8 @@
 
 /* The calendar. */
 
-/* These convert between a civil date and days since 1970-01-01, for years within ±300 million. They
- * count from 0000-03-01, so that the leap day ends the year; 400 years have 146097 days. */
-static int64_t days_from_civil(int64_t year, int month, int day)
+/* These count from 0000-03-01, so that the leap day ends the year; 400 years have 146097 days. */
+int64_t model_days_from_civil(int64_t year, int month, int day)
 {
     year -= month <= 2;
     int64_t era = (year >= 0 ? year : year - 399) / 400;
@@ -24,7 +23,7 @@ static int64_t days_from_civil(int64_t year, int month, int day)
     return era * 146097 + day_of_era - 719468;
 }
 
-static void civil_from_days(int64_t days, int64_t *year, int *month, int *day)
+void model_civil_from_days(int64_t days, int64_t *year, int *month, int *day)
 {
     days += 719468;
     int64_t era = (days >= 0 ? days : days - 146096) / 146097;
@@ -66,7 +65,7 @@ bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int6
     /* Months are added in the calendar, and the day is clamped to the end of the resulting
      * month. */
     if (months != 0) {
-        civil_from_days(day, &year, &month, &day_of_month);
+        model_civil_from_days(day, &year, &month, &day_of_month);
         __int128 total = (__int128)year * 12 + month - 1 + months;
         if (total < -YEAR_MAX * 12 || total > YEAR_MAX * 12)
             return false;
@@ -75,7 +74,7 @@ bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int6
         month = (int)(n - year * 12) + 1;
         if (day_of_month > days_in_month(year, month))
             day_of_month = days_in_month(year, month);
-        day = days_from_civil(year, month, day_of_month);
+        day = model_days_from_civil(year, month, day_of_month);
     }
 
     at = ((__int128)day + days) * 86400000 + in_day + rest_ns / 1000000;
@@ -132,7 +131,7 @@ static bool parse_civil_date(struct base_reader *c, int64_t *days)
     year = negative ? -year : year;
     if (month < 1 || month > 12 || day < 1 || day > days_in_month(year, month))
         return false;
-    *days = days_from_civil(year, month, day);
+    *days = model_days_from_civil(year, month, day);
     return true;
 }
 
@@ -289,7 +288,7 @@ static char *put_date(char *p, int64_t days)
 {
     int64_t year;
     int month, day;
-    civil_from_days(days, &year, &month, &day);
+    model_civil_from_days(days, &year, &month, &day);
     if (year >= 0 && year <= 9999)
         p = put_number(p, (uint64_t)year, 4);
     else
