@@ -328,8 +328,7 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
     int rc = open_store(&c, options, keyspace, &err);
     for (int i = optind; rc == BASE_OK && i < argc; i++)
         rc = check_file(&c, argv[i], &err);
-    if (c.session)
-        node_session_free(c.session);
+    node_session_free(c.session);
     base_buf_fini(&c.dropped);
 
     if (cli_interrupted)

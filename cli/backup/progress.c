@@ -53,7 +53,7 @@ int cli_backup_end(struct cli_backup_job *job, int rc, struct base_err *err)
     if (job->options->json && json_rc == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(job->text));
     else if (job->options->json && rc == BASE_OK)
-        rc = base_err_set(err, json_rc, "print the result: %s", base_err_describe(json_rc));
+        rc = base_err_explain(err, json_rc, "print the result");
     base_buf_fini(&job->text);
     return rc == BASE_OK ? CLI_OK : cli_fail(err);
 }

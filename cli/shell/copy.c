@@ -138,9 +138,7 @@ static bool set_bool_style(struct cli_copy *c, const char *value)
     const char *comma = strchr(value, ',');
     if (!comma || comma == value || !comma[1] || strchr(comma + 1, ','))
         return false;
-    const char *false_text = comma + 1;
-    while (*false_text == ' ')
-        false_text++;
+    const char *false_text = comma + 1 + strspn(comma + 1, " ");
     c->format.true_text = base_arena_strdup(&c->arena, base_slice(value, (size_t)(comma - value)));
     c->format.false_text = base_arena_strdup(&c->arena, base_slice_str(false_text));
     return c->format.true_text && c->format.false_text && *c->format.false_text &&

@@ -267,9 +267,7 @@ static int find_files(struct import *im, struct base_err *err)
 
     for (const char *at = c->path; *at;) {
         size_t len = strcspn(at, ",");
-        const char *begin = at;
-        while (*begin == ' ')
-            begin++;
+        const char *begin = at + strspn(at, " ");
 
         char *pattern =
             base_arena_strdup(&im->arena, base_slice(begin, len - (size_t)(begin - at)));

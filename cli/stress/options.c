@@ -50,25 +50,24 @@ static bool parse_duration(const char *text, double *out)
     return true;
 }
 
-/* Parses FROM..TO into o->first and o->last. */
-static bool parse_range(const char *text, struct cli_stress_options *o)
-{
-    const char *dots = strstr(text, "..");
-    char first[32];
-    if (!dots || (size_t)(dots - text) >= sizeof first)
-        return false;
-    memcpy(first, text, (size_t)(dots - text));
-    first[dots - text] = 0;
-    return parse_integer(first, 1, 1u << 31, &o->first) &&
-           parse_integer(dots + 2, o->first, 1ull << 52, &o->last);
-}
-
 /* Returns a NUL-terminated copy of part of an argument, allocated in o->arena. */
 static char *copy_text(struct cli_stress_options *o, const char *text, size_t len)
 {
     char *copy = base_arena_strdup(&o->arena, base_slice(text, len));
     BASE_ASSERT(copy);
     return copy;
+}
+
+/* Parses FROM..TO into o->first and o->last. */
+static bool parse_range(const char *text, struct cli_stress_options *o)
+{
+    const char *dots = strstr(text, "..");
+    if (!dots)
+        return false;
+
+    const char *first = copy_text(o, text, (size_t)(dots - text));
+    return parse_integer(first, 1, 1u << 31, &o->first) &&
+           parse_integer(dots + 2, o->first, 1ull << 52, &o->last);
 }
 
 /* Setters for the settings that have a syntax of their own. They return false for an invalid
@@ -107,10 +106,7 @@ static bool set_table(struct cli_stress_options *o, const char *v)
 static bool set_rate(struct cli_stress_options *o, const char *v)
 {
     size_t len = strlen(v);
-    char text[32];
-    if (len >= sizeof text)
-        return false;
-    memcpy(text, v, len + 1);
+    char *text = copy_text(o, v, len);
     if (len > 2 && strcmp(text + len - 2, "/s") == 0)
         text[len - 2] = 0;
     return parse_number(text, &o->rate) && o->rate > 0;
@@ -156,11 +152,9 @@ static bool set_seq(struct cli_stress_options *o, const char *v)
 static bool set_dist(struct cli_stress_options *o, const char *v)
 {
     size_t name = strcspn(v, "("), len = strlen(v);
-    char inner[64];
-    if (len < name + 2 || v[len - 1] != ')' || len - name - 2 >= sizeof inner)
+    if (len < name + 2 || v[len - 1] != ')')
         return false;
-    memcpy(inner, v + name + 1, len - name - 2);
-    inner[len - name - 2] = 0;
+    const char *inner = copy_text(o, v + name + 1, len - name - 2);
     if (strncasecmp(v, "uniform", name) == 0)
         o->population = CLI_STRESS_UNIFORM;
     else if (strncasecmp(v, "gaussian", name) == 0)
@@ -215,16 +209,13 @@ static bool set_weights(struct cli_stress_options *o, const char *v)
     for (const char *at = v; at < v + len - 1;) {
         size_t item = strcspn(at, ",)");
         const char *equals = memchr(at, '=', item);
-        char text[16];
         uint64_t weight;
         struct cli_stress_weight *w = &o->weights[o->weight_count];
 
-        if (!equals || equals == at || o->weight_count == CLI_STRESS_STATEMENTS_MAX ||
-            (size_t)(at + item - equals) > sizeof text)
+        if (!equals || equals == at || o->weight_count == CLI_STRESS_STATEMENTS_MAX)
             return false;
 
-        memcpy(text, equals + 1, (size_t)(at + item - equals - 1));
-        text[at + item - equals - 1] = 0;
+        const char *text = copy_text(o, equals + 1, (size_t)(at + item - equals - 1));
         w->name = copy_text(o, at, (size_t)(equals - at));
         if (!parse_integer(text, 0, 1000000, &weight))
             return false;

@@ -147,9 +147,6 @@ uint64_t cli_stress_mix(uint64_t x); /* pseudo-random bijection (splitmix64) */
  * values. `size` is the length of texts and blobs in bytes. Returns INVALID for a custom type. */
 BASE_MUST int cli_stress_generate_value(const struct model_type *type, uint64_t seed, size_t size,
                                         struct base_buf *out);
-/* Returns the seed for the column's value in row `row` of partition `partition`. */
-uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
-                               uint64_t row);
 /* Appends the value of a bind marker for row `row` of partition `partition`. */
 BASE_MUST int cli_stress_put_bind(const struct cli_stress_options *o,
                                   const struct cli_stress_column *column, uint64_t partition,

@@ -126,8 +126,9 @@ static uint64_t make_key_seed(const struct cli_stress_column *column, uint64_t n
     return uses_low_bits ? number * 0x9e3779b97f4a7c15u : cli_stress_mix(number);
 }
 
-uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
-                               uint64_t row)
+/* Returns the seed for the column's value in row `row` of partition `partition`. */
+static uint64_t make_value_seed(const struct cli_stress_column *column, uint64_t partition,
+                                uint64_t row)
 {
     if (column->role == CLI_STRESS_PARTITION_KEY)
         return make_key_seed(column, partition);
@@ -152,6 +153,6 @@ int cli_stress_put_bind(const struct cli_stress_options *o, const struct cli_str
         break;
     }
     return cli_stress_generate_value(
-        column->type, cli_stress_value_seed(column, partition, row),
+        column->type, make_value_seed(column, partition, row),
         column->role == CLI_STRESS_PARTITION_KEY ? o->key_size : o->value_size, out);
 }

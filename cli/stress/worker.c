@@ -306,14 +306,11 @@ static bool is_row_correct(struct cli_stress_worker *w, const struct cli_stress_
 {
     const struct cli_stress_options *o = w->run->options;
     for (size_t i = 0; i < s->column_count; i++) {
-        const struct cli_stress_column *column = &s->columns[i];
-        size_t size = column->role == CLI_STRESS_PARTITION_KEY ? o->key_size : o->value_size;
         base_buf_reset(&w->scratch);
         if (cells[i].state != CQL_VALUE_SET)
             continue;
-        if (cli_stress_generate_value(column->type,
-                                      cli_stress_value_seed(column, slot->partition, slot->row),
-                                      size, &w->scratch) != BASE_OK ||
+        if (cli_stress_put_bind(o, &s->columns[i], slot->partition, slot->row, &w->scratch) !=
+                BASE_OK ||
             !base_slice_equal(base_buf_view(&w->scratch), cells[i].bytes))
             return false;
     }

@@ -363,8 +363,7 @@ static int put_collection(const struct cli_format *f, const struct model_type *t
                           struct base_slice value, struct cli_text *out)
 {
     enum model_type_kind kind = type->kind;
-    bool is_map = kind == MODEL_TYPE_MAP,
-         has_fields = kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_UDT;
+    bool is_map = kind == MODEL_TYPE_MAP, has_fields = model_type_has_fields(type);
     const char *brackets = kind == MODEL_TYPE_LIST || kind == MODEL_TYPE_VECTOR ? "[]"
                            : kind == MODEL_TYPE_TUPLE                           ? "()"
                                                                                 : "{}";
