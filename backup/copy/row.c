@@ -55,7 +55,7 @@ int backupi_row_copy_init(struct backupi_row_copy *copy, const struct backup_tab
 
     for (size_t i = 0; i < to->column_count; i++) {
         const struct model_column *column = &to->columns[to->columns_by_id[i]];
-        if (column->kind != MODEL_COLUMN_STATIC && column->kind != MODEL_COLUMN_REGULAR)
+        if (model_column_is_key(column))
             continue;
         const bool is_multicell = model_type_is_multicell(column->type);
         copy->pairs[copy->pair_count++] = (struct backupi_column_pair){

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/container/compare.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
@@ -43,12 +44,6 @@ unsigned backup_topology_count_members(const struct backup_topology *topology)
 
 /* Replication. */
 
-static int compare_options(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_option *)a)->key,
-                              ((const struct model_option *)b)->key);
-}
-
 int backup_replication_get_default(const struct backup_topology *topology, struct base_arena *arena,
                                    struct model_options *out)
 {
@@ -70,7 +65,7 @@ int backup_replication_get_default(const struct backup_topology *topology, struc
         const unsigned factor = dc->members < DEFAULT_FACTOR ? dc->members : DEFAULT_FACTOR;
         items[i + 1] = (struct model_option){dc->name, base_slice_str(factors[factor - 1])};
     }
-    qsort(items, topology->dc_count + 1, sizeof *items, compare_options);
+    qsort(items, topology->dc_count + 1, sizeof *items, base_compare_slices); /* by key */
     *out = (struct model_options){items, topology->dc_count + 1};
     return BASE_OK;
 }

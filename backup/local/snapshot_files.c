@@ -183,7 +183,6 @@ static bool is_json_array(struct base_slice value)
 
 static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema *out)
 {
-    struct base_slice id_bytes;
     struct base_uuid id;
     uint8_t format;
     if (bytes.len < CHECKSUM_SIZE)
@@ -197,9 +196,8 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     if (format != SCHEMA_FORMAT)
         return BASE_E_VERSION;
 
-    if (!base_get_raw(&in, sizeof id.bytes, &id_bytes))
+    if (!base_get_uuid(&in, &id))
         return BASE_E_CORRUPT;
-    memcpy(id.bytes, id_bytes.data, sizeof id.bytes);
     BASE_TRY(decode_owned_ranges(&in, out));
     if (!base_get_bytes(&in, &out->files) || !is_json_array(out->files))
         return BASE_E_CORRUPT;
@@ -365,10 +363,8 @@ static int save_rows(const struct backupi_snapshot_origin *origin, const struct 
     base_json_bool(&json, "ephemeral", false);
     base_json_close_object(&json);
 
-    int rc = base_json_finish(&json);
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "cannot encode " BACKUPI_SNAPSHOT_MANIFEST ": %s",
-                                        base_err_describe(rc));
+    return base_err_explain(err, base_json_finish(&json),
+                            "cannot encode " BACKUPI_SNAPSHOT_MANIFEST);
 }
 
 /* The script keeps the table's ID, so it must not name an owning database: a database file that has

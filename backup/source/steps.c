@@ -51,9 +51,7 @@ static int probe_members(struct backup_source *s, struct base_err *err)
         struct backup_member *m = &s->members[i];
         if (m->is_left_out)
             continue;
-        if (m->rc == BASE_E_NOTFOUND)
-            base_err_set(&m->err, BASE_E_VERSION, "it runs a release without backups; upgrade it");
-        else if (m->rc == BASE_E_READONLY)
+        if (m->rc == BASE_E_READONLY)
             base_err_set(&m->err, m->rc,
                          "this user may not write to it; run the command as the user who owns it");
         else if (m->rc == BASE_OK && m->timeout_count >= HOLD_TIMEOUTS_MAX)

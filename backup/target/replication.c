@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "backup/target/target_private.h"
+#include "base/container/compare.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/schema.h"
 
@@ -27,12 +28,6 @@ static int put_factor(struct base_slice key, unsigned factor, unsigned member_co
     return base_arena_copy(arena, base_slice_str(digits), &out->value);
 }
 
-static int compare_options(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_option *)a)->key,
-                              ((const struct model_option *)b)->key);
-}
-
 int backupi_fit_replication(const struct model_options *from,
                             const struct backup_topology *topology, struct base_arena *arena,
                             struct model_options *out)
@@ -41,7 +36,8 @@ int backupi_fit_replication(const struct model_options *from,
     const struct base_slice class = model_options_get(from, "class");
     const bool is_simple =
         topology->dc_count == 0 || base_slice_equal(class, BASE_SLICE_LIT("SimpleStrategy"));
-    unsigned factor_max = 1, member_count = topology->dc_count == 0;
+    const unsigned member_count = backup_topology_count_members(topology);
+    unsigned factor_max = 1;
     bool has_all_dcs = !is_simple;
     size_t count = 0;
     if (!items)
@@ -63,12 +59,11 @@ int backupi_fit_replication(const struct model_options *from,
                 factor = parse_factor(from->items[k].value);
         if (factor > 0)
             BASE_TRY(put_factor(dc->name, factor, dc->members, arena, &items[count++]));
-        member_count += dc->members;
     }
     if (is_simple)
         BASE_TRY(put_factor(FACTOR_KEY, factor_max, member_count, arena, &items[count++]));
 
-    qsort(items, count, sizeof *items, compare_options);
+    qsort(items, count, sizeof *items, base_compare_slices); /* by key */
     *out = (struct model_options){items, count};
     return BASE_OK;
 }

@@ -575,6 +575,14 @@ static void sort_grants(struct base_buf *grants)
         qsort(rows, count, sizeof *rows, compare_grants);
 }
 
+/* Returns the row of the sorted `grants` with the role and the resource of `key`, or NULL. */
+static const struct row *find_grant(const struct base_buf *grants, const struct row *key)
+{
+    size_t count;
+    const struct row *rows = get_rows(grants, &count);
+    return count ? bsearch(key, rows, count, sizeof *rows, compare_grants) : NULL;
+}
+
 /* Returns the role that holds the backup's `grant` and sets *resource, or returns NULL if the grant
  * had no effect in the backup. */
 static const struct row *find_holder(const struct auth_restore *r, const struct row *grant,
@@ -684,13 +692,11 @@ static int restore_grants(struct auth_restore *r)
  * also keeps its grants on the keyspaces and tables that the backup does not have. */
 static int delete_other_grants(struct auth_restore *r, const struct row *role)
 {
-    size_t count, written_count;
+    size_t count;
     int rc = run_query(r, SELECT_GRANTS, role->values, 1, GRANT_COLUMN_COUNT);
     const struct row *found = get_rows(&r->found, &count);
-    const struct row *written = get_rows(&r->written_grants, &written_count);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        const bool is_restored = written_count && bsearch(&found[i], written, written_count,
-                                                          sizeof *written, compare_grants);
+        const bool is_restored = find_grant(&r->written_grants, &found[i]) != NULL;
         if (!is_restored && !(role->keeps_id && is_beyond_backup(r, &found[i])))
             rc = run_query(r, DELETE_GRANT, found[i].values, RESOURCE_AT + 1, 0);
     }
@@ -760,10 +766,7 @@ static void add_permissions(const struct row *grant, const char *verb,
                             struct base_buf *out)
 {
     char name[CQL_RESOURCE_TEXT_SIZE], object[CQL_RESOURCE_TEXT_SIZE + 4];
-    size_t count;
-    const struct row *rows = get_rows(others, &count);
-    const struct row *other =
-        count ? bsearch(grant, rows, count, sizeof *rows, compare_grants) : NULL;
+    const struct row *other = find_grant(others, grant);
 
     /* A grant on an earlier object of the same name has no effect. */
     if (other && !is_equal(&other->values[RESOURCE_ID_AT], &grant->values[RESOURCE_ID_AT]))
@@ -837,9 +840,8 @@ static bool is_replaced(const struct backupi_selection *s, const struct model_sc
 static void add_lost_grants(const struct auth_restore *r, const struct model_schema *schema,
                             struct base_buf *out)
 {
-    size_t count, written_count;
+    size_t count;
     const struct row *grants = get_rows(&r->found, &count);
-    const struct row *written = get_rows(&r->written_grants, &written_count);
 
     for (const struct row *grant = grants; grant < grants + count; grant++) {
         struct cql_resource resource;
@@ -852,8 +854,7 @@ static void add_lost_grants(const struct auth_restore *r, const struct model_sch
         if (is_replaced(r->selection, schema, &resource) ||
             (role && role->present && is_written(r, role) &&
              !(role->keeps_id && is_beyond_backup(r, grant))) ||
-            (written_count &&
-             bsearch(grant, written, written_count, sizeof *grant, compare_grants)))
+            find_grant(&r->written_grants, grant))
             add_permissions(grant, "loses", &resource, &r->written_grants, out);
     }
 }

@@ -556,18 +556,14 @@ static int check_index_name(const struct editor *e, const struct backup_target_t
                             struct base_slice name)
 {
     const struct model_keyspace *keyspace = model_schema_keyspace(e->schema, t->keyspace);
-    for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
-        const struct model_table *table = keyspace->tables[i];
-        for (size_t j = 0; j < table->index_count; j++)
-            if (base_slice_equal(table->indexes[j].name, name))
-                return base_err_set(
-                    e->err, BASE_E_EXISTS,
-                    "the name of its index %.*s is taken by an index of " BACKUP_NAME_FMT
-                    "; drop that index, or choose another "
-                    "name for the table with --as",
-                    BASE_SLICE_ARG(name), BACKUP_NAME_ARG(table));
-    }
-    return BASE_OK;
+    const struct model_table *table;
+    if (!keyspace || !model_keyspace_find_index(keyspace, name, &table))
+        return BASE_OK;
+
+    return base_err_set(e->err, BASE_E_EXISTS,
+                        "the name of its index %.*s is taken by an index of " BACKUP_NAME_FMT
+                        "; drop that index, or choose another name for the table with --as",
+                        BASE_SLICE_ARG(name), BACKUP_NAME_ARG(table));
 }
 
 /* Returns EXISTS if the target has a table or view with the name of `view`. */
