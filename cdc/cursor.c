@@ -159,17 +159,13 @@ static int get_fields(struct base_reader *in, struct cdci_cursor *c)
         &c->lost_log_count,  &c->recovery_position, &c->unlisted_count, &c->partial_events,
         &c->definition_hash, &c->skipped_position,  &c->raised_epoch,   &c->placement_hash,
     };
-    struct base_slice id = {0};
 
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         if (!base_get_varint(in, numbers[i]))
             return BASE_E_INVALID;
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
-        (c->partial_events && !base_get_raw(in, sizeof c->partial_id.bytes, &id)))
+        (c->partial_events && !base_get_uuid(in, &c->partial_id)))
         return BASE_E_INVALID;
-
-    if (id.len)
-        memcpy(c->partial_id.bytes, id.data, id.len);
 
     while (base_reader_left(in)) {
         uint64_t key, packed;

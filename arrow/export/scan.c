@@ -105,12 +105,11 @@ static int parse_operands(struct base_arena *arena, const struct model_type *typ
 
 /* Returns INVALID if an operand in ISO 8601 has a local time and the column does not, or
  * conversely. */
-static int check_operand_zone(const struct scan *s, struct base_slice name, struct base_slice text,
-                              struct base_err *err)
+static int check_operand_zone(const struct scan *s, const struct model_column *column,
+                              struct base_slice text, struct base_err *err)
 {
     enum { DATE_LEN = 10 };
-    const struct model_column *column = model_table_column(s->plan.table, name);
-    if (!column || !s->records.types ||
+    if (!s->records.types ||
         s->records.types[column - s->plan.table->columns].cql->kind != MODEL_TYPE_TIMESTAMP ||
         text.len < DATE_LEN || text.data[4] != '-')
         return BASE_OK;
@@ -122,7 +121,7 @@ static int check_operand_zone(const struct scan *s, struct base_slice name, stru
     snprintf(zone, sizeof zone, "%.*s", (int)(text.len - at), (const char *)text.data + at);
 
     const bool is_utc = strcmp(zone, "Z") == 0 || strcmp(zone, "+00:00") == 0;
-    return arrowi_check_zone(&s->records.types[column - s->plan.table->columns], name,
+    return arrowi_check_zone(&s->records.types[column - s->plan.table->columns], column->name,
                              is_utc ? "UTC" : zone, err);
 }
 
@@ -157,7 +156,7 @@ static int add_filter(struct scan *s, const struct ringlet_filter *filter, struc
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "filter on column %s", filter->column);
     for (size_t i = 0; i < count; i++)
-        BASE_TRY(check_operand_zone(s, base_slice_str(filter->column), operands[i].bytes, err));
+        BASE_TRY(check_operand_zone(s, column, operands[i].bytes, err));
     return arrowi_plan_add_condition(&s->plan, base_slice_str(filter->column), op, operands, count,
                                      err);
 }

@@ -87,8 +87,6 @@ struct arrowi_record {
  * flags, and replaces their expiry times by those that an UPDATE would keep. Fails like a read. */
 BASE_MUST int arrowi_look_up_rows(struct arrowi_load *load, struct node_session *reader,
                                   struct arrowi_record *records, size_t count);
-/* Returns true if the frame has a value for the column. */
-bool arrowi_is_in_frame(const struct arrowi_load *load, uint32_t column_id);
 
 /* table.c. */
 

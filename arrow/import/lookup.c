@@ -15,7 +15,8 @@ struct part {
     struct arrowi_record *first, *end;
 };
 
-bool arrowi_is_in_frame(const struct arrowi_load *load, uint32_t column_id)
+/* Returns true if the frame has a value for the column. */
+static bool is_in_frame(const struct arrowi_load *load, uint32_t column_id)
 {
     for (size_t i = 0; i < load->target_count; i++)
         if (load->targets[i].column.id == column_id)
@@ -32,7 +33,7 @@ static bool has_other_values(const struct arrowi_load *load, struct base_slice e
 
     for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
         if (model_cell_is_live(&cell) && model_table_column_by_id(load->table, cell.column) &&
-            !arrowi_is_in_frame(load, cell.column))
+            !is_in_frame(load, cell.column))
             return true;
     return false;
 }
