@@ -63,6 +63,17 @@ const struct model_keyspace *admini_find_keyspace(struct admini_call *call, stru
     return keyspace;
 }
 
+const struct model_table *admini_find_table(struct admini_call *call, struct base_slice keyspace,
+                                            struct base_slice name)
+{
+    const struct model_table *table = model_schema_table(call->schema, keyspace, name);
+    if (!table)
+        base_err_set(call->err, BASE_E_NOTFOUND,
+                     "table %.*s.%.*s does not exist; `ringlet tablestats` lists the tables",
+                     BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
+    return table;
+}
+
 /* Dispatch. */
 
 const struct node_command_help *admin_command(size_t i)

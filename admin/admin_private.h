@@ -89,6 +89,9 @@ void admini_put_ratio(struct admini_call *call, const char *key, uint64_t part, 
 /* Returns the named keyspace. If there is none, sets BASE_E_NOTFOUND in call->err and returns
  * NULL. */
 const struct model_keyspace *admini_find_keyspace(struct admini_call *call, struct base_slice name);
+/* Does the same for a table. */
+const struct model_table *admini_find_table(struct admini_call *call, struct base_slice keyspace,
+                                            struct base_slice name);
 /* Replaces call->cluster with a current snapshot. Pointers into the old one become invalid. */
 BASE_MUST int admini_read_cluster(struct admini_call *call);
 /* Does the same, but returns INVALID on a standalone node. */

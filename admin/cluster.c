@@ -761,15 +761,13 @@ int admini_getendpoints(struct admini_call *call)
 {
     struct base_slice names[2] = {base_slice_str(call->args[0]), base_slice_str(call->args[1])};
     const struct model_keyspace *keyspace = admini_find_keyspace(call, names[0]);
-    const struct model_table *table =
-        keyspace ? model_schema_table(call->schema, names[0], names[1]) : NULL;
-    int64_t token = 0;
+    if (!keyspace)
+        return BASE_E_NOTFOUND;
+    const struct model_table *table = admini_find_table(call, names[0], names[1]);
     if (!table)
-        return keyspace ? base_err_set(
-                              call->err, BASE_E_NOTFOUND,
-                              "table %s.%s does not exist; `ringlet tablestats` lists the tables",
-                              call->args[0], call->args[1])
-                        : BASE_E_NOTFOUND;
+        return BASE_E_NOTFOUND;
+
+    int64_t token = 0;
     BASE_TRY(compute_token_of_args(call, table, &token));
     BASE_TRY(admini_read_cluster(call));
     base_json_i64(&call->json, "token", token);

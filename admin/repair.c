@@ -50,11 +50,9 @@ static int parse_number(struct admini_call *call, size_t i, int64_t *out)
 static int add_table(struct admini_call *call, struct repair_call *r, const char *name)
 {
     const struct model_table *table =
-        model_schema_table(call->schema, r->repair.keyspace, base_slice_str(name));
+        admini_find_table(call, r->repair.keyspace, base_slice_str(name));
     if (!table)
-        return base_err_set(call->err, BASE_E_NOTFOUND,
-                            "table %.*s.%s does not exist; `ringlet tablestats` lists the tables",
-                            BASE_SLICE_ARG(r->repair.keyspace), name);
+        return BASE_E_NOTFOUND;
     if (r->repair.table_count == TABLES_MAX)
         return base_err_set(call->err, BASE_E_LIMIT,
                             "too many tables (limit %d); specify only the keyspace", TABLES_MAX);

@@ -50,16 +50,17 @@ static int parse_option(struct admini_call *call, const struct option *options, 
 
 /* The arguments that are not options. */
 struct operands {
-    const char **words; /* from malloc() */
+    const char **words; /* in the call's arena */
     size_t count;
 };
 
-/* Parses the arguments. `options` ends with one without names. The caller frees out->words. */
+/* Parses the arguments. `options` ends with one without names. */
 static int parse_arguments(struct admini_call *call, const struct option *options,
                            struct operands *out)
 {
     bool has_separator = false;
-    *out = (struct operands){calloc(call->arg_count + 1, sizeof(char *)), 0};
+    *out = (struct operands){0};
+    out->words = base_arena_zalloc(&call->arena, (call->arg_count + 1) * sizeof *out->words);
     if (!out->words)
         return base_err_no_memory(call->err, NULL);
     for (size_t i = 0; i < call->arg_count; i++) {
@@ -98,17 +99,6 @@ static void put_optional(struct admini_call *call, const char *key, const char *
         admini_put_str(call, key, value);
 }
 
-static const struct model_table *find_table(struct admini_call *call, struct base_slice keyspace,
-                                            struct base_slice name)
-{
-    const struct model_table *table = model_schema_table(call->schema, keyspace, name);
-    if (!table)
-        base_err_set(call->err, BASE_E_NOTFOUND,
-                     "table %.*s.%.*s does not exist; `ringlet tablestats` lists the tables",
-                     BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
-    return table;
-}
-
 /* The snapshot command. */
 
 /* The tables of a snapshot. `ids` has space for all tables of the schema. */
@@ -136,8 +126,8 @@ static int select_listed_tables(struct admini_call *call, const char *list,
             return base_err_set(call->err, BASE_E_SYNTAX,
                                 "\"%s\" is not a list of the form KEYSPACE.TABLE,…", list);
         const char *name = at + keyspace_len + 1;
-        const struct model_table *table =
-            find_table(call, base_slice(at, keyspace_len), base_slice(name, (size_t)(end - name)));
+        const struct model_table *table = admini_find_table(call, base_slice(at, keyspace_len),
+                                                            base_slice(name, (size_t)(end - name)));
         if (!table)
             return BASE_E_NOTFOUND;
         select_table(selection, table);
@@ -157,8 +147,8 @@ static int select_tables(struct admini_call *call, const struct operands *keyspa
     if (list)
         return select_listed_tables(call, list, selection);
     if (table_name) {
-        const struct model_table *table =
-            find_table(call, base_slice_str(keyspaces->words[0]), base_slice_str(table_name));
+        const struct model_table *table = admini_find_table(
+            call, base_slice_str(keyspaces->words[0]), base_slice_str(table_name));
         if (table)
             select_table(selection, table);
         return table ? BASE_OK : BASE_E_NOTFOUND;
@@ -216,7 +206,9 @@ int admini_snapshot(struct admini_call *call)
                                      {{"-sf", "--skip-flush"}, false, &skip_flush},
                                      {{"--ttl"}, true, &ttl},
                                      {.value = NULL}};
-    struct selection selection = {calloc(call->schema->table_count + 1, sizeof *selection.ids), 0};
+    struct selection selection = {
+        base_arena_zalloc(&call->arena, (call->schema->table_count + 1) * sizeof *selection.ids),
+        0};
     struct operands keyspaces;
     struct base_err warning = {0};
     if (!selection.ids)
@@ -224,37 +216,29 @@ int admini_snapshot(struct admini_call *call)
 
     snprintf(default_tag, sizeof default_tag, "%lld",
              (long long)(base_clock_wall(call->node->clock).us / 1000));
-    int rc = parse_arguments(call, options, &keyspaces);
-    if (rc == BASE_OK && ttl)
-        rc = parse_duration(call, "--ttl", ttl, &request.ttl_ns);
-    if (rc == BASE_OK && ttl && request.ttl_ns < TTL_MIN_NS)
-        rc = base_err_set(call->err, BASE_E_SYNTAX, "ttl for snapshot must be at least 60 seconds");
+    BASE_TRY(parse_arguments(call, options, &keyspaces));
+    if (ttl)
+        BASE_TRY(parse_duration(call, "--ttl", ttl, &request.ttl_ns));
+    if (ttl && request.ttl_ns < TTL_MIN_NS)
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "ttl for snapshot must be at least 60 seconds");
 
-    if (rc == BASE_OK)
-        rc = select_tables(call, &keyspaces, table, list, &selection);
-    if (rc == BASE_OK && !skip_flush)
-        rc = flush_tables(call, &selection);
+    BASE_TRY(select_tables(call, &keyspaces, table, list, &selection));
+    if (!skip_flush)
+        BASE_TRY(flush_tables(call, &selection));
     request.table_ids = selection.ids;
     request.table_count = selection.count;
     request.skips_memtables = skip_flush != NULL;
-    if (rc == BASE_OK)
-        rc = backup_snapshots_create(call->node, &request, &warning, call->err);
+    BASE_TRY(backup_snapshots_create(call->node, &request, &warning, call->err));
 
-    if (rc == BASE_OK) {
-        base_json_open_object(&call->json, NULL);
-        admini_put_str(call, "tag", request.tag);
-        put_words(call, "requested", list ? &(struct operands){&list, 1} : &keyspaces);
-        admini_put_u64(call, "tables", selection.count);
-        admini_put_bool(call, "skip_flush", request.skips_memtables);
-        put_optional(call, "ttl", ttl);
-        put_optional(call, "warning", warning.code ? warning.text : NULL);
-        put_optional(call, "database_warning", get_database_warning(call, &selection));
-        base_json_close_object(&call->json);
-    }
-
-    free(keyspaces.words);
-    free(selection.ids);
-    return rc;
+    admini_put_str(call, "tag", request.tag);
+    put_words(call, "requested", list ? &(struct operands){&list, 1} : &keyspaces);
+    admini_put_u64(call, "tables", selection.count);
+    admini_put_bool(call, "skip_flush", request.skips_memtables);
+    put_optional(call, "ttl", ttl);
+    put_optional(call, "warning", warning.code ? warning.text : NULL);
+    put_optional(call, "database_warning", get_database_warning(call, &selection));
+    return BASE_OK;
 }
 
 /* Appends `before`, the member `key` and `after`, if the member exists. */
@@ -318,23 +302,19 @@ int admini_listsnapshots(struct admini_call *call)
     struct operands operands;
     uint64_t true_size_bytes = 0;
 
-    int rc = parse_arguments(call, options, &operands);
-    if (rc == BASE_OK && operands.count)
-        rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument %s", operands.words[0]);
-    if (rc == BASE_OK)
-        rc = backup_snapshots_list(call->node, &list, &true_size_bytes, call->err);
+    BASE_TRY(parse_arguments(call, options, &operands));
+    if (operands.count)
+        return base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument %s", operands.words[0]);
 
-    base_json_open_object(&call->json, NULL);
+    const int rc = backup_snapshots_list(call->node, &list, &true_size_bytes, call->err);
+
     base_json_open_array(&call->json, "snapshots");
     for (size_t i = 0; rc == BASE_OK && i < list.count; i++)
         if (!no_ttl || !list.items[i].expires_ms)
             put_snapshot(call, &list.items[i]);
     base_json_close_array(&call->json);
     admini_put_u64(call, "true_size", true_size_bytes);
-    base_json_close_object(&call->json);
-
     free(list.items);
-    free(operands.words);
     return rc;
 }
 
@@ -447,21 +427,16 @@ int admini_clearsnapshot(struct admini_call *call)
                                      {.value = NULL}};
     size_t count = 0;
 
-    int rc = parse_arguments(call, options, &c.keyspaces);
-    if (rc == BASE_OK)
-        rc = check_clearing(call, &c);
-    if (rc == BASE_OK)
-        rc = backup_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err);
+    BASE_TRY(parse_arguments(call, options, &c.keyspaces));
+    BASE_TRY(check_clearing(call, &c));
+    BASE_TRY(backup_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err));
 
-    base_json_open_object(&call->json, NULL);
     put_words(call, "requested", &c.keyspaces);
     put_optional(call, "tag", c.tag);
     put_optional(call, "older_than", c.age);
     put_optional(call, "older_than_timestamp", c.time);
     admini_put_u64(call, "removed", count);
-    base_json_close_object(&call->json);
-    free(c.keyspaces.words);
-    return rc;
+    return BASE_OK;
 }
 
 void admini_show_clearsnapshot(struct admini_renderer *l, struct base_slice json)
@@ -488,7 +463,7 @@ static int begin_import(struct admini_call *call, const char *const *names,
     if (call->node->cluster) /* a member may be starting or stopping */
         BASE_TRY(node_cluster_check_ready(call->node, call->err));
     *import = (struct backup_import){
-        .table = find_table(call, base_slice_str(names[0]), base_slice_str(names[1])),
+        .table = admini_find_table(call, base_slice_str(names[0]), base_slice_str(names[1])),
         .keep_going = is_import_wanted,
         .ctx = call};
     return import->table ? BASE_OK : BASE_E_NOTFOUND;
@@ -498,7 +473,6 @@ static int begin_import(struct admini_call *call, const char *const *names,
 static void put_import(struct admini_call *call, const struct backup_import *import,
                        const char *dir)
 {
-    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", import->table->keyspace);
     admini_put_slice(call, "table", import->table->name);
     admini_put_u64(call, "sstables", import->sstable_count);
@@ -506,7 +480,6 @@ static void put_import(struct admini_call *call, const struct backup_import *imp
     put_optional(call, "directory", dir);
     put_optional(call, "warning",
                  import->notes.has_missed_replica ? BACKUP_LOAD_MISSED_REPLICA_TEXT : NULL);
-    base_json_close_object(&call->json);
 }
 
 int admini_import(struct admini_call *call)
@@ -527,29 +500,24 @@ int admini_import(struct admini_call *call)
     struct backup_import import = {0};
     struct operands operands;
 
-    int rc = parse_arguments(call, options, &operands);
-    if (rc == BASE_OK && operands.count < 3)
-        rc = base_err_set(call->err, BASE_E_SYNTAX, "name a keyspace, a table and a directory");
+    BASE_TRY(parse_arguments(call, options, &operands));
+    if (operands.count < 3)
+        return base_err_set(call->err, BASE_E_SYNTAX, "name a keyspace, a table and a directory");
     /* The command may run in another process than the caller's, with another working directory. */
-    for (size_t i = 2; rc == BASE_OK && i < operands.count; i++)
+    for (size_t i = 2; i < operands.count; i++)
         if (operands.words[i][0] != '/')
-            rc = base_err_set(call->err, BASE_E_SYNTAX, "the directory %s is not an absolute path",
-                              operands.words[i]);
+            return base_err_set(call->err, BASE_E_SYNTAX,
+                                "the directory %s is not an absolute path", operands.words[i]);
 
-    if (rc == BASE_OK)
-        rc = begin_import(call, operands.words, &import);
+    BASE_TRY(begin_import(call, operands.words, &import));
     import.skips_verification = no_verify != NULL;
     import.accepts_future = keep_timestamps != NULL;
     import.accepts_losses = yes != NULL;
 
-    if (rc == BASE_OK)
-        rc = backup_import_snapshots(call->session, &import, operands.words + 2, operands.count - 2,
-                                     call->err);
-    if (rc == BASE_OK)
-        put_import(call, &import, NULL);
-
-    free(operands.words);
-    return rc;
+    BASE_TRY(backup_import_snapshots(call->session, &import, operands.words + 2, operands.count - 2,
+                                     call->err));
+    put_import(call, &import, NULL);
+    return BASE_OK;
 }
 
 int admini_refresh(struct admini_call *call)
