@@ -213,9 +213,8 @@ static int run_command(struct admini_call *call, const struct admini_command *co
     if (rc == BASE_OK) {
         if (!(command->flags & WRITES_ROOT))
             base_json_close_object(&call->json);
-        rc = base_json_finish(&call->json);
-        if (rc != BASE_OK)
-            base_err_explain(call->err, rc, "cannot encode the response");
+        rc = base_err_explain(call->err, base_json_finish(&call->json),
+                              "cannot encode the response");
     }
     if (rc != BASE_OK)
         json->len = start;

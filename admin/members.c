@@ -1,7 +1,7 @@
 /* The nodetool commands that change membership (decommission, removenode and assassinate), and the
  * exclusion of a member from repair. They only change the target topology; replication/streaming/
  * then moves the data. */
-#include <time.h>
+#include <unistd.h>
 
 #include "admin/admin.h"
 #include "admin/admin_private.h"
@@ -12,12 +12,7 @@
 #include "ring/members.h"
 
 #define DRY_RUN_OPTION "--dry-run" /* decommission shares the parser, but not this option */
-enum { TRIES_MAX = 50, POLL_NS = 20 * 1000 * 1000 };
-
-static void sleep_poll_interval(void)
-{
-    nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
-}
+enum { TRIES_MAX = 50, POLL_US = 20 * 1000 };
 
 int admini_read_ring(struct admini_call *call)
 {
@@ -101,7 +96,7 @@ static int propose_topology_change(struct admini_call *call, enum ring_change_ki
         int rc = call->node->backend->change(call->node, &change, call->err);
         if (rc != BASE_E_STALE)
             return rc;
-        sleep_poll_interval();
+        usleep(POLL_US);
     }
     return BASE_E_STALE;
 }
@@ -119,7 +114,7 @@ static int wait_until_removed(struct admini_call *call, struct base_uuid host_id
             return base_err_set(call->err, BASE_E_CLOSED,
                                 "this node was drained or stopped before it had left the cluster; "
                                 "it continues to leave when it is started again");
-        sleep_poll_interval();
+        usleep(POLL_US);
     }
 }
 
@@ -136,7 +131,7 @@ static int parse_arguments(struct admini_call *call, const char **name, bool *fo
             continue;
         }
 
-        bool is_force = strcmp(word, "--force") == 0 || strcmp(word, "-f") == 0;
+        bool is_force = admini_is_option(word, "-f", "--force");
         if (!is_force && (!name || *name || *word == '-' || !*word))
             return base_err_set(
                 call->err, BASE_E_SYNTAX,

@@ -271,8 +271,7 @@ int admini_repair_admin(struct admini_call *call)
 
 void admini_show_repair_admin(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk r;
-    base_json_walk_begin(&r, json);
+    struct base_json_walk r = admini_begin_walk(json);
     for (bool first = true; admini_next_member(l, &r); first = false) {
         double ranges = admini_get_number(r.value, "ranges");
         if (first)

@@ -368,21 +368,16 @@ static void pause_hints(void *ctx, struct repl *repl)
     repl_hints_pause(repl, *(const bool *)ctx);
 }
 
-static int set_paused(struct admini_call *call, bool paused)
-{
-    /* fails on a standalone node */
-    BASE_TRY(node_run_on_loop(call->node, pause_hints, &paused, call->err));
-    return admini_statushandoff(call);
-}
-
 int admini_pausehandoff(struct admini_call *call)
 {
-    return set_paused(call, true);
+    BASE_TRY(node_run_on_loop(call->node, pause_hints, &(bool){true}, call->err));
+    return admini_statushandoff(call);
 }
 
 int admini_resumehandoff(struct admini_call *call)
 {
-    return set_paused(call, false);
+    BASE_TRY(node_run_on_loop(call->node, pause_hints, &(bool){false}, call->err));
+    return admini_statushandoff(call);
 }
 
 static void enable_hints(void *ctx, struct repl *repl)

@@ -6,6 +6,7 @@
 #include "admin/offline/offline_private.h"
 #include "base/compress.h"
 #include "lsm/inspect/inspect.h"
+#include "model/schema/index_options.h"
 #include "model/schema/table.h"
 #include "model/type/key.h"
 #include "node/os/host.h"
@@ -149,18 +150,9 @@ static const struct model_type *get_term_type(const struct sstable_printer *s)
         if (index->id != s->index_id || !column)
             continue;
 
-        const struct model_type *type = column->type;
-        switch (index->target) {
-        case MODEL_INDEX_VALUE:
-        case MODEL_INDEX_FULL:
-            return type;
-        case MODEL_INDEX_KEYS:
-            return type->params[0];
-        case MODEL_INDEX_VALUES:
-            return type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0];
-        case MODEL_INDEX_ENTRIES:
+        if (index->target == MODEL_INDEX_ENTRIES)
             return NULL;
-        }
+        return model_index_get_term_type(column->type, index->target);
     }
     return NULL;
 }

@@ -93,13 +93,6 @@ static int process_directory(struct tool *tool, const char *dir, file_fn fn)
     return rc;
 }
 
-/* Concatenates `path` and `rest`. Returns false if the result is too long to name a file. */
-static bool join_path(char out[NODE_PATH_LEN_MAX], const char *path, const char *rest)
-{
-    int len = snprintf(out, NODE_PATH_LEN_MAX, "%s%s", path, rest);
-    return len >= 0 && len < NODE_PATH_LEN_MAX;
-}
-
 /* Calls `fn` for each SSTable of `argument`, which is a data directory, a store, a directory of
  * SSTables or a single file. */
 static int process_argument(struct tool *tool, const char *argument, file_fn fn)
@@ -118,7 +111,8 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
         return process_file(tool, path, fn);
 
     for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
-        if (!join_path(dir, path, subdirectories[i]) || lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
+        if (snprintf(dir, sizeof dir, "%s%s", path, subdirectories[i]) >= (int)sizeof dir ||
+            lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
             continue;
         BASE_TRY(process_directory(tool, dir, fn));
         if (tool->file_count == 0 &&

@@ -47,11 +47,10 @@ static void each_datacenter(struct admini_renderer *l, struct base_slice nodes, 
                             void (*each)(struct admini_renderer *l, struct base_slice dc,
                                          void *ctx))
 {
-    struct base_json_walk before;
     ADMINI_FOREACH (l, node, nodes) {
         struct base_slice dc = base_json_member(node.value, "datacenter");
         bool first = true;
-        base_json_walk_begin(&before, nodes);
+        struct base_json_walk before = admini_begin_walk(nodes);
         while (first && admini_next_member(l, &before) && before.value.data != node.value.data)
             first = !base_slice_equal(dc, base_json_member(before.value, "datacenter"));
         if (first)
@@ -355,9 +354,7 @@ void admini_show_gossipinfo(struct admini_renderer *l, struct base_slice json)
     ADMINI_FOREACH (l, node, json) {
         admini_put_members(
             l, node.value,
-            "/{address:address}\n  generation:{generation}\n  heartbeat:{heartbeat}\n");
-        admini_put_members(
-            l, node.value,
+            "/{address:address}\n  generation:{generation}\n  heartbeat:{heartbeat}\n"
             "  STATUS:{status}\n  LOAD:{load_bytes}\n  SCHEMA:{schema}\n"
             "  EPOCH:{epoch}\n  DC:{datacenter}\n  RACK:{rack}\n  HOST_ID:{host_id}\n"
             "  TOKENS:{tokens}\n  ALIVE:{alive}\n  PHI:{phi}\n"
