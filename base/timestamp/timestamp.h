@@ -42,6 +42,15 @@ static inline int64_t base_timestamp_next(_Atomic int64_t *last_us, int64_t wall
     return next;
 }
 
+/* Raises *ts_us to `least_us` if it is smaller, and returns its previous value. Thread-safe. */
+static inline int64_t base_timestamp_raise(_Atomic int64_t *ts_us, int64_t least_us)
+{
+    int64_t before_us = atomic_load(ts_us);
+    while (before_us < least_us && !atomic_compare_exchange_weak(ts_us, &before_us, least_us))
+        continue;
+    return before_us;
+}
+
 /* Returns the short limit to record before `ts` is used. */
 static inline int64_t base_timestamp_reserve_short(int64_t ts)
 {

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
+#include "base/timestamp/timestamp.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
 #include "lsm/read/snapshot.h"
@@ -60,10 +61,7 @@ static bool writes_transactional_table(struct node *node, const struct model_wri
 /* Maintains nodei_shared_state.given_max_us for data that is about to be written. */
 static void publish_given_timestamp(struct node *node, int64_t ts_us)
 {
-    _Atomic int64_t *max_us = &node->shared_state->given_max_us;
-    for (int64_t known_us = atomic_load(max_us);
-         known_us < ts_us && !atomic_compare_exchange_weak(max_us, &known_us, ts_us);)
-        continue;
+    base_timestamp_raise(&node->shared_state->given_max_us, ts_us);
 }
 
 /* Writes. Each layer calls the next:

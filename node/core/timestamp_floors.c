@@ -33,15 +33,6 @@
 /* The positions of list elements are timestamps too, and follow that of their write. */
 #define LIST_MARGIN_US INT64_C(1000000)
 
-/* Raises *value to `least`, and returns its previous value. */
-static int64_t raise_to(_Atomic int64_t *value, int64_t least)
-{
-    int64_t before = atomic_load(value);
-    while (before < least && !atomic_compare_exchange_weak(value, &before, least))
-        continue;
-    return before;
-}
-
 /* Returns the slot of a table, and claims one if it has none. */
 static struct nodei_floor *find_floor(const struct node *node, struct base_uuid table_id)
 {
@@ -66,10 +57,11 @@ int64_t node_date_write(struct node *node, const struct base_uuid *table_id, int
         return now_us;
 
     _Atomic int64_t *floor_us = &find_floor(node, *table_id)->us;
-    const int64_t before_us = uses_floors ? atomic_load(floor_us) : raise_to(floor_us, now_us);
+    const int64_t before_us =
+        uses_floors ? atomic_load(floor_us) : base_timestamp_raise(floor_us, now_us);
     const int64_t ts_us = uses_floors ? base_timestamp_next(floor_us, now_us) : now_us;
     if (uses_floors && ts_us > now_us)
-        raise_to(&shared->last_us, ts_us);
+        base_timestamp_raise(&shared->last_us, ts_us);
 
     /* A member may store none of the rows that it writes, so it saves a floor once a minute. */
     if (node->settings.is_cluster_member &&
@@ -85,8 +77,8 @@ int64_t node_table_timestamp(struct node *node, struct base_uuid table_id)
 
 int64_t node_raise_floor(struct node *node, struct base_uuid table_id, int64_t ts_us)
 {
-    raise_to(&node->shared_state->last_us, ts_us);
-    return raise_to(&find_floor(node, table_id)->us, ts_us);
+    base_timestamp_raise(&node->shared_state->last_us, ts_us);
+    return base_timestamp_raise(&find_floor(node, table_id)->us, ts_us);
 }
 
 /* Reports. */
@@ -169,10 +161,10 @@ static int64_t load_floor(struct node *node, struct base_uuid id, struct base_sl
     struct nodei_floor *floor = find_floor(node, id);
     struct lsm_table *stored = lsm_table_find(node->store, id);
     _Atomic int64_t found_us = stored ? lsm_table_get_timestamp_bound(stored) : 0;
-    raise_to(&found_us, least_us);
+    base_timestamp_raise(&found_us, least_us);
     for (size_t at = 0; at + SAVED_FLOOR_LEN <= saved.len; at += SAVED_FLOOR_LEN)
         if (base_get_le64(saved.data + at) == atomic_load(&floor->key))
-            raise_to(&found_us, (int64_t)base_get_le64(saved.data + at + 8));
+            base_timestamp_raise(&found_us, (int64_t)base_get_le64(saved.data + at + 8));
 
     /* The node has assigned no timestamp beyond its counter; an application has chosen those. After
      * a crash, a member's saved floor may lag by a minute. */
@@ -181,7 +173,8 @@ static int64_t load_floor(struct node *node, struct base_uuid id, struct base_sl
                                   ? 0
                               : node->settings.is_cluster_member ? BASE_TIMESTAMP_AHEAD_US
                                                                  : LIST_MARGIN_US;
-    raise_to(&floor->us, found_us < last_us - margin_us ? found_us + margin_us : last_us);
+    base_timestamp_raise(&floor->us,
+                         found_us < last_us - margin_us ? found_us + margin_us : last_us);
     return atomic_load(&floor->us);
 }
 
@@ -192,15 +185,15 @@ static int64_t load_floors(struct node *node, struct base_slice saved)
                                          repl_views_table_id};
     _Atomic int64_t greatest_us = 0;
     for (size_t i = 0; i < BASE_COUNT(internal); i++)
-        raise_to(&greatest_us, load_floor(node, internal[i], saved, 0));
+        base_timestamp_raise(&greatest_us, load_floor(node, internal[i], saved, 0));
 
     for (size_t i = 0; i < node->schema->table_count; i++) {
         /* A column that is added again hides the writes up to the time of its drop. */
         const struct model_table *table = node->schema->tables_by_id[i];
         _Atomic int64_t dropped_us = 0;
         for (size_t k = 0; k < table->dropped_count; k++)
-            raise_to(&dropped_us, table->dropped[k].dropped_us);
-        raise_to(&greatest_us, load_floor(node, table->id, saved, dropped_us));
+            base_timestamp_raise(&dropped_us, table->dropped[k].dropped_us);
+        base_timestamp_raise(&greatest_us, load_floor(node, table->id, saved, dropped_us));
     }
     return greatest_us;
 }

@@ -149,9 +149,7 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
     int64_t last_us = atomic_load(&node->shared_state->last_us);
     if (base_timestamp_is_ahead(known_us, last_us))
         atomic_store(&node->shared_state->uses_floors, 1);
-    while (last_us < known_us &&
-           !atomic_compare_exchange_weak(&node->shared_state->last_us, &last_us, known_us))
-        ;
+    base_timestamp_raise(&node->shared_state->last_us, known_us);
     return BASE_OK;
 }
 

@@ -14,6 +14,7 @@
 #include "node/serial/commit_order.h"
 
 #include "base/checksum.h"
+#include "base/timestamp/timestamp.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
 #include "model/row/overwrite/overwrite.h"
@@ -30,18 +31,11 @@ static int describe_failure(int rc, struct base_err *err)
 
 /* The times of recent commits. */
 
-static void raise_to(_Atomic int64_t *time_us, int64_t least_us)
-{
-    int64_t before_us = atomic_load(time_us);
-    while (before_us < least_us && !atomic_compare_exchange_weak(time_us, &before_us, least_us))
-        continue;
-}
-
 void nodei_order_start(struct node *node)
 {
     const int64_t now_us = atomic_load(&node->shared_state->last_us);
-    raise_to(&node->commit_times.unlisted_us, now_us);
-    raise_to(&node->commit_times.any_us, now_us);
+    base_timestamp_raise(&node->commit_times.unlisted_us, now_us);
+    base_timestamp_raise(&node->commit_times.any_us, now_us);
 }
 
 /* Returns the time in the slot of a hash, after raising it to `now_us` unless that is 0. */
@@ -49,7 +43,7 @@ static int64_t visit_slot(struct node *node, uint64_t hash, int64_t now_us)
 {
     _Atomic int64_t *slot = &node->commit_times.slots_us[hash % NODEI_COMMIT_SLOTS];
     if (now_us)
-        raise_to(slot, now_us);
+        base_timestamp_raise(slot, now_us);
     return atomic_load(slot);
 }
 
@@ -83,11 +77,11 @@ static void record_group(struct node *node, struct base_slice mutations)
     struct model_mutation m;
 
     if (atomic_load(&times->contended_us) < now_us - CONTENTION_US)
-        raise_to(&times->unlisted_us, now_us);
+        base_timestamp_raise(&times->unlisted_us, now_us);
     else
         while (base_reader_left(&in) && model_mutation_decode(&in, &m))
             visit_slots(node, m, now_us);
-    raise_to(&times->any_us, now_us);
+    base_timestamp_raise(&times->any_us, now_us);
 }
 
 /* Returns false if no commit has happened since the timestamp `since_us` was issued. Timestamps
@@ -375,7 +369,8 @@ int nodei_order_group(struct node_session *session, const struct nodei_order *or
 
     if (!is_given(order, 0) && order->flags & NODEI_ORDER_BY_CLOCK &&
         may_have_commits(node, oldest_us))
-        raise_to(&node->commit_times.contended_us, atomic_load(&node->commit_times.any_us));
+        base_timestamp_raise(&node->commit_times.contended_us,
+                             atomic_load(&node->commit_times.any_us));
     record_group(node, spec->mutations);
     return BASE_OK;
 }
