@@ -74,7 +74,7 @@ struct nodei_txn_call {
     struct nodei_txn_state *state; /* the session's, which the response updates; may be NULL */
     const struct base_slice *parts;
     size_t count; /* at most 6 */
-    bool is_write, can_resend;
+    bool can_resend;
     bool is_costly; /* the request should not be sent twice to find out whether it must wait */
     /* Sends the complete request and parses the response, as nodei_call_owner() does. */
     int (*send)(const struct nodei_txn_call *call, const struct base_slice *parts, size_t count,

@@ -17,25 +17,30 @@
 #include "node/session/session.h"
 #include "node/session/write_checks.h"
 
-/* Executes a request that consists only of its type byte. */
-static int call_without_body(struct node *node, enum nodei_ipc_request what,
-                             struct base_buf *response, struct base_slice *body,
-                             struct base_err *err)
+/* Sends a request as nodei_call_owner() does, and discards the response body. The call cannot be
+ * interrupted. */
+static int call_for_status(struct node *node, const struct base_slice *parts, size_t count,
+                           bool can_resend, struct base_err *err)
 {
-    const uint8_t byte = (uint8_t)what;
-    const struct base_slice part = {&byte, 1};
-    return nodei_call_owner(node, NULL, &part, 1, true, response, body, err);
+    struct base_buf response;
+    struct base_slice body;
+
+    base_buf_init(&response, SIZE_MAX / 2);
+    const int rc = nodei_call_owner(node, NULL, parts, count, can_resend, &response, &body, err);
+    base_buf_fini(&response);
+    return rc;
 }
 
 /* Operations of struct node_remote_owner_ops. */
 
 static int read_schema(struct node *node, struct base_err *err)
 {
+    const struct base_slice request = {&(uint8_t){NODEI_REQUEST_SCHEMA}, 1};
     struct base_buf response;
     struct base_slice body;
     struct model_schema *schema;
     base_buf_init(&response, SIZE_MAX / 2);
-    int rc = call_without_body(node, NODEI_REQUEST_SCHEMA, &response, &body, err);
+    int rc = nodei_call_owner(node, NULL, &request, 1, true, &response, &body, err);
     if (rc == BASE_OK)
         rc = model_schema_decode(body, &schema, err);
     if (rc == BASE_OK)
@@ -58,15 +63,12 @@ static void refresh_schema(struct node *node)
  * write timestamps. */
 static void renew_timestamps(struct node *node)
 {
-    struct base_buf response;
-    struct base_slice body;
+    const struct base_slice request = {&(uint8_t){NODEI_REQUEST_TIMESTAMP}, 1};
     /* a read-only process never stores the timestamps that it issues */
     if (atomic_load(&node->is_reader))
         return;
-    base_buf_init(&response, SIZE_MAX / 2);
     /* on failure, the next caller retries */
-    (void)call_without_body(node, NODEI_REQUEST_TIMESTAMP, &response, &body, NULL);
-    base_buf_fini(&response);
+    (void)call_for_status(node, &request, 1, true, NULL);
 }
 
 static int admin_at_owner(struct node *node, struct node_session *caller, const char *command,
@@ -202,7 +204,6 @@ static struct nodei_txn_call describe_write(struct node_session *session,
                                    .state = session->serial.txn_state,
                                    .parts = parts,
                                    .count = count,
-                                   .is_write = true,
                                    .send = nodei_send_plainly,
                                    .response = response};
 }
@@ -358,17 +359,13 @@ static int change_at_owner(struct node *node, const struct model_change *change,
                            struct base_err *err)
 {
     const uint8_t what = NODEI_REQUEST_SCHEMA_CHANGE;
-    struct base_buf request, response;
-    struct base_slice body;
+    struct base_buf request;
     base_buf_init(&request, SIZE_MAX / 2);
-    base_buf_init(&response, SIZE_MAX / 2);
     int rc = model_change_encode(change, &request);
     const struct base_slice parts[] = {{&what, 1}, base_buf_view(&request)};
-    rc = rc == BASE_OK
-             ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &response, &body, err)
-             : base_err_explain(err, rc, "schema change");
+    rc = rc == BASE_OK ? call_for_status(node, parts, BASE_COUNT(parts), false, err)
+                       : base_err_explain(err, rc, "schema change");
     base_buf_fini(&request);
-    base_buf_fini(&response);
     return rc;
 }
 
@@ -480,13 +477,8 @@ static int release_at_owner(struct node_session *session, uint64_t hold)
     uint8_t request[6 + BASE_VARINT_LEN_MAX] = {NODEI_REQUEST_TRANSACTION, NODEI_TXN_EXTENDED};
     const uint8_t *end = base_put_varint(request + 2, hold) + 4; /* four zeros follow */
     const struct base_slice part = {request, (size_t)(end - request)};
-    struct base_buf response;
-    struct base_slice body;
 
-    base_buf_init(&response, SIZE_MAX / 2);
-    const int rc = nodei_call_owner(session->node, NULL, &part, 1, false, &response, &body, NULL);
-    base_buf_fini(&response);
-    return rc;
+    return call_for_status(session->node, &part, 1, false, NULL);
 }
 
 static int transact_at_owner(struct node_session *session, struct model_transaction *t,
@@ -533,13 +525,8 @@ static int sync_at_owner(struct node_session *session, bool flushes, struct base
 {
     const uint8_t request[] = {NODEI_REQUEST_SYNC, flushes};
     const struct base_slice part = {request, sizeof request};
-    struct base_buf response;
-    struct base_slice body;
-    base_buf_init(&response, SIZE_MAX / 2);
 
-    const int rc = nodei_call_owner(session->node, NULL, &part, 1, true, &response, &body, err);
-    base_buf_fini(&response);
-    return rc;
+    return call_for_status(session->node, &part, 1, true, err);
 }
 
 /* Availability. */
@@ -903,15 +890,10 @@ static int open_read(struct node_session *session, const struct model_table *tab
 static bool relay_to_owner(struct node_session *session, struct base_slice line, bool may_wait)
 {
     const struct base_slice parts[] = {{&(uint8_t){NODEI_REQUEST_SLOW_STATEMENT}, 1}, line};
-    struct base_buf response;
-    struct base_slice body;
     if (!may_wait || node_is_standalone(session->node))
         return false;
 
-    base_buf_init(&response, SIZE_MAX / 2);
-    const int rc = nodei_call_owner(session->node, NULL, parts, 2, true, &response, &body, NULL);
-    base_buf_fini(&response);
-    return rc == BASE_OK;
+    return call_for_status(session->node, parts, 2, true, NULL) == BASE_OK;
 }
 
 const struct node_backend nodei_backend_attached = {

@@ -7,7 +7,7 @@
  *  its
  *    running migrations. Without a head, it would refuse every table that it has ever migrated.
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
- *    in the order of list_numbers(), and the read set (varint length, bytes).
+ *    in the order of get_numbers(), and the read set (varint length, bytes).
  *  - a request of another type, or nothing for node_backend.update_txn
  *
  * If the request has a state with its reads, a successful response ends with the new commit_number
@@ -22,15 +22,6 @@
 #include "node/serial/conflict/conflict.h"
 
 enum { NUMBER_COUNT = 9, TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
-
-static void list_numbers(const struct nodei_txn_state *state, uint64_t numbers[NUMBER_COUNT])
-{
-    const uint64_t all[NUMBER_COUNT] = {
-        state->id,        state->serial,      state->commit_number,
-        state->source_id, state->scope,       (uint64_t)state->now_s,
-        state->flags,     state->checked_len, (uint64_t)state->expires_s};
-    memcpy(numbers, all, sizeof all);
-}
 
 /* The owner's side. */
 
@@ -136,7 +127,6 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
                                      uint8_t head[NODEI_TXN_HEAD_MAX])
 {
     const struct nodei_attachment *a = session->node->attachment;
-    uint64_t numbers[NUMBER_COUNT];
     uint8_t *p = head;
     if (!a)
         return base_slice(head, 0);
@@ -146,7 +136,10 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
     p = base_put_varint(p, 0);
     *p++ = state != NULL;
     if (state) {
-        list_numbers(state, numbers);
+        const uint64_t numbers[NUMBER_COUNT] = {
+            state->id,        state->serial,      state->commit_number,
+            state->source_id, state->scope,       (uint64_t)state->now_s,
+            state->flags,     state->checked_len, (uint64_t)state->expires_s};
         for (size_t i = 0; i < NUMBER_COUNT; i++)
             p = base_put_varint(p, numbers[i]);
         p = base_put_varint(p, state->reads.len);

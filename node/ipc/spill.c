@@ -135,7 +135,6 @@ static bool send_run(int socket, const struct lsm_spill_run *runs, size_t index)
     size_t first = 0;
     ssize_t len;
     init_message(&m);
-    m.bytes[0] = 0;
 
     /* Several runs can share a file. Its descriptor is sent only with the first of them. */
     while (runs[first].file != run->file)
