@@ -123,6 +123,9 @@ void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long time
 /* Returns `rc`, the result of reading an optional entry of the catalog. NOTFOUND becomes OK, and
  * clears `err`. */
 BASE_MUST int nodei_allow_missing(int rc, struct base_err *err);
+/* Reads the first `size` bytes of the file `name` in the data directory. Returns false if the file
+ * is missing, unreadable or shorter. */
+bool nodei_read_file(const struct node *node, const char *name, void *out, size_t size);
 
 /* Sessions (node/session/session.c). */
 

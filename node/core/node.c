@@ -22,6 +22,20 @@ int nodei_allow_missing(int rc, struct base_err *err)
     return BASE_OK;
 }
 
+bool nodei_read_file(const struct node *node, const char *name, void *out, size_t size)
+{
+    char path[NODE_PATH_LEN_MAX];
+    struct base_file *file;
+    size_t len = 0;
+
+    snprintf(path, sizeof path, "%s/%s", node->dir, name);
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &file, NULL);
+    if (rc == BASE_OK)
+        rc = base_file_read(file, 0, out, size, &len, NULL);
+    base_file_close(file);
+    return rc == BASE_OK && len == size;
+}
+
 void nodei_init_process_state(struct node *node)
 {
     node->lock_fd = -1;

@@ -16,13 +16,7 @@
 
 enum { EPOCH_AT = 16, LOG_END_AT = 24, CHECKSUM_AT = 32, FILE_LEN = 40 };
 
-static int open_file(const struct node *node, int flags, struct base_file **out,
-                     struct base_err *err)
-{
-    char path[NODE_PATH_LEN_MAX];
-    snprintf(path, sizeof path, "%s/store/PROGRESS", node->dir);
-    return base_fs_open(node->fs, path, flags, out, err);
-}
+#define FILE_NAME "store/PROGRESS"
 
 static bool is_recorded(const struct nodei_progress *progress)
 {
@@ -33,13 +27,8 @@ static struct nodei_progress read_file(const struct node *node)
 {
     struct nodei_progress progress = {0};
     uint8_t bytes[FILE_LEN];
-    struct base_file *file;
-    size_t len = 0;
-    int rc = open_file(node, BASE_OPEN_READ, &file, NULL);
-    if (rc == BASE_OK)
-        rc = base_file_read(file, 0, bytes, sizeof bytes, &len, NULL);
-    base_file_close(file);
-    if (rc != BASE_OK || len != FILE_LEN ||
+
+    if (!nodei_read_file(node, FILE_NAME, bytes, sizeof bytes) ||
         base_get_le64(bytes + CHECKSUM_AT) != base_checksum(bytes, CHECKSUM_AT))
         return progress;
     memcpy(progress.host_id.bytes, bytes, sizeof progress.host_id.bytes);
@@ -109,7 +98,9 @@ static int write_progress(const struct node *node, uint64_t epoch, uint64_t log_
     base_put_le64(bytes + EPOCH_AT, epoch);
     base_put_le64(bytes + LOG_END_AT, log_end);
     base_put_le64(bytes + CHECKSUM_AT, base_checksum(bytes, CHECKSUM_AT));
-    int rc = open_file(node, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
+    char path[NODE_PATH_LEN_MAX];
+    snprintf(path, sizeof path, "%s/" FILE_NAME, node->dir);
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
     if (rc == BASE_OK)
         rc = base_file_write(file, 0, bytes, sizeof bytes, err);
     if (rc == BASE_OK)

@@ -42,12 +42,8 @@
 #define LEASE_US INT64_C(10000)
 #define OFFSET_KEY "timestamp_offset_us"
 #define OFFSET_MARGIN_US INT64_C(10000) /* keeps jitter from causing a sync */
+#define SHORT_LIMIT_FILE "catalog/timestamp"
 #define SHORT_LIMIT_LEN 16 /* le64 limit, le64 checksum (docs/formats/data_directory.md) */
-
-static void make_short_limit_path(const struct node *node, char out[NODE_PATH_LEN_MAX])
-{
-    snprintf(out, NODE_PATH_LEN_MAX, "%s/catalog/timestamp", node->dir);
-}
 
 /* The checksum includes the boot id, so a limit from an earlier boot counts as corrupt. */
 static void encode_short_limit(const struct node *node, int64_t limit_us,
@@ -65,7 +61,7 @@ static void write_short_limit(struct node *node, int64_t limit_us)
     char path[NODE_PATH_LEN_MAX];
     uint8_t bytes[SHORT_LIMIT_LEN];
     struct base_file *file;
-    make_short_limit_path(node, path);
+    snprintf(path, sizeof path, "%s/" SHORT_LIMIT_FILE, node->dir);
     encode_short_limit(node, limit_us, bytes);
     int rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, NULL);
     if (rc == BASE_OK)
@@ -79,19 +75,12 @@ static void write_short_limit(struct node *node, int64_t limit_us)
 /* Returns false if there is no valid short limit. */
 static bool read_short_limit(struct node *node, int64_t *limit_us)
 {
-    char path[NODE_PATH_LEN_MAX];
     uint8_t bytes[SHORT_LIMIT_LEN] = {0}, expected[SHORT_LIMIT_LEN];
-    struct base_file *file;
-    size_t len = 0;
-    make_short_limit_path(node, path);
-    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &file, NULL);
-    if (rc == BASE_OK)
-        rc = base_file_read(file, 0, bytes, sizeof bytes, &len, NULL);
-    base_file_close(file);
+    const bool is_read = nodei_read_file(node, SHORT_LIMIT_FILE, bytes, sizeof bytes);
     *limit_us = (int64_t)base_get_le64(bytes);
     encode_short_limit(node, *limit_us, expected);
-    return rc == BASE_OK && len == sizeof bytes && node->timestamps.boot &&
-           memcmp(bytes, expected, sizeof bytes) == 0 && *limit_us < INT64_MAX / 2;
+    return is_read && node->timestamps.boot && memcmp(bytes, expected, sizeof bytes) == 0 &&
+           *limit_us < INT64_MAX / 2;
 }
 
 /* Saves the clock offset if it has changed, and then waits for a sync. */

@@ -113,17 +113,10 @@ void nodei_conflicts_copy_last_writes(struct node *node)
 {
     struct nodei_conflicts *conflicts = node->conflicts;
     struct nodei_last_writes *copy = malloc(sizeof *copy);
-    char path[NODE_PATH_LEN_MAX];
-    struct base_file *file = NULL;
-    size_t len;
 
-    snprintf(path, sizeof path, "%s/" FILE_NAME, node->dir);
-    conflicts->is_copied = copy &&
-                           base_fs_open(node->fs, path, BASE_OPEN_READ, &file, NULL) == BASE_OK &&
-                           base_file_read(file, 0, copy, sizeof *copy, &len, NULL) == BASE_OK &&
-                           len == sizeof *copy && copy->generation == node->identity.generation &&
-                           copy->last_number && copy->last_number <= NUMBER_MAX;
-    base_file_close(file);
+    conflicts->is_copied = copy && nodei_read_file(node, FILE_NAME, copy, sizeof *copy) &&
+                           copy->generation == node->identity.generation && copy->last_number &&
+                           copy->last_number <= NUMBER_MAX;
 
     if (conflicts->is_copied) {
         *conflicts->last_writes = *copy;
