@@ -28,12 +28,6 @@ static bool get_path(char path[NODE_PATH_LEN_MAX])
     return len > 0 && len < NODE_PATH_LEN_MAX;
 }
 
-static FILE *open_list(void)
-{
-    char path[NODE_PATH_LEN_MAX];
-    return get_path(path) ? fopen(path, "re") : NULL;
-}
-
 /* Removes the surrounding blanks of a line, and a comment that starts it or follows a blank. */
 static const char *trim_entry(char *line)
 {
@@ -52,7 +46,8 @@ static const char *trim_entry(char *line)
 static bool has_matching_entry(bool (*matches)(const char *entry, const void *wanted),
                                const void *wanted)
 {
-    FILE *list = open_list();
+    char path[NODE_PATH_LEN_MAX];
+    FILE *list = get_path(path) ? fopen(path, "re") : NULL;
     char *line = NULL;
     size_t size = 0;
     bool found = false;

@@ -750,9 +750,7 @@ static int apply_change(struct node *node, const struct model_change *change,
 {
     struct base_buf entry;
     base_buf_init(&entry, NODE_CHANGE_SIZE_MAX);
-    int rc = model_change_encode(change, &entry);
-    if (rc != BASE_OK)
-        base_err_explain(err, rc, "schema change");
+    int rc = base_err_explain(err, model_change_encode(change, &entry), "schema change");
     if (rc == BASE_OK && (rc = nodei_begin_generation(node, err)) == BASE_OK)
         rc = nodei_schema_apply_change(node, change, base_buf_view(&entry), (struct base_slice){0},
                                        after, err);

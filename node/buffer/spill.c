@@ -27,11 +27,8 @@
 
 struct lsm_spill *nodei_spill_new(const struct node *node)
 {
-    const size_t size = strlen(node->dir) + sizeof "/store";
-    char *dir = malloc(size);
-    if (!dir)
-        return NULL;
-    snprintf(dir, size, "%s/store", node->dir);
+    char dir[NODE_PATH_LEN_MAX + sizeof "/store"];
+    snprintf(dir, sizeof dir, "%s/store", node->dir);
     const size_t cache_size = node->settings.transaction_size_max / 2;
     const struct lsm_spill_options options = {
         .fs = node->fs,
@@ -39,9 +36,7 @@ struct lsm_spill *nodei_spill_new(const struct node *node)
         .store_dir = dir,
         .cache_size_max = cache_size > CACHE_SIZE_MIN ? cache_size : CACHE_SIZE_MIN,
         .filter_size_max = node->settings.filter_memory};
-    struct lsm_spill *spill = lsm_spill_new(&options);
-    free(dir);
-    return spill;
+    return lsm_spill_new(&options);
 }
 
 /* What prevents spilling. */

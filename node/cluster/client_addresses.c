@@ -50,15 +50,14 @@ static int encode(const struct nodei_client_addresses *n, struct base_buf *out)
 /* Decodes one entry. Returns false if it is malformed. */
 static bool decode_entry(struct base_reader *in, struct known *out)
 {
-    struct base_slice host_id, address, release;
+    struct base_slice address, release;
     uint64_t port;
     *out = (struct known){0};
-    if (!base_get_raw(in, sizeof out->host_id.bytes, &host_id) || !base_get_bytes(in, &address) ||
+    if (!base_get_uuid(in, &out->host_id) || !base_get_bytes(in, &address) ||
         !base_get_varint(in, &port) || !base_get_bytes(in, &release) ||
         (address.len != 4 && address.len != 16) || port > UINT16_MAX ||
         release.len > REPL_RELEASE_LEN_MAX)
         return false;
-    memcpy(out->host_id.bytes, host_id.data, sizeof out->host_id.bytes);
     memcpy(out->native.address, address.data, address.len);
     memcpy(out->native.release, release.data, release.len);
     out->native.address_len = (uint8_t)address.len;

@@ -14,7 +14,6 @@ enum { DEPTH_MAX = 8 };
 struct file {
     yaml_parser_t parser;
     yaml_event_t event;
-    bool has_event;
     const char *path;
     struct node_settings settings; /* a copy, to which the options are applied */
     /* node_settings_set or nodei_settings_set_untrusted */
@@ -30,14 +29,11 @@ static int report_error(const struct file *f, struct base_err *err, const char *
 
 static int next_event(struct file *f, struct base_err *err)
 {
-    if (f->has_event)
-        yaml_event_delete(&f->event);
-    f->has_event = false;
+    yaml_event_delete(&f->event); /* accepts an empty event, and leaves one */
     if (!yaml_parser_parse(&f->parser, &f->event))
         return base_err_set(err, BASE_E_CONFIG, "%s line %zu: %s", f->path,
                             f->parser.problem_mark.line + 1,
                             f->parser.problem ? f->parser.problem : "cannot parse YAML");
-    f->has_event = true;
     return BASE_OK;
 }
 
@@ -172,8 +168,7 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct node_set
         rc = read_document(&f, err);
         if (rc == BASE_OK)
             *settings = f.settings;
-        if (f.has_event)
-            yaml_event_delete(&f.event);
+        yaml_event_delete(&f.event);
         yaml_parser_delete(&f.parser);
     }
 

@@ -136,10 +136,8 @@ void nodei_schema_follow(struct node *node, struct model_schema *schema)
 /* Returns the time at which a column was last dropped, or MODEL_TS_NONE. */
 static int64_t find_drop_time(const struct model_table *table, uint32_t column)
 {
-    for (size_t i = 0; i < table->dropped_count; i++)
-        if (table->dropped[i].id == column)
-            return table->dropped[i].dropped_us;
-    return MODEL_TS_NONE;
+    const struct model_dropped_column *dropped = model_table_find_dropped(table, column);
+    return dropped ? dropped->dropped_us : MODEL_TS_NONE;
 }
 
 /* Describes how a table has lost data between two of its snapshots, or returns NULL if it has not.
@@ -337,21 +335,17 @@ static int truncate_table(struct node *node, const struct model_schema *schema, 
  * a failure they are suspended until a retry succeeds. */
 static int truncate_listed_tables(struct node *node, struct base_slice ids, struct base_err *err)
 {
+    struct base_uuid id;
     int rc = BASE_OK;
-    for (size_t at = 0; rc == BASE_OK && ids.len - at >= 16; at += 16) {
-        struct base_uuid id;
-        memcpy(id.bytes, ids.data + at, 16);
+    for (struct base_reader in = base_reader(ids); rc == BASE_OK && base_get_uuid(&in, &id);) {
         struct lsm_table *stored = lsm_table_find(node->store, id);
         if (stored)
             rc = lsm_table_truncate(stored, err);
     }
     if (rc == BASE_OK && ids.len && !node->is_secondary)
         rc = cat_local_put(node->catalog, TRUNCATING_KEY, (struct base_slice){0}, err);
-    for (size_t at = 0; ids.len - at >= 16; at += 16) {
-        struct base_uuid id;
-        memcpy(id.bytes, ids.data + at, 16);
+    for (struct base_reader in = base_reader(ids); base_get_uuid(&in, &id);)
         set_suspended(node, id, rc != BASE_OK);
-    }
     return rc;
 }
 

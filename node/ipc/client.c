@@ -704,11 +704,9 @@ static int advance_command(struct owner_pages *p, const struct model_page_end *e
                            struct base_err *err)
 {
     base_buf_reset(&p->after);
-    int rc = base_buf_put_slice(&p->after, end->pkey);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&p->after, end->ckey);
-    if (rc != BASE_OK)
-        return base_err_explain(err, rc, "read");
+    base_buf_add_slice(&p->after, end->pkey);
+    base_buf_add_slice(&p->after, end->ckey);
+    BASE_TRY(base_err_explain(err, base_buf_end(&p->after), "read"));
     p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
     p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
     p->command.rows_before = end->partition_rows;

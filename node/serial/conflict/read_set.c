@@ -21,10 +21,7 @@ int nodei_read_set_append(struct base_buf *reads, struct base_uuid table_id,
         model_slices_put(&cmd->slices, reads);
     }
 
-    const int rc = base_buf_end(reads);
-    if (rc != BASE_OK)
-        reads->len = len;
-    return rc;
+    return base_buf_end_or_undo(reads, len);
 }
 
 static bool skip_selection(struct base_reader *in)
@@ -43,11 +40,8 @@ static bool skip_selection(struct base_reader *in)
 bool nodei_read_set_next(struct base_reader *in, struct nodei_read_entry *out)
 {
     struct base_reader rest = *in;
-    struct base_slice table_id;
-    if (!base_get_raw(&rest, sizeof out->table_id.bytes, &table_id) ||
-        !base_get_bytes(&rest, &out->pkey))
+    if (!base_get_uuid(&rest, &out->table_id) || !base_get_bytes(&rest, &out->pkey))
         return false;
-    memcpy(out->table_id.bytes, table_id.data, sizeof out->table_id.bytes);
 
     const uint8_t *selection = rest.next;
     if (out->pkey.len && !skip_selection(&rest))
