@@ -61,9 +61,7 @@ int node_sync(struct node_session *session, struct base_err *err)
 }
 
 struct cluster_sync {
-    struct net_task task;
-    struct node_cluster *cluster;
-    sem_t done;
+    struct nodei_loop_call loop;
     int rc;
 };
 
@@ -71,13 +69,13 @@ static void finish_cluster_sync(void *ctx, int rc)
 {
     struct cluster_sync *sync = ctx;
     sync->rc = rc;
-    sem_post(&sync->done);
+    sem_post(&sync->loop.done);
 }
 
 static void start_cluster_sync(struct net_task *task)
 {
-    struct cluster_sync *sync = BASE_CONTAINER(task, struct cluster_sync, task);
-    repl_sync_members(sync->cluster->repl, finish_cluster_sync, sync);
+    struct cluster_sync *sync = BASE_CONTAINER(task, struct cluster_sync, loop.task);
+    repl_sync_members(sync->loop.cluster->repl, finish_cluster_sync, sync);
 }
 
 int node_sync_cluster(struct node_session *session, struct base_err *err)
@@ -86,12 +84,8 @@ int node_sync_cluster(struct node_session *session, struct base_err *err)
     if (session->node->backend != &nodei_backend_cluster)
         return BASE_OK;
 
-    struct cluster_sync sync = {.task.run = start_cluster_sync, .cluster = session->node->cluster};
-    sem_init(&sync.done, 0, 0);
-    node_cluster_post(sync.cluster, &sync.task);
-    while (!net_loop_await(sync.cluster->loop, &sync.done, UINT64_MAX))
-        continue;
-    sem_destroy(&sync.done);
+    struct cluster_sync sync = {.loop.task.run = start_cluster_sync};
+    nodei_call_on_loop(session->node->cluster, &sync.loop);
 
     if (sync.rc == BASE_OK)
         return BASE_OK;
