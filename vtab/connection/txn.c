@@ -642,9 +642,9 @@ static int order_commits(struct vtabi_link *link, struct base_err *err)
 
 /* Returns true if another table has taken the place of `bound` in a cluster, or if a client of
  * release 0.5.0 has migrated it since. */
-static bool is_replaced(struct node *node, const struct model_table *bound)
+static bool is_replaced(const struct vtabi_link *link, const struct model_table *bound)
 {
-    struct model_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(link->node);
     const struct model_table *now = model_schema_table_by_id(schema, bound->id);
     bool result;
     if (now)
@@ -652,8 +652,8 @@ static bool is_replaced(struct node *node, const struct model_table *bound)
             model_options_get(&now->options.extensions, MODEL_OLD_MIGRATION_KEY),
             model_options_get(&bound->options.extensions, MODEL_OLD_MIGRATION_KEY));
     else
-        result =
-            !node_is_standalone(node) && model_schema_table(schema, bound->keyspace, bound->name);
+        result = !vtabi_link_can(link, VTABI_OWN_TABLES) &&
+                 model_schema_table(schema, bound->keyspace, bound->name);
 
     model_schema_release(schema);
     return result;
@@ -667,7 +667,7 @@ static int check_not_replaced(const struct vtabi_link *link, struct base_err *er
             t->binding->schema->epoch == node_schema_epoch(link->node))
             continue;
 
-        if (is_replaced(link->node, t->binding->table))
+        if (is_replaced(link, t->binding->table))
             return base_err_set(err, BASE_E_CONFLICT,
                                 "table %s has been replaced; nothing was written: run the "
                                 "statement or the transaction again",
@@ -680,7 +680,7 @@ static int apply_writes(struct vtabi_link *link, struct base_err *err)
 {
     /* The replicas would also refuse a write to a replaced table, but its outcome would
      * then be unknown. */
-    if (link->has_updated && !node_is_foreign(link->node)) {
+    if (link->has_updated && vtabi_link_can(link, VTABI_TRACK_SCHEMA)) {
         BASE_TRY(node_refresh_schema(link->session, false, err));
         BASE_TRY(check_not_replaced(link, err));
     }

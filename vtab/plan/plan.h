@@ -176,7 +176,7 @@ struct vtabi_plan_history {
     uint64_t plan_id;
     bool is_text_searched;
     unsigned constructs; /* if so, the result of vtabi_find_constructs() */
-    /* SQLite stops after the first row for min() and max(), but does not tell the planner. The
+    /* SQLite stops after the first row for min() and max(), but hides that from the planner. The
      * cursor records whether an execution has stopped there, and whether a later one read on. */
     bool has_stopped_at_first_row, has_read_past_first_row;
     enum node_isolation write_isolation; /* what vtabi_txn_choose_locks() has found, or NONE */
