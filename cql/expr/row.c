@@ -193,11 +193,6 @@ static int load_multicell_column(struct cqli_row *row, const struct model_column
     return BASE_OK;
 }
 
-static bool is_dead(const struct model_cell *cell)
-{
-    return cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION);
-}
-
 /* Loads the wanted columns from a row's cells. Both are in ascending order of column id. */
 static int load_columns(struct cqli_row *row, struct model_cells it, const uint32_t *columns,
                         size_t count, struct base_err *err)
@@ -215,7 +210,7 @@ static int load_columns(struct cqli_row *row, struct model_cells it, const uint3
         } else if (model_type_is_multicell(column->type)) {
             rc = load_multicell_column(row, column, &it, &cell, &more, err);
         } else {
-            if (!is_dead(&cell))
+            if (model_cell_is_live(&cell))
                 rc = load_cell(row, &row->slots[columns[i]], &cell);
             more = model_cells_next(&it, &cell);
         }
@@ -292,7 +287,6 @@ int cqli_row_value(struct cqli_row *row, const struct model_column *column, stru
 struct cell_iterator {
     struct model_cells it;
     uint32_t column;
-    bool any;
 };
 
 static int cell_iterator_begin(const struct cqli_row *row, const struct model_column *column,
@@ -308,7 +302,6 @@ static int cell_iterator_begin(const struct cqli_row *row, const struct model_co
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row in table %.*s",
                             BASE_SLICE_ARG(row->fetch->table->name));
     iter->it = model_cells_begin(&head);
-    iter->any = true;
     return BASE_OK;
 }
 
@@ -317,12 +310,10 @@ static int cell_iterator_begin(const struct cqli_row *row, const struct model_co
 static int cell_iterator_next(struct cell_iterator *iter, struct model_cell *cell)
 {
     int more = 0;
-    while (iter->any && (more = model_cells_next(&iter->it, cell)) > 0 &&
-           cell->column <= iter->column) {
-        if (cell->column == iter->column && !is_dead(cell))
+    while ((more = model_cells_next(&iter->it, cell)) > 0 && cell->column <= iter->column) {
+        if (cell->column == iter->column && model_cell_is_live(cell))
             return 1;
     }
-    iter->any = false;
     return more < 0 ? -1 : 0;
 }
 

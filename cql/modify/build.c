@@ -216,10 +216,8 @@ static int eval_insert_target(struct cqli_update *u)
         BASE_TRY(cqli_update_build_ckey(u, values, &range->lo, u->originals));
     range->hi = range->lo;
 
-    u->target = (struct cqli_target){.pkeys = pkey,
-                                     .pkey_count = 1,
-                                     .slices = {range, u->modify->has_row},
-                                     .static_only = !u->modify->has_row};
+    u->target =
+        (struct cqli_target){.pkeys = pkey, .pkey_count = 1, .slices = {range, u->modify->has_row}};
     return BASE_OK;
 }
 

@@ -37,7 +37,6 @@ struct cqli_target {
     size_t pkey_count;
     int64_t token_after, token_upto; /* as in model_read; the range is empty if they are equal */
     struct model_slices slices;
-    bool static_only;             /* for UPDATE and DELETE: no clustering column is restricted */
     struct model_filter *filters; /* conditions that discard rows after they are read */
     size_t filter_count;
     bool nothing; /* the restrictions cannot match any row */
@@ -195,8 +194,8 @@ BASE_MUST int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t firs
                                 struct base_slice *out);
 BASE_MUST int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                                 struct cqli_eval *eval, struct cqli_alternatives *out);
-/* Evaluates the clustering restrictions into out->slices, and may set out->nothing or
- * out->static_only. out->pkeys must already be set. */
+/* Evaluates the clustering restrictions into out->slices, and may set out->nothing.
+ * out->pkeys must already be set. */
 BASE_MUST int cqli_restrictions_eval_slices(const struct cqli_restrictions *r,
                                             struct cqli_eval *eval, struct cqli_target *out);
 

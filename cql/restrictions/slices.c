@@ -339,7 +339,6 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
      * read (see lsm_read_may_wait()). */
     if (none && (r->table->clustering_count || (r->use == CQLI_FOR_SELECT && !out->pkeys))) {
         out->slices = model_slices_all;
-        out->static_only = r->use != CQLI_FOR_SELECT;
         return BASE_OK;
     }
 

@@ -24,32 +24,6 @@ const char *cqli_operator_text(enum cql_operator op)
     return op_texts[op];
 }
 
-static int print_term(const struct cql_term *term, struct base_buf *out)
-{
-    if (term->source.len)
-        return base_buf_put_slice(out, term->source);
-
-    switch (term->kind) {
-    case CQL_TERM_STRING:
-        return base_buf_printf(out, "'%.*s'", BASE_SLICE_ARG(term->text));
-    case CQL_TERM_NULL:
-        return base_buf_printf(out, "null");
-    case CQL_TERM_BIND:
-        return base_buf_printf(out, term->text.len ? ":%.*s" : "?", BASE_SLICE_ARG(term->text));
-    case CQL_TERM_TUPLE: {
-        BASE_TRY(base_buf_put_u8(out, '('));
-        for (const struct cql_term *item = term->items; item; item = item->next) {
-            BASE_TRY(print_term(item, out));
-            if (item->next)
-                BASE_TRY(base_buf_printf(out, ", "));
-        }
-        return base_buf_put_u8(out, ')');
-    }
-    default:
-        return base_buf_put_slice(out, term->text);
-    }
-}
-
 static void print_columns(const struct cql_name_item *item, struct base_buf *out)
 {
     base_buf_add_u8(out, '(');
@@ -68,13 +42,13 @@ static int print_relation(const struct cql_relation *relation, struct base_buf *
 
     if (relation->left == CQL_LEFT_ELEMENT) {
         base_buf_add_u8(out, '[');
-        base_buf_record(out, print_term(relation->element, out));
+        base_buf_add_slice(out, relation->element->source);
         base_buf_add_u8(out, ']');
     }
 
     base_buf_addf(out, " %s ", op_texts[relation->op]);
     if (relation->value)
-        base_buf_record(out, print_term(relation->value, out));
+        base_buf_add_slice(out, relation->value->source);
     else
         base_buf_addf(out, "NULL");
     return base_buf_end(out);

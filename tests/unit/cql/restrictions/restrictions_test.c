@@ -335,8 +335,8 @@ static const char *places_of(const char *text, enum cqli_restrict_for use)
     struct cqli_eval eval = {.arena = &prepare_arena, .ports = &world.ports, .err = &err};
     ck_assert_int_eq(cqli_restrictions_eval(r, &eval, &target), BASE_OK);
     first_partition = target.pkey_count ? target.pkeys[0] : (struct base_slice){0};
-    int n = snprintf(out, sizeof out, "%zu partitions%s%s:", target.pkey_count,
-                     target.static_only ? ", static" : "", target.nothing ? ", nothing" : "");
+    int n = snprintf(out, sizeof out, "%zu partitions%s:", target.pkey_count,
+                     target.nothing ? ", nothing" : "");
     for (size_t i = 0; i < target.slices.count; i++) {
         struct model_range range = target.slices.ranges[i];
         bool row = base_slice_equal(range.lo, range.hi) && range.lo.len &&
@@ -360,7 +360,7 @@ TEST(test_write_targets)
          "1 partitions: row"},
         {"SELECT * FROM t WHERE k IN (1, 2, 2) AND c = 1 AND d IN ('a', 'b') AND e = 1",
          CQLI_FOR_UPDATE, "2 partitions: row row"},
-        {"UPDATE t SET s = 'x' WHERE k = 1", CQLI_FOR_UPDATE, "1 partitions, static: all"},
+        {"UPDATE t SET s = 'x' WHERE k = 1", CQLI_FOR_UPDATE, "1 partitions: all"},
         {"UPDATE t SET s = 'x', v = 1 WHERE k = 1", CQLI_FOR_UPDATE,
          "Some clustering keys are missing: c, d, e"},
         {"UPDATE t SET s = 'x' WHERE k = 1 AND c > 1", CQLI_FOR_UPDATE,
@@ -381,7 +381,7 @@ TEST(test_write_targets)
         {"SELECT * FROM t WHERE token(k) = 1", CQLI_FOR_DELETE,
          "The token function cannot be used in WHERE clauses for DELETE statements"},
         {"SELECT * FROM t WHERE token(k) = token(1) AND k IN (1, 2)", CQLI_FOR_DELETE,
-         "1 partitions, static: all"},
+         "1 partitions: all"},
         {"SELECT * FROM t WHERE k > 1", CQLI_FOR_DELETE,
          "Only EQ and IN relation are supported on the partition key (unless you use the token() "
          "function) for DELETE statements"},
@@ -400,7 +400,7 @@ TEST(test_write_targets)
         {"SELECT * FROM t WHERE k = 1 AND d = 'a'", CQLI_FOR_DELETE,
          "PRIMARY KEY column \"d\" cannot be restricted as preceding column \"c\" is not "
          "restricted"},
-        {"SELECT * FROM t WHERE k = 1", CQLI_FOR_DELETE, "1 partitions, static: all"},
+        {"SELECT * FROM t WHERE k = 1", CQLI_FOR_DELETE, "1 partitions: all"},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         const char *got = places_of(cases[i].text, cases[i].use);
