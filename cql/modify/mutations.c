@@ -113,45 +113,10 @@ void cqli_mutations_clear(struct cqli_mutations *collector)
 
 /* Encoding. */
 
-/* Merges `n` versions of one row into *row. */
-static int merge_row_versions(struct cqli_mutations *collector,
-                              const struct model_mutation_row_part *versions, size_t n,
-                              struct base_slice *row)
-{
-    struct base_slice *slices = base_arena_alloc(collector->arena, n * sizeof *slices);
-    struct base_buf out;
-    base_buf_init_in_arena(&out, collector->arena, CQLI_WRITE_LEN_MAX);
-    if (!slices)
-        return BASE_E_NOMEM;
-    for (size_t i = 0; i < n; i++)
-        slices[i] = versions[i].row;
-    int rc = model_row_merge(slices, n, MODEL_DELETION_NONE, &out);
-    *row = base_buf_view(&out);
-    return rc;
-}
-
 static int by_ckey(const void *a, const void *b)
 {
     return base_slice_compare(((const struct model_mutation_row_part *)a)->ckey,
                               ((const struct model_mutation_row_part *)b)->ckey);
-}
-
-/* Sorts `rows` by clustering key, merges rows that have the same key, and updates *count. */
-static int sort_rows(struct cqli_mutations *collector, struct model_mutation_row_part *rows,
-                     size_t *count)
-{
-    size_t kept = 0;
-    qsort(rows, *count, sizeof *rows, by_ckey);
-    for (size_t i = 0, n; i < *count; i += n) {
-        for (n = 1; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey);)
-            n++;
-        struct model_mutation_row_part merged = rows[i];
-        if (n > 1)
-            BASE_TRY(merge_row_versions(collector, &rows[i], n, &merged.row));
-        rows[kept++] = merged;
-    }
-    *count = kept;
-    return BASE_OK;
 }
 
 static int copy_rows_to_array(struct cqli_mutations *collector, struct cqli_row_part *from,
@@ -180,11 +145,15 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
         return BASE_E_NOMEM;
 
     BASE_TRY(copy_rows_to_array(collector, p->rows, count, &rows));
-    if (p->unsorted)
-        BASE_TRY(sort_rows(collector, rows, &count));
+    if (p->unsorted) {
+        qsort(rows, count, sizeof *rows, by_ckey);
+        BASE_TRY(model_mutation_merge_rows(rows, &count, collector->arena));
+    }
     if (p->static_count > 1) {
-        BASE_TRY(copy_rows_to_array(collector, p->static_rows, p->static_count, &statics));
-        BASE_TRY(merge_row_versions(collector, statics, p->static_count, &static_row));
+        size_t static_count = p->static_count;
+        BASE_TRY(copy_rows_to_array(collector, p->static_rows, static_count, &statics));
+        BASE_TRY(model_mutation_merge_rows(statics, &static_count, collector->arena));
+        static_row = statics[0].row;
     }
 
     for (const struct cqli_range_part *range = p->ranges; range; range = range->next)

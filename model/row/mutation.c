@@ -322,8 +322,8 @@ int model_mutation_list_parts(const struct model_mutation *all, size_t count,
     return BASE_OK;
 }
 
-/* Merges those of the sorted `rows` that have equal keys, and updates `*count`. */
-static int merge_rows(struct model_mutation_row_part *rows, size_t *count, struct base_arena *arena)
+int model_mutation_merge_rows(struct model_mutation_row_part *rows, size_t *count,
+                              struct base_arena *arena)
 {
     struct base_slice *versions = base_arena_alloc(arena, (*count + 1) * sizeof *versions);
     size_t kept = 0;
@@ -359,9 +359,9 @@ int model_mutation_put_merged(struct base_buf *out, const struct model_mutation 
     for (size_t i = 0; i < count; i++)
         if (all[i].static_row.len)
             statics[static_count++].row = all[i].static_row;
-    BASE_TRY(merge_rows(statics, &static_count, arena));
+    BASE_TRY(model_mutation_merge_rows(statics, &static_count, arena));
     BASE_ASSERT(static_count <= 1);
-    BASE_TRY(merge_rows(parts.rows, &parts.row_count, arena));
+    BASE_TRY(model_mutation_merge_rows(parts.rows, &parts.row_count, arena));
     return model_mutation_put(out, all->table_id, all->pkey, parts.deletion, statics->row,
                               parts.ranges, parts.range_count, parts.rows, parts.row_count);
 }

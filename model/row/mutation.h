@@ -109,6 +109,10 @@ bool model_mutation_get_timestamp_range(const struct model_mutation *m, int64_t 
  * during the call. Fails with CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int model_mutation_put_merged(struct base_buf *out, const struct model_mutation *all,
                                         size_t count, struct base_arena *arena);
+/* Replaces each run of rows with the same clustering key by one merged row, which is allocated in
+ * `arena`, and updates *count. Fails with CORRUPT or NOMEM. */
+BASE_MUST int model_mutation_merge_rows(struct model_mutation_row_part *rows, size_t *count,
+                                        struct base_arena *arena);
 
 /* The size from which copies of stored data are split. It is well below the limits on a write, and
  * large enough that few merges rebuild a row. */
