@@ -7,6 +7,7 @@
 #include "cql/auth/permission.h"
 #include "cql/core/guard.h"
 #include "cql/select/select_private.h"
+#include "model/page/page.h"
 #include "model/type/key.h"
 
 #define READS_AHEAD 8
@@ -47,41 +48,6 @@ static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval,
     if (limit <= 0)
         return base_err_set(&run->exec->err, BASE_E_INVALID, "%s must be strictly positive", name);
     *out = (uint64_t)limit;
-    return BASE_OK;
-}
-
-/* Sets run->rest to the parts of the slices after the row `ckey`, or before it in a reversed
- * read. */
-static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice ckey)
-{
-    const struct model_slices *all = &run->target.slices;
-    bool reversed = run->select->reversed;
-    uint8_t *bytes = base_arena_alloc(run->exec->arena, ckey.len);
-    struct model_range *ranges =
-        base_arena_alloc(run->exec->arena, (all->count + 1) * sizeof *ranges);
-    if (!bytes || !ranges)
-        return BASE_E_NOMEM;
-
-    /* The cut is a copy of `ckey` with another position in its last byte. */
-    memcpy(bytes, ckey.data, ckey.len);
-    bytes[ckey.len - 1] = reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
-    const struct base_slice cut = base_slice(bytes, ckey.len);
-
-    size_t n = 0;
-    for (size_t i = 0; i < all->count; i++) {
-        struct model_range range = all->ranges[i];
-        bool is_consumed = reversed ? range.lo.len && base_slice_compare(range.lo, cut) >= 0
-                                    : range.hi.len && base_slice_compare(range.hi, cut) <= 0;
-        if (is_consumed)
-            continue;
-
-        if (!reversed && base_slice_compare(range.lo, cut) < 0)
-            range.lo = cut;
-        if (reversed && (range.hi.len == 0 || base_slice_compare(range.hi, cut) > 0))
-            range.hi = cut;
-        ranges[n++] = range;
-    }
-    run->rest = (struct model_slices){ranges, n};
     return BASE_OK;
 }
 
@@ -128,7 +94,8 @@ static int apply_paging_state(struct cqli_select_run *run)
 
     bool rest = run->from.ckey.len && run->from.partition_rows_left && !run->select->distinct;
     if (rest)
-        BASE_TRY(trim_slices_for_resume(run, run->from.ckey));
+        BASE_TRY(model_slices_continue(&run->target.slices, run->from.ckey, run->select->reversed,
+                                       run->exec->arena, &run->rest));
     run->resumes = rest && run->rest.count;
     run->partition_rows_left = run->from.partition_rows_left;
 

@@ -462,20 +462,21 @@ int model_page_open_source(struct base_slice page, bool reversed, const struct m
 
 /* Resuming after a page. */
 
-/* Stores in `out` the parts of the command's slices that follow the bound `at` in read order. */
-static int narrow_slices(const struct model_read *cmd, struct base_slice at,
-                         struct base_arena *arena, struct model_slices *out)
+int model_slices_continue(const struct model_slices *all, struct base_slice ckey, bool reversed,
+                          struct base_arena *arena, struct model_slices *out)
 {
-    struct model_range *ranges = base_arena_alloc(arena, (cmd->slices.count + 1) * sizeof *ranges);
+    uint8_t *key = base_arena_alloc_aligned(arena, ckey.len, 1);
+    struct model_range *ranges = base_arena_alloc(arena, (all->count + 1) * sizeof *ranges);
     size_t count = 0;
-    if (!ranges)
+    if (!key || !ranges)
         return BASE_E_NOMEM;
 
-    for (size_t i = 0; i < cmd->slices.count; i++) {
-        struct base_slice lo = cmd->slices.ranges[i].lo, hi = cmd->slices.ranges[i].hi;
-        if (!cmd->reversed && (!lo.len || base_slice_compare(lo, at) < 0))
+    const struct base_slice at = make_closing_key(ckey, reversed, key);
+    for (size_t i = 0; i < all->count; i++) {
+        struct base_slice lo = all->ranges[i].lo, hi = all->ranges[i].hi;
+        if (!reversed && (!lo.len || base_slice_compare(lo, at) < 0))
             lo = at;
-        if (cmd->reversed && (!hi.len || base_slice_compare(at, hi) < 0))
+        if (reversed && (!hi.len || base_slice_compare(at, hi) < 0))
             hi = at;
 
         /* A slice that consists of this one bound has no rows. */
@@ -516,14 +517,11 @@ int model_page_continue(const struct model_read *cmd, struct base_slice pkey,
 
     /* The rest of the partition is one read, and the partitions after it are another. */
     if (ckey.len) {
-        uint8_t *key = base_arena_alloc_aligned(arena, ckey.len, 1);
-        if (!key)
-            return BASE_E_NOMEM;
         *partition = *cmd;
         partition->start_pkey = (struct base_slice){0};
         partition->pkey = pkey;
-        BASE_TRY(narrow_slices(cmd, make_closing_key(ckey, cmd->reversed, key), arena,
-                               &partition->slices));
+        BASE_TRY(
+            model_slices_continue(&cmd->slices, ckey, cmd->reversed, arena, &partition->slices));
         *has_partition = partition->slices.count > 0;
     }
 

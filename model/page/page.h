@@ -19,6 +19,7 @@
 
 struct base_arena;
 struct model_read;
+struct model_slices;
 struct model_source;
 
 #define MODEL_PAGE_DIGEST_LEN 16 /* XXH3-128 */
@@ -207,6 +208,11 @@ BASE_MUST int model_page_continue(const struct model_read *cmd, struct base_slic
                                   struct base_slice ckey, struct base_arena *arena,
                                   struct model_read *partition, bool *has_partition,
                                   struct model_read *range, bool *has_range);
+/* Sets *out to the parts of `all` that follow `ckey` in read order. `ckey` must not be empty. The
+ * result is allocated in `arena` and borrows bounds from `all`. Fails with NOMEM. */
+BASE_MUST int model_slices_continue(const struct model_slices *all, struct base_slice ckey,
+                                    bool reversed, struct base_arena *arena,
+                                    struct model_slices *out);
 
 /* The low four bits give the record type. The flags indicate what follows the key. */
 enum model_page_tag {
