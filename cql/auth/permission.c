@@ -54,22 +54,21 @@ int cql_check_partition_owner(const struct model_table *table, const struct mode
                               struct base_slice pkey, struct base_slice role)
 {
     BASE_ASSERT(cql_permission_of_column(table, column));
-    struct base_slice values[CQL_LIMITED_KEY_COLUMNS_MAX];
+    struct base_slice value;
     struct base_buf key, text;
     base_buf_init(&key, MODEL_PKEY_LEN_MAX);
     base_buf_init(&text, MODEL_PKEY_LEN_MAX);
 
-    int rc = model_pkey_decode(pkey, &key, NULL);
+    int rc = model_pkey_get_value(pkey, table->partition_key_count, column->position, &key, &value,
+                                  NULL);
     if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL);
+        rc = model_value_validate(column->type, value, NULL);
     if (rc == BASE_OK)
-        rc = model_value_validate(column->type, values[column->position], NULL);
-    if (rc == BASE_OK)
-        rc = model_value_to_text(column->type, values[column->position], &text, NULL);
+        rc = model_value_to_text(column->type, value, &text, NULL);
 
     /* An empty value has no name, although its text is not empty for some types. */
-    const bool is_owner = rc == BASE_OK && values[column->position].len &&
-                          base_slice_equal(base_buf_view(&text), role);
+    const bool is_owner =
+        rc == BASE_OK && value.len && base_slice_equal(base_buf_view(&text), role);
     base_buf_fini(&key);
     base_buf_fini(&text);
     return is_owner ? BASE_OK : rc == BASE_E_NOMEM ? rc : BASE_E_UNAUTHORIZED;

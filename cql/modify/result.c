@@ -27,7 +27,6 @@ struct result_builder {
     size_t count;
     bool statics, regulars;       /* return the values of all static or all regular columns */
     struct base_slice static_row; /* the current static row, or empty */
-    struct base_slice *key;       /* values of the partition key */
     struct base_buf scratch;
     bool sees_masks;
 };
@@ -112,19 +111,6 @@ static int set_column_metadata(struct result_builder *s, size_t value_column_cou
 
 /* Values. */
 
-static int decode_partition_key(struct result_builder *s)
-{
-    struct base_err *err = &s->run->exec->err;
-    size_t n = s->table->partition_key_count;
-    struct base_buf pk;
-    base_buf_init_in_arena(&pk, s->run->exec->arena, MODEL_PKEY_LEN_MAX);
-    s->key = base_arena_alloc(s->run->exec->arena, n * sizeof *s->key);
-    if (!s->key)
-        return base_err_no_memory(&s->run->exec->err, NULL);
-    BASE_TRY(model_pkey_decode(s->run->mutations.first->pkey, &pk, err));
-    return model_pk_split(base_buf_view(&pk), s->key, n, err);
-}
-
 /* Decodes the clustering values of a row into `values`, indexed by position. If the key holds only
  * their normalized form (1 for the decimal 1.00), the row stores the bytes as written, and those
  * are used. */
@@ -171,7 +157,9 @@ static int put_column(struct result_builder *s, const struct model_column *colum
     base_buf_reset(&s->scratch);
     switch (column->kind) {
     case MODEL_COLUMN_PARTITION_KEY:
-        return put_value(s, column, false, s->key[column->position]);
+        BASE_TRY(model_pkey_get_value(s->run->mutations.first->pkey, s->table->partition_key_count,
+                                      column->position, &s->scratch, &value, &s->run->exec->err));
+        return put_value(s, column, false, value);
     case MODEL_COLUMN_CLUSTERING:
         return put_value(s, column, !clustering, clustering ? clustering[column->position] : value);
     case MODEL_COLUMN_STATIC:
@@ -257,7 +245,6 @@ static int build_not_applied_result(struct cqli_run *run, const struct model_liv
     s.sees_masks = s.table->has_masks && cqli_sees_masks(run->exec, s.table);
     base_buf_init_in_arena(&s.scratch, run->exec->arena, CQLI_WRITE_LEN_MAX);
     BASE_TRY(choose_columns(&s));
-    BASE_TRY(decode_partition_key(&s));
     BASE_TRY(put_current_rows(&s, base_buf_view(&run->write.current), &any));
     if (!any && ((first && first->ckey.len) || has_statics(&s))) {
         any = true;

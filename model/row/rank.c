@@ -11,23 +11,6 @@ bool model_rank_supports(const struct model_column *column)
            column->type->kind != MODEL_TYPE_DURATION && column->type->kind != MODEL_TYPE_COUNTER;
 }
 
-static int get_partition_value(const struct model_table *table, size_t position,
-                               struct base_slice pkey, struct base_buf *scratch,
-                               struct base_slice *value)
-{
-    struct base_slice inline_values[8], *values = inline_values;
-    const size_t count = table->partition_key_count;
-    BASE_TRY(model_pkey_decode(pkey, scratch, NULL));
-    if (count > BASE_COUNT(inline_values) && !(values = calloc(count, sizeof *values)))
-        return BASE_E_NOMEM;
-    const int rc = model_pk_split(base_buf_view(scratch), values, count, NULL);
-    if (rc == BASE_OK)
-        *value = values[position];
-    if (values != inline_values)
-        free(values);
-    return rc;
-}
-
 static int get_clustering_value(const struct model_table *table, size_t position,
                                 struct base_slice ckey, struct base_buf *scratch,
                                 struct base_slice *value)
@@ -83,8 +66,8 @@ int model_rank_get_value(const struct model_table *table, const struct model_col
     *value = (struct base_slice){0};
 
     if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
-        base_buf_reset(scratch);
-        BASE_TRY(get_partition_value(table, column->position, row->pkey, scratch, value));
+        BASE_TRY(model_pkey_get_value(row->pkey, table->partition_key_count, column->position,
+                                      scratch, value, NULL));
     } else if (column->kind != MODEL_COLUMN_CLUSTERING) {
         BASE_TRY(get_cell_value(column->id,
                                 column->kind == MODEL_COLUMN_STATIC ? row->static_row : row->row,

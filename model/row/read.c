@@ -386,21 +386,11 @@ static int evaluate_clustering(struct model_rows *rows, struct model_rows_filter
 static int evaluate_partition_key(struct model_rows *rows, struct model_rows_filter *f, bool *holds,
                                   struct base_err *err)
 {
-    const struct model_table *table = rows->table;
-    struct base_slice inline_values[8], *values = inline_values;
+    struct base_slice value;
     *holds = false;
-    size_t count = table->partition_key_count;
-    if (count > BASE_COUNT(inline_values) && !(values = calloc(count, sizeof *values)))
-        return base_err_set(err, BASE_E_NOMEM, "split partition key: out of memory");
-    base_buf_reset(&rows->scratch);
-    int rc = model_pkey_decode(rows->partition.pkey, &rows->scratch, err);
-    if (rc == BASE_OK)
-        rc = model_pk_split(base_buf_view(&rows->scratch), values, count, err);
-    if (rc == BASE_OK)
-        rc = evaluate_value(f, values[f->column->position], holds);
-    if (values != inline_values)
-        free(values);
-    return rc;
+    BASE_TRY(model_pkey_get_value(rows->partition.pkey, rows->table->partition_key_count,
+                                  f->column->position, &rows->scratch, &value, err));
+    return evaluate_value(f, value, holds);
 }
 
 static bool is_partition_level(const struct model_column *column)

@@ -10,6 +10,8 @@
 #include "model/type/key.h"
 #include "model/type/kind.h"
 
+#include <stdlib.h>
+
 /* The maximum length of a row's ckey. Encoding expands the values by a factor of at most 5/2; the
  * worst case is a vector of texts that each hold one zero byte. Each column also has an overhead of
  * at most 5 bytes. */
@@ -222,6 +224,23 @@ int model_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_e
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt partition key (%zu bytes)", pkey.len);
     return base_err_explain(err, rc, "partition key");
+}
+
+int model_pkey_get_value(struct base_slice pkey, size_t n, size_t position,
+                         struct base_buf *scratch, struct base_slice *value, struct base_err *err)
+{
+    struct base_slice inline_values[8], *values = inline_values;
+    base_buf_reset(scratch);
+    BASE_TRY(model_pkey_decode(pkey, scratch, err));
+    if (n > BASE_COUNT(inline_values) && !(values = calloc(n, sizeof *values)))
+        return base_err_no_memory(err, "split partition key");
+
+    const int rc = model_pk_split(base_buf_view(scratch), values, n, err);
+    if (rc == BASE_OK)
+        *value = values[position];
+    if (values != inline_values)
+        free(values);
+    return rc;
 }
 
 /* Encodes a bigint, timestamp, int or string as a fast path around model_order_encode(). Returns

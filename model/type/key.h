@@ -79,6 +79,11 @@ static inline bool model_pkey_is_valid(struct base_slice pkey)
 }
 /* Appends the serialized partition key contained in a pkey. Returns CORRUPT if it is malformed. */
 BASE_MUST int model_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_err *err);
+/* Sets *value to component `position` of a partition key with `n` components. The value points into
+ * `scratch`, whose contents are replaced. Fails with CORRUPT, NOMEM or LIMIT. */
+BASE_MUST int model_pkey_get_value(struct base_slice pkey, size_t n, size_t position,
+                                   struct base_buf *scratch, struct base_slice *value,
+                                   struct base_err *err);
 
 /* Returns whether `type` is or contains a decimal. Equal values of such a type, such as 1.5 and
  * 1.50, are one clustering key but different partition keys. */
