@@ -10,6 +10,7 @@
 #define CQL_EXPR_EXPR_H
 
 #include "base/bytes.h"
+#include "model/type/type.h"
 
 struct cqli_receiver;
 struct cqli_scope;
@@ -73,6 +74,12 @@ BASE_MUST int cqli_format_name(struct cqli_prepare *p, struct base_slice *out, c
     BASE_PRINTF(3, 4);
 /* Returns the index of the field `name` in a UDT, or type->param_count if it has no such field. */
 uint32_t cqli_find_field(const struct model_type *type, struct base_slice name);
+/* Returns a frozen type of the given kind with frozen parameters, allocated in the arena, or NULL
+ * if allocation fails. */
+const struct model_type *cqli_make_collection_type(struct base_arena *arena,
+                                                   enum model_type_kind kind,
+                                                   const struct model_type *const *params,
+                                                   uint32_t param_count);
 /* Looks up a column of p->table. Fails with "Undefined column name x in table ks.t". */
 BASE_MUST int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
                                const struct model_column **out);

@@ -101,12 +101,6 @@ enum cqli_match { CQLI_MATCH_NONE, CQLI_MATCH_WEAK, CQLI_MATCH_EXACT }; /* from 
 bool cqli_type_same(const struct model_type *a, const struct model_type *b);
 /* Returns how well a value of type `from` can be used as type `to` without converting its bytes. */
 enum cqli_match cqli_type_match(const struct model_type *to, const struct model_type *from);
-/* Returns a frozen type of the given kind with frozen parameters, allocated in the arena, or NULL
- * if allocation fails. */
-const struct model_type *cqli_make_collection_type(struct base_arena *arena,
-                                                   enum model_type_kind kind,
-                                                   const struct model_type *const *params,
-                                                   uint32_t param_count);
 
 bool cqli_term_is_literal(
     const struct cql_term *term); /* true for scalar literals (STRING to BLOB) */

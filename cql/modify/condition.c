@@ -103,12 +103,11 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
 static int prepare_bound_list(struct cqli_prepare *p, const struct cql_relation *parsed,
                               struct cqli_condition *c)
 {
-    struct model_type *list = base_arena_zalloc(p->arena, sizeof *list);
-    const struct model_type **item = base_arena_alloc(p->arena, sizeof(*item));
-    if (!list || !item || !(*item = model_type_freeze(p->arena, c->type)))
+    const struct model_type *list =
+        cqli_make_collection_type(p->arena, MODEL_TYPE_LIST, &c->type, 1);
+    if (!list)
         return cqli_prepare_no_memory(p);
-    *list = (struct model_type){
-        .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
+
     c->is_list = true;
     c->type = list;
     return cqli_expr_prepare_part(p, parsed->value, "in", c->column, list, &c->operands[0]);

@@ -29,19 +29,6 @@ static int format_tuple_bind_name(struct cqli_prepare *p, const char *before, ui
 
 /* Operands. */
 
-static int make_type(struct cqli_prepare *p, enum model_type_kind kind,
-                     const struct model_type *const *params, uint32_t count,
-                     const struct model_type **out)
-{
-    struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
-    if (!type)
-        return cqli_prepare_no_memory(p);
-    *type =
-        (struct model_type){.kind = kind, .frozen = true, .params = params, .param_count = count};
-    *out = type;
-    return BASE_OK;
-}
-
 /* Sets *out to the type of column `first` or, if `multi` is set, to the tuple of the types of
  * `count` columns. */
 static int column_type(struct cqli_prepare *p, uint32_t first, uint32_t count, bool multi,
@@ -56,7 +43,8 @@ static int column_type(struct cqli_prepare *p, uint32_t first, uint32_t count, b
         return cqli_prepare_no_memory(p);
     for (uint32_t i = 0; i < count; i++)
         params[i] = p->table->columns[first + i].type;
-    return make_type(p, MODEL_TYPE_TUPLE, params, count, out);
+    *out = cqli_make_collection_type(p->arena, MODEL_TYPE_TUPLE, params, count);
+    return *out ? BASE_OK : cqli_prepare_no_memory(p);
 }
 
 static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction *r,
@@ -94,14 +82,13 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
                       const struct cql_term *term)
 {
     if (term->kind != CQL_TERM_TUPLE) {
-        const struct model_type *type = NULL,
-                                **params =
-                                    base_arena_alloc(p->arena, sizeof(const struct model_type *));
+        const struct model_type *item;
         struct base_slice name;
-        if (!params)
+        BASE_TRY(column_type(p, r->first, r->count, r->multi, &item));
+        const struct model_type *type =
+            cqli_make_collection_type(p->arena, MODEL_TYPE_LIST, &item, 1);
+        if (!type)
             return cqli_prepare_no_memory(p);
-        BASE_TRY(column_type(p, r->first, r->count, r->multi, &params[0]));
-        BASE_TRY(make_type(p, MODEL_TYPE_LIST, params, 1, &type));
         BASE_TRY(format_tuple_bind_name(p, "in(", r->first, r->count, &name));
         return cqli_expr_prepare(p, term, name, type, &r->list);
     }
