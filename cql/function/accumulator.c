@@ -131,13 +131,10 @@ static int put_arbitrary_precision(const struct cqli_accumulator *a, struct base
         return base_buf_put_slice(out, base_buf_view(&a->value));
     if (!varint)
         return model_decimal_average(base_buf_view(&a->value), a->count, out);
-    struct base_buf count;
-    base_buf_init(&count, 16);
-    int rc = model_varint_from_i64((int64_t)a->count, &count);
-    if (rc == BASE_OK)
-        rc = model_varint_arith(MODEL_DIVIDE, base_buf_view(&a->value), base_buf_view(&count), out);
-    base_buf_fini(&count);
-    return rc;
+    uint8_t count[8];
+    base_put_be64(count, a->count);
+    return model_varint_arith(MODEL_DIVIDE, base_buf_view(&a->value),
+                              base_slice(count, sizeof count), out);
 }
 
 /* Appends the sum or average of floats or doubles. */

@@ -110,8 +110,6 @@ int cqli_number_to_decimal(const struct model_type *type, struct base_slice valu
     switch (type->kind) {
     case MODEL_TYPE_DECIMAL:
         return base_buf_put_slice(out, value);
-    case MODEL_TYPE_VARINT:
-        return model_decimal_from_varint(value, out);
 
     case MODEL_TYPE_DOUBLE:
     case MODEL_TYPE_FLOAT: /* use the shortest text, so that 5.2f becomes 5.2 */
@@ -125,13 +123,8 @@ int cqli_number_to_decimal(const struct model_type *type, struct base_slice valu
         base_buf_fini(&text);
         return rc;
 
-    default:
-        base_buf_init(&text, 16);
-        rc = model_varint_from_i64(model_varint_to_i64(value), &text);
-        if (rc == BASE_OK)
-            rc = model_decimal_from_varint(base_buf_view(&text), out);
-        base_buf_fini(&text);
-        return rc;
+    default: /* An integer of fixed size is also a valid varint. */
+        return model_decimal_from_varint(value, out);
     }
 }
 
