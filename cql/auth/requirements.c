@@ -103,9 +103,8 @@ bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *sess
  *
  * A table with views is read and its views are written. A limited permission needs no more, because
  * the key of a view includes the table's, and SELECT would reveal the partitions of others. */
-static int check_write_requirements(const struct model_table *table, struct base_slice pkey,
-                                    bool is_ahead, cql_requirement_fn *check, void *ctx,
-                                    struct base_err *err)
+static int check_write_requirements(const struct request *r, const struct model_table *table,
+                                    struct base_slice pkey, bool is_ahead)
 {
     struct cql_requirement requirement = {.kind = CQL_REQUIRES_PERMISSION,
                                           .permission = CQL_PERMISSION_MODIFY,
@@ -113,15 +112,15 @@ static int check_write_requirements(const struct model_table *table, struct base
                                           .written = table,
                                           .pkey = pkey,
                                           .is_ahead = is_ahead};
-    BASE_TRY(check(ctx, &requirement, err));
+    BASE_TRY(r->check(r->ctx, &requirement, r->err));
     requirement.permission = CQL_PERMISSION_SELECT;
     if (table->view_count)
-        BASE_TRY(check(ctx, &requirement, err));
+        BASE_TRY(r->check(r->ctx, &requirement, r->err));
 
     requirement.permission = CQL_PERMISSION_MODIFY;
     for (size_t i = 0; i < table->view_count; i++) {
         requirement.resource = cql_resource_of_table(table->views[i]);
-        BASE_TRY(check(ctx, &requirement, err));
+        BASE_TRY(r->check(r->ctx, &requirement, r->err));
     }
     return BASE_OK;
 }
@@ -157,12 +156,10 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
     (void)permission;
     if (p->statement == &partition_write) {
         const struct partition_request *write = (const struct partition_request *)p;
-        return check_write_requirements(table, write->pkey, write->is_ahead, r->check, r->ctx,
-                                        r->err);
+        return check_write_requirements(r, table, write->pkey, write->is_ahead);
     }
 
-    BASE_TRY(
-        check_write_requirements(table, (struct base_slice){0}, false, r->check, r->ctx, r->err));
+    BASE_TRY(check_write_requirements(r, table, (struct base_slice){0}, false));
     if (m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row)
         BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
     return table->has_masks ? require_for_masks(r, p, table) : BASE_OK;

@@ -66,7 +66,7 @@ static size_t count_columns(const struct cql_column_def *def)
     return n;
 }
 
-static size_t count_names(const struct cql_name_item *item)
+size_t cqli_count_names(const struct cql_name_item *item)
 {
     size_t n = 0;
     for (; item; item = item->next)
@@ -87,7 +87,8 @@ static int make_draft(struct cqli_analysis *a, const struct model_table *old, st
     if (!draft)
         return cqli_no_memory(a);
 
-    size_t added = count_columns(a->statement->columns), dropped = count_names(a->statement->names);
+    size_t added = count_columns(a->statement->columns),
+           dropped = cqli_count_names(a->statement->names);
     if (added > MODEL_COLUMNS_MAX || dropped > MODEL_COLUMNS_MAX)
         return too_many_columns_error(a);
 
@@ -220,7 +221,7 @@ static int set_primary_key(struct cqli_analysis *a, struct draft *draft)
                             "%s PRIMARY KEY specified for table '%.*s' (exactly one required)%s",
                             count ? "Multiple" : "No", BASE_SLICE_ARG(draft->table.name),
                             count ? "" : "; add PRIMARY KEY (column) after the last column");
-    if (count_names(s->partition_key) + count_names(s->clustering) > MODEL_COLUMNS_MAX)
+    if (cqli_count_names(s->partition_key) + cqli_count_names(s->clustering) > MODEL_COLUMNS_MAX)
         return too_many_columns_error(a);
     for (const struct cql_column_def *def = s->columns; def; def = def->next)
         if (def->is_primary_key)

@@ -180,21 +180,13 @@ static int add_single_column(struct where *w, const struct model_column *column,
     return evaluate_operand(&w->prepare, column, type, term, &condition->value);
 }
 
-static uint32_t count_columns(const struct cql_relation *relation)
-{
-    uint32_t count = 0;
-    for (const struct cql_name_item *name = relation->columns; name; name = name->next)
-        count++;
-    return count;
-}
-
 /* Converts one validated relation into conditions. A multi-column relation names consecutive
  * columns. */
 static int add_relation(struct where *w, const struct cql_relation *relation)
 {
     const struct model_column *first =
         model_table_column(w->prepare.table, relation->columns->name);
-    uint32_t width = count_columns(relation);
+    uint32_t width = (uint32_t)cqli_count_names(relation->columns);
     if (cqli_operator_strip_not(relation->op) == CQL_OP_IN ||
         (width > 1 && relation->op != CQL_OP_EQ)) {
         /* The relation (c, d) != (1, 2) is stored as (c, d) NOT IN ((1, 2)). */
@@ -235,7 +227,7 @@ int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *t
     /* A relation yields at most one condition for each of its columns. */
     size_t capacity = 1;
     for (const struct cql_relation *relation = relations; relation; relation = relation->next)
-        capacity += count_columns(relation);
+        capacity += cqli_count_names(relation->columns);
     w.conditions = base_arena_alloc(a->arena, capacity * sizeof *w.conditions);
     if (!w.conditions)
         return cqli_no_memory(a);

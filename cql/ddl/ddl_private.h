@@ -5,12 +5,13 @@
 #include "model/schema/change.h"
 
 struct cql_column_def;
-struct model_type;
 struct cql_context;
 struct cql_ddl;
+struct cql_name_item;
 struct cql_property;
 struct cql_statement;
 struct cql_term;
+struct model_type;
 
 /* Appends a CREATE TABLE statement in the format of Cassandra's DESCRIBE. If `is_virtual` is set,
  * the definition is wrapped in a comment because no statement can create such a table. If
@@ -122,6 +123,8 @@ bool cqli_slice_to_bool(struct base_slice text, bool *out);
 
 /* Appends `name` to the comma-separated list in `text`, truncating it to fit. */
 void cqli_append_name(char *text, size_t size, struct base_slice name);
+/* Returns the length of a list of names. */
+size_t cqli_count_names(const struct cql_name_item *item);
 /* Adds a client warning to a->out. It is dropped if the list is full or memory runs out. */
 void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...) BASE_PRINTF(2, 3);
 

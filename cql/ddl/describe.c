@@ -558,20 +558,14 @@ static void put_condition(struct base_buf *out, const struct model_table *table,
     base_buf_add_str(out, c->test == MODEL_VIEW_IN ? ")" : "");
 }
 
-static void put_where(struct base_buf *out, const struct model_table *view,
-                      const struct model_table *table)
-{
-    for (size_t i = 0; i < view->view->condition_count; i++) {
-        base_buf_add_str(out, i ? " AND " : "");
-        put_condition(out, table, &view->view->conditions[i]);
-    }
-}
-
 int cql_describe_view_where(const struct model_table *view, const struct model_table *table,
                             struct base_buf *out)
 {
     size_t start = out->len;
-    put_where(out, view, table);
+    for (size_t i = 0; i < view->view->condition_count; i++) {
+        base_buf_add_str(out, i ? " AND " : "");
+        put_condition(out, table, &view->view->conditions[i]);
+    }
     return base_buf_end_or_undo(out, start);
 }
 
@@ -591,7 +585,7 @@ int cqli_describe_view(const struct model_table *view, const struct model_table 
     base_buf_add_str(out, "\n    FROM ");
     put_qualified(out, table->keyspace, table->name);
     base_buf_add_str(out, "\n    WHERE ");
-    put_where(out, view, table);
+    base_buf_record(out, cql_describe_view_where(view, table, out));
     base_buf_add_str(out, "\n    ");
     put_primary_key(out, view);
     base_buf_add_str(out, "\n");

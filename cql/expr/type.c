@@ -135,8 +135,7 @@ static bool is_exact_double(struct base_slice text)
 {
     uint8_t bytes[16];
     char shortest[40];
-    struct base_buf printed = {
-        .data = (uint8_t *)shortest, .cap = sizeof shortest, .len_max = sizeof shortest};
+    struct base_buf printed = base_buf_fixed(shortest, sizeof shortest);
     struct digits a, b;
     if (!can_convert(MODEL_TYPE_DOUBLE, text, bytes))
         return false;

@@ -146,8 +146,7 @@ static void print_tables(const struct cqli_mutations *collector, struct base_buf
                                            BASE_SLICE_ARG(p->table->name)) != BASE_OK)
             break; /* a truncated list is sufficient */
     }
-    if (base_buf_put_u8(out, ']') != BASE_OK)
-        return;
+    base_buf_add_u8(out, ']');
 }
 
 /* Scales a size in bytes to KiB, MiB or GiB, as Cassandra prints it. */

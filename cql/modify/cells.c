@@ -249,8 +249,7 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
 
     struct model_cells it = model_cells_begin(&row);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
-        if (cell.column != g->column->id ||
-            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+        if (cell.column != g->column->id || !model_cell_is_live(&cell))
             continue;
         BASE_TRY(push(&g->update->eval, &g->existing, &g->existing_count, &g->existing_cap, &cell));
     }

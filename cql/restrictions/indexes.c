@@ -127,7 +127,7 @@ bool cqli_clustering_has_lookup(const struct cqli_restrictions *r, const struct 
     return r->is_range_scan && !c->multi && model_index_find(r->table, &filter);
 }
 
-static bool has_index(const struct model_table *table, const struct model_column *column)
+bool cqli_column_has_index(const struct model_table *table, const struct model_column *column)
 {
     for (size_t i = 0; i < table->index_count; i++)
         if (table->indexes[i].column == column->id)
@@ -150,7 +150,7 @@ int cqli_restrictions_check_vectors(struct cqli_prepare *p, const struct cqli_re
 
         const bool is_slice =
             model_column_is_key(column) && r->pk_complete && !r->by_column[i]->is_filter;
-        if (p->statement->select.ann_of && !is_slice && !has_index(p->table, column))
+        if (p->statement->select.ann_of && !is_slice && !cqli_column_has_index(p->table, column))
             return base_err_set(p->err, BASE_E_INVALID,
                                 "ANN ordering by vector requires all restricted column(s) to be "
                                 "indexed: create an index on %.*s",

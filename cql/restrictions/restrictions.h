@@ -13,12 +13,13 @@
 #include "cql/core/ast.h"
 #include "model/row/read.h"
 
-struct model_table;
+struct cql_exec;
 struct cqli_eval;
 struct cqli_expr;
 struct cqli_prepare;
-struct cql_exec;
 struct cqli_restrictions;
+struct model_column;
+struct model_table;
 
 enum cqli_restrict_for { CQLI_FOR_SELECT, CQLI_FOR_UPDATE, CQLI_FOR_DELETE };
 /* Prepares and validates the WHERE clause of a statement on p->table. The result is allocated in
@@ -166,6 +167,8 @@ BASE_MUST int cqli_choose_analysis(const struct cqli_restrictions *r, struct mod
  * well, so that the store can look it up in an index. */
 bool cqli_clustering_has_lookup(const struct cqli_restrictions *r,
                                 const struct cqli_restriction *c);
+/* Returns true if `table` has an index of any kind on `column`. */
+bool cqli_column_has_index(const struct model_table *table, const struct model_column *column);
 /* Returns the names of the columns that both restrictions cover, as "a, b" in the arena. Never
  * returns NULL. */
 const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restriction *a,

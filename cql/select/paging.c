@@ -92,8 +92,7 @@ static bool decode_state(struct base_slice state, const struct model_table *tabl
 
     out->rows_left = rows - 1;
     out->partition_rows_left = partition_rows - 1;
-    return out->rows_left > 0 && out->pkey.len <= MODEL_PKEY_LEN_MAX && out->pkey.len >= 10 &&
-           model_pkey_len(out->pkey) == out->pkey.len &&
+    return out->rows_left > 0 && model_pkey_is_valid(out->pkey) &&
            (out->ckey.len == 0 || is_valid_ckey(out->ckey, table));
 }
 

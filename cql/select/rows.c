@@ -12,7 +12,6 @@
 
 #define KEY_LEN_MAX ((size_t)1 << 20)
 #define KEY_TEXT_MAX 200 /* bytes of a key in an error message */
-#define JSON_LEN_MAX ((size_t)1 << 28)
 
 /* Makes the selectors read o->masked_row. */
 static int init_masked_row(struct cqli_output *o)
@@ -84,26 +83,6 @@ static int column_value(struct cqli_output *o, size_t i, struct cql_value *out)
     return cqli_expr_eval(selector->expr, &o->eval, out);
 }
 
-static bool has_upper_case(struct base_slice name)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        if (name.data[i] >= 'A' && name.data[i] <= 'Z')
-            return true;
-    }
-    return false;
-}
-
-/* Appends a JSON key as Cassandra does: "name", or "\"Name\"" if it contains upper-case letters. */
-static int put_json_name(struct cqli_output *o, struct base_slice name)
-{
-    if (!has_upper_case(name))
-        return base_json_put_string(&o->json, name);
-    struct base_buf quoted;
-    base_buf_init_in_arena(&quoted, &o->row_arena, JSON_LEN_MAX);
-    BASE_TRY(base_buf_printf(&quoted, "\"%.*s\"", BASE_SLICE_ARG(name)));
-    return base_json_put_string(&o->json, base_buf_view(&quoted));
-}
-
 static int put_json_row(struct cqli_output *o)
 {
     base_buf_reset(&o->json);
@@ -115,7 +94,7 @@ static int put_json_row(struct cqli_output *o)
         if (i)
             BASE_TRY(base_buf_printf(&o->json, ", "));
         BASE_TRY(column_value(o, i, &value));
-        BASE_TRY(put_json_name(o, spec->name));
+        BASE_TRY(model_put_json_name(spec->name, &o->json));
         BASE_TRY(base_buf_printf(&o->json, ": "));
         BASE_TRY(value.state == CQL_VALUE_SET
                      ? model_value_to_json(spec->type, value.bytes, &o->json, &o->exec->err)
@@ -147,10 +126,9 @@ static int make_sort_key(struct cqli_output *o)
         const struct cqli_order *order = &o->select->order[i];
         const struct model_column *column = &o->select->table->columns[order->column];
         struct cql_value value;
-        bool exact = true;
         BASE_TRY(cqli_row_value(&o->row, column, &value, &o->exec->err));
         if (value.state == CQL_VALUE_SET)
-            BASE_TRY(model_ckey_put(column->type, order->descending, value.bytes, &key, &exact,
+            BASE_TRY(model_ckey_put(column->type, order->descending, value.bytes, &key, NULL,
                                     &o->exec->err));
         else
             BASE_TRY(base_buf_put_u8(&key, order->descending ? 0xFF : 0x00));

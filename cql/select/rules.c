@@ -299,17 +299,6 @@ static int prepare_ranks(struct cqli_prepare *p, struct cqli_select *select)
     return BASE_OK;
 }
 
-static bool is_indexed(const struct model_table *table, struct base_slice name)
-{
-    for (size_t i = 0; i < table->index_count; i++) {
-        const struct model_column *column =
-            model_table_column_by_id(table, table->indexes[i].column);
-        if (column && base_slice_equal(column->name, name))
-            return true;
-    }
-    return false;
-}
-
 int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct cql_name_item *first = p->statement->select.order_by;
@@ -317,7 +306,8 @@ int cqli_select_prepare_order_by(struct cqli_prepare *p, struct cqli_select *sel
         return BASE_OK;
     /* The key order is preferred, because it can be paged and grouped. */
     const int rc = prepare_key_order(p, select);
-    if (rc != BASE_E_INVALID || !is_indexed(p->table, first->name))
+    const struct model_column *column = model_table_column(p->table, first->name);
+    if (rc != BASE_E_INVALID || !column || !cqli_column_has_index(p->table, column))
         return rc;
     base_err_clear(p->err);
     select->reversed = false;

@@ -422,11 +422,9 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
 /* Decodes a command into `out`, which may be partly filled after a failure. */
 static int get_command(struct base_reader *in, struct base_arena *arena, struct model_command *out)
 {
-    struct base_slice id;
     uint8_t flags;
-    if (!base_get_u8(in, &flags) || !base_get_raw(in, 16, &id))
+    if (!base_get_u8(in, &flags) || !base_get_uuid(in, &out->cmd.table_id))
         return BASE_E_CORRUPT;
-    memcpy(out->cmd.table_id.bytes, id.data, 16);
 
     /* READ_COUNT needs either READ_BY_INDEX or the digest flag. Together with the latter, it asks
      * for subrange digests. */

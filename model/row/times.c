@@ -24,8 +24,7 @@ bool model_row_get_times(struct base_slice encoded, int64_t *expires_s, int64_t 
     const int64_t error_s = model_row_liveness_ts(&head) == MODEL_TS_UNKNOWN;
     struct model_cells it = model_cells_begin(&head);
     while ((n = model_cells_next(&it, &cell)) > 0) {
-        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION) ||
-            cell.ts == MODEL_TS_UNKNOWN)
+        if (!model_cell_is_live(&cell) || cell.ts == MODEL_TS_UNKNOWN)
             continue;
         const int64_t until_s =
             cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : MODEL_EXPIRY_NEVER;

@@ -41,8 +41,6 @@ static int scalar_from_cql(const struct model_type *type, struct base_slice text
 
 /* Tuples. */
 
-static int read_text(const struct model_type *type, struct base_slice text, struct base_buf *out);
-
 /* Parses one field of `tuple`, where @ means null, and appends it with its length. */
 static int read_field(const struct model_type *tuple, const struct model_type *type,
                       struct base_slice text, struct base_buf *out)
@@ -67,7 +65,7 @@ static int read_field(const struct model_type *tuple, const struct model_type *t
 
     int rc = base_buf_end(&plain);
     if (rc == BASE_OK)
-        rc = read_text(type, base_buf_view(&plain), &value);
+        rc = model_scalar_from_text(type, base_buf_view(&plain), &value);
     if (rc == BASE_OK)
         rc = model_element_put(tuple, type, base_buf_view(&value), false, out);
 
@@ -93,17 +91,15 @@ static int read_tuple(const struct model_type *type, struct base_slice text, str
     return BASE_OK;
 }
 
-static int read_text(const struct model_type *type, struct base_slice text, struct base_buf *out)
-{
-    return type->kind == MODEL_TYPE_TUPLE ? read_tuple(type, text, out)
-                                          : scalar_from_cql(type, text, out);
-}
-
 int model_scalar_from_text(const struct model_type *type, struct base_slice text,
                            struct base_buf *out)
 {
     size_t start = out->len;
-    int rc = read_text(type, text, out);
+    int rc;
+    if (type->kind == MODEL_TYPE_TUPLE)
+        rc = read_tuple(type, text, out);
+    else
+        rc = scalar_from_cql(type, text, out);
     if (rc != BASE_OK)
         out->len = start;
     return rc;
@@ -189,11 +185,9 @@ static int put_key(const struct model_type *type, struct base_slice value, enum 
     return rc;
 }
 
-/* Appends a UDT field name as a JSON string. Cassandra's style adds inner double quotes if the name
- * has upper-case letters. */
-static int put_field_name(struct base_slice name, enum modeli_style style, struct base_buf *out)
+int model_put_json_name(struct base_slice name, struct base_buf *out)
 {
-    if (has_sql_spelling(style) || !modeli_has_upper(name))
+    if (!modeli_has_upper(name))
         return base_json_put_string(out, name);
     struct base_buf quoted;
     base_buf_init(&quoted, name.len + 3);
@@ -222,8 +216,12 @@ static int put_element(const struct model_type *type, uint32_t i, struct base_sl
     if (i != 0)
         BASE_TRY(base_buf_put_str(out, is_map && !is_key ? ": " : ", "));
     if (type->kind == MODEL_TYPE_UDT) {
-        BASE_TRY(style == MODELI_CQL_LITERAL ? modeli_put_identifier(out, type->field_names[i])
-                                             : put_field_name(type->field_names[i], style, out));
+        if (style == MODELI_CQL_LITERAL)
+            BASE_TRY(modeli_put_identifier(out, type->field_names[i]));
+        else if (has_sql_spelling(style))
+            BASE_TRY(base_json_put_string(out, type->field_names[i]));
+        else
+            BASE_TRY(model_put_json_name(type->field_names[i], out));
         BASE_TRY(base_buf_put_str(out, ": "));
     }
 
