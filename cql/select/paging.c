@@ -11,7 +11,7 @@
 #include "cql/select/select_private.h"
 #include "model/type/key.h"
 
-enum { VERSION_PLAIN = 1, VERSION_STAMPED = 2 };
+enum { PAGING_VERSION = 2 };
 #define PAGING_SEED 0x70616765
 
 static uint32_t checksum_of(struct base_slice s)
@@ -36,9 +36,8 @@ int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out)
 {
     size_t start = out->len;
     BASE_ASSERT(paging->pkey.len && paging->rows_left > 0);
-    base_buf_add_u8(out, paging->stamp ? VERSION_STAMPED : VERSION_PLAIN);
-    if (paging->stamp)
-        base_buf_add_varint(out, paging->stamp);
+    base_buf_add_u8(out, PAGING_VERSION);
+    base_buf_add_varint(out, paging->stamp);
     base_buf_add_varint(out, paging->rows_left == UINT64_MAX ? 0 : paging->rows_left + 1);
     base_buf_add_varint(
         out, paging->partition_rows_left == UINT64_MAX ? 0 : paging->partition_rows_left + 1);
@@ -80,9 +79,8 @@ static bool decode_state(struct base_slice state, const struct model_table *tabl
         return false;
 
     struct base_reader in = base_reader(base_slice(state.data, state.len - 4));
-    if (!base_get_u8(&in, &version) ||
-        (version != VERSION_PLAIN &&
-         (version != VERSION_STAMPED || !base_get_varint(&in, &out->stamp) || !out->stamp)))
+    if (!base_get_u8(&in, &version) || version != PAGING_VERSION ||
+        !base_get_varint(&in, &out->stamp) || !out->stamp)
         return false;
 
     if (!base_get_varint(&in, &rows) || !base_get_varint(&in, &partition_rows) ||

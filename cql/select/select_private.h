@@ -36,7 +36,7 @@ struct cqli_paging {
     uint64_t rows_left; /* remainder of LIMIT; UINT64_MAX if unlimited */
     /* Remainder of PER PARTITION LIMIT for `pkey`; UINT64_MAX if unlimited. */
     uint64_t partition_rows_left;
-    uint64_t stamp; /* cqli_paging_compute_stamp() of the table, or 0 if unknown */
+    uint64_t stamp; /* cqli_paging_compute_stamp() of the table */
 };
 /* Returns a nonzero value that changes when the table is replaced or truncated, or loses a
  * column. */

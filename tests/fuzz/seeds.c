@@ -502,16 +502,18 @@ static const char *corpus;
 
 /* Saves a paging state for the tables of fuzz_paging.c. The seeds point at row ("b", 1.5) of
  * partition 1, at its static row, and at a partition with a two-column key. The seed for
- * statement 7 has a stamp, though not that of its table. */
+ * statement 7 has a wrong stamp. Without checksums, all tables have the same one. */
 static void paging_state(const char *name, uint8_t statement, struct base_slice pkey,
                          struct base_slice ckey, uint64_t rows, uint64_t partition_rows)
 {
     struct base_buf out;
+    static const struct model_table any_table;
     struct cqli_paging paging = {.pkey = pkey,
                                  .ckey = ckey,
                                  .rows_left = rows,
                                  .partition_rows_left = partition_rows,
-                                 .stamp = statement == 7};
+                                 .stamp =
+                                     statement == 7 ? 1 : cqli_paging_compute_stamp(&any_table)};
     base_buf_init(&out, 1 << 20);
     ck_assert_int_eq(cqli_paging_encode(&paging, &out), BASE_OK);
     save(corpus, name, base_slice(&statement, 1), base_buf_view(&out));
