@@ -14,10 +14,8 @@
  *  5. The manifest of a snapshot or of a cleanly closed store is a single record. Its truncation is
  *     therefore never mistaken for a torn append.
  *
- * The file is rewritten when it has grown to several times the size of the state that it describes.
- * It is also rewritten after the last fence (a record of a key range whose data is corrupt or lost)
- * has been cleared. Releases that predate fences can neither decode nor skip FENCE and UNFENCE
- * changes, so they can read the manifest again only once those are gone. */
+ * The file is rewritten when it has grown to several times the size of the state that it
+ * describes. */
 #include "lsm/manifest/manifest.h"
 
 #include <stdio.h>
@@ -322,7 +320,6 @@ static void apply_unfence(struct lsmi_manifest *m, struct base_uuid table)
     for (size_t i = 0; i < m->fence_count; i++)
         if (!base_uuid_equal(m->fences[i].table_id, table))
             m->fences[kept++] = m->fences[i];
-    m->has_cleared_fences |= kept == 0 && m->fence_count > 0;
     m->fence_count = kept;
 }
 
@@ -541,7 +538,7 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
         (void)!base_fs_remove(m->fs, path, NULL); /* a leftover file is never read */
 
     next.synced = next.live_size = next.offset;
-    next.rewrite = next.unconfirmed = next.has_cleared_fences = next.has_appended_edits = false;
+    next.rewrite = next.unconfirmed = next.has_appended_edits = false;
     next.attempts = 0;
     *m = next;
     return BASE_OK;
@@ -564,7 +561,7 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
         return base_err_set(err, rc, "manifest: out of memory");
 
     bool large = m->offset > REWRITE_SIZE_MIN && m->offset > 4 * m->live_size;
-    if (m->rewrite || m->has_cleared_fences || large)
+    if (m->rewrite || large)
         BASE_TRY(rewrite(m, err));
     BASE_TRY(open_for_writing(m, err));
 

@@ -69,7 +69,6 @@ struct lsmi_manifest {
     /* The end of the file is unknown, as after a failed write. The next commit starts a new
      * file. */
     bool rewrite;
-    bool has_cleared_fences; /* the file mentions fences, although the last one has been cleared */
     bool has_appended_edits; /* the file has edits after its first record */
 };
 
@@ -91,8 +90,7 @@ BASE_MUST int lsmi_manifest_open_read_only(struct base_fs *fs, const char *dir,
 /* Returns STALE if another process has written the manifest since it was read. */
 BASE_MUST int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err);
 /* Rewrites the file as a single record, unless it is one already. The next open then detects any
- * truncation. It also drops the changes about cleared fences (lost key ranges), which releases that
- * predate fences cannot decode. After an error the old file is still valid. */
+ * truncation. After an error the old file is still valid. */
 BASE_MUST int lsmi_manifest_consolidate(struct lsmi_manifest *m, struct base_err *err);
 void lsmi_manifest_close(struct lsmi_manifest *m);
 
@@ -104,8 +102,7 @@ void lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *ss
 void lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info);
 /* Records a fence, that is, a key range of a table in which data may have been lost. */
 void lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence);
-/* Removes all fences of the table. Appends nothing if `m` has none, so that older versions can read
- * the manifest of a store that was never corrupt. */
+/* Removes all fences of the table. Appends nothing if `m` has none. */
 void lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m,
                        struct base_uuid table);
 void lsmi_edit_remove(struct base_buf *edit, uint64_t id);

@@ -386,7 +386,6 @@ static bool manifest_has_token(int64_t token)
     return memmem(bytes.data, bytes.len, encoded, sizeof encoded) != NULL;
 }
 
-/* Earlier releases refuse a manifest that mentions a fence, even a cleared one. */
 TEST(clean_close_removes_cleared_fences_from_the_manifest)
 {
     const int64_t token = INT64_C(0x1234567812345678);
