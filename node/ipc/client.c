@@ -858,18 +858,14 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->command.blocks = model_command_choose_blocks(&p->command, table);
 
     /* A request that moves the snapshot is answered before any other is sent. So is one to a node,
-     * because the read needs a snapshot if that node has died. An error that is not the
-     * transaction's comes again, for take_page() to handle. */
+     * because the read needs a snapshot if that node has died. */
     p->uses_snapshot = session->serial.txn_state && !stream->ignores_snapshot;
     const bool follows_in_group = session->backend.read_group.is_open && session->open_reads;
     if (p->uses_snapshot ? session->serial.txn_state->flags != 0
                          : !node_is_standalone(session->node) && !follows_in_group) {
-        int rc = encode_request(p, err);
-        if (rc == BASE_OK)
-            rc = fetch_page(p, &p->responses[p->at ^ 1], &p->received, err);
-        if (rc != BASE_OK && rc != BASE_E_VERSION)
-            return rc;
-        p->is_received = rc == BASE_OK;
+        BASE_TRY(encode_request(p, err));
+        BASE_TRY(fetch_page(p, &p->responses[p->at ^ 1], &p->received, err));
+        p->is_received = true;
     }
 
     BASE_TRY(request_page(&p->pages, err));

@@ -4,8 +4,7 @@
  * The request consists of:
  *  - the id of the client process and the busy timeout in nanoseconds, as varints
  *  - a varint that is ignored. The value 0 makes an owner of release 0.5.0 check a write against
- *  its
- *    running migrations. Without a head, it would refuse every table that it has ever migrated.
+ *    its running migrations. Without a head, it would refuse every table that it has ever migrated.
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
  *    in the order of get_numbers(), and the read set (varint length, bytes).
  *  - a request of another type, or nothing for node_backend.update_txn
