@@ -127,7 +127,7 @@ static void put_rank(const struct model_rank_limit *rank, bool is_survey, struct
     model_nearest_add_query(nearest, out);
 }
 
-/* Appends the optional fields, which earlier versions of the protocol do not have. */
+/* Appends the optional fields, unless all have their defaults. */
 static void put_options(const struct model_command *r, struct base_buf *out)
 {
     const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |

@@ -4,9 +4,9 @@
 
 #include "model/schema/table_options.h"
 
-/* Table formats. The encoder uses the oldest format that can represent the data, so that older
- * versions can read it; for example, FORMAT_INDEXED is used only if a table has or had an index. A
- * snapshot's version byte is its format. A change's is twice the format, minus one if it has no
+/* Table formats. The encoder uses the oldest format that can represent the data, because release
+ * 0.5.0 accepts no other; for example, FORMAT_INDEXED is used only if a table has or had an index.
+ * A snapshot's version byte is its format. A change's is twice the format, minus one if it has no
  * proposal id. */
 enum modeli_format {
     FORMAT_PLAIN = 1,
