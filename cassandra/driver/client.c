@@ -291,10 +291,7 @@ static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint
  * the request is discarded. */
 static int send_request(struct cass_connection *c, int rc, int64_t until_ms, struct base_err *err)
 {
-    if (rc == BASE_OK)
-        rc = cql_wire_end(&c->out);
-    else
-        cql_wire_abandon(&c->out);
+    rc = cql_wire_finish(&c->out, rc);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "the request is too large");
     return send_all(c, until_ms, err);

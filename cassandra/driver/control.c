@@ -41,11 +41,7 @@ static void queue_request(struct cass_control *control, enum request request, co
     enum cql_opcode opcode = request == REGISTER ? CQL_OPCODE_REGISTER : CQL_OPCODE_QUERY;
     if (cql_wire_begin(&cql->out, opcode, (int16_t)(FIRST_STREAM + request), 0) != BASE_OK)
         return;
-    if (put_body(cql, request, text) != BASE_OK) {
-        cql_wire_abandon(&cql->out);
-        return;
-    }
-    if (cql_wire_end(&cql->out) != BASE_OK)
+    if (cql_wire_finish(&cql->out, put_body(cql, request, text)) != BASE_OK)
         return;
     control->pending_requests |= 1u << request;
     control->requested_ms = now_ms;

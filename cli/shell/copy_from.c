@@ -507,10 +507,7 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
     if (rc == BASE_OK) {
         rc = needs_batch ? put_batch(im, &execute)
                          : cql_put_execute(&cql->out.bytes, cql->version, &execute);
-        if (rc == BASE_OK)
-            rc = cql_wire_end(&cql->out);
-        else
-            cql_wire_abandon(&cql->out);
+        rc = cql_wire_finish(&cql->out, rc);
     }
 
     f->attempts++;

@@ -206,10 +206,7 @@ static int put_execute(struct cli_stress_worker *w, struct cli_stress_connection
                     .has_serial_consistency = o->serial_consistency != CQL_SERIAL_DEFAULT}};
     BASE_TRY(cql_wire_begin(&c->cql.out, CQL_OPCODE_EXECUTE, stream, 0));
     int rc = cql_put_execute(&c->cql.out.bytes, c->cql.version, &execute);
-    if (rc == BASE_OK)
-        return cql_wire_end(&c->cql.out);
-    cql_wire_abandon(&c->cql.out);
-    return rc;
+    return cql_wire_finish(&c->cql.out, rc);
 }
 
 /* Queues operation `number` on a connection to a replica if one is available, and otherwise on

@@ -699,6 +699,14 @@ int cql_wire_end(struct cql_wire_out *out)
     return rc;
 }
 
+int cql_wire_finish(struct cql_wire_out *out, int rc)
+{
+    if (rc == BASE_OK)
+        return cql_wire_end(out);
+    cql_wire_abandon(out);
+    return rc;
+}
+
 int cql_wire_flush(struct cql_wire_out *out)
 {
     BASE_ASSERT(out->message_at == NONE);

@@ -151,6 +151,9 @@ BASE_MUST int cql_wire_begin(struct cql_wire_out *out, enum cql_opcode opcode, i
 BASE_MUST int cql_wire_end(struct cql_wire_out *out);
 /* Discards the open message. */
 void cql_wire_abandon(struct cql_wire_out *out);
+/* Calls cql_wire_end() if `rc`, the result of encoding the body, is OK. Otherwise discards the open
+ * message and returns `rc`. */
+BASE_MUST int cql_wire_finish(struct cql_wire_out *out, int rc);
 /* Closes the open segment so that all of out->bytes may be sent. The caller then resets `bytes`
  * with base_buf_reset() or drops the sent bytes from its front. Does nothing without segments. On
  * failure (NOMEM, LIMIT), the output is lost and the connection must be closed. */

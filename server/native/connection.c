@@ -216,16 +216,6 @@ static void return_out_buffer(struct serveri_native_conn *conn)
         cql_wire_out_release(&conn->out);
 }
 
-/* Completes the current message, or discards it if `rc`, the result of encoding its body, is an
- * error. */
-static int finish_message(struct serveri_native_conn *conn, int rc)
-{
-    if (rc == BASE_OK)
-        return cql_wire_end(&conn->out);
-    cql_wire_abandon(&conn->out);
-    return rc;
-}
-
 void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opcode, int16_t stream,
                           struct base_slice body)
 {
@@ -234,7 +224,7 @@ void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opco
     serveri_conn_ensure_output_buffer(conn);
     int rc = cql_wire_begin(&conn->out, opcode, stream, 0);
     if (rc == BASE_OK)
-        rc = finish_message(conn, base_buf_put_slice(&conn->out.bytes, body));
+        rc = cql_wire_finish(&conn->out, base_buf_put_slice(&conn->out.bytes, body));
     if (rc != BASE_OK)
         serveri_conn_close_after_flush(conn);
     serveri_conn_schedule_flush(conn);
@@ -252,7 +242,7 @@ void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream
                  ? cql_wire_put_legacy_error(&conn->out.bytes, conn->out.version, stream, error)
                  : cql_wire_begin(&conn->out, CQL_OPCODE_ERROR, stream, 0);
     if (rc == BASE_OK && !is_legacy)
-        rc = finish_message(conn, cql_put_error(&conn->out.bytes, conn->out.version, error));
+        rc = cql_wire_finish(&conn->out, cql_put_error(&conn->out.bytes, conn->out.version, error));
     if (rc != BASE_OK)
         serveri_conn_close_after_flush(conn);
     serveri_conn_schedule_flush(conn);

@@ -87,12 +87,7 @@ static int put_response(struct serveri_native_request *r)
     if (rc == BASE_OK)
         rc = cql_put_result(&out->bytes, out->version, &r->exec.result, &options);
 
-    if (rc != BASE_OK) {
-        cql_wire_abandon(out);
-        return rc;
-    }
-
-    return cql_wire_end(out);
+    return cql_wire_finish(out, rc);
 }
 
 void serveri_request_respond(struct serveri_native_request *r)
