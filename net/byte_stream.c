@@ -336,43 +336,35 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
 }
 
 /* Implements net_stream_write() for a TLS connection. */
-static ssize_t write_tls(struct net_stream_tls *tls, const struct iovec *pieces, int count)
+static ssize_t write_tls(struct net_stream_tls *tls, struct base_slice bytes)
 {
-    size_t total = 0;
-    for (int i = 0; i < count; i++) {
-        size_t at = 0;
-        while (at < pieces[i].iov_len) {
-            ssize_t n =
-                tls->has_unsent_record
-                    ? gnutls_record_send(tls->session, NULL, 0)
-                    : gnutls_record_send(tls->session, (const char *)pieces[i].iov_base + at,
-                                         pieces[i].iov_len - at);
-            tls->has_unsent_record = n < 0 && is_transient((int)n);
-            if (tls->has_unsent_record)
-                return (ssize_t)total;
-            if (n < 0) {
-                tls->broken = true;
-                return NET_STREAM_END;
-            }
-            at += (size_t)n;
-            total += (size_t)n;
+    size_t at = 0;
+    while (at < bytes.len) {
+        ssize_t n = tls->has_unsent_record
+                        ? gnutls_record_send(tls->session, NULL, 0)
+                        : gnutls_record_send(tls->session, bytes.data + at, bytes.len - at);
+        tls->has_unsent_record = n < 0 && is_transient((int)n);
+        if (tls->has_unsent_record)
+            return (ssize_t)at;
+        if (n < 0) {
+            tls->broken = true;
+            return NET_STREAM_END;
         }
-        BASE_ASSERT(at == pieces[i].iov_len);
+        at += (size_t)n;
     }
-    return (ssize_t)total;
+    BASE_ASSERT(at == bytes.len);
+    return (ssize_t)at;
 }
 
-ssize_t net_stream_write(struct net_stream *stream, const struct iovec *pieces, int count)
+ssize_t net_stream_write(struct net_stream *stream, struct base_slice bytes)
 {
-    struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)pieces,
-                             .msg_iovlen = (size_t)count};
     ssize_t n;
     if (stream->handshaking)
         return 0;
     if (stream->tls)
-        return stream->tls->broken ? NET_STREAM_END : write_tls(stream->tls, pieces, count);
+        return stream->tls->broken ? NET_STREAM_END : write_tls(stream->tls, bytes);
     do
-        n = sendmsg(stream->watch.fd, &message, MSG_NOSIGNAL);
+        n = send(stream->watch.fd, bytes.data, bytes.len, MSG_NOSIGNAL);
     while (n < 0 && errno == EINTR);
     return n >= 0 ? n : errno == EAGAIN ? 0 : NET_STREAM_END;
 }

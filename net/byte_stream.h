@@ -68,7 +68,7 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size);
 /* Writes without blocking. Returns the number of bytes written, 0 if the write would block (wait
  * for NET_WRITABLE), or NET_STREAM_END if the connection failed. The next write must start with the
  * bytes that were not written. */
-ssize_t net_stream_write(struct net_stream *stream, const struct iovec *pieces, int count);
+ssize_t net_stream_write(struct net_stream *stream, struct base_slice bytes);
 /* Sets the events that `ready` reports, as a mask of enum net_event (0 for none). Fails if the loop
  * cannot watch the descriptor. */
 BASE_MUST int net_stream_set_interest(struct net_stream *stream, int events, struct base_err *err);

@@ -328,8 +328,8 @@ static bool write_some(struct serveri_native_conn *conn)
     struct base_buf *buf = &conn->out.bytes;
     size_t written = 0;
     while (conn->sent < buf->len && written < WRITE_SIZE) {
-        const struct iovec piece = {buf->data + conn->sent, buf->len - conn->sent};
-        ssize_t n = net_stream_write(&conn->stream, &piece, 1);
+        const struct base_slice rest = {buf->data + conn->sent, buf->len - conn->sent};
+        ssize_t n = net_stream_write(&conn->stream, rest);
         if (n <= 0)
             return n == 0;
         conn->sent += (size_t)n;
