@@ -233,13 +233,6 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
     }
 }
 
-int base_json_skip(struct base_json_reader *r, const struct base_json_token *token,
-                   struct base_err *err)
-{
-    struct base_slice ignored;
-    return base_json_value(r, token, &ignored, err);
-}
-
 int base_json_value(struct base_json_reader *r, const struct base_json_token *token,
                     struct base_slice *value, struct base_err *err)
 {
@@ -326,7 +319,8 @@ int base_json_get_string(struct base_slice json, const char *key, struct base_bu
         BASE_TRY(base_json_next(&r, &token, NULL));
         if (wanted && token.kind == BASE_JSON_STRING)
             return base_json_unescape(&token, out);
-        BASE_TRY(base_json_skip(&r, &token, NULL));
+        struct base_slice skipped;
+        BASE_TRY(base_json_value(&r, &token, &skipped, NULL));
     }
 }
 

@@ -42,11 +42,8 @@ void base_json_begin(struct base_json_reader *r, struct base_slice json);
  * LIMIT if nesting is too deep. The reader must not be used after an error. */
 BASE_MUST int base_json_next(struct base_json_reader *r, struct base_json_token *token,
                              struct base_err *err);
-/* Skips the rest of the value that starts with `token`, which must be the last token read. Does
- * nothing for a scalar. */
-BASE_MUST int base_json_skip(struct base_json_reader *r, const struct base_json_token *token,
-                             struct base_err *err);
-/* Like base_json_skip(), but also sets `*value` to the text of the whole value. */
+/* Skips the rest of the value that starts with `token`, which must be the last token read, and
+ * sets `*value` to the text of the whole value. */
 BASE_MUST int base_json_value(struct base_json_reader *r, const struct base_json_token *token,
                               struct base_slice *value, struct base_err *err);
 /* Appends the unescaped text of a KEY or STRING token to `out`. */

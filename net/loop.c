@@ -141,8 +141,7 @@ static void wake(struct net_loop *loop)
 {
     uint64_t one = 1;
     /* If the counter is full, the loop wakes up anyway. */
-    ssize_t ignored = write(loop->wake_fd, &one, sizeof one);
-    (void)ignored;
+    (void)!write(loop->wake_fd, &one, sizeof one);
 }
 
 void net_loop_stop(struct net_loop *loop)

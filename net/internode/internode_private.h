@@ -126,9 +126,9 @@ BASE_MUST int neti_hello_respond(struct neti_sessions *sessions,
 /* Expires idle proven sessions, then returns the session with this id, or NULL. */
 struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns);
-/* Returns true if a session has this id. Expires nothing. */
-bool neti_sessions_contain(const struct neti_sessions *sessions,
-                           const uint8_t id[NETI_SESSION_ID_LEN]);
+/* Returns the session with this id, or NULL. Expires nothing. */
+struct neti_session *neti_sessions_peek(const struct neti_sessions *sessions,
+                                        const uint8_t id[NETI_SESSION_ID_LEN]);
 /* Marks the session as proven and recently used, after a body with a valid MAC has arrived. */
 void neti_session_mark_used(struct neti_session *session, uint64_t now_ns);
 

@@ -328,10 +328,9 @@ void neti_sessions_fini(struct neti_sessions *sessions)
     base_hash_fini(&sessions->by_id);
 }
 
-/* Returns the session with this id, or NULL. The server generates session ids at random, so their
- * first bytes serve as the hash. */
-static struct neti_session *look_up_session(const struct neti_sessions *sessions,
-                                            const uint8_t id[NETI_SESSION_ID_LEN])
+/* The server generates session ids at random, so their first bytes serve as the hash. */
+struct neti_session *neti_sessions_peek(const struct neti_sessions *sessions,
+                                        const uint8_t id[NETI_SESSION_ID_LEN])
 {
     BASE_HASH_FOREACH_MATCH (struct neti_session, session, &sessions->by_id, base_get_le64(id),
                              by_id)
@@ -344,13 +343,7 @@ struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns)
 {
     expire_sessions(sessions, &sessions->proven, NETI_SESSIONS_MAX, now_ns);
-    return look_up_session(sessions, id);
-}
-
-bool neti_sessions_contain(const struct neti_sessions *sessions,
-                           const uint8_t id[NETI_SESSION_ID_LEN])
-{
-    return look_up_session(sessions, id) != NULL;
+    return neti_sessions_peek(sessions, id);
 }
 
 void neti_session_mark_used(struct neti_session *session, uint64_t now_ns)

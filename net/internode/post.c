@@ -345,9 +345,9 @@ static bool start_on_duplex(struct neti_post *post, uint64_t now_ns)
 
 /* Sending. */
 
-/* Moves requests from the lane's queue into the POST, and raises *deadline_ns to the latest of
+/* Moves requests from the lane's queue into the POST, and sets post->deadline_ns to the latest of
  * their deadlines. Drops requests that have expired or are addressed to a different host id. */
-static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline_ns)
+static int fill_post(struct neti_post *post, uint64_t now_ns)
 {
     struct neti_lane *lane = post->lane;
     struct net_internode *internode = lane->peer->internode;
@@ -357,6 +357,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
 
     base_buf_reset(&post->body);
     post->pending_replies = 0;
+    post->deadline_ns = 0;
     int rc = base_buf_put(&post->body, header_space, sizeof header_space);
 
     for (; rc == BASE_OK && left > 0 && lane->queue.first && count < FRAMES_PER_POST_MAX; left--) {
@@ -391,8 +392,8 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
             break;
         }
 
-        if (q->deadline_ns > *deadline_ns)
-            *deadline_ns = q->deadline_ns;
+        if (q->deadline_ns > post->deadline_ns)
+            post->deadline_ns = q->deadline_ns;
         neti_queue_append(&post->frames, q);
         post->pending_replies += !(q->message.flags & BASE_MESSAGE_ONE_WAY);
         count++;
@@ -436,13 +437,12 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     struct neti_peer *peer = lane->peer;
     struct net_internode *internode = peer->internode;
     struct neti_post *post = take_post(lane);
-    uint64_t deadline_ns = 0;
 
     if (!post)
         return false; /* out of memory; retried later unless the requests expire */
 
     uint64_t sequence = peer->session->sequence[lane->number] + 1;
-    if (fill_post(post, now_ns, &deadline_ns) != BASE_OK || !post->frames.first ||
+    if (fill_post(post, now_ns) != BASE_OK || !post->frames.first ||
         neti_body_seal(&post->body, peer->session, lane->number, sequence, peer->compress) !=
             BASE_OK) {
         fail_unsent_post(post);
@@ -450,7 +450,6 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     }
 
     peer->session->sequence[lane->number] = post->sequence = sequence;
-    post->deadline_ns = deadline_ns;
     post->message[0] = 0;
     post->chunk_number = 0;
     post->ended = post->refused = post->is_invalid = post->is_resent = false;

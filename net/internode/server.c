@@ -512,7 +512,7 @@ size_t net_internode_body_limit(const struct net_internode *internode,
         return SIZE_MAX;
     bool known = base_slice_equal(path, BASE_SLICE_LIT("messages")) &&
                  neti_body_parse(so_far, internode->config.body_size_max, &body, NULL) == BASE_OK &&
-                 neti_sessions_contain(&internode->sessions, body.session_id);
+                 neti_sessions_peek(&internode->sessions, body.session_id);
     return known ? internode->config.body_size_max + NETI_BODY_HEADER : NET_HTTP_PROBE_SIZE;
 }
 

@@ -343,16 +343,6 @@ static void report_stats(struct node_cluster *cluster, struct node_native_stats 
     out->prepared_evicted = native->prepared.evicted;
 }
 
-/* Reports a change of the schema, of liveness or of membership, so that events are pushed to the
- * registered connections. */
-static void on_cluster_change(struct serveri_native *native)
-{
-    if (native->closed)
-        return;
-    serveri_prepared_on_schema_change(&native->prepared, node_schema_epoch(native->node));
-    serveri_events_publish(native);
-}
-
 /* Returns the numbers of cached and of evicted prepared statements in *count and *evicted, and
  * calls `each`, unless it is NULL, for every cached statement. */
 static void report_prepared(struct node_cluster *cluster, uint64_t *count, uint64_t *evicted,
@@ -438,8 +428,10 @@ static void on_state_change(struct node_cluster *cluster)
         node_service_set_state(cluster, &serveri_native_service, native);
         cluster->view = &view;
     }
-    if (native)
-        on_cluster_change(native);
+    if (native && !native->closed) {
+        serveri_prepared_on_schema_change(&native->prepared, node_schema_epoch(native->node));
+        serveri_events_publish(native);
+    }
 }
 
 static void report_degraded(struct node_cluster *cluster, struct base_degraded *report)
