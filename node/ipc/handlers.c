@@ -264,7 +264,7 @@ static int handle_available(struct nodei_handler *handler, struct base_reader *i
     uint8_t consistency, all_partitions;
     struct base_uuid table_id;
     if (!base_get_u8(in, &consistency) || !base_get_u8(in, &all_partitions) ||
-        !repl_log_id_get(in, &table_id) || base_reader_left(in) < TOKEN_LEN)
+        !base_get_uuid(in, &table_id) || base_reader_left(in) < TOKEN_LEN)
         return base_err_set(err, BASE_E_CORRUPT, "availability check: the request is truncated");
     if (consistency != BASE_CL_SERIAL)
         BASE_TRY(nodei_check_consistency(consistency, true, err));
@@ -304,7 +304,7 @@ static int handle_log_calls(struct nodei_handler *handler, struct base_reader *i
 
     bool is_valid = true;
     for (size_t i = 0; is_valid && i < count; i++) {
-        is_valid = repl_log_id_get(in, &calls[i].host_id) && base_get_bytes(in, &calls[i].request);
+        is_valid = base_get_uuid(in, &calls[i].host_id) && base_get_bytes(in, &calls[i].request);
         base_buf_init(&responses[i], SIZE_MAX / 2);
         calls[i].response = &responses[i];
     }

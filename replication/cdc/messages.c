@@ -15,15 +15,6 @@ static int put_fields(struct base_buf *out, struct base_uuid id, const uint64_t 
     return BASE_OK;
 }
 
-bool repl_log_id_get(struct base_reader *in, struct base_uuid *id)
-{
-    struct base_slice bytes;
-    if (!base_get_raw(in, sizeof id->bytes, &bytes))
-        return false;
-    memcpy(id->bytes, bytes.data, bytes.len);
-    return true;
-}
-
 int repl_log_request_put(struct base_buf *out, const struct repl_log_request *request)
 {
     const uint8_t head[] = {(uint8_t)request->verb, request->flags};
@@ -44,7 +35,7 @@ bool repl_log_request_get(struct base_slice bytes, struct repl_log_request *requ
     request->verb = (enum repl_log_verb)verb;
     return base_get_u8(&in, &request->flags) &&
            request->flags <= (REPL_LOG_READ_LARGE | REPL_LOG_READ_VERIFY) &&
-           repl_log_id_get(&in, &request->table_id) && repl_log_id_get(&in, &request->log_id) &&
+           base_get_uuid(&in, &request->table_id) && base_get_uuid(&in, &request->log_id) &&
            base_get_varint(&in, &request->position) && base_get_varint(&in, &request->size_max) &&
            request->size_max <= REPL_LOG_PAGE_BYTES_MAX &&
            base_get_varint(&in, &request->window_ns) &&
@@ -75,7 +66,7 @@ int repl_log_member_put(struct base_buf *out, const struct repl_log_member *memb
 bool repl_log_member_get(struct base_reader *in, struct repl_log_member *member)
 {
     uint8_t state;
-    if (!repl_log_id_get(in, &member->host_id) || !base_get_u8(in, &state) ||
+    if (!base_get_uuid(in, &member->host_id) || !base_get_u8(in, &state) ||
         state > REPL_LOG_MEMBER_GONE)
         return false;
     member->state = (enum repl_log_member_state)state;
@@ -96,7 +87,7 @@ int repl_log_info_put(struct base_buf *out, const struct repl_log_info *info)
 bool repl_log_info_get(struct base_reader *in, struct repl_log_info *info)
 {
     uint8_t flags;
-    if (!repl_log_id_get(in, &info->id) || !base_get_u8(in, &flags) ||
+    if (!base_get_uuid(in, &info->id) || !base_get_u8(in, &flags) ||
         flags > (FLAG_ADOPTED | FLAG_INCOMPLETE))
         return false;
     info->is_adopted = flags & FLAG_ADOPTED;
@@ -123,7 +114,7 @@ bool repl_log_change_get(struct base_reader *in, struct repl_log_change *change)
         return false;
     *change = (struct repl_log_change){.kind = (enum repl_log_change_kind)(kind & ~FLAG_OMITTED),
                                        .is_omitted = kind & FLAG_OMITTED};
-    return repl_log_id_get(in, &change->id) && base_get_varint(in, &change->position) &&
+    return base_get_uuid(in, &change->id) && base_get_varint(in, &change->position) &&
            change->position <= INT64_MAX && base_get_varint(in, &change->truncated_epoch) &&
            base_get_varint(in, &change->epoch) &&
            (change->is_omitted || base_get_bytes(in, &change->bytes));
@@ -136,5 +127,5 @@ int repl_log_recent_id_put(struct base_buf *out, const struct repl_log_recent_id
 
 bool repl_log_recent_id_get(struct base_reader *in, struct repl_log_recent_id *recent)
 {
-    return repl_log_id_get(in, &recent->id) && base_get_varint(in, &recent->position);
+    return base_get_uuid(in, &recent->id) && base_get_varint(in, &recent->position);
 }

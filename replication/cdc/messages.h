@@ -89,6 +89,4 @@ struct repl_log_recent_id {
 BASE_MUST int repl_log_recent_id_put(struct base_buf *out, const struct repl_log_recent_id *recent);
 BASE_MUST bool repl_log_recent_id_get(struct base_reader *in, struct repl_log_recent_id *recent);
 
-BASE_MUST bool repl_log_id_get(struct base_reader *in, struct base_uuid *id);
-
 #endif

@@ -65,8 +65,7 @@ bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_sl
 struct base_slice repli_internal_pkey(uint8_t storage[REPLI_INTERNAL_PKEY_MAX], const void *id,
                                       size_t len)
 {
-    struct base_buf pkey = {
-        .data = storage, .cap = REPLI_INTERNAL_PKEY_MAX, .len_max = REPLI_INTERNAL_PKEY_MAX};
+    struct base_buf pkey = base_buf_fixed(storage, REPLI_INTERNAL_PKEY_MAX);
     const int rc = model_pkey_put(base_slice(id, len), &pkey);
     BASE_ASSERT(rc == BASE_OK);
     return base_buf_view(&pkey);
@@ -75,7 +74,7 @@ struct base_slice repli_internal_pkey(uint8_t storage[REPLI_INTERNAL_PKEY_MAX], 
 bool repli_internal_pkey_get(struct base_slice pkey, struct base_uuid *id)
 {
     uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
-    struct base_buf decoded = {.data = storage, .cap = sizeof storage, .len_max = sizeof storage};
+    struct base_buf decoded = base_buf_fixed(storage, sizeof storage);
     if (model_pkey_decode(pkey, &decoded, NULL) != BASE_OK || decoded.len != sizeof id->bytes)
         return false;
     memcpy(id->bytes, storage, sizeof id->bytes);

@@ -642,7 +642,6 @@ static void leader_on_fences(struct repl *repl)
 
 static int leader_open(struct repl *repl, struct base_err *err)
 {
-    static const struct base_uuid none;
     if (repli_is_coordinator_only(repl))
         return BASE_OK;
     struct repli_counter_leader *leader = repl->counter_leader = calloc(1, sizeof *leader);
@@ -652,7 +651,7 @@ static int leader_open(struct repl *repl, struct base_err *err)
         leader->queues[i].end = &leader->queues[i].head;
     leader->started_ns = repli_now(repl);
     leader->counter_id = repl->config.initial_counter_id;
-    leader->has_counter_id = !base_uuid_equal(leader->counter_id, none);
+    leader->has_counter_id = !model_uuid_is_zero(leader->counter_id);
     leader->placement_epoch = repl->ring->placement_epoch;
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
     return BASE_OK;

@@ -253,10 +253,7 @@ void repli_liveness_handle(struct repl *repl, struct repl_inbound *in)
         base_buf_add_varint(body, (uint64_t)(repli_snitch_latency_ms(repl, peer->host_id) * 1000));
     }
     int rc = base_buf_end(body);
-    if (rc == BASE_OK)
-        repli_reply(repl, in, base_buf_view(body));
-    else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
+    repli_respond(repl, in, rc, base_buf_view(body), base_err_describe(rc));
 }
 
 bool repli_liveness_begin(struct base_slice body, struct base_reader *in, size_t *count)

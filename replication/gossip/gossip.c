@@ -492,9 +492,8 @@ static void handle_syn(struct repl *repl, struct repl_inbound *in)
 {
     const int rc = build_ack(repl, base_reader(in->message.body));
     if (rc != BASE_OK) {
-        repli_reply_failure(repl, in, rc, (struct base_slice){0},
-                            rc == BASE_E_CORRUPT ? "gossip: malformed digests"
-                                                 : base_err_describe(rc));
+        repli_refuse(repl, in, rc,
+                     rc == BASE_E_CORRUPT ? "gossip: malformed digests" : base_err_describe(rc));
         return;
     }
     repl->stats.gossip_bytes += repl->gossip->body.len;

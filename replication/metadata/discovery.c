@@ -160,8 +160,7 @@ void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
     struct base_buf body;
 
     if (!repli_seed_card_get(in->message.body, &card)) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            base_err_describe(BASE_E_CORRUPT));
+        repli_refuse(repl, in, BASE_E_CORRUPT, base_err_describe(BASE_E_CORRUPT));
         return;
     }
 

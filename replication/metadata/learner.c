@@ -698,8 +698,7 @@ static void finish_serving(struct repli_fetch_request *request)
     else if (request->op.rc == BASE_E_NOTFOUND)
         repli_reply(repl, request->in, base_slice(&truncated, 1));
     else
-        repli_reply_failure(repl, request->in, request->op.rc, (struct base_slice){0},
-                            request->op.err.text);
+        repli_refuse(repl, request->in, request->op.rc, request->op.err.text);
     learner_of(repl)->serving_count--;
     repl->meta_ops--;
     base_buf_fini(&request->body);
@@ -724,10 +723,7 @@ static void serve_piece(struct repl *repl, struct repl_inbound *in, uint64_t aft
     if (rc == BASE_OK)
         rc = repli_snapshot_put(repl, &learner_of(repl)->snapshot, after, epoch, offset, bytes_max,
                                 &body);
-    if (rc == BASE_OK)
-        repli_reply(repl, in, base_buf_view(&body));
-    else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
+    repli_respond(repl, in, rc, base_buf_view(&body), base_err_describe(rc));
     base_buf_fini(&body);
 }
 
@@ -735,13 +731,12 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
                           uint64_t bytes_max)
 {
     struct repli_learner *l = learner_of(repl);
-    static const struct base_slice none;
 
     struct repli_fetch_request *request =
         l->serving_count < SERVING_MAX ? calloc(1, sizeof *request) : NULL;
     if (!request) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
-                            "too many concurrent reads of the metadata log on this node");
+        repli_refuse(repl, in, BASE_E_OVERLOADED,
+                     "too many concurrent reads of the metadata log on this node");
         return;
     }
 
@@ -779,17 +774,14 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
         ((flags & REPLI_FETCH_PIECE) &&
          (!base_get_varint(&reader, &epoch) || !base_get_varint(&reader, &offset))) ||
         base_reader_left(&reader)) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            base_err_describe(BASE_E_CORRUPT));
+        repli_refuse(repl, in, BASE_E_CORRUPT, base_err_describe(BASE_E_CORRUPT));
         return;
     }
 
     if (!model_uuid_is_zero(cluster_id) && !repli_cluster_is_ours(repl, cluster_id))
-        repli_reply_failure(repl, in, BASE_E_INVALID, (struct base_slice){0},
-                            "this node belongs to another cluster");
+        repli_refuse(repl, in, BASE_E_INVALID, "this node belongs to another cluster");
     else if ((flags & REPLI_FETCH_PIECE) && repl->ring->member_count == 0)
-        repli_reply_failure(repl, in, BASE_E_UNAVAILABLE, (struct base_slice){0},
-                            "this node has not joined a cluster yet");
+        repli_refuse(repl, in, BASE_E_UNAVAILABLE, "this node has not joined a cluster yet");
     else if (flags & REPLI_FETCH_PIECE)
         serve_piece(repl, in, after, bytes_max, epoch, offset);
     else

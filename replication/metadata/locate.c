@@ -187,10 +187,7 @@ static void locator_handle(struct repl *repl, struct repl_inbound *in)
     struct base_buf body;
     base_buf_init(&body, BODY_LEN_MAX);
     int rc = process_body(repl, &in->message) ? put_body(repl, &body) : BASE_E_CORRUPT;
-    if (rc == BASE_OK)
-        repli_reply(repl, in, base_buf_view(&body));
-    else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
+    repli_respond(repl, in, rc, base_buf_view(&body), base_err_describe(rc));
     base_buf_fini(&body);
 }
 

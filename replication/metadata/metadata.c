@@ -378,8 +378,7 @@ static void on_forwarded_change_done(struct repl_change *change)
     if (change->outcome.rc == BASE_OK)
         repli_reply(forwarded->repl, forwarded->in, base_slice(epoch, len));
     else
-        repli_reply_failure(forwarded->repl, forwarded->in, change->outcome.rc,
-                            (struct base_slice){0}, change->outcome.err.text);
+        repli_refuse(forwarded->repl, forwarded->in, change->outcome.rc, change->outcome.err.text);
     forwarded->repl->metadata->serving_count--;
     base_arena_fini(&forwarded->arena);
     free(forwarded);
@@ -406,7 +405,6 @@ static bool check_duplicate(struct repl *repl, const struct base_message *messag
  * completed. */
 static void handle_propose(struct repl *repl, struct repl_inbound *in)
 {
-    static const struct base_slice none;
     struct base_slice entry;
     struct base_err err = {0};
     uint64_t generation;
@@ -414,13 +412,12 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
 
     if (!base_get_varint(&reader, &generation) || !base_get_bytes(&reader, &entry) ||
         base_reader_left(&reader)) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, base_err_describe(BASE_E_CORRUPT));
+        repli_refuse(repl, in, BASE_E_CORRUPT, base_err_describe(BASE_E_CORRUPT));
         return;
     }
 
     if (generation != repl->config.generation) {
-        repli_reply_failure(repl, in, BASE_E_CLOSED, none,
-                            "this node has restarted: retry the request");
+        repli_refuse(repl, in, BASE_E_CLOSED, "this node has restarted: retry the request");
         return;
     }
     if (check_duplicate(repl, &in->message)) {
@@ -431,8 +428,7 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     struct repli_forwarded_proposal *forwarded =
         repl->metadata->serving_count < SERVING_MAX ? calloc(1, sizeof *forwarded) : NULL;
     if (!forwarded) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
-                            "too many changes are queued on this node");
+        repli_refuse(repl, in, BASE_E_OVERLOADED, "too many changes are queued on this node");
         return;
     }
 

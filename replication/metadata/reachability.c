@@ -216,7 +216,7 @@ static void call_back_ended(struct repl *repl, struct repli_call *call, int rc,
         base_err_set(&err, BASE_E_UNAVAILABLE, "another node responds at that address");
     else if (repli_get_connect_error(repl, in->message.body, &err) == BASE_OK)
         base_err_set(&err, rc, "%s", base_err_describe(rc));
-    repli_reply_failure(repl, in, BASE_E_UNAVAILABLE, (struct base_slice){0}, err.text);
+    repli_refuse(repl, in, BASE_E_UNAVAILABLE, err.text);
 }
 
 /* Handles CALL_BACK by sending a request to the address in its body. */
@@ -235,7 +235,7 @@ static void reachability_handle(struct repl *repl, struct repl_inbound *in)
     if (rc == BASE_OK)
         back->in = in;
     else
-        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_describe(rc));
+        repli_refuse(repl, in, rc, base_err_describe(rc));
 }
 
 /* The subsystem. */

@@ -224,18 +224,17 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
 
     while (base_reader_left(&in) > 0) {
         const uint8_t *start = in.next;
-        struct base_slice id, pkey;
+        struct base_slice pkey;
         struct base_uuid table_id;
         uint64_t ballot;
         uint8_t end = END_RELEASED;
         const bool is_valid = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) &&
-                              end <= END_DROPPED && base_get_raw(&in, 16, &id) &&
+                              end <= END_DROPPED && base_get_uuid(&in, &table_id) &&
                               base_get_bytes(&in, &pkey) && pkey.len > 0 &&
                               model_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
         if (!is_valid)
             break;
 
-        memcpy(table_id.bytes, id.data, 16);
         const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
         int rc =
             end == END_WRITTEN && !have_written && is_unwritten_here(repl, i, ballot)

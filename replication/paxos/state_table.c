@@ -146,11 +146,10 @@ void repli_paxos_collect_rows(struct repli_rows *rows, struct base_buf *out)
 
 bool repli_paxos_row_get(struct base_reader *in, struct repli_paxos_row *out)
 {
-    struct base_slice id, value;
-    if (!base_get_raw(in, sizeof out->table_id.bytes, &id) || !base_get_bytes(in, &out->pkey) ||
+    struct base_slice value;
+    if (!base_get_uuid(in, &out->table_id) || !base_get_bytes(in, &out->pkey) ||
         !base_get_bytes(in, &value) || value.len < REPLI_BALLOT_LEN)
         return false;
-    memcpy(out->table_id.bytes, id.data, id.len);
     out->ballot = base_get_le64(value.data);
     out->value = base_slice(value.data + REPLI_BALLOT_LEN, value.len - REPLI_BALLOT_LEN);
     return true;

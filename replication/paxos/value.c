@@ -7,12 +7,8 @@
 
 bool repli_value_next_partition(struct base_reader *in, struct model_transaction_partition *out)
 {
-    struct base_slice id;
-    if (!base_get_raw(in, sizeof out->table_id.bytes, &id) || !base_get_bytes(in, &out->pkey) ||
-        out->pkey.len == 0 || model_pkey_len(out->pkey) != out->pkey.len)
-        return false;
-    memcpy(out->table_id.bytes, id.data, id.len);
-    return true;
+    return base_get_uuid(in, &out->table_id) && base_get_bytes(in, &out->pkey) &&
+           out->pkey.len > 0 && model_pkey_len(out->pkey) == out->pkey.len;
 }
 
 bool repli_value_get(struct base_slice bytes, struct repli_value *out)
@@ -20,7 +16,6 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     struct base_reader in = base_reader(bytes);
     struct model_transaction_partition partition;
     struct model_mutation m;
-    struct base_slice id;
     uint64_t count;
     uint8_t flags;
 
@@ -41,12 +36,11 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 
     /* Any other suffix makes the value a part of a multi-partition transaction. */
     out->transaction = base_slice(in.next, base_reader_left(&in));
-    if (!base_get_raw(&in, sizeof out->id.bytes, &id) || !base_get_u8(&in, &flags) ||
+    if (!base_get_uuid(&in, &out->id) || !base_get_u8(&in, &flags) ||
         flags >= 2 * REPLI_PART_LINKED || !base_get_varint(&in, &count) || count == 0 ||
         count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return false;
 
-    memcpy(out->id.bytes, id.data, id.len);
     out->aborted = flags & REPLI_PART_ABORTED;
     out->is_local = flags & REPLI_PART_LOCAL;
     out->is_linked = flags & REPLI_PART_LINKED;

@@ -194,9 +194,8 @@ static size_t intersect_candidates(struct repli_fetch *f, const struct ring_set 
 static void restrict_to_source(struct repli_fetch *f, const struct repl_read *read,
                                struct repli_requirement *need)
 {
-    static const struct base_uuid zero_id;
     size_t n = 0;
-    if (base_uuid_equal(read->source, zero_id))
+    if (model_uuid_is_zero(read->source))
         return;
     for (size_t i = 0; i < f->member_count; i++)
         if (base_uuid_equal(f->repl->ring->members[f->members[i]].host_id, read->source))

@@ -47,7 +47,6 @@ static bool get_spans(struct base_reader *in, struct repli_blocks_request *out)
 bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_request *out)
 {
     struct base_reader in = base_reader(body);
-    struct base_slice id;
     uint64_t truncated;
     uint8_t kind;
 
@@ -57,10 +56,8 @@ bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_reques
     out->kind = (enum repli_blocks_kind)kind;
 
     if (kind == REPLI_BLOCKS_OPEN) {
-        if (!base_get_raw(&in, sizeof out->table_id.bytes, &id) ||
-            !base_get_varint(&in, &truncated))
+        if (!base_get_uuid(&in, &out->table_id) || !base_get_varint(&in, &truncated))
             return false;
-        memcpy(out->table_id.bytes, id.data, sizeof out->table_id.bytes);
         out->truncated_us = base_unzigzag(truncated);
         return get_spans(&in, out);
     }

@@ -650,12 +650,11 @@ static void truncate_host(struct repl *repl, struct repli_hint_host *host)
 
 void repl_hints_truncate(struct repl *repl, struct base_uuid host_id)
 {
-    static const struct base_uuid all;
     if (repli_is_coordinator_only(repl))
         return;
     repli_event_begin(repl);
     for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next)
-        if (base_uuid_equal(host_id, all) || base_uuid_equal(host_id, host->host_id))
+        if (model_uuid_is_zero(host_id) || base_uuid_equal(host_id, host->host_id))
             truncate_host(repl, host);
     repli_event_end(repl);
 }

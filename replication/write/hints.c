@@ -463,7 +463,6 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in, str
 static void hints_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
-    struct base_slice id;
     struct repli_hint hint = {.done = hint_request_done, .ctx = in};
     struct base_err err = {0};
     int rc = repli_write_check_allowed(repl, false, &err);
@@ -473,11 +472,10 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
     }
     uint64_t deferred_us = 0;
     if ((in->message.verb == REPL_VERB_HINT_DATED && !base_get_u64le(&reader, &deferred_us)) ||
-        !base_get_raw(&reader, 16, &id)) {
+        !base_get_uuid(&reader, &hint.host_id)) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "the message is too short");
         return;
     }
-    memcpy(hint.host_id.bytes, id.data, 16);
     hint.mutations = base_slice(reader.next, base_reader_left(&reader));
     hint.deferred_us = (int64_t)deferred_us;
     if (repli_is_self(repl, hint.host_id)) /* the sender considers this node down */

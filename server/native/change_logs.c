@@ -140,7 +140,7 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
             .response = &relay->responses[i], .done = on_call_done, .ctx = relay};
         base_buf_init(call->response, r->rows.len_max);
         const bool has_host =
-            r->options.values[i].state == CQL_VALUE_SET && repl_log_id_get(&in, &call->host_id);
+            r->options.values[i].state == CQL_VALUE_SET && base_get_uuid(&in, &call->host_id);
         call->request = base_slice(in.next, base_reader_left(&in));
         if (!has_host || !repl_log_request_get(call->request, &request))
             return base_err_set(err, BASE_E_INVALID, "the change log request is malformed");
