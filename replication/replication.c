@@ -517,17 +517,3 @@ void repl_peer_get(const struct repl *repl, size_t member, struct repl_peer_info
     out->latency_ms = repli_snitch_latency_ms(repl, host_id);
     repli_hints_get(repl, host_id, &out->hints_bytes, &out->hint_count);
 }
-
-void repl_set_load(struct repl *repl, uint64_t bytes)
-{
-    repli_event_begin(repl);
-    repli_gossip_set_load(repl, bytes);
-    repli_event_end(repl);
-}
-
-void repl_set_native(struct repl *repl, const struct repl_native *native)
-{
-    repli_event_begin(repl);
-    repli_gossip_set_native(repl, native);
-    repli_event_end(repl);
-}

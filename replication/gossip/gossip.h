@@ -21,8 +21,6 @@ void repli_gossip_get(const struct repl *repl, struct base_uuid host_id,
                       struct repl_peer_info *out);
 /* Starts an exchange with a member at once, because it has been found at another address. */
 void repli_gossip_probe(struct repl *repl, struct base_uuid host_id);
-void repli_gossip_set_load(struct repl *repl, uint64_t bytes);
-void repli_gossip_set_native(struct repl *repl, const struct repl_native *native);
 /* Records that a message from this host carried `epoch`. */
 void repli_gossip_on_peer_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch);
 /* Starts decoding a LIVENESS reply, and sets *count to the number of entries to read with

@@ -113,12 +113,14 @@ void repli_gossip_get(const struct repl *repl, struct base_uuid host_id, struct 
     out->down_since_ns = out->alive ? 0 : peer->down_since_ns;
 }
 
-void repli_gossip_set_load(struct repl *repl, uint64_t bytes)
+void repl_set_load(struct repl *repl, uint64_t bytes)
 {
-    if (!repl->gossip || repl->gossip->own.load_bytes == bytes)
-        return;
-    repl->gossip->own.load_bytes = bytes;
-    repli_gossip_bump_own_version(repl);
+    repli_event_begin(repl);
+    if (repl->gossip && repl->gossip->own.load_bytes != bytes) {
+        repl->gossip->own.load_bytes = bytes;
+        repli_gossip_bump_own_version(repl);
+    }
+    repli_event_end(repl);
 }
 
 void repli_gossip_refresh_degraded(struct repl *repl)
@@ -134,16 +136,19 @@ void repli_gossip_refresh_degraded(struct repl *repl)
     repli_gossip_bump_own_version(repl);
 }
 
-void repli_gossip_set_native(struct repl *repl, const struct repl_native *native)
+void repl_set_native(struct repl *repl, const struct repl_native *native)
 {
     BASE_ASSERT(native->address_len == 0 || native->address_len == 4 || native->address_len == 16);
     BASE_ASSERT(memchr(native->release, 0, sizeof native->release));
-    if (!repl->gossip)
-        return;
-    repl->gossip->own.native = *native;
-    repli_gossip_bump_own_version(repl);
-    /* A client may ask any member for the addresses of all, so do not wait for a gossip round. */
-    repli_gossip_announce(repl);
+
+    repli_event_begin(repl);
+    if (repl->gossip) {
+        repl->gossip->own.native = *native;
+        repli_gossip_bump_own_version(repl);
+        /* A client may ask any member for the addresses of all, so do not wait for a gossip round. */
+        repli_gossip_announce(repl);
+    }
+    repli_event_end(repl);
 }
 
 void repli_gossip_bump_own_version(struct repl *repl)
