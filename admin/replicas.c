@@ -5,6 +5,7 @@
 
 #include "admin/admin.h"
 #include "base/consistency.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
@@ -31,7 +32,7 @@ static struct base_slice find_placement_dc(const struct ring_placement *placemen
 static void load_placement(void *ctx, struct repl *repl)
 {
     struct admin_replicas *replicas = ctx;
-    const struct ring_placement *placement = repl_placement(repl, replicas->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, replicas->keyspace->name);
     if (!placement)
         return;
     replicas->placement = ring_placement_acquire((struct ring_placement *)(uintptr_t)placement);

@@ -52,9 +52,7 @@ static enum cql_progress start_read(struct authi_lookup *lookup, int consistency
 
 static const struct ring_placement *get_auth_placement(struct repl *repl)
 {
-    const struct model_keyspace *keyspace =
-        model_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
-    return keyspace ? repl_placement(repl, keyspace) : NULL;
+    return repl_placement(repl, BASE_SLICE_LIT("system_auth"));
 }
 
 /* Returns the consistency level that reads exactly half of the replicas, such as one of two equal

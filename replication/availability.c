@@ -33,7 +33,7 @@ static bool are_all_ranges_available(const struct repl *repl, const struct repli
 /* Returns UNAVAILABLE if too few replicas of the token are alive, and sets `check->all_ranges`. */
 static int check_replicas(struct repl *repl, struct repl_availability *check)
 {
-    const struct ring_placement *placement = repli_placement(repl, check->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, check->keyspace);
     const bool is_plain = check->consistency != BASE_CL_SERIAL;
     struct repli_requirement need;
     if (!placement || repli_get_requirement(repl, placement, check->consistency, is_plain, &need,

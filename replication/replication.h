@@ -155,8 +155,7 @@ bool repl_is_alive(const struct repl *repl, struct base_uuid host_id);
 /* Returns the replica placement of the keyspace with this name in the current snapshot. The result
  * is borrowed until the next event. Returns NULL if there is no such keyspace, its replication
  * options are invalid, or memory runs out. */
-const struct ring_placement *repl_placement(struct repl *repl,
-                                            const struct model_keyspace *keyspace);
+const struct ring_placement *repl_placement(struct repl *repl, struct base_slice keyspace);
 
 /* Returns how many replicas must respond to a read at `consistency`, and in which data centre. */
 struct repl_read_requirement repl_read_requirement(const struct repl *repl,

@@ -101,9 +101,7 @@ static bool may_receive(const struct level_call *call, const struct ring_placeme
 static void find_replica_level(void *ctx, struct repl *repl)
 {
     struct level_call *call = ctx;
-    const struct model_keyspace *keyspace =
-        repl ? model_schema_keyspace(repl_schema(repl), call->keyspace) : NULL;
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = repl ? repl_placement(repl, call->keyspace) : NULL;
     if (!placement) /* The write itself reports the problem. */
         return;
     for (size_t i = 0; i < repl_ring(repl)->member_count; i++) {

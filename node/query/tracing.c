@@ -290,10 +290,8 @@ void nodei_trace_replicas(struct node_client *client, const struct model_table *
     char text[512];
     int len;
     struct repl *repl = client->trace ? client->node->cluster->repl : NULL;
-    const struct model_keyspace *keyspace =
-        repl ? model_schema_keyspace(repl_schema(repl), table->keyspace) : NULL;
     const struct ring_placement *placement =
-        keyspace && pkey.len > 8 ? repl_placement(repl, keyspace) : NULL;
+        repl && pkey.len > 8 ? repl_placement(repl, table->keyspace) : NULL;
     if (!placement)
         return;
 

@@ -313,7 +313,7 @@ static void put_estimates(struct nodei_fill *fill, const struct model_table *tab
         return;
 
     if (fill->repl && keyspace) {
-        const struct ring_placement *placement = repl_placement(fill->repl, keyspace);
+        const struct ring_placement *placement = repl_placement(fill->repl, keyspace->name);
         owned_fraction =
             placement ? ring_placement_get_ownership(placement, fill->node->identity.host_id) : 0;
     }

@@ -182,7 +182,7 @@ static int describe_members(struct repl *repl, struct base_uuid table_id,
     const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
     if (!table)
         return base_err_set(&call->err, BASE_E_NOTFOUND, "the table was dropped");
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement || put_members(repl->ring, call->response) != BASE_OK ||
         put_replica_sets(placement, call->response) != BASE_OK)
         return base_err_no_memory(&call->err, NULL);

@@ -454,8 +454,6 @@ struct base_slice repli_member_address(const struct repl *repl, struct base_uuid
  * replication/metadata/metadata.c and replication/metadata/coordinator_only.c call it. */
 void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring);
-/* Works like repl_placement(), but takes the keyspace's name. */
-const struct ring_placement *repli_placement(struct repl *repl, struct base_slice keyspace);
 /* Clears the placement cache. */
 void repli_placements_clear(struct repl *repl);
 /* Notifies the subsystems that the node `peer_id` has reached `epoch`. */

@@ -74,13 +74,7 @@ void repli_placements_clear(struct repl *repl)
     repl->placement_count = 0;
 }
 
-const struct ring_placement *repl_placement(struct repl *repl,
-                                            const struct model_keyspace *keyspace)
-{
-    return repli_placement(repl, keyspace->name);
-}
-
-const struct ring_placement *repli_placement(struct repl *repl, struct base_slice keyspace)
+const struct ring_placement *repl_placement(struct repl *repl, struct base_slice keyspace)
 {
     const struct model_keyspace *own = model_schema_keyspace(repl->schema, keyspace);
     if (!own)
@@ -107,7 +101,7 @@ const struct ring_placement *repli_placement(struct repl *repl, struct base_slic
 
 int64_t repli_gc_before(struct repl *repl, const struct model_table *table, int64_t now_s)
 {
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     return ring_gc_before(
         model_gc_get_repair_limit_s(&table->options, placement ? placement->repaired_s : 0),
         model_gc_get_grace_s(&table->options), now_s);

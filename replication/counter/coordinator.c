@@ -175,7 +175,7 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
                             "Consistency level ANY is not yet supported for counter table %.*s",
                             BASE_SLICE_ARG(table->name));
 
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(&outcome->err, "write");
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));

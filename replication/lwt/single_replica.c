@@ -722,7 +722,7 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *replic
         return base_err_set(
             err, BASE_E_STALE,
             "the target table is no longer in the schema; prepare the statement again");
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(err, "write");
 

@@ -409,7 +409,7 @@ static void warn_of_loss(struct repl *repl, uint16_t other)
 {
     for (size_t k = 0; k < repl->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &repl->schema->keyspaces[k];
-        const struct ring_placement *placement = repl_placement(repl, keyspace);
+        const struct ring_placement *placement = repl_placement(repl, keyspace->name);
         size_t sole_replica_ranges = 0;
         for (size_t i = 0; placement && i < placement->range_count; i++)
             sole_replica_ranges += placement->ranges[i].read.count == 1 &&

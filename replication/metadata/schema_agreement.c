@@ -68,9 +68,7 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
 {
     const struct model_table *table =
         model_schema_table_by_id(repl->schema, change->change->table_id);
-    const struct model_keyspace *keyspace =
-        table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
-    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const struct ring_placement *placement = table ? repl_placement(repl, table->keyspace) : NULL;
 
     bool is_applied[RING_MEMBERS_MAX];
     for (size_t i = 0; i < repl->ring->member_count; i++)

@@ -282,7 +282,7 @@ void repli_paxos_on_fences(struct repl *repl)
 static bool is_only_replica(struct repl *repl, const struct model_table *table, int64_t first,
                             int64_t last)
 {
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)
         return true; /* Memory is exhausted, and a needless fence is the safe mistake. */
     for (const struct ring_range *range = ring_placement_find(placement, first);; range++) {
@@ -382,7 +382,7 @@ static const struct ring_placement *get_table_placement(struct repl *repl,
                                                         struct base_uuid table_id)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
-    return table && repl->paxos->recovery ? repli_placement(repl, table->keyspace) : NULL;
+    return table && repl->paxos->recovery ? repl_placement(repl, table->keyspace) : NULL;
 }
 
 /* An abstaining acceptor votes on a partition in three cases:

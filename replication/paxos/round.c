@@ -90,7 +90,7 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
             err, BASE_E_STALE,
             "the target table is no longer in the schema; prepare the statement again");
 
-    r->placement = (struct ring_placement *)repli_placement(repl, r->table->keyspace);
+    r->placement = (struct ring_placement *)repl_placement(repl, r->table->keyspace);
     if (!r->placement)
         return base_err_no_memory(err, "write");
     r->placement = ring_placement_acquire(r->placement);
@@ -146,7 +146,7 @@ const char *repli_round_advise(const struct repl *repl, const struct repli_round
 bool repli_round_has_local_replica(struct repl *repl, const struct repli_round *r)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, r->table_id);
-    const struct ring_placement *placement = table ? repli_placement(repl, table->keyspace) : NULL;
+    const struct ring_placement *placement = table ? repl_placement(repl, table->keyspace) : NULL;
     if (!placement)
         return true; /* planning is going to fail */
 

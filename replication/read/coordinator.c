@@ -203,7 +203,7 @@ int repli_read_plan(struct repl *repl, const struct model_table *table, int cons
     if (!keyspace || !model_schema_table_by_id(repl->schema, table->id))
         return base_err_set(err, BASE_E_STALE, "table %.*s.%.*s no longer exists",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    *placement = repl_placement(repl, keyspace);
+    *placement = repl_placement(repl, keyspace->name);
     if (!*placement)
         return diagnose_missing_placement(repl, keyspace, err);
     return repli_get_requirement(repl, *placement, consistency, false, need, err);

@@ -551,7 +551,7 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
         return;
     }
 
-    const struct ring_placement *placement = repli_placement(repl, r->table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, r->table->keyspace);
     if (placement) {
         r->placement = ring_placement_acquire((struct ring_placement *)placement);
         r->range = ring_placement_find(placement, r->after + 1);

@@ -147,7 +147,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
 
     if (!table)
         return base_err_set(&r->err, BASE_E_STALE, "the table no longer exists");
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)
         return base_err_set(&r->err, BASE_E_NOMEM,
                             "compute the placement of keyspace %.*s: out of memory",

@@ -140,7 +140,7 @@ static void add_availability(struct repl *repl, const struct ring_placement *pla
  * together. */
 static struct availability get_availability(struct repl *repl, const struct model_table *table)
 {
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     struct availability availability = {.has_down_replicas = !placement};
     for (size_t i = 0; placement && i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;

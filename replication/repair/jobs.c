@@ -179,7 +179,7 @@ static int add_keyspace(struct repli_repair_job *job, const struct model_keyspac
 static int plan_keyspace(struct repli_repair_job *job, const struct model_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
-    const struct ring_placement *placement = repl_placement(job->repl, keyspace);
+    const struct ring_placement *placement = repl_placement(job->repl, keyspace->name);
     size_t before = job->job_range_count;
 
     if (!placement)

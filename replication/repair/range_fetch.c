@@ -51,7 +51,7 @@ static void finish(struct repli_range_fetch *fetch, int rc, const char *text)
 static bool check_ownership(struct repli_range_fetch *fetch)
 {
     const struct repli_keyspace_scan *scan = &fetch->scan;
-    const struct ring_placement *placement = repli_placement(scan->repl, scan->keyspace);
+    const struct ring_placement *placement = repl_placement(scan->repl, scan->keyspace);
     const int self = repli_self_index(scan->repl);
     if (!placement || repli_is_replica_of(placement, self, scan->after, scan->upto, true))
         return true;
@@ -147,7 +147,7 @@ static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
 
     if (!keyspace) /* it has been dropped */
         return BASE_OK;
-    const struct ring_placement *placement = repl_placement(repl, keyspace);
+    const struct ring_placement *placement = repl_placement(repl, keyspace->name);
     if (!placement)
         return base_err_no_memory(err, "rebuild");
 

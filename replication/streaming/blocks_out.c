@@ -207,7 +207,7 @@ static int check_open_request(struct repl *repl, struct task *task,
     if (!table || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
 
-    const struct ring_placement *placement = repli_placement(repl, table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)
         return base_err_no_memory(err, "placement");
     for (size_t i = 0; i < request->span_count; i++) {

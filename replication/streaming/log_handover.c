@@ -68,7 +68,7 @@ static void retry_round(struct repli_log_handover *h, const char *cause)
 static const struct ring_placement *get_placement(const struct repli_log_handover *h)
 {
     const struct model_table *table = h->schema->tables_by_id[h->next_table - 1];
-    return repli_placement(h->repl, table->keyspace);
+    return repl_placement(h->repl, table->keyspace);
 }
 
 /* Returns the greatest quorum of any range of the current table, or the number of members that stay

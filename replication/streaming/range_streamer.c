@@ -346,7 +346,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;
     struct repl *repl = scan->repl;
-    const struct ring_placement *placement = repli_placement(repl, scan->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, scan->keyspace);
     if (!placement || !scan->in_table)
         return false;
     const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
@@ -496,7 +496,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
         return true;
 
-    const struct ring_placement *placement = repli_placement(repl, copy->scan.keyspace);
+    const struct ring_placement *placement = repl_placement(repl, copy->scan.keyspace);
     for (uint16_t i = 0; placement && i < move->from.count; i++) {
         const uint16_t absent = move->from.members[i];
         unsigned all = 0, read = 0;

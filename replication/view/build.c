@@ -276,7 +276,7 @@ static bool find_unbuilt_range(struct repl *repl, const struct model_table *view
                                struct view_state *state)
 {
     struct repli_view_build *b = repl->view_build;
-    const struct ring_placement *placement = repli_placement(repl, view->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, view->keyspace);
     int64_t *bounds = placement ? malloc((2 * placement->range_count + 2) * sizeof *bounds) : NULL;
 
     if (!bounds)

@@ -96,7 +96,7 @@ static const struct ring_range *find_range(struct repl *repl, struct base_uuid t
                                            int64_t token)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
-    const struct ring_placement *placement = table ? repli_placement(repl, table->keyspace) : NULL;
+    const struct ring_placement *placement = table ? repl_placement(repl, table->keyspace) : NULL;
     return placement ? ring_placement_find(placement, token) : NULL;
 }
 

@@ -240,7 +240,7 @@ static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *ho
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
     const struct ring_placement *placement =
-        member < 0 ? NULL : repli_placement(repl, table->keyspace);
+        member < 0 ? NULL : repl_placement(repl, table->keyspace);
     if (!placement || base_uuid_equal(host->host_id, repl->config.host_id))
         return false;
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));

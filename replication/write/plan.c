@@ -59,7 +59,7 @@ static int find_table(struct planner *p, const struct base_uuid *id)
     const struct model_keyspace *keyspace =
         model_schema_keyspace(p->repl->schema, p->table->keyspace);
     BASE_ASSERT(keyspace);
-    p->placement = repl_placement(p->repl, keyspace);
+    p->placement = repl_placement(p->repl, keyspace->name);
     p->durable = keyspace->durable_writes;
 
     if (p->placement)

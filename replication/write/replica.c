@@ -102,7 +102,7 @@ static void finish_write(struct repl_store_op *store_op)
 
 bool repli_owns(struct repl *repl, const struct model_keyspace *keyspace, int64_t token)
 {
-    const struct ring_placement *placement = repl_placement(repl, keyspace);
+    const struct ring_placement *placement = repl_placement(repl, keyspace->name);
     if (!placement)
         /* Assume ownership. Otherwise running out of memory would reject a valid write as STALE. */
         return true;

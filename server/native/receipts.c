@@ -61,8 +61,7 @@ static unsigned count_members(const struct node *node)
 
 static bool is_unreplicated(const struct node *node, const struct model_table *table)
 {
-    const struct model_keyspace keyspace = {.name = table->keyspace};
-    const struct ring_placement *placement = repl_placement(node->cluster->repl, &keyspace);
+    const struct ring_placement *placement = repl_placement(node->cluster->repl, table->keyspace);
     return placement && placement->rf_total == 1 && count_members(node) > 1;
 }
 

@@ -353,7 +353,7 @@ static void find_last_replica(void *ctx, struct repl *repl)
 {
     const struct model_keyspace *keyspace =
         model_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
-    const struct ring_placement *placement = repl_placement(repl, keyspace);
+    const struct ring_placement *placement = repl_placement(repl, keyspace->name);
     const struct ring_range *range =
         ring_placement_find(placement, model_token(BASE_SLICE_LIT("cassandra")));
     if (range->read.count == 3 && !range->move)

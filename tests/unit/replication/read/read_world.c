@@ -513,8 +513,7 @@ void rw_alive(struct rw_world *w, size_t node, bool alive)
 
 bool rw_is_replica(struct rw_world *w, size_t node, struct base_slice pkey)
 {
-    const struct ring_placement *placement =
-        repl_placement(w->nodes[0].repl, model_schema_keyspace(w->schema, BASE_SLICE_LIT("ks")));
+    const struct ring_placement *placement = repl_placement(w->nodes[0].repl, BASE_SLICE_LIT("ks"));
     ck_assert_ptr_nonnull(placement);
     return set_has(ring_placement_find(placement, model_token_get(pkey.data))->read,
                    (uint16_t)node);

@@ -461,8 +461,7 @@ size_t wt_owners(size_t node, int k, size_t *owners)
     struct repl *repl = w.nodes[node].repl;
     struct base_buf pkey;
     put_pkey(k, &pkey);
-    const struct ring_placement *placement =
-        repl_placement(repl, model_schema_keyspace(repl_schema(repl), wt_table->keyspace));
+    const struct ring_placement *placement = repl_placement(repl, wt_table->keyspace);
     const struct ring_range *range = ring_placement_find(placement, model_token_get(pkey.data));
     base_buf_fini(&pkey);
     for (uint16_t i = 0; i < range->write.count; i++)
