@@ -507,13 +507,13 @@ void repl_peer_get(const struct repl *repl, size_t member, struct repl_peer_info
 {
     BASE_ASSERT(member < repl->ring->member_count);
     struct base_uuid host_id = repl->ring->members[member].host_id;
-    *out = (struct repl_peer_info){.host_id = host_id};
     if (repli_is_coordinator_only(repl))
-        out->alive = repl_is_alive(repl, host_id);
+        *out = (struct repl_peer_info){.alive = repl_is_alive(repl, host_id)};
     /* For a member that has not responded yet, gossip reports DOWN here, whereas repl_is_alive()
      * presumes it alive for a while. */
     else
-        repli_gossip_get(repl, host_id, out);
+        *out = repli_gossip_get(repl, host_id);
+    out->host_id = host_id;
     out->latency_ms = repli_snitch_latency_ms(repl, host_id);
     repli_hints_get(repl, host_id, &out->hints_bytes, &out->hint_count);
 }

@@ -16,9 +16,8 @@ void repli_gossip_on_epoch(struct repl *repl);
 /* Returns whether the host is this node, is marked UP, or is still presumed alive because it has
  * not had time to respond. */
 bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id);
-/* Fills the fields of `out` that come from gossip. Leaves it unchanged for an unknown host. */
-void repli_gossip_get(const struct repl *repl, struct base_uuid host_id,
-                      struct repl_peer_info *out);
+/* Returns the fields that come from gossip. The others are zero, as are all for an unknown host. */
+struct repl_peer_info repli_gossip_get(const struct repl *repl, struct base_uuid host_id);
 /* Starts an exchange with a member at once, because it has been found at another address. */
 void repli_gossip_probe(struct repl *repl, struct base_uuid host_id);
 /* Records that a message from this host carried `epoch`. */

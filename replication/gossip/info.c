@@ -86,31 +86,33 @@ void repli_gossip_on_peer_epoch(struct repl *repl, struct base_uuid host_id, uin
             gossip->common_epoch = known_epoch(gossip->peers[i]);
 }
 
-void repli_gossip_get(const struct repl *repl, struct base_uuid host_id, struct repl_peer_info *out)
+struct repl_peer_info repli_gossip_get(const struct repl *repl, struct base_uuid host_id)
 {
+    struct repl_peer_info info = {0};
     const struct repli_gossip *gossip = repl->gossip;
     size_t at = repli_gossip_find(gossip, host_id);
     if (at == gossip->count)
-        return;
+        return info;
 
     const struct repli_gossip_peer *peer = gossip->peers[at];
     const struct repli_gossip_state *state = repli_gossip_state_at(gossip, at);
 
-    out->alive = peer->self || peer->alive;
-    out->phi = peer->self ? 0 : repli_phi_value(&peer->phi, repli_now(repl));
-    out->generation = state->generation;
-    out->version = state->version;
-    out->epoch = peer->self ? state->epoch : known_epoch(peer);
-    out->load_bytes = state->load_bytes;
-    out->degraded = state->degraded;
-    out->native = state->native;
+    info.alive = peer->self || peer->alive;
+    info.phi = peer->self ? 0 : repli_phi_value(&peer->phi, repli_now(repl));
+    info.generation = state->generation;
+    info.version = state->version;
+    info.epoch = peer->self ? state->epoch : known_epoch(peer);
+    info.load_bytes = state->load_bytes;
+    info.degraded = state->degraded;
+    info.native = state->native;
 
-    out->clock_known = peer->self || peer->clock.known;
-    if (out->clock_known)
-        out->clock_ahead_us = peer->self              ? repl->clock_ahead_us
+    info.clock_known = peer->self || peer->clock.known;
+    if (info.clock_known)
+        info.clock_ahead_us = peer->self              ? repl->clock_ahead_us
                               : repl->cluster_wall_us ? peer->clock.wall_us - repl->cluster_wall_us
                                                       : 0;
-    out->down_since_ns = out->alive ? 0 : peer->down_since_ns;
+    info.down_since_ns = info.alive ? 0 : peer->down_since_ns;
+    return info;
 }
 
 void repl_set_load(struct repl *repl, uint64_t bytes)
@@ -145,7 +147,7 @@ void repl_set_native(struct repl *repl, const struct repl_native *native)
     if (repl->gossip) {
         repl->gossip->own.native = *native;
         repli_gossip_bump_own_version(repl);
-        /* A client may ask any member for the addresses of all, so do not wait for a gossip round. */
+        /* A client may ask any member for the addresses of all, so do not wait for a round. */
         repli_gossip_announce(repl);
     }
     repli_event_end(repl);

@@ -64,8 +64,7 @@ const char *repli_divergence_get_refusal_reason(const struct repl *repl)
  * through a reply that has passed repli_divergence_check(). */
 static bool has_matching_log(const struct repl *repl, struct base_uuid host_id)
 {
-    struct repl_peer_info info = {0};
-    repli_gossip_get(repl, host_id, &info);
+    const struct repl_peer_info info = repli_gossip_get(repl, host_id);
     return info.alive && !repli_divergence_involves(repl, host_id);
 }
 

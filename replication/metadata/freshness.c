@@ -29,8 +29,7 @@ static uint64_t find_cluster_epoch(const struct repl *repl)
 {
     uint64_t epoch = repl_epoch(repl);
     for (size_t i = 0; i < repl->ring->member_count; i++) {
-        struct repl_peer_info info = {0};
-        repli_gossip_get(repl, repl->ring->members[i].host_id, &info);
+        const struct repl_peer_info info = repli_gossip_get(repl, repl->ring->members[i].host_id);
         if (info.alive && info.epoch > epoch)
             epoch = info.epoch;
     }

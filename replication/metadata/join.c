@@ -628,8 +628,7 @@ static void query_member_epochs(struct repl *repl)
 static bool has_live_peer(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++) {
-        struct repl_peer_info info = {0};
-        repli_gossip_get(repl, repl->ring->members[i].host_id, &info);
+        const struct repl_peer_info info = repli_gossip_get(repl, repl->ring->members[i].host_id);
         if (info.alive && !repli_is_self(repl, repl->ring->members[i].host_id))
             return true;
     }

@@ -33,16 +33,9 @@ struct repli_locator {
     size_t next_probe;     /* index of the member whose recorded address is considered next */
 };
 
-static struct repl_peer_info get_peer(const struct repl *repl, struct base_uuid host_id)
-{
-    struct repl_peer_info info = {0};
-    repli_gossip_get(repl, host_id, &info);
-    return info;
-}
-
 static bool is_missing(const struct repl *repl, const struct ring_member *member)
 {
-    return !member->gone && !get_peer(repl, member->host_id).alive;
+    return !member->gone && !repli_gossip_get(repl, member->host_id).alive;
 }
 
 bool repl_needs_seeds(const struct repl *repl)
@@ -112,7 +105,7 @@ static void learn_route(struct repl *repl, const struct ring_member *member, uin
                         struct base_slice address, bool is_second_hand)
 {
     const struct repli_route *route = repli_route_find(repl, member->host_id);
-    struct repl_peer_info peer = get_peer(repl, member->host_id);
+    struct repl_peer_info peer = repli_gossip_get(repl, member->host_id);
 
     if (peer.alive || (is_second_hand && (generation < peer.generation ||
                                           (route && generation <= route->generation))))
@@ -142,7 +135,7 @@ static bool is_found_only_by_log(struct repl *repl, const struct base_message *m
 {
     const int member = ring_member_find(repl->ring, message->sender);
     return member < 0 ||
-           (message->epoch > repl_epoch(repl) && get_peer(repl, message->sender).alive &&
+           (message->epoch > repl_epoch(repl) && repli_gossip_get(repl, message->sender).alive &&
             !base_slice_equal(repli_member_peer(repl, (size_t)member).address, address));
 }
 
@@ -229,7 +222,7 @@ static void run_round(struct repl *repl, const struct base_buf *body)
 
     for (size_t i = 0; i < count; i++) {
         struct repli_peer peer = repli_member_peer(repl, (first + i) % count);
-        if (!repli_is_self(repl, peer.host_id) && get_peer(repl, peer.host_id).alive) {
+        if (!repli_is_self(repl, peer.host_id) && repli_gossip_get(repl, peer.host_id).alive) {
             send_locate(repl, peer, body);
             break;
         }

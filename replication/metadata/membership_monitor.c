@@ -68,10 +68,9 @@ static void remove_dead_joining_node(struct repl *repl)
 
 static bool is_long_dead(const struct repl *repl, const struct ring_member *m)
 {
-    struct repl_peer_info info = {0};
     if (repl_is_alive(repl, m->host_id))
         return false;
-    repli_gossip_get(repl, m->host_id, &info);
+    const struct repl_peer_info info = repli_gossip_get(repl, m->host_id);
     return info.down_since_ns && repli_now(repl) - info.down_since_ns > VOTER_DEAD_NS;
 }
 

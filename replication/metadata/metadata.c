@@ -518,11 +518,11 @@ static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
     struct base_uuid peer_id = {0};
     uint64_t greatest = repl_epoch(repl);
     for (size_t i = 0; i < repl->ring->member_count; i++) {
-        struct repl_peer_info info = {.host_id = repl->ring->members[i].host_id};
-        repli_gossip_get(repl, info.host_id, &info);
-        if (info.epoch > greatest && !repli_divergence_involves(repl, info.host_id)) {
+        const struct base_uuid host_id = repl->ring->members[i].host_id;
+        const struct repl_peer_info info = repli_gossip_get(repl, host_id);
+        if (info.epoch > greatest && !repli_divergence_involves(repl, host_id)) {
             greatest = info.epoch;
-            peer_id = info.host_id;
+            peer_id = host_id;
         }
     }
     if (greatest > repl_epoch(repl))

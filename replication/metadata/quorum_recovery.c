@@ -146,8 +146,7 @@ static size_t list_doubt_acceptors(const struct repl *repl,
         return 0;
     size_t count = list_entry_acceptors(repl, base_buf_view(&vote->value), acceptors);
     for (size_t i = 0; i < count; i++) {
-        struct repl_peer_info info = {0};
-        repli_gossip_get(repl, acceptors[i], &info);
+        const struct repl_peer_info info = repli_gossip_get(repl, acceptors[i]);
         if (info.epoch > epoch && ring_group(info.epoch) == ring_group(epoch))
             return 0;
     }

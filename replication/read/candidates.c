@@ -97,10 +97,9 @@ void repli_fetch_restrict_to_dc(struct repli_fetch *f, struct base_uuid host_id)
 
 static bool is_long_down(const struct repl *repl, const struct ring_member *member)
 {
-    struct repl_peer_info info = {0};
     if (repl_is_alive(repl, member->host_id))
         return false;
-    repli_gossip_get(repl, member->host_id, &info);
+    const struct repl_peer_info info = repli_gossip_get(repl, member->host_id);
     return repli_now(repl) - info.down_since_ns >= DEPARTING_DOWN_NS;
 }
 

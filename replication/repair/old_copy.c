@@ -101,8 +101,7 @@ static bool are_all_peers_at_epoch(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         const struct base_uuid host_id = repl->ring->members[i].host_id;
-        struct repl_peer_info peer = {0};
-        repli_gossip_get(repl, host_id, &peer);
+        const struct repl_peer_info peer = repli_gossip_get(repl, host_id);
         if (!repli_is_self(repl, host_id) && (!peer.alive || peer.epoch != repl_epoch(repl)))
             return false;
     }

@@ -24,11 +24,10 @@
 
 static bool has_reached_epoch(const struct repl *repl, uint16_t member, uint64_t epoch)
 {
-    struct repl_peer_info info = {0};
     struct base_uuid host_id = repl->ring->members[member].host_id;
     if (repli_is_self(repl, host_id))
         return true;
-    repli_gossip_get(repl, host_id, &info);
+    const struct repl_peer_info info = repli_gossip_get(repl, host_id);
     return info.epoch >= epoch;
 }
 

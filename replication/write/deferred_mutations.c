@@ -113,8 +113,7 @@ static bool is_confirmed_current(struct repl *repl)
     if (repli_now(repl) < repl->writes->confirmed_until_ns)
         return true;
     for (size_t i = 0; i < ring->member_count; i++) {
-        struct repl_peer_info peer = {0};
-        repli_gossip_get(repl, ring->members[i].host_id, &peer);
+        const struct repl_peer_info peer = repli_gossip_get(repl, ring->members[i].host_id);
         agreeing += peer.alive && peer.epoch <= repl_epoch(repl);
     }
     if (agreeing <= ring->member_count / 2)

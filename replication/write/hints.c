@@ -152,8 +152,7 @@ bool repli_hints_allowed(const struct repl *repl, size_t member)
         return false;
     if (repli_is_coordinator_only(repl)) /* the member that stores the hint checks the rest */
         return true;
-    struct repl_peer_info info = {0};
-    repli_gossip_get(repl, repl->ring->members[member].host_id, &info);
+    const struct repl_peer_info info = repli_gossip_get(repl, repl->ring->members[member].host_id);
     if (!info.alive && info.down_since_ns &&
         repli_now(repl) - info.down_since_ns > repl->config.max_hint_window_ns)
         return false;
