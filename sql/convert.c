@@ -2,7 +2,10 @@
  * they were written, except for the primary key, which is written anew after the others. */
 #include "sql/convert.h"
 
+#include "model/sql/column.h"
+#include "model/sql/time.h"
 #include "sql/parser.h"
+#include "sql/times.h"
 
 /* The first words of the clauses that may follow a column's type. */
 #define COMMON_CLAUSES "not default "
@@ -12,6 +15,7 @@
 
 struct conversion {
     const struct sql_definition *definition;
+    const struct model_schema *schema;
     const struct model_table *table;
     bool is_ordinary;
     struct base_buf *out;
@@ -62,8 +66,42 @@ static bool is_cql_check(const struct conversion *c, struct base_slice clause)
     return !trial.removed_constraint;
 }
 
-/* Appends the clauses of `text` that the new table keeps, each after `separator`. */
-static void put_clauses(const struct conversion *c, struct base_slice text, const char *separator)
+/* A partitioned table converts a default such as 'true' or '2026-01-02T10:00Z' to the column's
+ * type, but an ordinary one stores it as it is. Appends the clause with the converted value, or
+ * returns false if the clause can stay. */
+static bool put_converted_default(const struct conversion *c,
+                                  const struct sql_declared_column *column)
+{
+    const struct model_column *stored = sql_find_listed_column(c->table, column);
+    if (!stored || column->default_value.kind != SQL_DEFAULT_CONSTANT ||
+        column->format == SQL_FORMAT_NUMBER || column->format == SQL_FORMAT_BLOB)
+        return false;
+
+    const struct model_type *type = sql_choose_type(c->schema, c->table, stored, column);
+    struct base_buf bytes = sqli_make_buffer(c->out->arena), scratch = bytes;
+    struct model_sql_value value;
+    if (model_sql_to_column(type, &column->default_value.constant, &bytes, NULL) != BASE_OK ||
+        model_sql_from_column(type, base_buf_view(&bytes), &value, &scratch, NULL) != BASE_OK)
+        return false;
+
+    if (value.kind == MODEL_SQL_INTEGER) {
+        base_buf_addf(c->out, " DEFAULT %lld", (long long)value.integer);
+        return true;
+    }
+    if (value.kind != MODEL_SQL_TEXT && value.kind != MODEL_SQL_JSON)
+        return false;
+
+    base_buf_add_str(c->out, " DEFAULT '");
+    for (size_t i = 0; i < value.bytes.len; i++)
+        base_buf_addf(c->out, value.bytes.data[i] == '\'' ? "'%c" : "%c", value.bytes.data[i]);
+    base_buf_add_str(c->out, "'");
+    return true;
+}
+
+/* Appends the clauses of `text` that the new table keeps. They belong to `column`, or to the table
+ * if that is NULL. */
+static void put_clauses(const struct conversion *c, struct base_slice text,
+                        const struct sql_declared_column *column)
 {
     for (struct base_slice body; text.len;) {
         const struct base_slice clause = take_clause(&text, &body), word = sql_next_token(&body);
@@ -72,9 +110,11 @@ static void put_clauses(const struct conversion *c, struct base_slice text, cons
             is_kept = c->is_ordinary || is_cql_check(c, clause);
         else if (sql_token_is(word, "check"))
             is_kept = !c->is_ordinary;
+        else if (sql_token_is(word, "default") && c->is_ordinary && column)
+            is_kept = !put_converted_default(c, column);
 
         if (is_kept)
-            base_buf_addf(c->out, "%s%.*s", separator, BASE_SLICE_ARG(clause));
+            base_buf_addf(c->out, "%s%.*s", column ? "" : ", ", BASE_SLICE_ARG(clause));
     }
 }
 
@@ -113,7 +153,7 @@ static void put_column(const struct conversion *c, const struct sql_declared_col
         base_buf_addf(c->out, " COLLATE %s", column->collation);
     if (c->is_ordinary && column->key_position && !column->is_not_null)
         base_buf_add_str(c->out, " NOT NULL");
-    put_clauses(c, text, "");
+    put_clauses(c, text, column);
 }
 
 static void put_key(const struct conversion *c)
@@ -131,9 +171,10 @@ static void put_key(const struct conversion *c)
 }
 
 void sql_definition_convert(const struct sql_definition *definition,
-                            const struct model_table *table, bool is_ordinary, struct base_buf *out)
+                            const struct model_schema *schema, const struct model_table *table,
+                            bool is_ordinary, struct base_buf *out)
 {
-    const struct conversion c = {definition, table, is_ordinary, out};
+    const struct conversion c = {definition, schema, table, is_ordinary, out};
     const struct sql_declared_column *column = definition->declared;
     BASE_ASSERT(out->len == 0);
 
@@ -148,7 +189,7 @@ void sql_definition_convert(const struct sql_definition *definition,
         put_key(&c);
     for (const struct sql_element *e = definition->elements; e; e = e->next)
         if (e->kind == SQL_ELEMENT_CONSTRAINT)
-            put_clauses(&c, e->text, ", ");
+            put_clauses(&c, e->text, NULL);
         else if (e->kind == SQL_ELEMENT_OPTION && !is_ordinary)
             base_buf_addf(out, ", %.*s", BASE_SLICE_ARG(e->text));
 }

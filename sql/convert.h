@@ -13,7 +13,7 @@
  * Otherwise it lacks only UNIQUE, generating expressions and general CHECKs. Its key has ON
  * CONFLICT ABORT, because a legacy table refuses duplicate keys. */
 void sql_definition_convert(const struct sql_definition *definition,
-                            const struct model_table *table, bool is_ordinary,
-                            struct base_buf *out);
+                            const struct model_schema *schema, const struct model_table *table,
+                            bool is_ordinary, struct base_buf *out);
 
 #endif

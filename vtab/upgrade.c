@@ -306,7 +306,7 @@ int vtab_upgrade_drop_constraints(struct vtab_upgrade *u, const struct model_tab
     BASE_TRY(sql_definition_complete(&u->arena, u->schema, table, &definition, u->err));
     BASE_TRY(sql_definition_spell_floats(&u->arena, table, &definition, u->err));
     BASE_TRY(sql_definition_update_options(&u->arena, table, &definition, u->err));
-    sql_definition_convert(&definition, table, false, &text);
+    sql_definition_convert(&definition, u->schema, table, false, &text);
 
     struct sql_index *index;
     BASE_TRY(sql_indexes_read(&u->arena, table, &index, u->err));

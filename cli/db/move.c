@@ -508,7 +508,6 @@ int cli_db_move(const struct cli_options *options, const struct cli_command *com
         return cli_usage(command, "db move requires a file and a URL");
 
     base_arena_init(&m.plan.arena);
-    cli_limit_time(options, "the move to finish", "run the same command again");
     const int rc = run(&m, argv[optind], argv[optind + 1]);
     model_schema_release(m.plan.schema);
     base_arena_fini(&m.plan.arena);

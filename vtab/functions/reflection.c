@@ -138,7 +138,7 @@ static int get_ordinary_property(void *cursor, sqlite3_context *context, int ind
     struct base_buf text;
     base_buf_init_in_arena(&text, &c->alter.arena, VTABI_BUF_MAX);
     if (index == 0)
-        sql_definition_convert(&c->definition, c->alter.found, true, &text);
+        sql_definition_convert(&c->definition, c->alter.schema, c->alter.found, true, &text);
     else if (c->definition.has_autoincrement)
         base_buf_add_slice(&text, model_options_get(&c->alter.found->options.extensions,
                                                     MODEL_LEGACY_SEQUENCE_KEY));
