@@ -14,6 +14,7 @@
 #include "config.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
+#include "model/schema/system_keyspaces.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
@@ -226,8 +227,7 @@ static const struct model_options *common_replication(const struct model_schema 
     const struct model_options *common = NULL;
     for (size_t i = 0; i < schema->keyspace_count; i++) {
         const struct model_options *own = &schema->keyspaces[i].replication;
-        if (schema->keyspaces[i].name.len > 7 &&
-            memcmp(schema->keyspaces[i].name.data, "system_", 7) == 0)
+        if (model_is_system_keyspace(schema->keyspaces[i].name))
             continue; /* like nodetool, consider only user keyspaces */
         if (common && !model_options_equal(common, own)) {
             *kind = OWNS_UNKNOWN;

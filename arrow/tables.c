@@ -3,6 +3,7 @@
 
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/system_keyspaces.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
 #include "sql/alter.h"
@@ -59,11 +60,6 @@ static int report_table(struct node *node, const struct model_schema *schema,
     return rc;
 }
 
-static bool is_system_keyspace(struct base_slice name)
-{
-    return name.len >= 6 && memcmp(name.data, "system_", name.len > 6 ? 7 : 6) == 0;
-}
-
 int ringlet_list_tables(struct ringlet_store *store,
                         void (*each)(void *context, const struct ringlet_table_info *),
                         void *context, struct ringlet_error *error)
@@ -77,7 +73,7 @@ int ringlet_list_tables(struct ringlet_store *store,
     for (size_t k = 0; k < schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-            if (!is_system_keyspace(keyspace->name) &&
+            if (!model_is_system_keyspace(keyspace->name) &&
                 !model_is_database_table(keyspace->tables[i]->name))
                 rc = report_table(op.node, schema, keyspace->tables[i], each, context);
     }

@@ -112,6 +112,7 @@ libmodel_la_SOURCES = \
 	model/schema/schema_private.h \
 	model/schema/sql_definition.h \
 	model/schema/table.h \
+	model/schema/system_keyspaces.h \
 	model/schema/table_changes.c \
 	model/schema/table_changes.h \
 	model/schema/table_options.c \

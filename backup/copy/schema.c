@@ -9,6 +9,7 @@
 #include "model/schema/database.h"
 #include "model/schema/legacy.h"
 #include "model/schema/outbox.h"
+#include "model/schema/system_keyspaces.h"
 #include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -17,11 +18,6 @@
 
 /* a cassandra:// client refreshes its schema once a second (cassandra/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
-
-static bool is_system(struct base_slice keyspace)
-{
-    return keyspace.len >= 6 && memcmp(keyspace.data, "system", 6) == 0;
-}
 
 /* Returns true if `name`, which is KEYSPACE or KEYSPACE.TABLE, matches. An empty `table` matches
  * any table of the keyspace. */
@@ -40,7 +36,7 @@ static bool matches_name(const char *name, struct base_slice keyspace, struct ba
 static bool is_selected(const struct backup_copy_names *names, struct base_slice keyspace,
                         struct base_slice table)
 {
-    bool wanted = names->count == 0 && !is_system(keyspace);
+    bool wanted = names->count == 0 && !model_is_system_keyspace(keyspace);
     for (size_t i = 0; i < names->count && !wanted; i++)
         wanted = matches_name(names->items[i], keyspace, table);
     return wanted;

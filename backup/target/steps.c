@@ -183,14 +183,14 @@ static int check_copied_timestamps(struct restore *r, struct base_err *err)
  * cluster's only node would otherwise lack them for as long as it is used as an embedded store. */
 static int complete_copy(struct restore *r, struct base_err *err)
 {
-    const struct model_table *roles = r->selection.roles;
+    const struct model_table *const auth[] = {r->selection.roles, r->selection.grants};
     int rc = open_copy(r, err);
 
     for (size_t i = 0; rc == BASE_OK && i < r->selection.table_count; i++)
         rc = load_table(r, &r->selection.tables[i], err);
-    if (rc == BASE_OK && roles) {
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(auth) && auth[i]; i++) {
         struct backup_target_table t = {
-            .from = roles, .keyspace = roles->keyspace, .name = roles->name};
+            .from = auth[i], .keyspace = auth[i]->keyspace, .name = auth[i]->name};
         rc = load_table(r, &t, err);
     }
     if (rc == BASE_OK)

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "model/schema/system_keyspaces.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
 #include "replication/paxos/paxos_private.h"
@@ -313,10 +314,8 @@ static bool is_fenced(const struct repl *repl, struct base_uuid table_id, int64_
  * only if they are transactional. */
 static bool may_be_in_transaction(const struct model_table *table)
 {
-    static const char system[] = "system_";
-    const bool is_system = table->keyspace.len >= strlen(system) &&
-                           memcmp(table->keyspace.data, system, strlen(system)) == 0;
-    return table->options.transactional || !(table->view || is_system);
+    return table->options.transactional ||
+           !(table->view || model_is_system_keyspace(table->keyspace));
 }
 
 bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)

@@ -13,6 +13,7 @@
 #include "admin/admin.h"
 #include "base/json.h"
 #include "cql/cql.h"
+#include "model/schema/system_keyspaces.h"
 #include "push/request.h"
 
 struct listing {
@@ -174,8 +175,7 @@ static int fill_tables(struct vtabi_link *link, struct base_buf *rows, struct ba
     (void)err;
     struct model_schema *schema = node_schema(link->node);
     for (size_t k = 0; k < schema->keyspace_count; k++) {
-        struct base_slice name = schema->keyspaces[k].name;
-        if (name.len > 7 && memcmp(name.data, "system_", 7) == 0)
+        if (model_is_system_keyspace(schema->keyspaces[k].name))
             continue; /* Internal tables are hidden, like sqlite_schema. tablestats reports them. */
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
             if (!model_is_database_table(schema->keyspaces[k].tables[t]->name))
