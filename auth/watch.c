@@ -12,7 +12,7 @@
 #define CHECK_INTERVAL_NS UINT64_C(10000000000)
 #define CAUSE "the authorizer is AllowAllAuthorizer, although system_auth holds grants"
 
-static void on_checked(struct node_async *query)
+static void on_polled(struct node_async *query)
 {
     struct authi_state *auth = BASE_CONTAINER(query, struct authi_state, watch.query);
     struct authi_grant_watch *watch = &auth->watch;
@@ -33,11 +33,11 @@ static void check(struct net_timer *timer)
 {
     struct authi_state *auth = BASE_CONTAINER(timer, struct authi_state, watch.timer);
     auth->users++;
-    auth->watch.query.done = on_checked;
+    auth->watch.query.done = on_polled;
     if (node_async_start(&auth->watch.query, auth->node,
                          "SELECT role FROM system_auth.role_permissions LIMIT 1", NULL, 0,
                          BASE_CL_ONE) == CQL_DONE)
-        on_checked(&auth->watch.query);
+        on_polled(&auth->watch.query);
 }
 
 void authi_grant_watch_start(struct node_cluster *cluster)

@@ -91,7 +91,7 @@ int base_decompress(enum base_compressor compressor, struct base_slice in, uint8
         break;
 
     case BASE_COMPRESS_SNAPPY: {
-        size_t n = 0; /* check the claimed length before decompressing */
+        size_t n = 0; /* check the stated length before decompressing */
         is_exact = snappy_uncompressed_length(from, in.len, &n) == SNAPPY_OK && n == size &&
                    snappy_uncompress(from, in.len, (char *)out, &n) == SNAPPY_OK && n == size;
         break;

@@ -190,7 +190,7 @@ struct cassi_client {
     atomic_bool has_select_limits;            /* a guardrail has set `select_limits` */
     /* How often a node has appeared or may have restarted, and 1 + that count before the last
      * successful check of durability (members.c). */
-    _Atomic uint64_t arrival_count, checked_arrivals;
+    _Atomic uint64_t arrival_count, polled_arrivals;
     /* Used by masks.c: */
     atomic_bool never_sends_masks;  /* the server is a Ringlet node, or checks no permissions */
     _Atomic uint64_t unmasked[256]; /* hashes of the tables on which UNMASK is in effect, or 0 */
@@ -204,8 +204,8 @@ struct cassi_client {
      * UINT64_MAX while no events are received. */
     _Atomic uint64_t events_reliable_ms;
     /* Used by schema.c: */
-    _Atomic uint64_t schema_asked_ms;   /* when the last successful check was sent */
-    _Atomic uint64_t schema_checked_ns; /* when its response arrived */
+    _Atomic uint64_t schema_asked_ms;  /* when the last successful check was sent */
+    _Atomic uint64_t schema_polled_ns; /* when its response arrived */
     /* The following members are protected by ddl_mutex. */
     struct base_err schema_error; /* the error of the last check that failed */
     uint64_t schema_failed_ns;    /* when that check ended, or 0 */

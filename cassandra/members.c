@@ -192,7 +192,7 @@ int cassi_check_durability(struct node_session *session, struct base_err *err)
 {
     struct cassi_client *f = node_session_node(session)->foreign;
     const uint64_t arrivals = atomic_load(&f->arrival_count) + 1;
-    if (atomic_load(&f->checked_arrivals) == arrivals)
+    if (atomic_load(&f->polled_arrivals) == arrivals)
         return BASE_OK;
 
     /* Connecting to a member reveals whether it syncs on request. */
@@ -208,6 +208,6 @@ int cassi_check_durability(struct node_session *session, struct base_err *err)
     if (needs_settings)
         BASE_TRY(check_settings(session, err));
 
-    atomic_store(&f->checked_arrivals, arrivals);
+    atomic_store(&f->polled_arrivals, arrivals);
     return BASE_OK;
 }

@@ -29,7 +29,7 @@ struct foreign_pages {
     struct cassi_pooled *conn; /* connection with a pending page request, or NULL */
     bool has_received_page;    /* the first page has been received */
     bool reads_masked_column;
-    uint64_t checked_epoch; /* of a schema that agrees with `selection`, or 0 */
+    uint64_t verified_epoch; /* of a schema that agrees with `selection`, or 0 */
     struct base_arena arena, response_arena;
     /* For cassi_next(), which returns rows without converting them: */
     struct base_reader direct_rows; /* remaining rows of the current page */
@@ -131,9 +131,9 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
     BASE_TRY(cassi_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err));
     if (p->has_received_page)
         BASE_TRY(node_check_table_intact(node, p->table, p->cmd.epoch, err));
-    if (p->reads_masked_column || node_schema_epoch(node) != p->checked_epoch)
+    if (p->reads_masked_column || node_schema_epoch(node) != p->verified_epoch)
         BASE_TRY(check_masks(p, true, err));
-    if (BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
+    if (BASE_LIKELY(node_schema_epoch(node) == p->verified_epoch))
         return BASE_OK;
 
     struct model_schema *schema = node_schema(node);
@@ -145,7 +145,7 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
         is_same = current && model_type_equal(current->type, selected->type);
     }
 
-    p->checked_epoch = is_same ? schema->epoch : 0;
+    p->verified_epoch = is_same ? schema->epoch : 0;
     model_schema_release(schema);
     return is_same ? BASE_OK : fail_altered(err);
 }
@@ -359,7 +359,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->cmd = *cmd;
     p->limits = cassi_get_select_limits(p->foreign);
     p->has_received_page = p->reads_masked_column = false;
-    p->checked_epoch = 0;
+    p->verified_epoch = 0;
 
     p->rows.has_partition = false;
     p->rows.table = table;

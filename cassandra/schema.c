@@ -398,7 +398,7 @@ static bool has_lease(struct cassi_client *f, uint64_t begun_ns)
 {
     const bool has_events = atomic_load(&f->schema_asked_ms) >= atomic_load(&f->events_reliable_ms);
     return begun_ns <
-           atomic_load(&f->schema_checked_ns) + (has_events ? LEASE_WITH_EVENTS_NS : LEASE_NS);
+           atomic_load(&f->schema_polled_ns) + (has_events ? LEASE_WITH_EVENTS_NS : LEASE_NS);
 }
 
 /* Reads the server's version, publishes a new snapshot if it differs, and renews the lease. The
@@ -414,7 +414,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
 
     const uint64_t asked_ms = cassi_now_ms(f);
     int rc = read_version(f, session, &arena, &version, &truncations, err);
-    const uint64_t checked_ns = base_clock_mono(node->clock).ns;
+    const uint64_t verified_ns = base_clock_mono(node->clock).ns;
     /* Apache Cassandra keeps its schema version at a TRUNCATE. */
     base_put_be64(version.bytes,
                   base_get_be64(version.bytes) ^ base_checksum(truncations.data, truncations.len));
@@ -438,7 +438,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
     }
 
     atomic_store(&f->schema_asked_ms, asked_ms);
-    atomic_store(&f->schema_checked_ns, checked_ns);
+    atomic_store(&f->schema_polled_ns, verified_ns);
     return BASE_OK;
 }
 

@@ -329,7 +329,7 @@ struct validation {
     const char *path;
     struct cat_file_meta head;
     uint64_t page_count;  /* number of whole pages in the file */
-    uint8_t *claimed;     /* one flag per page */
+    uint8_t *visited;     /* one flag per page */
     uint64_t free_beyond; /* the number of free pages after the end of the file */
     /* The current tree: */
     bool is_free_list;
@@ -351,13 +351,13 @@ static int reject(const struct validation *v, uint64_t page, const char *what)
 }
 
 /* Marks pages as accounted for, whether used or free. Returns false if one is out of range or was
- * already claimed. */
-static bool claim_pages(struct validation *v, uint64_t first, uint64_t count)
+ * already visited. */
+static bool visit_pages(struct validation *v, uint64_t first, uint64_t count)
 {
     uint64_t end = v->page_count <= v->head.last_page ? v->page_count : v->head.last_page + 1;
-    if (first < 2 || first >= end || count > end - first || memchr(v->claimed + first, 1, count))
+    if (first < 2 || first >= end || count > end - first || memchr(v->visited + first, 1, count))
         return false;
-    memset(v->claimed + first, 1, count);
+    memset(v->visited + first, 1, count);
     return true;
 }
 
@@ -393,7 +393,7 @@ static int validate_free_pages(struct validation *v, uint64_t number, struct bas
     for (uint64_t i = 1; i <= base_get_le64(value.data); i++) {
         uint64_t page = base_get_le64(value.data + 8 * i);
         if (page >= previous || page > v->head.last_page ||
-            (page < v->page_count && !claim_pages(v, page, 1)))
+            (page < v->page_count && !visit_pages(v, page, 1)))
             return reject(v, number, "the free list contains a page that is not free");
         v->free_beyond += page >= v->page_count;
         previous = page;
@@ -411,7 +411,7 @@ static int validate_value(struct validation *v, uint64_t number, const struct no
         const uint8_t *page = first < v->page_count ? v->file.data + first * size : NULL;
         uint32_t count = page ? base_get_le32(page + 12) : 0;
         if (!page || base_get_le64(page) != first || base_get_le16(page + 10) != PAGE_OVERFLOW ||
-            count * size < PAGE_HEADER + (uint64_t)node->len || !claim_pages(v, first, count))
+            count * size < PAGE_HEADER + (uint64_t)node->len || !visit_pages(v, first, count))
             return reject(v, number, "the overflow pages of a value are malformed or missing");
         stored.data = page + PAGE_HEADER;
     }
@@ -451,7 +451,7 @@ static bool are_nodes_valid(struct base_slice page, uint32_t count, bool leaf)
 
 static int validate_page(struct validation *v, uint64_t number, unsigned depth)
 {
-    if (!claim_pages(v, number, 1))
+    if (!visit_pages(v, number, 1))
         return reject(v, number, "the page is beyond the end of the file or is used twice");
 
     struct base_slice page =
@@ -523,14 +523,14 @@ int cat_file_validate(struct base_slice file, const char *path, struct base_err 
     const uint64_t meta_page = v.head.transaction % 2;
     const uint8_t *meta = file.data + meta_page * v.head.page_size + PAGE_HEADER;
     v.page_count = file.len / v.head.page_size;
-    if (!(v.claimed = calloc(v.page_count, 1)))
+    if (!(v.visited = calloc(v.page_count, 1)))
         return base_err_no_memory(err, path);
     int rc = validate_tree(&v, meta + META_MAIN_DB, false);
     if (rc == BASE_OK)
         rc = validate_tree(&v, meta + META_FREE_DB, true);
     if (rc == BASE_OK && (v.head.last_page < 1 || v.head.last_page >= v.page_count + v.free_beyond))
         rc = reject(&v, meta_page, "the file is shorter than its page count");
-    free(v.claimed);
+    free(v.visited);
     return rc;
 }
 

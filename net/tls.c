@@ -40,7 +40,7 @@ struct net_tls {
 /* The TLS state of one connection. */
 struct neti_tls_connection {
     struct certificates *certificates;
-    bool checked, certified; /* the client's certificate has been checked, and the result */
+    bool verified, certified; /* the client's certificate has been verified, and the result */
 };
 
 /* Loading the files. */
@@ -434,9 +434,9 @@ static bool verify_client_certificate(struct neti_tls_connection *link, gnutls_s
 
 bool neti_tls_is_client_trusted(struct neti_tls_connection *link, gnutls_session_t session)
 {
-    if (!link->checked) {
+    if (!link->verified) {
         link->certified = verify_client_certificate(link, session);
-        link->checked = true;
+        link->verified = true;
     }
     return link->certified;
 }

@@ -62,7 +62,7 @@ static int classify_entry(void *ctx, const char *name)
 
 /* Checks that a new data directory is empty apart from its configuration, and sets its mode to
  * 0700. Does nothing if the directory already has a LOCK file. */
-static int claim_directory(struct node *node, struct base_err *err)
+static int acquire_directory(struct node *node, struct base_err *err)
 {
     struct contents c = {0};
     char lock[NODE_PATH_LEN_MAX];
@@ -150,7 +150,7 @@ static int start_node(struct node *node, const struct nodei_daemon *daemon, stru
                               err));
     BASE_TRY(nodei_choose_access(node, err));
     if (!atomic_load(&node->is_reader))
-        BASE_TRY(claim_directory(node, err));
+        BASE_TRY(acquire_directory(node, err));
     BASE_TRY(nodei_own_or_attach(node, daemon, err));
     return nodei_attach_schema(node, err);
 }

@@ -16,10 +16,10 @@ struct arrowi_target {
     struct base_slice default_value;   /* for the new rows, if the frame omits it */
     bool lacks_default;                /* the frame omits it, so it cannot add rows */
     bool is_not_null;
-    bool refuses_nan;                   /* the SQL definition makes it a key or NOT NULL */
-    bool is_finite;                     /* it is a FLOAT[n] */
-    struct arrowi_type *arrow_type;     /* NULL if it is the default */
-    const struct model_column *checked; /* while staging, the table's column if it has a CHECK */
+    bool refuses_nan;                       /* the SQL definition makes it a key or NOT NULL */
+    bool is_finite;                         /* it is a FLOAT[n] */
+    struct arrowi_type *arrow_type;         /* NULL if it is the default */
+    const struct model_column *constrained; /* while staging, the column if it has a CHECK */
 };
 
 /* The times of a partition's static row, which are the latest of those of its rows. */

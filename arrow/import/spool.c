@@ -1,4 +1,4 @@
-/* The spool (spool.h). Claims are partitioned by their digests, as in a Grace hash join. */
+/* The spool (spool.h). Keys are partitioned by their digests, as in a Grace hash join. */
 #include "arrow/import/spool.h"
 
 #include <errno.h>
@@ -8,9 +8,9 @@
 
 #include "base/checksum.h"
 
-enum { MEMORY_SIZE = 4 << 20, BUCKET_BUFFER_SIZE = 16 << 10, CLAIMS_PER_PASS = 1 << 18 };
+enum { MEMORY_SIZE = 4 << 20, BUCKET_BUFFER_SIZE = 16 << 10, KEYS_PER_PASS = 1 << 18 };
 
-struct claim {
+struct key_entry {
     uint64_t digest[2], content;
     uint64_t number; /* the row plus 1; 0 in an empty slot of a hash table */
 };
@@ -134,17 +134,17 @@ int arrowi_spool_read_block(struct arrowi_spool *spool, size_t index, struct bas
     return read_block(spool, &spool->tapes[ARROWI_SPOOL_BUCKETS], index, out, err);
 }
 
-int arrowi_spool_claim(struct arrowi_spool *spool, struct base_slice key, uint64_t content,
-                       uint64_t row, struct base_err *err)
+int arrowi_spool_add_key(struct arrowi_spool *spool, struct base_slice key, uint64_t content,
+                         uint64_t row, struct base_err *err)
 {
-    struct claim claim = {.content = content, .number = row + 1};
-    base_digest(key.data, key.len, (uint8_t *)claim.digest);
-    struct tape *tape = &spool->tapes[claim.digest[0] % ARROWI_SPOOL_BUCKETS];
+    struct key_entry entry = {.content = content, .number = row + 1};
+    base_digest(key.data, key.len, (uint8_t *)entry.digest);
+    struct tape *tape = &spool->tapes[entry.digest[0] % ARROWI_SPOOL_BUCKETS];
     if (tape->tail.len == BUCKET_BUFFER_SIZE) {
         BASE_TRY(add_block(spool, tape, base_buf_view(&tape->tail), err));
         base_buf_reset(&tape->tail);
     }
-    return base_buf_put(&tape->tail, &claim, sizeof claim);
+    return base_buf_put(&tape->tail, &entry, sizeof entry);
 }
 
 /* Maps 32 bits of a digest to a number below `count`. */
@@ -153,22 +153,22 @@ static size_t reduce(uint64_t digest, size_t count)
     return (digest >> 32) * count >> 32;
 }
 
-/* Adds a claim to a hash table, or records its conflict. Returns false if the table is full. */
-static bool insert_claim(struct claim *slots, size_t count, const struct claim *claim,
+/* Adds an entry to a hash table, or records its conflict. Returns false if the table is full. */
+static bool insert_entry(struct key_entry *slots, size_t count, const struct key_entry *entry,
                          struct arrowi_conflict *first)
 {
-    size_t at = reduce(claim->digest[1], count);
+    size_t at = reduce(entry->digest[1], count);
     for (size_t left = count;
-         slots[at].number && memcmp(slots[at].digest, claim->digest, sizeof claim->digest) != 0;
+         slots[at].number && memcmp(slots[at].digest, entry->digest, sizeof entry->digest) != 0;
          at = at + 1 < count ? at + 1 : 0)
         if (--left == 0)
             return false;
     if (!slots[at].number)
-        slots[at] = *claim;
-    else if ((!claim->content || claim->content != slots[at].content) &&
-             (!first->row || claim->number <= first->row))
+        slots[at] = *entry;
+    else if ((!entry->content || entry->content != slots[at].content) &&
+             (!first->row || entry->number <= first->row))
         *first =
-            (struct arrowi_conflict){claim->number - 1, slots[at].number - 1, claim->content != 0};
+            (struct arrowi_conflict){entry->number - 1, slots[at].number - 1, entry->content != 0};
     return true;
 }
 
@@ -177,20 +177,21 @@ int arrowi_spool_find_conflict(struct arrowi_spool *spool, size_t bucket,
 {
     BASE_ASSERT(bucket < ARROWI_SPOOL_BUCKETS);
     const struct tape *tape = &spool->tapes[bucket];
-    const size_t count = (tape->count * BUCKET_BUFFER_SIZE + tape->tail.len) / sizeof(struct claim);
-    const size_t passes = (count + CLAIMS_PER_PASS - 1) / CLAIMS_PER_PASS;
+    const size_t count =
+        (tape->count * BUCKET_BUFFER_SIZE + tape->tail.len) / sizeof(struct key_entry);
+    const size_t passes = (count + KEYS_PER_PASS - 1) / KEYS_PER_PASS;
 
     for (size_t pass = 0; pass < passes; pass++) {
-        const size_t slot_count = 2 * count / passes, size = slot_count * sizeof(struct claim);
+        const size_t slot_count = 2 * count / passes, size = slot_count * sizeof(struct key_entry);
         BASE_TRY(base_buf_reserve(&spool->slots, size));
-        struct claim *slots = memset(spool->slots.data, 0, size);
+        struct key_entry *slots = memset(spool->slots.data, 0, size);
 
         for (size_t index = 0; index <= tape->count; index++) {
             BASE_TRY(read_block(spool, tape, index, &spool->block, err));
-            const struct claim *claims = (const void *)spool->block.data;
-            for (size_t i = 0; i < spool->block.len / sizeof *claims; i++)
-                if (reduce(claims[i].digest[0], passes) == pass &&
-                    !insert_claim(slots, slot_count, &claims[i], first))
+            const struct key_entry *entries = (const void *)spool->block.data;
+            for (size_t i = 0; i < spool->block.len / sizeof *entries; i++)
+                if (reduce(entries[i].digest[0], passes) == pass &&
+                    !insert_entry(slots, slot_count, &entries[i], first))
                     return base_err_set(
                         err, BASE_E_LIMIT,
                         "too many keys have similar hashes: write the frame in parts");

@@ -23,10 +23,10 @@ BASE_MUST int arrowi_spool_add_block(struct arrowi_spool *spool, struct base_sli
 BASE_MUST int arrowi_spool_read_block(struct arrowi_spool *spool, size_t index,
                                       struct base_buf *out, struct base_err *err);
 
-/* Two rows conflict if they claim the same key, unless they have the same nonzero `content`. Keys
+/* Two rows conflict if they have the same key, unless they have the same nonzero `content`. Keys
  * are compared by their 128-bit digests. Rows must be added in ascending order. */
-BASE_MUST int arrowi_spool_claim(struct arrowi_spool *spool, struct base_slice key,
-                                 uint64_t content, uint64_t row, struct base_err *err);
+BASE_MUST int arrowi_spool_add_key(struct arrowi_spool *spool, struct base_slice key,
+                                   uint64_t content, uint64_t row, struct base_err *err);
 struct arrowi_conflict {
     uint64_t row, earlier_row; /* `row` is 0 if there is no conflict */
     bool has_content;

@@ -56,8 +56,8 @@ static int check_value(struct arrowi_load *load, const struct arrowi_target *tar
                        struct base_slice value)
 {
     const struct model_column *column = &target->column;
-    if (target->checked)
-        BASE_TRY(model_check_value(load->table, target->checked, value, NULL, load->err));
+    if (target->constrained)
+        BASE_TRY(model_check_value(load->table, target->constrained, value, NULL, load->err));
     if (target->is_finite)
         BASE_TRY(
             model_nearest_check(MODEL_METRIC_EUCLIDEAN, column->type->dimension, value, load->err));
@@ -92,7 +92,7 @@ static inline int put_value(struct stager *s, const struct arrowi_target *target
     int rc =
         arrowi_convert(target->field, s->index, type, s->is_strict, out, is_null, s->load->err);
     if (rc == BASE_OK && !*is_null &&
-        (target->checked || target->is_finite || target->refuses_nan || target->arrow_type))
+        (target->constrained || target->is_finite || target->refuses_nan || target->arrow_type))
         rc = check_value(s->load, target, base_slice(out->data + start, out->len - start));
     if (rc != BASE_OK)
         s->column = target->field->name;
@@ -300,7 +300,7 @@ static int stage_row(struct stager *s)
         load->first_bare_row = load->row_count + 1;
 
     BASE_TRY(
-        arrowi_spool_claim(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
+        arrowi_spool_add_key(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
     if (!load->has_statics)
         return BASE_OK;
 
@@ -308,8 +308,8 @@ static int stage_row(struct stager *s)
         BASE_TRY(extend_static_times(s, pkey));
     s->key.len = pkey.len;
     BASE_TRY(model_ckey_end(MODEL_KEY_STATIC, &s->key));
-    return arrowi_spool_claim(load->spool, base_buf_view(&s->key), s->static_hash | 1,
-                              load->row_count, load->err);
+    return arrowi_spool_add_key(load->spool, base_buf_view(&s->key), s->static_hash | 1,
+                                load->row_count, load->err);
 }
 
 static int end_block(struct stager *s)

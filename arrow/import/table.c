@@ -310,7 +310,7 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
     struct arrowi_target target = {*column, find_field(load, column->name),
                                    .is_not_null = (declared && declared->is_not_null) ||
                                                   model_check_is_not_null(column),
-                                   .checked = column->check.len ? column : NULL};
+                                   .constrained = column->check.len ? column : NULL};
     struct arrowi_type *type = &load->types[column - load->table->columns];
 
     target.refuses_nan = declared && (declared->is_not_null || declared->key_position);
@@ -332,7 +332,7 @@ static int add_target(struct arrowi_load *load, const struct model_column *colum
         sql_default_evaluate(&declared->default_value, node_wall_us() / 1000000, now, &sql);
         BASE_TRY(model_sql_to_column(type->cql, &sql, &value, load->err));
         target.default_value = base_buf_view(&value);
-        if (target.checked)
+        if (target.constrained)
             BASE_TRY(model_check_value(load->table, column, target.default_value, NULL, load->err));
     } else if (!target.field) {
         if (model_column_is_key(column))
@@ -619,9 +619,9 @@ static int refresh_table(struct arrowi_load *load, bool has_changed)
                                     old ? model_table_get_sql_definition(old) : BASE_SLICE_LIT(""));
     for (size_t i = 0; is_same && i < table->column_count; i++) {
         const struct model_column *column = &table->columns[i];
-        const struct model_column *checked = old ? model_table_column(old, column->name) : NULL;
-        is_same =
-            !column->check.len || (checked && base_slice_equal(column->check, checked->check));
+        const struct model_column *constrained = old ? model_table_column(old, column->name) : NULL;
+        is_same = !column->check.len ||
+                  (constrained && base_slice_equal(column->check, constrained->check));
     }
     for (size_t i = 0; is_same && i < load->target_count; i++)
         is_same = rebind(load, table, &load->targets[i].column);

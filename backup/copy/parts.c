@@ -18,7 +18,7 @@
 #define WRITE_ROWS 1000                 /* or at this many mutations */
 #define PROGRESS_INTERVAL_US 100000     /* interval between progress updates */
 
-struct pool { /* state shared by the workers; `next` is the next part to claim */
+struct pool { /* state shared by the workers; `next` is the next part to take */
     struct backup_table_copy *copy;
     pthread_mutex_t mutex;
     unsigned next;
@@ -169,9 +169,9 @@ static void close_worker(struct backupi_copy_worker *w)
     base_buf_fini(&w->condition);
 }
 
-/* Claims the next part. Returns BACKUP_COPY_PARTS if none is left, or after an error or a
+/* Takes the next part. Returns BACKUP_COPY_PARTS if none is left, or after an error or a
  * signal. */
-static unsigned claim_part(struct pool *pool)
+static unsigned take_part(struct pool *pool)
 {
     const struct backup_copy_job *job = pool->copy->job;
     pthread_mutex_lock(&pool->mutex);
@@ -210,7 +210,7 @@ static void *work(void *ctx)
     int rc = open_worker(pool, &w, &err);
     if (rc != BASE_OK)
         finish_part(pool, rc, &err);
-    while (rc == BASE_OK && (part = claim_part(pool)) < BACKUP_COPY_PARTS) {
+    while (rc == BASE_OK && (part = take_part(pool)) < BACKUP_COPY_PARTS) {
         rc = copy_differences(&w, part, &err);
         finish_part(pool, rc, &err);
     }

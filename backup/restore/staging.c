@@ -101,7 +101,7 @@ static int remove_entry(void *ctx, const char *name)
 
 /* Creates, locks and empties r->staging. Its name is predictable, and its parent may be writable
  * for everyone, so it must belong to this user alone. */
-static int claim_staging(struct backup_restore *r, struct base_err *err)
+static int acquire_staging(struct backup_restore *r, struct base_err *err)
 {
     struct stat st;
     int fd;
@@ -141,7 +141,7 @@ static int create_node_directories(struct backup_restore *r, struct base_err *er
     return BASE_OK;
 }
 
-static int claim_work_dir(struct backup_restore *r, struct base_err *err)
+static int acquire_work_dir(struct backup_restore *r, struct base_err *err)
 {
     char parent[NODE_PATH_LEN_MAX], path[NODE_PATH_LEN_MAX], name[48];
     const char *target = r->input.target;
@@ -151,7 +151,7 @@ static int claim_work_dir(struct backup_restore *r, struct base_err *err)
              base_checksum_seeded(target, strlen(target), geteuid()));
     BASE_TRY(resolve_directory(r->input.work_dir, parent, err));
     backupi_join_path(r->staging, parent, name);
-    return claim_staging(r, err);
+    return acquire_staging(r, err);
 }
 
 static int remove_moved_entries(const struct backup_restore *r, struct base_err *err)
@@ -185,7 +185,7 @@ static int sync_path(const struct backup_restore *r, const char *path, struct ba
     return rc;
 }
 
-static int claim_target(struct backup_restore *r, struct base_err *err)
+static int acquire_target(struct backup_restore *r, struct base_err *err)
 {
     BASE_ASSERT(r->input.backup->node_count == 1);
     BASE_TRY(resolve_directory(r->input.target, r->target, err));
@@ -196,8 +196,8 @@ static int claim_target(struct backup_restore *r, struct base_err *err)
         return base_err_errno(err, "examine", r->target);
     backupi_join_path(r->staging, r->target, STAGING_NAME);
     BASE_TRY(check_target_is_new(r, err));
-    BASE_TRY(claim_staging(r, err));
-    /* from now on, no node can claim the target */
+    BASE_TRY(acquire_staging(r, err));
+    /* from now on, no node can acquire the target */
     BASE_TRY(check_target_is_new(r, err));
     BASE_TRY(remove_moved_entries(r, err));
     return sync_path(r, r->target, err);
@@ -214,7 +214,7 @@ static int set_up_restore(struct backup_restore *r, struct base_err *err)
         BASE_ASSERT(is_selected);
         *is_selected = true;
     }
-    BASE_TRY(r->input.work_dir ? claim_work_dir(r, err) : claim_target(r, err));
+    BASE_TRY(r->input.work_dir ? acquire_work_dir(r, err) : acquire_target(r, err));
     BASE_TRY(create_node_directories(r, err));
 
     node_pause_point("restore-staged");

@@ -186,9 +186,9 @@ static bool has_timed_out(const struct cli_stress_connection *c, uint64_t now_ns
 /* Closes the connections that have a timed-out request. Checks at most once a second. */
 static void close_timed_out(struct cli_stress_worker *w, uint64_t now_ns)
 {
-    if (now_ns - w->checked_ns < CLI_STRESS_SECOND_NS)
+    if (now_ns - w->polled_ns < CLI_STRESS_SECOND_NS)
         return;
-    w->checked_ns = now_ns;
+    w->polled_ns = now_ns;
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
         if (!cli_stress_is_open(c) || !has_timed_out(c, now_ns))

@@ -251,8 +251,8 @@ static int send_operation(struct cli_stress_worker *w, struct cli_stress_connect
     return BASE_OK;
 }
 
-/* Claims the next operation number. Returns false if the phase is over. */
-static bool claim_operation(struct cli_stress_run *run, uint64_t now_ns, uint64_t *number)
+/* Takes the next operation number. Returns false if the phase is over. */
+static bool take_operation(struct cli_stress_run *run, uint64_t now_ns, uint64_t *number)
 {
     if (atomic_load_explicit(&run->stop, memory_order_relaxed) ||
         (run->end_ns && now_ns >= run->end_ns))
@@ -286,7 +286,7 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
             }
         }
 
-        if (!claim_operation(run, now_ns, &number))
+        if (!take_operation(run, now_ns, &number))
             return false;
         w->scheduled++;
         w->rc = send_operation(w, c, number, due_ns, now_ns);

@@ -49,7 +49,7 @@ struct cli_stress_worker {
     /* Open connections, requests in flight, and this worker's share of `threads`. */
     unsigned open, in_flight, in_flight_max;
     uint64_t disconnected_ns; /* when the last connection was lost; 0 if one is open */
-    uint64_t checked_ns;      /* time of the last check for request timeouts */
+    uint64_t polled_ns;       /* time of the last check for request timeouts */
     uint64_t scheduled;       /* operations sent in this phase, for rate limiting */
     int epoll;
     struct base_arena arena;

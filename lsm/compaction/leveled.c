@@ -7,7 +7,7 @@
  * is always the last, and the limits of the others follow from its size. Timestamps decide between
  * versions, so data may skip levels.
  *
- * An SSTable's level is part of its metadata. Files that claim the same level can overlap when a
+ * An SSTable's level is part of its metadata. Files that record the same level can overlap when a
  * repair has moved them into one group. The sparser one then counts as level 0. */
 #include "lsm/compaction/planner.h"
 

@@ -170,7 +170,7 @@ size_t lsm_get_compaction_history(struct lsm_store *store,
 /* Returns whether a rewrite might store rows of the SSTable in columnar blocks. */
 static bool may_become_columnar(struct lsm_store *store, const struct lsm_sstable_info *info)
 {
-    return store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_checked &&
+    return store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_validated &&
            info->row_count >= MODEL_CUTTER_ROWS_MIN && info->row_count != info->partition_count;
 }
 

@@ -274,7 +274,7 @@ static const struct field metadata_fields[] = {
     FIELD(25, U32, false, level),
     FIELD(90, I64, false, window_length),
     FIELD(91, U64, true, columnar_block_count),
-    FIELD(92, U32, false, is_columnar_checked),
+    FIELD(92, U32, false, is_columnar_validated),
     FIELD(93, U64, false, large_row_size_max),
     FIELD(94, U64, false, large_row_tokens),
 };

@@ -52,7 +52,7 @@ struct lsm_sstable_info { /* see "Metadata" in docs/formats/sstable.md */
     uint32_t format_version;
     uint32_t features; /* enum lsm_sstable_feature */
     /* 1 if the writer stored rows in columnar blocks wherever that saved space, and otherwise 0. */
-    uint32_t is_columnar_checked;
+    uint32_t is_columnar_validated;
     struct base_uuid table_id, host_id;
     char table_name[128]; /* at the time of writing */
     uint64_t id, file_size, data_bytes_uncompressed, partition_count, row_count, cell_count,

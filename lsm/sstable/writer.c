@@ -687,7 +687,7 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
 
     lsmi_collector_add_block(&w->count, b->expanded_size, b->columnar != NULL);
     if (!b->columnar) /* the sender may not have tried */
-        w->info.is_columnar_checked = 0;
+        w->info.is_columnar_validated = 0;
     w->expects_continuation = lsmi_block_continues(b);
     return w->expects_continuation ? BASE_OK : end_partition(w, err);
 }
@@ -744,7 +744,7 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
     info->pending_repair = params->pending_repair;
 
     info->compressor = params->compressor;
-    info->is_columnar_checked = params->columnar != MODEL_COLUMNAR_NEVER;
+    info->is_columnar_validated = params->columnar != MODEL_COLUMNAR_NEVER;
     info->level = params->level;
     info->window_length = params->window_length;
     info->expiry.written_s = params->written_s;

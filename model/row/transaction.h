@@ -43,11 +43,11 @@ struct model_transaction {
     /* Majorities of the local data centre suffice, unless one of the tables is transactional. */
     bool local_serial;
     /* If the transaction writes nothing, a cluster keeps rivals away from its partitions for a
-     * short time, and sets `hold` to a number that identifies this claim. */
+     * short time, and sets `hold` to a number that identifies this hold. */
     bool pauses;
-    /* On entry, the claim of an earlier transaction that this one takes over, or 0. A transaction
-     * without partitions only releases it. On return, the new claim or 0. A claim only saves time
-     * and conflicts: `decide` always gets the present rows, even if the claim has expired. */
+    /* On entry, the hold of an earlier transaction that this one takes over, or 0. A transaction
+     * without partitions only releases it. On return, the new hold or 0. A hold only saves time
+     * and conflicts: `decide` always gets the present rows, even if the hold has expired. */
     uint64_t hold;
     /* How long a cluster waits for rivals, in addition to its timeout. Unless this is 0, a timeout
      * before the mutations were proposed is reported as BUSY. */

@@ -321,7 +321,7 @@ static int write_once(struct node_session *session, const struct model_table *ta
 
 /* Refreshes the members' liveness and repeats a plain write that too few replicas acknowledged, if
  * enough time is left before `deadline_ns`. Returns OK if the second attempt succeeds, and
- * otherwise TIMEOUT. The second attempt's own error is not reported, because it might claim that
+ * otherwise TIMEOUT. The second attempt's own error is not reported, because it might say that
  * nothing was written although the first attempt took effect. */
 static int repeat_write(struct node_session *session, const struct model_table *table,
                         const struct model_write *spec, uint64_t deadline_ns)

@@ -72,13 +72,13 @@ static int check_buffered_tables(struct node_session *session, struct base_err *
 {
     struct model_schema *schema = node_schema(session->node);
     struct base_reader in = base_reader(base_buf_view(&session->txn.buf));
-    struct base_uuid checked = {{0}};
+    struct base_uuid verified = {{0}};
     struct model_mutation m;
     int rc = BASE_OK;
     while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
-        if (!base_uuid_equal(m.table_id, checked))
+        if (!base_uuid_equal(m.table_id, verified))
             rc = check_table(session->node, model_schema_table_by_id(schema, m.table_id), err);
-        checked = m.table_id;
+        verified = m.table_id;
     }
     model_schema_release(schema);
     return rc;

@@ -33,7 +33,7 @@
 /* The positions of list elements are timestamps too, and follow that of their write. */
 #define LIST_MARGIN_US INT64_C(1000000)
 
-/* Returns the slot of a table, and claims one if it has none. */
+/* Returns the slot of a table, and takes one if it has none. */
 static struct nodei_floor *find_floor(const struct node *node, struct base_uuid table_id)
 {
     const uint64_t key = base_checksum(table_id.bytes, sizeof table_id.bytes) | UINT64_C(1) << 63;

@@ -471,7 +471,7 @@ static int call_transaction(struct node_session *session, struct model_transacti
     return BASE_OK;
 }
 
-/* Releases a claim (model_transaction.hold). After a failure, the claim expires by itself. */
+/* Releases a hold (model_transaction.hold). After a failure, the hold expires by itself. */
 static int release_at_owner(struct node_session *session, uint64_t hold)
 {
     uint8_t request[6 + BASE_VARINT_LEN_MAX] = {NODEI_REQUEST_TRANSACTION, NODEI_TXN_EXTENDED};
@@ -688,7 +688,7 @@ static int request_page(struct node_pages *pages, struct base_err *err)
     if (p->uses_snapshot && p->session->serial.txn_state) {
         struct nodei_txn_state state = *p->session->serial.txn_state;
         state.flags = NODEI_TXN_OMITS_READS;
-        state.checked_len = state.reads.len = 0;
+        state.validated_len = state.reads.len = 0;
         p->parts[0] = nodei_put_txn_head(p->session, &state, 0, p->head);
     }
 

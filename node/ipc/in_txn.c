@@ -41,7 +41,7 @@ static bool get_numbers(struct base_reader *in, struct nodei_txn_state *state)
                                       .scope = (enum nodei_lock_scope)numbers[4],
                                       .now_s = (int64_t)numbers[5],
                                       .flags = (unsigned)numbers[6],
-                                      .checked_len = (size_t)numbers[7],
+                                      .validated_len = (size_t)numbers[7],
                                       .expires_s = (int64_t)numbers[8]};
     return true;
 }
@@ -49,7 +49,7 @@ static bool get_numbers(struct base_reader *in, struct nodei_txn_state *state)
 static bool get_state(struct base_reader *in, struct nodei_txn_state *state)
 {
     return get_numbers(in, state) && base_get_bytes(in, &state->reads) &&
-           state->checked_len <= state->reads.len;
+           state->validated_len <= state->reads.len;
 }
 
 bool nodei_peek_txn_state(struct base_slice head, struct nodei_txn_state *state)
@@ -136,9 +136,9 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
     *p++ = state != NULL;
     if (state) {
         const uint64_t numbers[NUMBER_COUNT] = {
-            state->id,        state->serial,      state->commit_number,
-            state->source_id, state->scope,       (uint64_t)state->now_s,
-            state->flags,     state->checked_len, (uint64_t)state->expires_s};
+            state->id,        state->serial,        state->commit_number,
+            state->source_id, state->scope,         (uint64_t)state->now_s,
+            state->flags,     state->validated_len, (uint64_t)state->expires_s};
         for (size_t i = 0; i < NUMBER_COUNT; i++)
             p = base_put_varint(p, numbers[i]);
         p = base_put_varint(p, state->reads.len);
@@ -238,7 +238,7 @@ int nodei_update_txn_at_owner(struct node_session *session, struct base_err *err
 
     /* Releasing locks needs no read set. */
     struct nodei_txn_state release = *state;
-    release.checked_len = release.reads.len = 0;
+    release.validated_len = release.reads.len = 0;
 
     struct base_buf response;
     struct base_slice body;

@@ -29,7 +29,7 @@ struct base_slice node_get_name_stem(const struct model_table *table);
  * pass node_may_be_named_after(). */
 struct base_uuid node_make_adopted_id(const struct model_table *table, const char *sql_name);
 
-/* Returns true if no database file claims `table`: it has no owning database, or that file, seen
+/* Returns true if no database file owns `table`: it has no owning database, or that file, seen
  * from the store's directory `dir`, does not exist. */
 bool node_is_abandoned_table(const struct model_table *table, const char *dir);
 

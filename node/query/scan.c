@@ -65,7 +65,7 @@ struct node_scan {
     pthread_mutex_t mutex;  /* protects the following fields */
     pthread_cond_t changed; /* a page was queued or taken, or a worker ended */
     struct page *first, **last;
-    /* Pages in the queue, running workers, the index of the next unclaimed range, and finished
+    /* Pages in the queue, running workers, the index of the next unread range, and finished
      * ranges. */
     unsigned page_count, worker_count, part, done;
     uint64_t row_count, size_bytes; /* totals so far */
@@ -174,9 +174,9 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
     return BASE_OK;
 }
 
-/* Claims the next range and returns its index, or RANGE_COUNT if none is left or the scan has
+/* Takes the next range and returns its index, or RANGE_COUNT if none is left or the scan has
  * ended. `has_finished_range` counts the worker's previous range as done. */
-static unsigned claim_range(struct node_scan *scan, bool has_finished_range)
+static unsigned take_range(struct node_scan *scan, bool has_finished_range)
 {
     pthread_mutex_lock(&scan->mutex);
     scan->done += has_finished_range;
@@ -201,10 +201,10 @@ static void *run_worker(void *ctx)
     int rc = node_query_prepare(session, base_buf_view(&scan->text), &query, &err);
     if (rc == BASE_OK)
         nodei_query_ignore_tombstones(query);
-    unsigned part = rc == BASE_OK ? claim_range(scan, false) : RANGE_COUNT;
+    unsigned part = rc == BASE_OK ? take_range(scan, false) : RANGE_COUNT;
     while (rc == BASE_OK && part < RANGE_COUNT) {
         rc = scan_range(scan, query, part, &paging_state, &err);
-        part = claim_range(scan, rc == BASE_OK);
+        part = take_range(scan, rc == BASE_OK);
     }
 
     node_query_free(query);

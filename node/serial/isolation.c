@@ -191,7 +191,7 @@ static void shrink_reads(struct nodei_isolation *isolation, bool keeps_all,
         }
     }
     isolation->state.reads = base_buf_view(reads);
-    isolation->state.checked_len = reads->len;
+    isolation->state.validated_len = reads->len;
 }
 
 /* Keeps only what the open statements need. */
@@ -295,7 +295,7 @@ static int record_read(struct node_session *session, struct base_uuid table_id,
                        const struct model_read *cmd)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
-    isolation->state.checked_len = isolation->reads.len;
+    isolation->state.validated_len = isolation->reads.len;
     isolation->scanned_before = isolation->scanned.count;
     if (has_id(&isolation->scanned, table_id))
         return BASE_OK;
@@ -481,7 +481,7 @@ int nodei_end_isolated_open(struct node_session *session, int rc)
         return rc;
 
     /* The read has not happened, and it may not have got its lock. */
-    isolation->state.reads.len = isolation->reads.len = isolation->state.checked_len;
+    isolation->state.reads.len = isolation->reads.len = isolation->state.validated_len;
     isolation->scanned.count = isolation->scanned_before;
     nodei_id_set_clear(&isolation->locked);
     if (rc == BASE_E_CONFLICT && isolation->is_unsure)
@@ -574,7 +574,7 @@ int node_session_advance_snapshot(struct node_session *session, struct base_err 
     if (!state)
         return BASE_OK;
 
-    state->checked_len = state->reads.len;
+    state->validated_len = state->reads.len;
     state->flags = NODEI_TXN_ADVANCES;
     return advance_past_writes(session, err);
 }

@@ -271,8 +271,8 @@ struct repli_clock_sample {
     int64_t wall_us;        /* its wall clock minus the local monotonic clock */
     uint64_t round_trip_us; /* round-trip time of the sample, which arrived at `at_ns` */
     uint64_t at_ns;
-    uint64_t checked_ns; /* when the latest request that confirmed it was sent */
-    uint64_t warned_ns;  /* when its skew was last logged; 0 if it is not skewed */
+    uint64_t verified_ns; /* when the latest request that confirmed it was sent */
+    uint64_t warned_ns;   /* when its skew was last logged; 0 if it is not skewed */
 };
 
 /* The state of the module. */

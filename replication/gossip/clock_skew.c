@@ -68,7 +68,7 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sampl
 
     uint64_t age_us = (now_ns - clock->at_ns) / 1000;
     const int64_t wall_us = ((reply->received_us - requested_us) + (reply->sent_us - now_us)) / 2;
-    clock->checked_ns = requested_ns;
+    clock->verified_ns = requested_ns;
 
     /* Keep the old sample if the new one has a longer round trip, and thus a larger error. The
      * exception is a new sample that differs by more than that error, which proves that the peer's
@@ -83,7 +83,7 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock_sampl
         .at_ns = now_ns,
         .round_trip_us = (uint64_t)round_trip_us,
         .wall_us = wall_us,
-        .checked_ns = requested_ns,
+        .verified_ns = requested_ns,
         .warned_ns = clock->warned_ns,
     };
 }
@@ -171,7 +171,7 @@ static struct median compute_median(const struct repl *repl, int64_t own)
         const struct repli_clock_sample *clock = &gossip->peers[i]->clock;
         if (gossip->peers[i]->alive && clock->known)
             offsets[count++] =
-                clock->checked_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
+                clock->verified_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
     }
 
     /* A tie between two clocks is normally won by the local one. During a dispute the reference

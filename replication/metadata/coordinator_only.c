@@ -84,7 +84,7 @@ struct repli_coordinator_only {
     /* Callers of repli_coordinator_only_await_liveness() that began up to this time need not wait.
      * It is when the latest report was requested, or when a sweep began in which every contact
      * failed. */
-    uint64_t liveness_checked_ns;
+    uint64_t liveness_polled_ns;
     /* A contact has responded from another cluster, and no member has responded since. */
     bool has_met_other_cluster;
     bool has_unknown_dc;          /* no member is in the configured data centre */
@@ -349,7 +349,7 @@ static void record_attempt(struct repl *repl, bool ok, const struct base_message
     } else {
         node->attempts++;
         if (node->sweep_tries && --node->sweep_tries == 0)
-            node->liveness_checked_ns = node->sweep_began_ns;
+            node->liveness_polled_ns = node->sweep_began_ns;
         next_contact(repl);
         if (!node->ready)
             set_status_text(repl, "no contact point has responded");
@@ -501,7 +501,7 @@ static void on_liveness_response(struct repl *repl, struct repli_call *call, int
         repli_clocks_adopt_cluster_time(repl, call->sent_ns, reply);
         record_lease(repl, call->sent_ns, reply->epoch);
         node->has_liveness = true;
-        node->liveness_checked_ns = call->sent_ns;
+        node->liveness_polled_ns = call->sent_ns;
         if (call->sent_ns >= node->sweep_began_ns)
             node->sweep_tries = 0;
         node->liveness_wanted = node->sweep_tries > 0;
@@ -605,7 +605,7 @@ bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns)
     struct repli_coordinator_only *node = repl->coordinator_only;
     if (!node || !node->ready)
         return false;
-    if (node->liveness_checked_ns >= since_ns)
+    if (node->liveness_polled_ns >= since_ns)
         return is_behind_report(repl); /* the members may be alive at new addresses */
     if (node->sweep_tries == 0) {
         /* The first pass over the contacts skips dead members, and the second includes them. */
@@ -670,7 +670,7 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
     if (!*is_outdated)
         refresh_liveness(repl);
     if (!*is_outdated || (node->attempts < contact_count(repl) &&
-                          node->liveness_checked_ns <= node->report_received_ns))
+                          node->liveness_polled_ns <= node->report_received_ns))
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE,
                         "no node of the cluster is responding; check that the nodes are running");

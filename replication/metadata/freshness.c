@@ -125,7 +125,7 @@ static void probe_ended(struct repl *repl, struct repli_call *call, int rc,
             f->probed_epoch_ns = repli_now(repl);
         f->probed_epoch = reply->epoch;
     }
-    f->checked_ns = f->probed_ns;
+    f->verified_ns = f->probed_ns;
     repli_freshness_cancel_probes(repl);
     /* LIVENESS requests from coordinator-only nodes may have been deferred until this lease was
      * renewed */
@@ -157,16 +157,16 @@ bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool for
                                   uint64_t *recheck_ns)
 {
     const struct repli_freshness *f = &repl->metadata->freshness;
-    const uint64_t now_ns = repli_now(repl), renew_ns = f->checked_ns + MEMBER_LEASE_NS / 2;
+    const uint64_t now_ns = repli_now(repl), renew_ns = f->verified_ns + MEMBER_LEASE_NS / 2;
     *recheck_ns = now_ns + repl->config.schema_lease_ns;
     if (!repl->config.schema_lease_ns || repl->closing || repli_self_index(repl) < 0 ||
         repl_stage(repl) != REPL_MEMBER)
         return false;
-    if (f->checked_ns + (force ? 0 : MEMBER_LEASE_NS) < since_ns)
+    if (f->verified_ns + (force ? 0 : MEMBER_LEASE_NS) < since_ns)
         return send_probes(repl);
     if (now_ns >= renew_ns)
         (void)send_probes(repl); /* in the background, so that a busy member does not wait */
-    if (*recheck_ns > f->checked_ns + MEMBER_LEASE_NS)
-        *recheck_ns = f->checked_ns + MEMBER_LEASE_NS;
+    if (*recheck_ns > f->verified_ns + MEMBER_LEASE_NS)
+        *recheck_ns = f->verified_ns + MEMBER_LEASE_NS;
     return repl_epoch(repl) < f->probed_epoch && now_ns - f->probed_epoch_ns < CATCH_UP_NS;
 }

@@ -327,7 +327,7 @@ void repli_join_form_cluster(struct repl *repl)
  *
  * If another member is listed there, proposes to set that member's address to a placeholder.
  * Whenever the result is false, another step of the state machine follows. */
-static bool claim_address(struct repl *repl, int replaced_member)
+static bool acquire_address(struct repl *repl, int replaced_member)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];
     int holder = ring_member_find_address(repl->ring, repl->own_address);
@@ -363,7 +363,7 @@ static void update_member(struct repl *repl, const struct ring_member *self)
     bool upgraded = self->version != repl->config.versions.greatest;
     if (self->gone || !(moved || relocated || upgraded))
         return;
-    if (!moved || claim_address(repl, -1))
+    if (!moved || acquire_address(repl, -1))
         propose_own_change(repl, RING_CHANGE_ADDRESS);
 }
 
@@ -375,7 +375,7 @@ static void check_old_address(struct repl *repl, struct base_slice address);
 
 /* Another node with this host ID could be running at the address that the ring records for it. That
  * is ruled out if the address is this node's own, is unknown, or has been probed without finding
- * such a node (`checked_address`, invariant 3). */
+ * such a node (`verified_address`, invariant 3). */
 bool repli_join_owns_host_id(const struct repl *repl)
 {
     int self = repli_self_index(repl);
@@ -383,7 +383,7 @@ bool repli_join_owns_host_id(const struct repl *repl)
         return false;
     struct base_slice recorded = repl->ring->members[self].address;
     return base_slice_equal(recorded, repl->own_address) || ring_address_is_placeholder(recorded) ||
-           base_slice_equal(recorded, base_slice_str(repl->join->checked_address));
+           base_slice_equal(recorded, base_slice_str(repl->join->verified_address));
 }
 
 /* Runs a step for a node that the ring lists as JOINING. */
@@ -438,7 +438,7 @@ static void replace(struct repl *repl)
     if (other < 0) {
         repli_join_refuse(repl, "cannot replace %s: it is not a member of the cluster", name);
     } else if (!repl_is_alive(repl, ring->members[other].host_id)) {
-        if (!claim_address(repl, other))
+        if (!acquire_address(repl, other))
             return;
         if (!j->loss_logged)
             warn_of_loss(repl, (uint16_t)other);
@@ -521,7 +521,7 @@ static void step_as_non_member(struct repl *repl)
         }
         if (repl->config.replace.len)
             replace(repl);
-        else if (claim_address(repl, -1))
+        else if (acquire_address(repl, -1))
             propose_own_change(repl, RING_CHANGE_JOIN);
     }
 }
@@ -548,7 +548,7 @@ static void on_old_address_response(struct repl *repl, struct repli_call *call, 
         return;
     /* The check passes if another node responds, nothing listens, or CHECKS_MAX attempts fail. */
     if (rc == BASE_OK || rc == BASE_E_UNAVAILABLE || ++j->checks >= CHECKS_MAX) {
-        memcpy(j->checked_address, j->checking_address, sizeof j->checked_address);
+        memcpy(j->verified_address, j->checking_address, sizeof j->verified_address);
         j->checks = 0;
     }
     repli_join_step_after(repl, 0);
@@ -659,7 +659,7 @@ static bool advance_catch_up(struct repl *repl)
         waits |= j->catch_up_calls[i].pending;
     /* A checked old address means that this node has moved. The other members may have moved too,
      * so wait until one of them has been found. */
-    waits |= j->checked_address[0] && !has_live_peer(repl);
+    waits |= j->verified_address[0] && !has_live_peer(repl);
 
     j->has_caught_up = !waits || repli_now(repl) >= j->catch_up_until_ns;
     if (!j->has_caught_up)

@@ -103,7 +103,7 @@ struct repli_join {
     uint64_t catch_up_until_ns; /* deadline of that catch-up; 0 before it starts */
     bool has_caught_up;         /* the catch-up has ended, possibly at its deadline */
     /* the recorded address at which no other process has this node's host ID, or empty */
-    char checked_address[RING_ADDRESS_LEN_MAX + 1];
+    char verified_address[RING_ADDRESS_LEN_MAX + 1];
     char checking_address[RING_ADDRESS_LEN_MAX + 1]; /* destination of `check_call` */
     unsigned checks;                                 /* failed attempts of `check_call` */
     /* One META_SEED request per seed. A cluster's only member sends them to find out whether

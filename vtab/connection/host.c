@@ -381,10 +381,10 @@ bool vtabi_host_is_interrupted(void *arg)
 #endif
     sqlite3_stmt *probe = NULL;
     int64_t now_us = node_wall_us();
-    if (host->is_in_vfs || (now_us >= host->interrupt_checked_us &&
-                            now_us - host->interrupt_checked_us < INTERRUPT_CHECK_US))
+    if (host->is_in_vfs || (now_us >= host->interrupt_polled_us &&
+                            now_us - host->interrupt_polled_us < INTERRUPT_CHECK_US))
         return false;
-    host->interrupt_checked_us = now_us;
+    host->interrupt_polled_us = now_us;
     int rc = sqlite3_prepare_v2(host->db, "SELECT 1", -1, &probe, NULL);
     if (rc == SQLITE_OK)
         rc = sqlite3_step(probe);

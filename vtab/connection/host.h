@@ -155,7 +155,7 @@ struct vtabi_host {
     uint64_t random_id;                   /* identifies the connection in the tables that it owns */
     int encoding;                         /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
     uint64_t uuid_ticks;                  /* timestamp of the last timeuuid, in 100 ns units */
-    int64_t interrupt_checked_us;         /* time of the last check for an interrupt */
+    int64_t interrupt_polled_us;          /* time of the last check for an interrupt */
     uint64_t filter_count;                /* xFilter calls on all tables */
     uint64_t plan_count;                  /* xBestIndex calls on all tables */
     struct vtabi_plan_history *histories; /* a cache that xBestIndex allocates, or NULL */

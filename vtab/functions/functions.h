@@ -29,10 +29,10 @@ struct vtabi_function_cursor {
     struct base_buf scratch; /* empty when a scan starts */
     sqlite3_int64 rowid;     /* counts from 0, unless `start` sets it */
     bool has_row;
-    /* The claim on the statement's snapshot, which lasts from one scan to the next. */
+    /* The hold on the statement's snapshot, which lasts from one scan to the next. */
     struct vtabi_function_hold {
         struct vtabi_link *link; /* NULL if there is none */
-        struct node_snapshot_hold claim;
+        struct node_snapshot_hold snapshot;
     } hold;
     sqlite3_value *arguments[VTABI_ARGUMENTS_MAX]; /* copies; NULL if not given */
 };

@@ -126,7 +126,7 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
 static int take_hold(struct vtabi_link *link, const struct model_table *table,
                      struct vtabi_function_hold *out, struct base_err *err)
 {
-    BASE_TRY(vtabi_txn_hold_snapshot(link, table, &out->claim, err));
+    BASE_TRY(vtabi_txn_hold_snapshot(link, table, &out->snapshot, err));
     out->link = link;
     link->cursor_count++;
     return BASE_OK;
@@ -137,7 +137,7 @@ static void release_hold(struct vtabi_function_hold hold)
     if (!hold.link)
         return;
 
-    node_session_release_snapshot(hold.link->session, hold.claim);
+    node_session_release_snapshot(hold.link->session, hold.snapshot);
     hold.link->cursor_count--;
 }
 

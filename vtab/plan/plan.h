@@ -183,7 +183,7 @@ struct vtabi_plan_history {
     bool has_builtin_aggregate;          /* the plan's min() or max() is known to be SQLite's own */
     bool is_k_as_written, has_no_stored_sql; /* results of vtab/search/search_text.c */
     /* What vtabi_check_comparisons() has found in the statement's text. */
-    enum { VTABI_TEXT_UNCHECKED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
+    enum { VTABI_TEXT_UNEXAMINED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
     uint64_t quiet_until_ns; /* see vtabi_usage_end() */
 };
 

@@ -158,7 +158,7 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
 {
     struct vtabi_plan_search *search = &plan->search;
     struct sqlite3_index_constraint_usage *usage = info->aConstraintUsage;
-    const int last_checked_argument = *argc;
+    const int last_tested_argument = *argc;
     for (int i = 0; i < info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &info->aConstraint[i];
         const enum vtabi_search_input input = classify(table, c);
@@ -179,7 +179,7 @@ void vtabi_search_plan_pass_operands(const struct vtabi_table *table, sqlite3_in
         const int argument = usage[i].argvIndex;
         const bool is_tested = add_term(table, info, i, search, argc) ||
                                (argument && argument <= tested_count) ||
-                               argument > last_checked_argument;
+                               argument > last_tested_argument;
         if (is_tested && search->condition_count < BASE_COUNT(search->conditions))
             search->conditions[search->condition_count++] = outline(table, info, i);
         else if (!is_fixed(search, c->iColumn))

@@ -6,7 +6,7 @@
  *    nothing, and neither does NULL. A range bound moves to the nearest value of the type (c < 7.5
  *    becomes c <= 7).
  * 2. IN lists are expanded to their Cartesian product. Partitions and slices are sorted and
- *    deduplicated, so that rows arrive in the order that the plan claims.
+ *    deduplicated, so that rows arrive in the order that the plan promises.
  * 3. A bound is a position before or after a value. For a descending column, the lower and upper
  *    bounds are swapped.
  * 4. On a text column the result may include too many rows, because SQLite tests the term again

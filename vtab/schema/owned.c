@@ -366,20 +366,20 @@ static bool may_have_been_detached(const struct model_table *table)
            (model_table_get_sql_definition(table).len || !model_table_get_arrow_types(table).len);
 }
 
-/* The outcomes of claim_name(). */
-enum claim {
-    CLAIM_FREE,    /* no table has the preferred CQL name */
-    CLAIM_PENDING, /* a table that is being dropped or renamed has it, or one of temp or main */
-    CLAIM_ADOPTED, /* the definition uses the table that has it */
+/* The outcomes of reserve_name(). */
+enum name_state {
+    NAME_FREE,    /* no table has the preferred CQL name */
+    NAME_PENDING, /* a table that is being dropped or renamed has it, or one of temp or main */
+    NAME_ADOPTED, /* the definition uses the table that has it */
 };
 
 /* Records `name` as the SQL name of the table, and makes its CQL name available, now or at the
  * commit. `definition` is NULL for a RENAME. An orphan, which a failed migration leaves, is set
  * aside. Returns EXISTS if the name would never become free, and the table that has it cannot be
  * adopted. After a failure, SQLite undoes the record with the statement. */
-static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const char *name,
-                      const struct sql_definition *definition, enum claim *claim,
-                      struct base_err *err)
+static int reserve_name(struct vtabi_table *table, struct vtabi_link *link, const char *name,
+                        const struct sql_definition *definition, enum name_state *state,
+                        struct base_err *err)
 {
     const struct vtabi_owned_changes *changes = *find_changes(link, table->schema);
     const char *owning_db = changes->owning_db;
@@ -403,21 +403,21 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
                                            table->node_spec, may_have_been_detached(holder), err);
 
     if (rc != BASE_OK || !holder) {
-        *claim = CLAIM_FREE;
+        *state = NAME_FREE;
     } else if (node_is_owned_by(holder, owning_db)
                    ? vtabi_find_record(&records, holder) != NULL
                    : is_owned_by_sibling(table, link, holder, &arena)) {
-        *claim = CLAIM_PENDING;
+        *state = NAME_PENDING;
     } else if (vtabi_may_be_attached(db, table->schema, holder)) {
         rc = base_err_set(err, BASE_E_EXISTS,
                           "table " NODE_DEFAULT_KEYSPACE ".%.*s already exists in %s, and another "
                           "virtual table is attached to it; choose another name",
                           BASE_SLICE_ARG(holder->name), link->dir);
     } else if (vtabi_is_orphan(holder, &records, owning_db)) {
-        *claim = CLAIM_FREE;
+        *state = NAME_FREE;
         rc = vtabi_set_orphan_aside(link->node, holder, owning_db, err);
     } else {
-        *claim = CLAIM_ADOPTED;
+        *state = NAME_ADOPTED;
         rc = definition
                  ? adopt_table(table, definition, owning_db, schema, holder, err)
                  : fail_name_taken(link, holder, "no definition in this database owns it", err);
@@ -442,21 +442,21 @@ int vtabi_owned_create(struct vtabi_table *table, const struct sql_definition *d
 {
     struct vtabi_link *link = table->link;
     struct vtabi_owned_changes *changes = get_changes(link, table->schema);
-    enum claim claim = CLAIM_FREE;
+    enum name_state state = NAME_FREE;
 
     table->id = vtabi_make_random_uuid();
     if (!changes)
         return base_err_no_memory(err, NULL);
 
     BASE_TRY(node_prepare_write(link->session, err));
-    BASE_TRY(claim_name(table, link, table->name, definition, &claim, err));
-    if (claim == CLAIM_ADOPTED)
+    BASE_TRY(reserve_name(table, link, table->name, definition, &state, err));
+    if (state == NAME_ADOPTED)
         return BASE_OK;
 
     if (base_buf_put(&changes->created, &table->id, sizeof table->id) != BASE_OK)
         return base_err_no_memory(err, NULL);
 
-    const struct node_cql_name name = claim == CLAIM_FREE
+    const struct node_cql_name name = state == NAME_FREE
                                           ? node_make_preferred_name(table->name, table->id)
                                           : node_make_provisional_name(table->name, table->id);
     /* Outside a transaction the table needs no mark. If the CREATE does not commit, the table stays
@@ -543,7 +543,7 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
 
 /* Sets *is_own if the definition may drop or rename `stored`, the table that it uses. A restored or
  * copied table must match the definition, and must not have the record of another one. The
- * definition takes over a table that no other database claims. */
+ * definition takes over a table that no other database owns. */
 static int test_ownership(struct vtabi_table *table, const struct vtabi_link *link,
                           const char *owning_db, const struct model_table *stored, bool *is_own,
                           struct base_err *err)
@@ -604,7 +604,7 @@ static int record_change(struct vtabi_table *table, struct vtabi_link *link, con
 {
     struct vtabi_owned_changes *changes = link ? get_changes(link, table->schema) : NULL;
     struct base_uuid id = table->id;
-    enum claim claim;
+    enum name_state state;
     if (link && !changes)
         return base_err_no_memory(err, NULL);
     if (link)
@@ -617,7 +617,8 @@ static int record_change(struct vtabi_table *table, struct vtabi_link *link, con
         return vtabi_registry_put(table->host->db, table->schema, id, table->name, true,
                                   table->node_spec, err);
     table->id = id;
-    return link ? claim_name(table, link, name, NULL, &claim, err) : record_name(table, name, err);
+    return link ? reserve_name(table, link, name, NULL, &state, err)
+                : record_name(table, name, err);
 }
 
 int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const char *name,

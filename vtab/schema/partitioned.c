@@ -34,8 +34,8 @@ struct vtabi_partitioned {
     /* The names that have both kinds of table, each followed by a NUL, at this hash and this schema
      * cookie of the main database. */
     struct base_buf collisions;
-    uint64_t checked_hash;
-    uint32_t checked_cookie;
+    uint64_t verified_hash;
+    uint32_t verified_cookie;
 };
 
 static sqlite3_file *find_file(sqlite3 *db, const char *schema)
@@ -188,18 +188,18 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     struct vtabi_partitioned *p = host->partitioned;
     const uint32_t cookie = read_field(file, COOKIE_AT);
     p->encoding = read_field(file, ENCODING_AT);
-    if (is_commit && cookie == p->checked_cookie)
+    if (is_commit && cookie == p->verified_cookie)
         return BASE_OK;
 
     follow_keyspace(p);
     if (is_commit)
         return check_commit(p, file, err);
 
-    if (cookie != p->checked_cookie || p->hash != p->checked_hash) {
+    if (cookie != p->verified_cookie || p->hash != p->verified_hash) {
         base_buf_reset(&p->collisions);
         BASE_TRY(list_collisions(p, file, &p->collisions, err));
-        p->checked_cookie = cookie;
-        p->checked_hash = p->hash;
+        p->verified_cookie = cookie;
+        p->verified_hash = p->hash;
     }
 
     const char *names = (const char *)p->collisions.data;

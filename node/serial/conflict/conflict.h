@@ -71,7 +71,7 @@ enum nodei_lock_scope {
     NODEI_LOCK_TABLES,     /* it locks their tables, and excludes others with this scope */
 };
 enum nodei_txn_flag {
-    /* Lock the read set, validate its first `checked_len` bytes, and take a new snapshot. */
+    /* Lock the read set, validate its first `validated_len` bytes, and take a new snapshot. */
     NODEI_TXN_ADVANCES = 1,
     NODEI_TXN_MAY_STAY = 2,    /* if that validation fails, keep the old snapshot */
     NODEI_TXN_OMITS_READS = 4, /* `reads` was not sent */
@@ -90,7 +90,7 @@ struct nodei_txn_state {
     enum nodei_lock_scope scope;
     unsigned flags; /* enum nodei_txn_flag, for the current request */
     struct base_slice reads;
-    size_t checked_len;
+    size_t validated_len;
 };
 
 /* Locks (locks.c). */

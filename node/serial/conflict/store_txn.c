@@ -322,8 +322,8 @@ static void copy_snapshot(struct node_session *session)
 }
 
 /* Locks the read set as the transaction's scope says, and replaces *snapshot by a new one in which
- * the first `checked_len` bytes of the read set still hold. */
-static int advance(struct node_session *session, size_t checked_len,
+ * the first `validated_len` bytes of the read set still hold. */
+static int advance(struct node_session *session, size_t validated_len,
                    struct nodei_snapshot *snapshot, struct base_err *err)
 {
     const struct nodei_txn_state *state = session->serial.txn_state;
@@ -339,8 +339,8 @@ static int advance(struct node_session *session, size_t checked_len,
     BASE_TRY(take_snapshot(session, &next, err));
     struct lsm_read_snapshot *const snapshots[2] = {snapshot->rows, next.rows};
     const int rc =
-        checked_len && has_rivals(session)
-            ? validate(session, base_slice(state->reads.data, checked_len), snapshots, err)
+        validated_len && has_rivals(session)
+            ? validate(session, base_slice(state->reads.data, validated_len), snapshots, err)
             : BASE_OK;
     if (rc != BASE_OK) {
         lsm_read_snapshot_release(next.rows);
@@ -405,7 +405,7 @@ int nodei_store_txn_update(struct node_session *session, const struct model_tabl
 
     int rc = BASE_OK;
     if (state->flags & NODEI_TXN_ADVANCES)
-        rc = advance(session, state->checked_len, &snapshot, err);
+        rc = advance(session, state->validated_len, &snapshot, err);
     else if (!snapshot.rows && state->flags & NODEI_TXN_OMITS_READS)
         rc = report_conflict("the transaction's snapshot was lost", err);
     else if (!snapshot.rows)

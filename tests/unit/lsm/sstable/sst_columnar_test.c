@@ -158,8 +158,8 @@ TEST_LOOP(columnar_blocks_save_space_and_are_near_the_block_size, 0, BASE_COUNT(
                                                       BASE_COMPRESS_LZ4, "t.sst");
     const bool is_columnar = choices[_i].rows_min > 0;
     const struct extremes e = find_extremes("t.sst");
-    ck_assert(rows.features == 0 && rows.columnar_block_count == 0 && !rows.is_columnar_checked);
-    ck_assert(info.is_columnar_checked);
+    ck_assert(rows.features == 0 && rows.columnar_block_count == 0 && !rows.is_columnar_validated);
+    ck_assert(info.is_columnar_validated);
     ck_assert_uint_eq(info.features, is_columnar ? LSM_SSTABLE_COLUMNAR : 0);
     ck_assert_uint_eq(info.columnar_block_count, is_columnar ? info.block_count : 0);
     ck_assert_uint_ge(e.rows_min, choices[_i].rows_min);
