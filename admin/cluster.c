@@ -4,13 +4,11 @@
  * admini_snapshot_open() copies the cluster state in a single call on the event loop's thread, and
  * the result is built on the caller's thread. A result is therefore a consistent snapshot, and
  * building it does not block the loop. */
-#include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 
 #include "admin/admin.h"
 #include "admin/admin_private.h"
-#include "backup/backup.h"
 #include "config.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"

@@ -9,7 +9,6 @@
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
-#include "ring/ring.h"
 
 /* The describering command. */
 

@@ -8,7 +8,6 @@
 #include "admin/render/render.h"
 #include "model/schema/change.h"
 #include "node/backend/backend.h"
-#include "node/client.h"
 #include "ring/members.h"
 
 #define DRY_RUN_OPTION "--dry-run" /* decommission shares the parser, but not this option */

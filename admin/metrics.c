@@ -7,7 +7,6 @@
 
 #include "admin/admin.h"
 #include "admin/admin_private.h"
-#include "backup/backup.h"
 #include "config.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"

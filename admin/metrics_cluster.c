@@ -8,8 +8,6 @@
 
 #include "admin/admin_private.h"
 #include "auth/auth.h"
-#include "node/query/statements.h"
-#include "replication/replication.h"
 
 /* The exported latency histograms use every third bucket bound of `base_histogram`, so each bound
  * is 1.73 times the previous one. The bounds do not depend on the observed values, and end at

@@ -11,7 +11,6 @@
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
-#include "ring/members.h"
 
 enum { POLL_NS = 5 * 1000 * 1000, NAMED_HOSTS_MAX = 256 };
 

@@ -7,7 +7,6 @@
 
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
-#include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/repair/rebuild.h"
 #include "replication/replication.h"

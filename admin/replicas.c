@@ -6,10 +6,8 @@
 #include "admin/admin.h"
 #include "base/consistency.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
-#include "ring/ring.h"
 
 struct admin_replicas {
     const struct model_keyspace *keyspace; /* valid only during the call on the event loop */

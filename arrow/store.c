@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 
 #include "admin/admin.h"
-#include "backup/backup.h"
 #include "base/consistency.h"
 #include "server/server.h"
 #include "vtab/database/link.h"

@@ -4,7 +4,6 @@
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/system_keyspaces.h"
-#include "model/type/type.h"
 #include "node/query/owned_tables.h"
 #include "sql/alter.h"
 

@@ -1,11 +1,9 @@
 /* Decisions about permissions (rights.h), and the authorizer that applies them to statements.
  * docs/decisions/0072 has the design. */
-
 #include <stdlib.h>
 
 #include "auth/auth_private.h"
 #include "cql/auth/requirements.h"
-#include "node/client.h"
 #include "node/query/statements.h"
 
 /* The grants of one role. */

@@ -7,7 +7,6 @@
 
 #include "auth/auth_private.h"
 #include "base/log.h"
-#include "node/cluster/service.h"
 
 enum { WINDOW_S = 10, LINES_MAX = 10, NAME_BYTES_MAX = 64 };
 enum { ESCAPED_SIZE = 4 * NAME_BYTES_MAX + sizeof "..." };

@@ -8,7 +8,6 @@
 
 #include "auth/auth_private.h"
 #include "base/consistency.h"
-#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

@@ -2,7 +2,6 @@
  * GRANT does the same on the event loop, which a standalone store does not have. */
 #include "auth/auth.h"
 #include "auth/directory.h"
-#include "cql/cql.h"
 #include "node/client.h"
 #include "node/query/statements.h"
 

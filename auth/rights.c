@@ -24,7 +24,6 @@
 #include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
-#include "node/cluster/service.h"
 
 /* The shortest interval of background reads, and the longest after an inconclusive one. */
 #define REFRESH_NS_MIN UINT64_C(250000000)

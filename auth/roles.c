@@ -13,7 +13,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "auth/auth.h"
 #include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "cql/auth/requirements.h"

@@ -11,7 +11,6 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "node/client.h"
-#include "node/cluster/service.h"
 
 /* The statement waits for this many removals. The others are made in the background. */
 enum { AWAITED_REMOVALS_MAX = 100 };

@@ -4,7 +4,6 @@
 #include "base/consistency.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "node/cluster/service.h"
 #include "replication/replication.h"
 
 /* The first check waits for the write of the grant that added the columns for IDs. */

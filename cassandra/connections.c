@@ -12,7 +12,6 @@
 #include "base/log.h"
 #include "cassandra/cassandra_private.h"
 #include "net/tls.h"
-#include "node/client.h"
 #include "node/core/parts.h"
 #include "node/session/sync.h"
 

@@ -6,7 +6,6 @@
 #include "base/consistency.h"
 #include "cassandra/cassandra_private.h"
 #include "node/backend/backend.h"
-#include "node/client.h"
 
 /* This is Apache Cassandra's default, because ordinary roles cannot read the option. */
 enum { PERMISSIONS_VALIDITY_MS = 2000, INTERRUPT_POLL_US = 10000 };

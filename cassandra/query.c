@@ -2,7 +2,6 @@
  * same meaning as for any other client and aggregates are computed near the data. */
 #include "base/redact/redact.h"
 #include "cassandra/cassandra_private.h"
-#include "cql/exec.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 

@@ -19,7 +19,6 @@
 #include "cql/ddl/annotation.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
-#include "node/client.h"
 
 #define LEASE_NS UINT64_C(1000000)
 #define LEASE_WITH_EVENTS_NS UINT64_C(1000000000)

@@ -13,7 +13,6 @@
 
 #include "base/log.h"
 #include "cassandra/cassandra_private.h"
-#include "node/client.h"
 
 enum {
     PROBE_TIMEOUT_MS = 5000, /* Timeout of a probe. */

@@ -6,7 +6,6 @@
 #include "cql/modify/rows.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "node/client.h"
 #include "node/os/host.h"
 
 enum {

@@ -4,7 +4,6 @@
 
 #include "admin/admin.h"
 #include "cli/command_table.h"
-#include "node/client.h"
 
 /* Help texts that several commands share. */
 #define NODE_HELP "A NODE can be written as node2, 2 or 127.0.0.2."

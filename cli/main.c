@@ -10,7 +10,6 @@
 
 #include "admin/admin.h"
 #include "cli/command_table.h"
-#include "node/client.h"
 
 enum { TIMEOUT_S_MAX = 2000000 };
 

@@ -8,7 +8,6 @@
 #include "admin/admin.h"
 #include "base/err.h"
 #include "cli/command_table.h"
-#include "node/client.h"
 
 enum { JOBS_MAX = 1024 };
 

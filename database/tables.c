@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "admin/admin.h"
-#include "backup/backup.h"
 #include "base/checksum.h"
 #include "model/schema/database.h"
 #include "model/schema/schema.h"

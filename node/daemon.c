@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
 

@@ -25,7 +25,6 @@
 
 #include "base/fs.h"
 #include "base/log.h"
-#include "cql/exec.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
 #include "node/client.h"

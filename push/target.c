@@ -6,7 +6,6 @@
 
 #include "backup/backup.h"
 #include "base/checksum.h"
-#include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
 #include "node/outbox/outbox.h"

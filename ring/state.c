@@ -21,7 +21,6 @@
 #include "base/checksum.h"
 #include "base/container/compare.h"
 #include "base/json.h"
-#include "model/schema/schema.h"
 #include "ring/ring_private.h"
 
 enum {

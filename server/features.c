@@ -1,8 +1,6 @@
 /* The list of features, which all front ends share. */
-
 #include "admin/admin.h"
 #include "auth/auth.h"
-#include "backup/backup.h"
 #include "cassandra/cassandra.h"
 #include "node/query/statements.h"
 #include "server/http/http.h"

@@ -13,7 +13,6 @@
 #include "model/schema/constraint.h"
 #include "model/sql/column.h"
 #include "model/sql/time.h"
-#include "model/type/key.h"
 #include "sql/parser.h"
 
 #define DEPTH_MAX 32

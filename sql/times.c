@@ -6,7 +6,6 @@
 
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
-#include "model/sql/column.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,6 @@
  * A file is identified by its contents, not its name: the first matching entry of `kinds` applies.
  * Files are only read, so those of a running node can be inspected. Corruption is reported on a
  * line of its own, printing continues after it, and the command fails at the end. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 

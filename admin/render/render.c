@@ -6,7 +6,6 @@
 
 #include "admin/render/render.h"
 #include "base/json.h"
-#include "node/client.h"
 
 struct label {
     const char *key, *text;

@@ -11,7 +11,6 @@
 #include "model/sql/column.h"
 #include "model/type/key.h"
 #include "node/query/create_table.h"
-#include "node/query/owned_tables.h"
 #include "sql/definition.h"
 #include "sql/token.h"
 

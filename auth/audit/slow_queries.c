@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "base/redact/redact.h"
 #include "cql/core/ast.h"
-#include "node/cluster/service.h"
 
 enum { TEXT_MAX = 600 };
 

@@ -11,7 +11,6 @@
 #include "base/checksum.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
-#include "model/type/type.h"
 #include "node/client.h"
 
 #define TICKS_PER_US 10 /* resolution of model_list_position() */

@@ -1,8 +1,6 @@
 /* Imports snapshots into a live table (snapshots.h). Their SSTables are merged and written through
  * backup_load_source(), so the store never adopts a file, and the rows reach the present
  * replicas. */
-#include <stdio.h>
-
 #include "backup/local/load.h"
 #include "backup/local/protection.h"
 #include "backup/local/snapshot_files.h"
@@ -15,7 +13,6 @@
 #include "model/schema/database.h"
 #include "model/schema/legacy.h"
 #include "node/client.h"
-#include "node/core/parts.h"
 #include "node/session/sync.h"
 
 /* A snapshot that has been opened. */

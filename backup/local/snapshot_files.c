@@ -8,7 +8,6 @@
 #include "cql/ddl/describe.h"
 #include "lsm/core/snapshot.h"
 #include "model/type/type.h"
-#include "node/core/parts.h"
 #include "node/query/owned_tables.h"
 #include "ring/members.h"
 

@@ -3,9 +3,7 @@
  * A copy takes every file. Any other restore first takes each store's manifest, which gives it the
  * SSTables that it needs. It also reads these through, so that damage which a file had before the
  * backup is found before the target is changed. */
-#include <inttypes.h>
 #include <stdatomic.h>
-#include <stdio.h>
 
 #include "backup/restore/restore_private.h"
 #include "base/container/compare.h"

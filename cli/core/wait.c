@@ -8,7 +8,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "cli/core/command.h"
 
 enum { NOTICE_AFTER_S = 5, MESSAGE_SIZE = 1024 };

@@ -18,7 +18,6 @@
 
 #include "base/consistency.h"
 #include "cli/backup/copy.h"
-#include "cli/core/wait.h"
 #include "cli/db/db_private.h"
 #include "database/client.h"
 #include "node/client.h"

@@ -1,7 +1,6 @@
 /* Commands that the shell executes itself, such as CONSISTENCY, TRACING and SHOW. Their syntax and
  * output follow cqlsh. */
 #include "base/consistency.h"
-#include "cassandra/cassandra.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
 #include "cli/text/statement.h"
@@ -9,7 +8,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <strings.h>
 
 enum { WORDS_MAX = 8, SOURCE_DEPTH_MAX = 10 };
 

@@ -6,7 +6,6 @@
  * 2. Bind markers in a user's statement are identified by name. A column's marker gets that
  *    column's value, and [limit], [ttl] and [timestamp] get values of their own. */
 #include "cli/text/statement.h"
-#include "cassandra/cassandra.h"
 #include "cli/stress/stress_private.h"
 
 #include <errno.h>

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "base/json.h"
-#include "cassandra/cassandra.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "cli/stress/stress_private.h"

@@ -6,7 +6,6 @@
  *    addresses that the cluster reports. */
 #include <stdio.h>
 
-#include "cassandra/cassandra.h"
 #include "cli/stress/stress_private.h"
 
 enum { ROUTE_LEN_MAX = 16 };

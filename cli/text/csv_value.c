@@ -4,7 +4,6 @@
  * 1. The recursion depth is limited by the nesting depth of the type, which is itself bounded.
  * 2. Trailing text after a value is an error, so a field is never accepted in part. */
 #include <ctype.h>
-#include <strings.h>
 #include <time.h>
 
 #include "cli/text/csv.h"

@@ -1,6 +1,5 @@
 /* Result tables in cqlsh's layout (table.h). Headers are left-aligned and values right-aligned. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "cli/text/format.h"
 #include "cli/text/table.h"

@@ -3,7 +3,6 @@
  *
  * Invariant: if a row does not fit, result.rows and row_count are left unchanged. */
 #include "base/container/arena_array.h"
-#include "base/json.h"
 #include "cql/auth/masks.h"
 #include "cql/function/function.h"
 #include "cql/function/mask.h"

@@ -2,7 +2,6 @@
  * resolves to an index in the array of values, after those of the bind markers: column i of a LET
  * has the index `first` + i. */
 #include "cql/transaction/transaction_private.h"
-#include "model/schema/table.h"
 
 const struct cqli_let *cqli_let_find(const struct cqli_transaction *t, struct base_slice name)
 {

@@ -1,7 +1,6 @@
 /* Parsing and reading of columnar blocks (columnar.h). columnar_build.c writes them. */
 #include "model/columnar/columnar.h"
 
-#include "model/schema/table.h"
 #include "model/type/key.h"
 
 enum {

@@ -5,7 +5,6 @@
 #include "model/schema/index_options.h"
 #include "model/schema/mask.h"
 #include "model/schema/sasi.h"
-#include "model/schema/schema_private.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 

@@ -10,8 +10,6 @@
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
 
-#include <strings.h>
-
 bool model_type_has_duration(const struct model_type *type)
 {
     if (type->kind == MODEL_TYPE_DURATION)

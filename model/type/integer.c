@@ -1,5 +1,4 @@
 /* The fixed-size integer types (big-endian two's complement) and boolean. */
-#include "model/type/arith.h"
 #include "model/type/kind.h"
 
 int modeli_signed_compare(struct base_slice a, struct base_slice b)

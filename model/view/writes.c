@@ -8,7 +8,6 @@
 #include "model/row/overwrite/overwrite.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "model/view/view.h"
 #include "model/view/view_private.h"
 

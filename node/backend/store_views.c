@@ -5,7 +5,6 @@
  *
  * Writes to tables with views are serialized by node->views_mutex, so each reads the rows as the
  * previous one left them. */
-#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"

@@ -20,7 +20,6 @@
 #include "node/buffer/buffer.h"
 #include "node/buffer/written_index.h"
 #include "node/buffer/written_rows.h"
-#include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
 

@@ -15,7 +15,6 @@
 #include "node/backend/backend.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/session/session.h"
 #include "node/session/write_checks.h"
 
 /* Runs cannot be merged across a savepoint, so each one that follows a write adds runs for

@@ -20,7 +20,6 @@
 #include "node/checked/read_validation.h"
 #include "node/session/protocol.h"
 #include "node/session/session.h"
-#include "node/session/write_checks.h"
 
 /* One range of an observation. */
 struct span {

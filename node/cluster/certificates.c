@@ -13,8 +13,6 @@
 #include "base/clock.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
 
 #define CHECK_INTERVAL_NS UINT64_C(1000000000)
 #define REMINDER_INTERVAL_NS UINT64_C(3600000000000)

@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "replication/replication.h"
 
 #define CLIENT_ADDRESSES_KEY "natives"

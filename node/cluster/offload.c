@@ -8,8 +8,6 @@
  *  3. The thread starts with the first job, blocks all signals, and sleeps without a timeout. */
 #include "node/cluster/offload.h"
 
-#include "node/os/os.h"
-
 enum { STACK_SIZE = 1 << 20 }; /* enough for the parser's deepest recursion */
 
 /* Calls `done` for the oldest finished job. Runs on the loop thread. */

@@ -4,7 +4,6 @@
  * if they have no other valid secret. */
 #include "base/log.h"
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
 
 #define RELOAD_INTERVAL_NS UINT64_C(1000000000)
 

@@ -11,8 +11,6 @@
 
 #include "base/log.h"
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
 #include "replication/replication.h"
 
 #define POLL_NS UINT64_C(100000000)

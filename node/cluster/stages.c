@@ -25,7 +25,6 @@
  *  6. While a stage has queued operations and could use another thread, one is on its way
  *     (`is_waking`). That thread summons the next if it leaves any operation queued. Reads that
  *     wait for the disk thus fill the pool, whereas a burst of cached reads costs few wakeups. */
-
 #include "base/health/degraded.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
@@ -39,7 +38,6 @@
 #include "node/cluster/owned_ranges.h"
 #include "node/core/changes_port.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 #include "replication/replication.h"
 
 enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, LOOP_WRITE_BYTES_MAX = 16 << 10 };

@@ -1,7 +1,5 @@
 /* Accessors for the cluster's state: readiness, address, transport and stage statistics. */
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
-#include "node/os/os.h"
 
 bool node_is_clustered(const struct node *node)
 {

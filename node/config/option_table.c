@@ -15,7 +15,6 @@
  *    request limit instead. */
 #include "lsm/lsm.h"
 #include "node/config/option.h"
-#include "node/config/settings.h"
 #include "node/config/snitch.h"
 #include "node/os/os.h"
 #include "ring/ring.h"

@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "base/redact/redact.h"
 #include "net/net.h"
-#include "node/config/settings.h"
 #include "node/os/os.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyz"

@@ -1,5 +1,4 @@
 /* Connects the node's options to the store's change logs (lsm/cdc/changes.h). */
-
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -8,7 +7,6 @@
 #include "base/fs.h"
 #include "lsm/cdc/changes.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 
 #define FLAG_DIR_NAME "cdc_raw_is_elsewhere"
 

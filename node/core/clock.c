@@ -3,7 +3,6 @@
  * attached to the data directory's owner use it too. */
 #include "base/timestamp/trusted_time.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 
 static struct base_mono_ns read_mono(struct base_clock *clock)
 {

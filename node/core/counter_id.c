@@ -14,7 +14,6 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 
 #define COUNTER_HOST "counter_host"
 #define VALUE_LEN (16 + 4 + 8)

@@ -5,13 +5,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/fs.h"
 #include "base/log.h"
 #include "cql/auth/permission.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "node/core/core.h"
 
 #define LOG_INTERVAL_NS UINT64_C(10000000000)
 

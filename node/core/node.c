@@ -1,9 +1,7 @@
 /* Accessors, health check and lock initialization of a node. */
-
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 
 struct base_uuid node_uuid_v4(struct base_random *random)
 {

@@ -12,7 +12,6 @@
 #include "model/schema/legacy.h"
 #include "model/schema/schema.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 
 enum { EPOCH_AT = 16, LOG_END_AT = 24, CHECKSUM_AT = 32, FILE_LEN = 40 };
 

@@ -4,7 +4,6 @@
 #include <time.h>
 
 #include "lsm/lsm.h"
-#include "model/row/merge.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"

@@ -33,7 +33,6 @@
 #include "cql/exec.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 
 #include <errno.h>
 #include <stdio.h>

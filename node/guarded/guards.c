@@ -14,7 +14,6 @@
  *  3. Once a guard has `must_be_alone`, all later ones do, and the buffer has one partition. */
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"

@@ -11,7 +11,6 @@
 #include "model/row/transaction.h"
 #include "model/schema/change.h"
 #include "node/backend/backends.h"
-#include "node/buffer/spill.h"
 #include "node/ipc/call.h"
 #include "node/serial/conflict/conflict.h"
 #include "node/session/session.h"

@@ -20,7 +20,6 @@
 #include "node/query/query.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
-#include "replication/cdc/messages.h"
 
 enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
 

@@ -29,7 +29,6 @@
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/session/session.h"
 
 struct txn_request {
     struct model_transaction spec;

@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 
 #include "base/err.h"
-#include "node/os/os.h"
 
 int node_guarded_fs_check(const struct node_guarded_fs *guard, struct base_err *err)
 {

@@ -7,7 +7,6 @@
 
 #include "base/clock.h"
 #include "node/client.h"
-#include "node/os/os.h"
 
 static void real_fill(struct base_random *random, void *buf, unsigned len)
 {

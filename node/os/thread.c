@@ -9,7 +9,6 @@
 
 #include "base/err.h"
 #include "node/client.h"
-#include "node/os/os.h"
 
 int node_thread_start(pthread_t *thread, const char *name, size_t stack_size,
                       void *(*run)(void *ctx), void *ctx, struct base_err *err)

@@ -1,7 +1,6 @@
 /* The rows of an outbox, and the recording of commits in it (outbox.h). */
 #include "node/outbox/outbox.h"
 
-#include "base/fs.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
@@ -12,7 +11,6 @@
 #include "node/os/os.h"
 #include "node/outbox/row_effect.h"
 #include "node/serial/commit_order.h"
-#include "node/session/session.h"
 
 #define ENTRY_BYTES 4096 /* an entry ends with the first row that reaches this size */
 /* A pass must write before it can free anything, so commits leave this much of the disk free, plus

@@ -7,10 +7,7 @@
 #include "cql/exec.h"
 #include "model/row/old_migration.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/config/snitch.h"
 #include "node/core/core.h"
-#include "node/system/system.h"
 #include "replication/replication.h"
 
 static int64_t date_write(void *node, const struct base_uuid *table_id, int64_t now_us)

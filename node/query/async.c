@@ -12,7 +12,6 @@
 #include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "node/query/administer.h"
 #include "node/query/guardrails.h"
 #include "node/query/query.h"

@@ -20,7 +20,6 @@
 #include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "node/query/query.h"
 #include "node/system/system.h"
 #include "replication/replication.h"

@@ -7,9 +7,7 @@
 
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/guardrails.h"
 #include "replication/replication.h"

@@ -5,7 +5,6 @@
 
 #include "cql/auth/permission.h"
 #include "cql/cql.h"
-#include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/statements.h"
 

@@ -16,8 +16,6 @@
 #include "base/container/compare.h"
 #include "base/log.h"
 #include "model/schema/schema.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "node/query/query.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -1,15 +1,11 @@
 /* Internal CQL queries; see statements.h. `done` is called only if node_async_start() returned
  * CQL_PENDING. node_async_end() is valid after either kind of completion. */
-#include "node/query/query.h"
-
 #include <limits.h>
 
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "node/query/administer.h"
 #include "replication/replication.h"
 

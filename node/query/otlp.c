@@ -13,10 +13,7 @@
 #include "base/log.h"
 #include "base/redact/redact.h"
 #include "config.h"
-#include "node/cluster/cluster.h"
-#include "node/core/core.h"
 #include "node/query/otlp.h"
-#include "node/query/query.h"
 
 #define BATCH_DELAY_NS UINT64_C(1000000000)
 #define TIMEOUT_MS 10000

@@ -21,7 +21,6 @@
 #include "node/checked/read_validation.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/os/os.h"
 #include "node/query/query.h"
 #include "node/serial/isolation.h"
 #include "node/session/session.h"

@@ -15,7 +15,6 @@
 #include "node/serial/conflict/conflict.h"
 #include "node/serial/isolation.h"
 #include "node/session/read.h"
-#include "node/session/session.h"
 
 int nodei_check_snapshot_kept(struct node_session *session, struct base_err *err)
 {

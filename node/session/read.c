@@ -13,7 +13,6 @@
 #include "model/columnar/vectors.h"
 #include "model/page/command.h"
 #include "model/row/index_terms.h"
-#include "model/row/rank.h"
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
 #include "node/buffer/lookup.h"

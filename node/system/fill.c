@@ -12,7 +12,6 @@
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "node/core/core.h"
 #include "node/system/system.h"
 
 #define VALUE_LEN_MAX ((size_t)16 << 20)

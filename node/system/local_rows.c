@@ -15,8 +15,6 @@
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/cluster/cluster.h"
-#include "node/config/snitch.h"
-#include "node/core/core.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 #include "ring/ring.h"

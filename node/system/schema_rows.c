@@ -11,7 +11,6 @@
 #include "model/schema/table_options.h"
 #include "model/type/type.h"
 #include "node/system/system.h"
-#include "ring/members.h"
 
 /* Returns the text in fill->row, which is usable as scratch space until the row ends. `rc` is the
  * result of writing `what` there. */

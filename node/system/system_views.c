@@ -8,9 +8,6 @@
 #include "base/redact/redact.h"
 #include "lsm/activity/activity.h"
 #include "lsm/lsm.h"
-#include "node/cluster/cluster.h"
-#include "node/core/backups.h"
-#include "node/core/core.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "model/schema/schema.h"
-#include "node/core/core.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 

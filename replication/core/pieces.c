@@ -10,8 +10,6 @@
 
 #include <stdlib.h>
 
-#include "replication/replication.h"
-
 #define PIECES_PER_MESSAGE 8 /* small pieces delay the other messages of a lane less */
 #define TRANSFERS_MAX 256    /* together they hold at most REPLI_BODY_SIZE_MAX bytes */
 

@@ -1,7 +1,6 @@
 /* The latencies of the requests that this node has coordinated, by table, like the coordinator
  * timers of Cassandra's TableMetrics. A table's entry is created by its first request, and freed
  * when the table leaves the schema. A request is not recorded if memory runs out. */
-#include "base/clock.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"

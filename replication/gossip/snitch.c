@@ -19,7 +19,6 @@
 #include "base/log.h"
 #include "replication/core/core.h"
 #include "replication/gossip/gossip.h"
-#include "replication/replication.h"
 #include "ring/members.h"
 
 #define FLOOR_NS UINT64_C(1000000)

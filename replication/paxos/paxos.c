@@ -7,7 +7,6 @@
 #include "base/health/degraded.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
-#include "replication/replication.h"
 #include "ring/members.h"
 
 /* Returns whether the read covers the instance's partition. */

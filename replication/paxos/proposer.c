@@ -29,7 +29,6 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
-#include "model/type/key.h"
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
 #include "replication/lwt/evaluate.h"

@@ -8,7 +8,6 @@
 
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
-#include "replication/replication.h"
 #include "ring/members.h"
 
 /* How long an instance keeps its last done ballot in memory and reports it in promises. Replicas

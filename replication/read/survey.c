@@ -11,9 +11,7 @@
  *  2. No node has omitted a row before the horizon (by_rank.c), which is the rank of candidate
  *     number `count`. If too few rows remain up to it, the survey is repeated with a greater count.
  *  3. A survey handles no failure. It gives up, and leaves time for a normal range read. */
-#include "base/consistency.h"
 #include "replication/read/read_private.h"
-#include "replication/replication.h"
 #include "ring/members.h"
 
 /* The searches get the remaining time divided by one of these. */

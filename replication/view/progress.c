@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "model/type/key.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"

@@ -5,8 +5,6 @@
 #include "replication/write/write_private.h"
 #include "ring/members.h"
 
-#include <stdio.h>
-
 /* While the range moves, `required` and `received` describe the old replicas if they lack
  * acknowledgments, and otherwise the new ones. */
 void repli_write_get_counts(const struct repli_write_unit *unit, struct repl_outcome *outcome)

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/json.h"
-#include "node/cluster/service.h"
 #include "server/http/http_private.h"
 
 /* The statement of a refused request is looked up on the event loop, so only in a short body. */

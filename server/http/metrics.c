@@ -6,7 +6,6 @@
 
 #include "admin/admin.h"
 #include "net/net.h"
-#include "node/core/parts.h"
 #include "server/http/http_private.h"
 
 enum { RESPONSE_SIZE_MAX = 64 << 20 };

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "admin/admin.h"
-#include "backup/backup.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
 #include "node/cluster/service.h"

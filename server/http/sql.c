@@ -27,7 +27,6 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "node/client.h"
-#include "node/cluster/service.h"
 #include "server/http/http_private.h"
 
 enum { POLL_MS = 100, TIMEOUT_MS = 60 * 1000, READ_SIZE = 64 << 10 };

@@ -1,5 +1,4 @@
 /* Describes the requests of the native protocol to the audit log (auth/audit/audit.h). */
-#include "auth/auth.h"
 #include "cql/exec.h"
 #include "server/native/native_private.h"
 

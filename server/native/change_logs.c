@@ -7,12 +7,10 @@
  *     needs ALTER, which can discard them too.
  *  2. The members look a log up by the table ID that was authorized, so a log ID of another table
  *     reaches nothing. The verbs with which members hand logs over are refused to every client. */
-#include "auth/auth.h"
 #include "model/schema/mask.h"
 #include "model/type/type.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
-#include "node/cluster/service.h"
 #include "replication/cdc/messages.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"

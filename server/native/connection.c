@@ -11,11 +11,9 @@
  *     silently.
  *  5. A connection's memory remains valid until its last request has ended (`refs`), even after the
  *     socket is closed. */
-#include "node/core/parts.h"
 #include "server/native/native_private.h"
 
 #include <stdio.h>
-#include <strings.h>
 
 enum {
     POOLED_BUFFER_MAX = 64 << 10,

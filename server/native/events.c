@@ -11,7 +11,6 @@
  *  4. While no connection is registered, no state is stored or compared. */
 #include "base/log.h"
 #include "cql/cql.h"
-#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
 

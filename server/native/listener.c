@@ -11,7 +11,6 @@
  *     SLOWEST_RATE by only a sixth of the usual timeout. */
 #include <poll.h>
 
-#include "auth/auth.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "node/client.h"

@@ -13,8 +13,6 @@
 #include "base/container/compare.h"
 #include "cql/cql.h"
 #include "node/client.h"
-#include "node/cluster/service.h"
-#include "node/os/host.h"
 #include "node/outbox/outbox.h"
 #include "push/batch.h"
 #include "replication/replication.h"

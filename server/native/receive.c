@@ -11,11 +11,8 @@
  *     more gives it up and competes again.
  *  4. Until the client has logged in, messages are limited to UNAUTHENTICATED_MESSAGE_MAX. Input
  *     from that phase is wiped from every buffer in which it was received, decoded or stored. */
-#include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
-
-#include <strings.h>
 
 #define POLL_NS UINT64_C(500000)
 

@@ -18,7 +18,6 @@
  *     is bound again and retried, up to TRIES_MAX times. */
 #include "server/native/native_private.h"
 
-#include "auth/auth.h"
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"

@@ -14,8 +14,6 @@
 #include "node/core/parts.h"
 #include "server/native/native_private.h"
 
-#include <strings.h>
-
 static const char authenticator_class[] = "org.apache.cassandra.auth.PasswordAuthenticator";
 
 /* OPTIONS. */

@@ -7,7 +7,6 @@
 #include "vtab/backup/backup.h"
 
 #include "admin/admin.h"
-#include "backup/backup.h"
 #include "base/json.h"
 #include "node/client.h"
 #include "vtab/schema/ownership.h"

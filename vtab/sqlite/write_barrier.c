@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/bytes.h"
 #include "node/session/sync.h"
 #include "vtab/sqlite/value.h"
 

@@ -9,10 +9,8 @@
  *     if the process is killed in the middle of an update.
  *  2. Numbers increase across owners. After an owner that has not maintained the file, they start
  *     from the clock, and `floor` makes everything count as changed. */
-#include <stdio.h>
 #include <sys/mman.h>
 
-#include "base/fs.h"
 #include "node/os/os.h"
 #include "node/serial/conflict/conflict_private.h"
 
