@@ -87,7 +87,7 @@ enum node_protection {
     NODE_PROTECT_NOTHING,  /* the reader has no part in it */
     NODE_PROTECT_SNAPSHOT, /* the read sees a snapshot of the store, and may take locks */
     NODE_PROTECT_RECORD,   /* the session records the rows, and the commit checks them */
-    NODE_PROTECT_VALUES, /* the reader must pass the values that it uses to node_txn_note_values() */
+    NODE_PROTECT_VALUES,   /* the reader passes the values it uses to node_txn_note_values() */
 };
 
 /* Specifies which of a session's reads of transactional tables must together form one consistent
