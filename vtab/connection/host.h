@@ -110,7 +110,6 @@ enum vtabi_capability {
     VTABI_EDIT_DEFINITIONS,  /* the schema keeps the order of columns, and an editable definition */
     VTABI_DROP_ATOMICALLY,   /* one schema change can drop several tables */
     VTABI_TRACK_SCHEMA,      /* the client can cheaply confirm its schema before a commit */
-    VTABI_SET_CELL_TIMES,    /* each cell of a write can have its own times */
     VTABI_PREPARE_CQL,       /* CQL is prepared in this process */
 };
 

@@ -21,11 +21,9 @@
 #include "config.h"
 
 #include "admin/admin.h"
-#include "backup/backup.h"
 #include "base/consistency.h"
 #include "cdc/cdc.h"
 #include "cql/cql.h"
-#include "model/type/key.h"
 #include "node/query/keyspace.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/alter.h"

@@ -8,7 +8,6 @@
 #include "admin/admin.h"
 #include "base/checksum.h"
 #include "model/schema/sql_definition.h"
-#include "node/query/owned_tables.h"
 #include "sql/times.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/owned.h"

@@ -10,7 +10,6 @@
 #include "sql/alter.h"
 #include "sql/times.h"
 #include "vtab/schema/table.h"
-#include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 
 /* Reconciling the definition with the schema. */

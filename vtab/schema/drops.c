@@ -8,7 +8,6 @@
 #include "node/query/alter_table.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/mirror.h"
-#include "vtab/sqlite/statement.h"
 
 static bool was_copied(const struct vtabi_link *link, struct base_uuid id)
 {

@@ -6,7 +6,6 @@
 #include "vtab/search/search_text.h"
 
 #include "sql/token.h"
-#include "vtab/read/read.h"
 #include "vtab/sqlite/statement.h"
 
 #include <ctype.h>

@@ -78,7 +78,7 @@ CREATE TEMP TRIGGER namesake AFTER INSERT ON other.claims BEGIN INSERT OR IGNORE
 INSERT INTO other.claims VALUES (1);
 SELECT count(*) FROM claims WHERE k = 77;
 -- Statements of one length get the same memory from SQLite, but each is classified by its own text.
-CREATE VIRTUAL TABLE reused USING ringlet(k int PRIMARY KEY, a int DEFAULT 1, b int DEFAULT 2);
+CREATE VIRTUAL TABLE reused USING ringlet(keyspace='lab', k int PRIMARY KEY, a int DEFAULT 1, b int DEFAULT 2);
 BEGIN;
 INSERT INTO reused(k, a) VALUES (1, NULL);
 INSERT INTO reused(b, k) VALUES (NULL, 2);
