@@ -179,7 +179,7 @@ static int copy_table(struct vtab_upgrade *u, const struct model_table *table)
     BASE_TRY(check_rows(u, table));
 
     char id[ID_LEN + 1];
-    const char *name, *copy, *columns, *last_key, *none;
+    const char *name = NULL, *copy, *columns, *last_key, *none;
     base_uuid_print(table->id, id);
     BASE_TRY(find_sql_name(u, table, &name));
     BASE_TRY(SELECT(u, &copy, "SELECT '" COPY_PREFIX "%s%q'", id, name));
