@@ -358,14 +358,7 @@ void node_txn_rollback_to(struct node_session *session, int level);
  * the record with each further read and at commit. That read or commit returns CONFLICT if a row
  * has changed.
  *
- * This function sets `prepare`, which is called on the caller's thread before every access to a
- * transactional table. It should call the next two functions as needed. If it returns an error, the
- * access fails. */
-void node_session_on_transactional_access(struct node_session *session,
-                                          int (*prepare)(void *ctx, bool writes,
-                                                         struct base_err *err),
-                                          void *ctx);
-/* Selects which reads of transactional tables must observe the same moment. */
+ * This function selects which reads of transactional tables must observe the same moment. */
 void node_txn_set_read_scope(struct node_session *session, enum node_read_scope scope);
 /* Discards the recorded reads when their transaction or statement ends. node_txn_end() does so
  * too. */

@@ -417,14 +417,14 @@ static enum node_tracking choose_tracking(void *ctx, const struct model_table *t
     return NODE_TRACK_NONE;
 }
 
-static bool is_checked(void *ctx, const struct model_table *table)
+static bool is_protected(void *ctx, const struct model_table *table)
 {
     return choose_tracking(ctx, table) != NODE_TRACK_NONE;
 }
 
 static const struct node_tracker tracker = {.choose_isolation = choose_isolation,
-                                            .choose = choose_tracking,
-                                            .is_checked = is_checked,
+                                            .choose_tracking = choose_tracking,
+                                            .is_protected = is_protected,
                                             .get_busy_timeout_ns = get_busy_timeout_ns};
 
 /* Sets w->reader. In an embedded store it reads the snapshot of the load's transaction, without the

@@ -116,6 +116,9 @@ struct model_read {
     /* The reader will probably delete the rows that it reads, in ascending order. A local store
      * uses this hint to learn that their range is empty. Not sent to other processes. */
     bool precedes_deletion;
+    /* SQL looks up rows of a transactional table by their whole primary key. Such reads of one
+     * statement see the same moment even outside BEGIN. Not sent to other processes. */
+    bool is_transactional_lookup;
     uint64_t row_limit;           /* UINT64_MAX for no limit */
     uint64_t partition_row_limit; /* per partition; UINT64_MAX for no limit */
     uint64_t size_bytes_max;      /* page size in bytes; UINT64_MAX for no limit */

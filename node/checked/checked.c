@@ -34,7 +34,10 @@ static int open_read(struct node_read *read, struct base_err *err)
     struct node_session *session = read->session;
     bool is_validated;
     BASE_TRY(nodei_read_prepare(read, err));
-    BASE_TRY(nodei_prepare_transactional_access(session, read->table, false, &is_validated, err));
+    BASE_TRY(
+        nodei_prepare_transactional_access(session, read->table, &read->cmd, &is_validated, err));
+
+    /* A write with a given timestamp keeps it, so newer stored data must still hide it. */
     read->cmd.prefers_own_writes &= !session->txn.sets_writetime;
 
     /* Unlogged mode checks the rows of a scan one by one, so that there may be any number. */
@@ -58,7 +61,8 @@ static int write_checked(struct node_session *session, struct node_write_request
 
     /* From now on the partitions are limited, so the earlier writes must be counted too. */
     struct node_write_totals *tally = &session->txn.tally;
-    tally->len = tally->is_checked ? tally->len : 0;
+    if (!tally->is_checked)
+        tally->len = 0;
     tally->is_checked = true;
     BASE_TRY(nodei_write(session, write, err));
 
@@ -80,6 +84,7 @@ static int write_rows(struct node_session *session, struct node_write_request *w
         return write_checked(session, write, &target, err);
     }
 
+    /* The record alone decides what the commit checks. This only applies its limits early. */
     if (!(flags & NODE_WRITE_BLIND) && flags & NODE_WRITE_FOUND_ROW)
         return write_checked(session, write, NULL, err);
     return nodei_write(session, write, err);
@@ -103,7 +108,7 @@ int nodei_prepare_checked_write(struct node_session *session,
                                 const struct node_write_request *write, bool *is_validated,
                                 struct base_err *err)
 {
-    BASE_TRY(nodei_prepare_transactional_access(session, write->table, true, is_validated, err));
+    BASE_TRY(nodei_prepare_transactional_access(session, write->table, NULL, is_validated, err));
     return nodei_follow_trails(session, write->table->id, err);
 }
 

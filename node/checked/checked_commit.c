@@ -386,7 +386,7 @@ int nodei_commit_unchecked(struct node_session *session, const struct node_write
 static int commit_partitions(struct commit *c, struct base_err *err)
 {
     struct node_session *session = c->session;
-    bool is_checked = session->txn.was_raised && !session->txn.count;
+    bool is_checked = session->txn.was_raised && !session->txn.count; /* invariant 4 */
     for (size_t i = 0; i < c->count; i++)
         is_checked |= c->all[i].observations != NULL;
 

@@ -26,7 +26,7 @@ struct nodei_held {
 bool nodei_must_hold(struct node_session *session, const struct model_table *table)
 {
     return session->tracker && !table->view &&
-           session->tracker->choose(session->tracker_ctx, table) == NODE_TRACK_LOCKED;
+           session->tracker->choose_tracking(session->tracker_ctx, table) == NODE_TRACK_LOCKED;
 }
 
 static struct nodei_held *get_held(struct node_session *session)

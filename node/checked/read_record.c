@@ -437,11 +437,11 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     const struct node_tracker *tracker = session->tracker;
     const bool must_record = flags & NODEI_READ_RECORDED || session->checked.records_all_reads;
     *out = NULL;
-    if (!must_record && (!tracker || !tracker->is_checked(session->tracker_ctx, table)))
+    if (!must_record && (!tracker || !tracker->is_protected(session->tracker_ctx, table)))
         return BASE_OK;
 
     const bool may_write =
-        must_record || tracker->choose(session->tracker_ctx, table) != NODE_TRACK_NONE;
+        must_record || tracker->choose_tracking(session->tracker_ctx, table) != NODE_TRACK_NONE;
     if (!may_write && !trail)
         return BASE_OK;
 
@@ -581,7 +581,7 @@ void node_trail_release(struct node_session *session, struct node_trail *trail)
     if (trail->pages[1].len || trail->rows.count)
         trail->is_in_transaction =
             session->txn.open ||
-            session->tracker->choose(session->tracker_ctx, NULL) == NODE_TRACK_RECORDED;
+            session->tracker->choose_tracking(session->tracker_ctx, NULL) == NODE_TRACK_RECORDED;
 
     trail->is_released = true;
     free_unused(session);

@@ -37,14 +37,14 @@
 #define SCAN_PAGE_MAX ((size_t)64 << 20)
 #define PARTITION_PAGE_MAX ((size_t)2047 << 20) /* has room for the largest row */
 
-struct checked { /* a recorded read and the digest of its result */
+struct validated_read { /* a recorded read and the digest of its result */
     struct base_uuid table_id;
     struct base_slice command; /* in the arena */
     uint64_t digest;
     bool has_digest; /* false until the next round computes the digest */
 };
 struct read_list {
-    struct checked *all;
+    struct validated_read *all;
     size_t count, cap;
 };
 /* The record of a transaction's reads: those of single partitions, and scans. */
@@ -69,32 +69,16 @@ static bool is_explicit_transaction(enum node_read_scope scope)
     return scope == NODE_READS_TRANSACTION || scope == NODE_READS_UNKNOWN_START;
 }
 
-void node_session_on_transactional_access(struct node_session *session,
-                                          int (*prepare)(void *ctx, bool writes,
-                                                         struct base_err *err),
-                                          void *ctx)
-{
-    session->before_transactional = prepare;
-    session->before_transactional_ctx = ctx;
-}
-
-/* Calls the callback of node_session_on_transactional_access(), if there is one. */
-static int call_access_callback(struct node_session *session, bool writes, struct base_err *err)
-{
-    return session->before_transactional
-               ? session->before_transactional(session->before_transactional_ctx, writes, err)
-               : BASE_OK;
-}
-
 int nodei_prepare_transactional_access(struct node_session *session,
-                                       const struct model_table *table, bool writes,
-                                       bool *needs_validation, struct base_err *err)
+                                       const struct model_table *table,
+                                       const struct model_read *cmd, bool *needs_validation,
+                                       struct base_err *err)
 {
     *needs_validation = false;
     if (!table->options.transactional ||
         node_txn_get_protection(session, NULL) == NODE_PROTECT_SNAPSHOT)
         return BASE_OK;
-    int rc = call_access_callback(session, writes, err);
+    int rc = nodei_announce_access(session, cmd, err);
     const size_t count =
         session->checked.validated ? session->checked.validated->partitions.count : 0;
     *needs_validation = session->txn.open || is_explicit_transaction(session->read_scope) ||
@@ -121,7 +105,7 @@ int nodei_reject_unvalidated_read(struct node_session *session, const struct mod
     if (table && (node_txn_get_protection(session, NULL) == NODE_PROTECT_SNAPSHOT ||
                   !shows_transactional_rows(session, table)))
         return BASE_OK;
-    BASE_TRY(call_access_callback(session, false, err));
+    BASE_TRY(nodei_announce_access(session, &MODEL_READ_INIT, err));
     if (!(is_explicit_transaction(session->read_scope) || session->txn.open))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
@@ -293,10 +277,10 @@ static int ensure_read_record(struct node_session *session, struct base_err *err
 /* Records a read, unless the list has it already. Returns CONFLICT if the recorded digest
  * differs. */
 static int record_read(struct nodei_validated_reads *reads, struct read_list *list,
-                       struct checked read, struct base_err *err)
+                       struct validated_read read, struct base_err *err)
 {
     for (size_t i = 0; i < list->count; i++) {
-        const struct checked *known = &list->all[i];
+        const struct validated_read *known = &list->all[i];
         if (base_uuid_equal(known->table_id, read.table_id) &&
             base_slice_equal(known->command, read.command))
             return read.has_digest && read.digest != known->digest ? conflict(err) : BASE_OK;
@@ -400,13 +384,14 @@ static int read_and_record(struct node_session *session, const struct model_tabl
     struct base_buf command;
     base_buf_init(&command, SIZE_MAX / 2);
     int rc = encode_command(cmd, &command, err);
-    if (rc == BASE_OK)
-        rc = cmd->pkey.len ? run_round(session, table, base_buf_view(&command), NULL, page, err)
-                           : read_scan(session, table, base_buf_view(&command), page, err);
+    if (rc == BASE_OK && cmd->pkey.len)
+        rc = run_round(session, table, base_buf_view(&command), NULL, page, err);
+    else if (rc == BASE_OK)
+        rc = read_scan(session, table, base_buf_view(&command), page, err);
     if (rc == BASE_OK)
         rc = record_read(reads, cmd->pkey.len ? &reads->partitions : &reads->scans,
-                         (struct checked){table->id, base_buf_view(&command),
-                                          base_checksum(page->data, page->len), true},
+                         (struct validated_read){table->id, base_buf_view(&command),
+                                                 base_checksum(page->data, page->len), true},
                          err);
     if (rc == BASE_OK && !cmd->pkey.len && is_explicit_transaction(session->read_scope))
         rc = remember_found(reads, cmd, base_buf_view(page), err);
@@ -428,8 +413,9 @@ static int read_filtered(struct node_session *session, const struct model_table 
     cmd.no_index |= rc == BASE_E_LIMIT || (keys.len && (table->static_count || cmd.reversed));
     if (cmd.no_index || !keys.len) {
         base_buf_fini(&keys);
-        return rc == BASE_OK || cmd.no_index ? read_and_record(session, table, &cmd, page, err)
-                                             : rc;
+        if (rc != BASE_OK && !cmd.no_index)
+            return rc;
+        return read_and_record(session, table, &cmd, page, err);
     }
 
     for (size_t i = 0; i < BASE_COUNT(parts); i++) {
@@ -485,7 +471,7 @@ static int handle_read_result(struct node_session *session, int rc, struct base_
      * opens session->txn and guarantees that its end is reported. If that fails, discard the
      * record. */
     if (session->read_scope == NODE_READS_UNKNOWN_START)
-        (void)call_access_callback(session, true, NULL);
+        (void)nodei_announce_access(session, NULL, NULL);
     if (!session->txn.open)
         node_txn_discard_reads(session);
     return rc;
@@ -504,8 +490,11 @@ int nodei_open_validated_read(struct node_session *session, const struct model_t
     BASE_TRY(ensure_read_record(session, err));
 
     base_buf_init(page, cmd->pkey.len ? PARTITION_PAGE_MAX : SCAN_PAGE_MAX);
-    int rc = !cmd->pkey.len && cmd->filter_count ? read_filtered(session, table, *cmd, page, err)
-                                                 : read_and_record(session, table, cmd, page, err);
+    int rc;
+    if (!cmd->pkey.len && cmd->filter_count)
+        rc = read_filtered(session, table, *cmd, page, err);
+    else
+        rc = read_and_record(session, table, cmd, page, err);
     rc = handle_read_result(session, rc, err);
 
     if (rc == BASE_OK)
@@ -572,8 +561,9 @@ static int record_partition(struct nodei_validated_reads *reads, const struct mo
     base_buf_init(&command, SIZE_MAX / 2);
     int rc = encode_command(&cmd, &command, err);
     if (rc == BASE_OK)
-        rc = record_read(reads, &reads->partitions,
-                         (struct checked){table->id, base_buf_view(&command), 0, false}, err);
+        rc =
+            record_read(reads, &reads->partitions,
+                        (struct validated_read){table->id, base_buf_view(&command), 0, false}, err);
     base_buf_fini(&command);
     return rc;
 }
@@ -601,7 +591,7 @@ static int validate_scans(struct node_session *session, const struct model_write
     if (rc == BASE_OK && reads->partitions.count)
         rc = run_round(session, NULL, (struct base_slice){0}, NULL, page, err);
     for (size_t i = 0; rc == BASE_OK && i < reads->scans.count; i++) {
-        const struct checked *scan = &reads->scans.all[i];
+        const struct validated_read *scan = &reads->scans.all[i];
         const struct model_table *table = model_schema_table_by_id(schema, scan->table_id);
         rc = table ? read_scan(session, table, scan->command, page, err) : conflict(err);
         if (rc == BASE_OK && base_checksum(page->data, page->len) != scan->digest)
@@ -618,8 +608,9 @@ int nodei_validate_reads(struct node_session *session, const struct model_write 
     if (session->checked.validated->conflict)
         return conflict(err);
     base_buf_init(&page, PARTITION_PAGE_MAX);
-    int rc = session->checked.validated->scans.count ? validate_scans(session, write, &page, err)
-                                                     : BASE_OK;
+    int rc = BASE_OK;
+    if (session->checked.validated->scans.count)
+        rc = validate_scans(session, write, &page, err);
     if (rc == BASE_OK && session->checked.validated->partitions.count && !applies)
         rc = run_round(session, NULL, (struct base_slice){0}, NULL, &page, err);
     session->checked.validated->conflict |= rc == BASE_E_CONFLICT;

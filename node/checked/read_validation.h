@@ -8,12 +8,12 @@
 
 struct node_read;
 
-/* Calls the callback of node_session_on_transactional_access() if the table, which is about to be
- * accessed, is transactional. Sets *needs_validation if the access must be validated, in which case
- * a read goes through nodei_open_validated_read instead of the backend. Returns the error of the
- * callback. */
+/* Calls nodei_announce_access() if the table is transactional, and returns its error. `cmd` is the
+ * read that follows, or NULL for a write. Sets *needs_validation if the access must be validated,
+ * in which case a read goes through nodei_open_validated_read() instead of the backend. */
 BASE_MUST int nodei_prepare_transactional_access(struct node_session *session,
-                                                 const struct model_table *table, bool writes,
+                                                 const struct model_table *table,
+                                                 const struct model_read *cmd,
                                                  bool *needs_validation, struct base_err *err);
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
  * or a view of one inside a transaction. `table` is NULL if it is known to be transactional. */

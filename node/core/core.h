@@ -157,9 +157,6 @@ struct node_session {
     struct nodei_guarded_state guarded;
 
     enum node_read_scope read_scope;
-    /* Set by node_session_on_transactional_access; may be NULL. */
-    int (*before_transactional)(void *ctx, bool writes, struct base_err *err);
-    void *before_transactional_ctx;
     const struct node_tracker *tracker; /* may be NULL */
     void *tracker_ctx;
     bool opens_store;                 /* it may enter the store before the backend is switched */

@@ -110,7 +110,7 @@ struct node_table_ref {
 
 /* Totals of the buffered writes that have passed the checks of node/session/write_checks.h. */
 struct node_write_totals {
-    size_t len;             /* the checked prefix of the transaction's buffer, in bytes */
+    size_t len;             /* the bytes of the transaction's buffer that these totals cover */
     size_t partition_count; /* distinct partitions; counted only if a limit may apply */
     bool is_checked;        /* a write is known to need a checked commit */
     int consistency;        /* the level at which availability was checked */

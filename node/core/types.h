@@ -122,18 +122,23 @@ enum node_isolation {
     NODE_ISOLATION_LOCK_TABLES,    /* it locks its table, and more reads may follow */
 };
 /* The callbacks of node_session_set_tracker(). They run on the session's thread. */
+struct model_read;
 struct model_table;
 struct node_tracker {
     /* Is called before each read of a standalone store. */
     enum node_isolation (*choose_isolation)(void *ctx);
-    /* Is called before a read of a cluster. */
-    enum node_tracking (*choose)(void *ctx, const struct model_table *table);
+    /* Is called before a read of the checked or the guarded protocol. Guards take no locks. */
+    enum node_tracking (*choose_tracking)(void *ctx, const struct model_table *table);
     /* Returns how long the session may wait for a lock. */
     uint64_t (*get_busy_timeout_ns)(void *ctx);
-    /* Returns true if a cluster is to check the table's writes against its reads. */
-    bool (*is_checked)(void *ctx, const struct model_table *table);
+    /* Returns true if those two protocols are to protect the table's writes from lost updates. */
+    bool (*is_protected)(void *ctx, const struct model_table *table);
     /* Returns true if checked commits are to use LOCAL_SERIAL. */
     bool (*is_local_serial)(void *ctx);
+    /* Is called before the read `cmd` of a cluster's transactional table, and should call
+     * node_txn_set_read_scope(). A `cmd` of NULL announces a write, for which it may open the
+     * session's transaction. If it returns an error, the access fails. May be NULL. */
+    int (*prepare_access)(void *ctx, const struct model_read *cmd, struct base_err *err);
 };
 
 /* Properties of a write of SQL, for node_write_rows(). */

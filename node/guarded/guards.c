@@ -29,8 +29,7 @@ static int report_not_alone(struct base_err *err)
     return base_err_set(
         err, BASE_E_INVALID,
         "over cassandra://, a transaction that changes a value which it has read can write only "
-        "one "
-        "partition, or else it could lose an update; connect to Ringlet with "
+        "one partition, or else it could lose an update; connect to Ringlet with "
         "http://, commit each partition separately, or accept lost updates with SELECT "
         "ringlet_last_write_wins(1)");
 }
@@ -40,8 +39,8 @@ static int open_read(struct node_read *read, struct base_err *err)
     const struct nodei_txn *txn = &read->session->txn;
     bool is_validated;
     BASE_TRY(nodei_read_prepare(read, err));
-    BASE_TRY(
-        nodei_prepare_transactional_access(read->session, read->table, false, &is_validated, err));
+    BASE_TRY(nodei_prepare_transactional_access(read->session, read->table, &read->cmd,
+                                                &is_validated, err));
     if (is_validated)
         return nodei_read_validated(read, err);
 
@@ -70,7 +69,7 @@ static bool must_be_alone(const struct node_session *session)
 static int prepare_write(struct node_session *session, const struct node_write_request *write,
                          bool *is_validated, struct base_err *err)
 {
-    BASE_TRY(nodei_prepare_transactional_access(session, write->table, true, is_validated, err));
+    BASE_TRY(nodei_prepare_transactional_access(session, write->table, NULL, is_validated, err));
     if (write->txn && must_be_alone(session) &&
         !is_one_partition(nodei_txn_get_buffer(write->txn), write->spec->mutations))
         return report_not_alone(err); /* invariant 3 */
@@ -207,7 +206,7 @@ static int find_table(const struct model_schema *schema, struct base_uuid table_
     return *out ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
 }
 
-/* A mutation of a commit in a cluster. */
+/* A mutation of a commit. */
 struct item {
     struct model_mutation mutation;
     struct base_slice bytes;
@@ -398,6 +397,8 @@ static int commit(struct node_session *session, const struct node_write_request 
             return report_not_alone(err);
         BASE_TRY(nodei_validate_reads(session, write->spec, false, err));
     }
+
+    /* The conditional writes of write_partition() come back here, with their table. */
     if (!is_buffer || !txn->tally.guard_count)
         return nodei_txn_send(session, write, err);
 
@@ -417,7 +418,7 @@ static int commit(struct node_session *session, const struct node_write_request 
 static void end(struct node_session *session)
 {
     nodei_forget_values(session);
-    nodei_protocol_checked.end(session); /* it keeps the reads of transactional tables */
+    nodei_protocol_checked.end(session); /* discards the reads of transactional tables */
 }
 
 const struct nodei_protocol nodei_protocol_guarded = {

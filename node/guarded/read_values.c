@@ -357,8 +357,7 @@ static int put_condition(const struct noted_row *row, uint32_t column, enum mode
                                       (struct base_slice){0}, 0, &operand, 1);
 }
 
-static int put_row_conditions(const struct noted_row *row, bool is_foreign, struct base_buf *out,
-                              size_t *count)
+static int put_row_conditions(const struct noted_row *row, struct base_buf *out, size_t *count)
 {
     bool needs_existence = row->exists;
     int rc = BASE_OK;
@@ -370,10 +369,10 @@ static int put_row_conditions(const struct noted_row *row, bool is_foreign, stru
         return rc;
     ++*count;
     /* CQL cannot combine IF EXISTS with conditions on columns. */
-    return is_foreign && row->live_column
-               ? put_condition(row, row->live_column, MODEL_CONDITION_NE,
-                               (struct model_condition_operand){.is_null = true}, out)
-               : model_condition_put_row(out, MODEL_CONDITION_EXISTS, row->ckey);
+    if (row->live_column)
+        return put_condition(row, row->live_column, MODEL_CONDITION_NE,
+                             (struct model_condition_operand){.is_null = true}, out);
+    return model_condition_put_row(out, MODEL_CONDITION_EXISTS, row->ckey);
 }
 
 int nodei_put_noted_conditions(struct node_session *session, const struct model_table *table,
@@ -388,7 +387,7 @@ int nodei_put_noted_conditions(struct node_session *session, const struct model_
         if (row->next_column_id != table->next_column_id)
             return BASE_E_CONDITION;
         row->list_number = session->guarded.values->list_number;
-        BASE_TRY(put_row_conditions(row, node_is_foreign(session->node), out, count));
+        BASE_TRY(put_row_conditions(row, out, count));
     }
     return BASE_OK;
 }

@@ -418,8 +418,11 @@ static int begin_open(struct node_session *session, enum node_isolation chosen,
                      cmd ? cmd->pkey : (struct base_slice){0}) != BASE_OK)
         return base_err_no_memory(err, "read");
 
-    return isolation->state.flags && session->txn.count ? advance_past_writes(session, err)
-                                                        : BASE_OK;
+    /* The flags normally travel with the read. After a write, the read must know beforehand whether
+     * the new snapshot may hide that write. */
+    if (isolation->state.flags && session->txn.count)
+        return advance_past_writes(session, err);
+    return BASE_OK;
 }
 
 int nodei_begin_isolated_open(struct node_session *session, const struct model_table *table,
@@ -427,6 +430,8 @@ int nodei_begin_isolated_open(struct node_session *session, const struct model_t
                               struct base_err *err)
 {
     *tracks_expiry = false;
+
+    /* A read within a commit, which evaluates a condition, sees the present under its locks. */
     if (session->commit || flags & NODEI_READ_VIRTUAL)
         return BASE_OK;
 
@@ -462,8 +467,7 @@ int nodei_begin_isolated_open(struct node_session *session, const struct model_t
  * session->txn, whose end is reported. If that is impossible, the reads are discarded now. */
 static void handle_unsure_conflict(struct node_session *session)
 {
-    if (session->before_transactional)
-        (void)session->before_transactional(session->before_transactional_ctx, true, NULL);
+    (void)nodei_announce_access(session, NULL, NULL);
     if (!session->txn.open && session->serial.txn_state)
         give_up_snapshot(session);
 }
@@ -641,6 +645,7 @@ int nodei_begin_isolated_commit(struct node_session *session, bool is_last, stru
                             "a row that this transaction has read has expired; nothing was "
                             "written: run the transaction again, or use BEGIN IMMEDIATE");
 
+    /* The commit also unlocks and ends the transaction, which saves a request to the owner. */
     if (is_last && !isolation->keeps_locks)
         isolation->state.flags = NODEI_TXN_UNLOCKS | (isolation->holds.count ? 0 : NODEI_TXN_ENDS);
     return BASE_OK;

@@ -251,10 +251,11 @@ static int read_list_positions(struct node_session *session, const struct model_
     struct model_source *rows;
     struct base_buf page;
     bool needs_validation = false;
-    BASE_TRY(nodei_prepare_transactional_access(session, table, false, &needs_validation, err));
+    BASE_TRY(make_read(session, m, arena, &cmd, err));
+    BASE_TRY(nodei_prepare_transactional_access(session, table, &cmd, &needs_validation, err));
     if (!needs_validation)
         return BASE_OK;
-    BASE_TRY(make_read(session, m, arena, &cmd, err));
+
     BASE_TRY(nodei_open_validated_read(session, table, &cmd, &page, &rows, err));
     int rc = model_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
     rows->ops->close(rows);

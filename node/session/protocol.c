@@ -132,8 +132,8 @@ enum node_protection node_txn_get_protection(struct node_session *session,
 
     const struct node_tracker *tracker = session->tracker;
     const bool may_write = !table->options.transactional &&
-                           tracker->is_checked(session->tracker_ctx, table) &&
-                           tracker->choose(session->tracker_ctx, table) != NODE_TRACK_NONE;
+                           tracker->is_protected(session->tracker_ctx, table) &&
+                           tracker->choose_tracking(session->tracker_ctx, table) != NODE_TRACK_NONE;
     return may_write ? protection : NODE_PROTECT_NOTHING;
 }
 

@@ -27,7 +27,8 @@ struct nodei_protocol {
     int (*prepare_write)(struct node_session *session, const struct node_write_request *write,
                          bool *is_validated, struct base_err *err);
     /* Applies the transaction's buffer, or a write that bypasses it. Returns CONFLICT if a read on
-     * which it depends no longer holds. `is_last` is false if the transaction goes on. */
+     * which it depends no longer holds. `is_last` is false if the transaction goes on.
+     * write->table is NULL for the buffer. */
     int (*commit)(struct node_session *session, const struct node_write_request *write,
                   bool is_last, struct base_err *err);
     /* These implement node_txn_has_read() and node_txn_discard_reads(). */

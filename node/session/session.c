@@ -103,6 +103,14 @@ void node_session_on_interrupt(struct node_session *session, bool (*interrupted)
     session->interrupt_ctx = ctx;
 }
 
+int nodei_announce_access(struct node_session *session, const struct model_read *cmd,
+                          struct base_err *err)
+{
+    if (!session->tracker || !session->tracker->prepare_access)
+        return BASE_OK;
+    return session->tracker->prepare_access(session->tracker_ctx, cmd, err);
+}
+
 void node_session_set_tracker(struct node_session *session, const struct node_tracker *tracker,
                               void *ctx)
 {

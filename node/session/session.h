@@ -78,6 +78,9 @@ BASE_MUST int nodei_choose_read_shift(struct node_session *session, const struct
 
 /* Helpers for the protocols. */
 
+/* Calls node_tracker.prepare_access, if the session has that callback. */
+int nodei_announce_access(struct node_session *session, const struct model_read *cmd,
+                          struct base_err *err);
 /* Sets *has_written if the session's explicit transaction has buffered a write to the table. In
  * unlogged mode it sends the buffer instead, and returns any error from that. */
 BASE_MUST int nodei_txn_has_written(struct node_session *session, struct base_uuid table_id,

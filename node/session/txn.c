@@ -1,6 +1,6 @@
 /* The path of a write through a session, and the beginning and the end of its transaction. A write
- * is checked, shown to the protocol (protocol.h), and then buffered (node/buffer/buffer.h) or
- * committed at once.
+ * that is allowed is shown to the protocol (protocol.h), and then buffered (node/buffer/buffer.h)
+ * or committed at once.
  *
  * Invariants:
  *  1. A write reaches the backend only through the protocol's `commit`.

@@ -524,7 +524,6 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
     }
 
     node_session_on_interrupt(session, vtabi_host_is_interrupted, link->host);
-    node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
     node_session_set_tracker(session, &vtabi_txn_tracker, link);
     node_session_on_write(session, check_write, link);
     node_session_use_default_keyspace(session);

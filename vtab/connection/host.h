@@ -80,11 +80,8 @@ struct vtabi_link {
     /* In the transaction, a table has been dropped; a cluster has refused a RENAME after that. */
     bool has_dropped, has_refused_rebuild;
     bool has_stored; /* its COMMIT has stored rows or deleted a table */
-    /* Reads of transactional tables (txn.c). */
-    enum node_read_scope
-        /* how long the reads that the session has recorded for validation must be kept */
-        recorded_scope;
-    bool is_looking_up_rows; /* a cursor is opening a read by whole primary key */
+    /* How long the session must keep its reads of transactional tables (txn.c). */
+    enum node_read_scope recorded_scope;
     /* stands for the link in the transaction of ringlet_enlist (txn.c); NULL until it is needed */
     struct vtabi_table *participant;
     enum node_isolation isolation; /* of the reads while it is joined; NONE until the first */

@@ -2,7 +2,7 @@
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
  * becomes a participant of the transaction. The session buffers the transaction's writes as one
- * batch. It also records reads of transactional tables, to validate them at COMMIT.
+ * batch. Its protocol also keeps the reads, to validate them at COMMIT (node/session/README.md).
  *
  * The code relies on these facts about SQLite, which tests/sql/cases/transactions.sql and
  * late_busy.sql demonstrate:
@@ -289,8 +289,8 @@ static int check_rebuilds(const struct vtabi_host *host, struct base_err *err)
     return BASE_OK;
 }
 
-/* A cluster commits guarded inserts one by one, before the other writes. If the transaction then
- * lost a conflict, they would remain, so it would not be serializable. */
+/* Over cassandra://, guarded inserts are committed one by one, before the other writes. If the
+ * transaction then lost a conflict, they would remain, so it would not be serializable. */
 static int refuse_guards_with_transactional(struct base_err *err)
 {
     return base_err_set(
@@ -380,12 +380,11 @@ static void watch_for_end(struct vtabi_link *link)
         set_sentinel(host);
 }
 
-/* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
- * chooses which reads the session records for validation. An autocommit SELECT records only its
- * lookups by whole primary key. An explicit transaction records all reads, so its end must be
- * detected: by xCommit or xRollback if the link has joined, and otherwise by a sentinel (fact
- * 5). */
-int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
+/* Implements node_tracker.prepare_access. It chooses which reads of transactional tables the
+ * session records for validation. An autocommit SELECT records only its lookups by whole primary
+ * key. An explicit transaction records all reads, so its end must be detected: by xCommit or
+ * xRollback if the link has joined, and otherwise by a sentinel (fact 5). */
+static int prepare_access(void *arg, const struct model_read *cmd, struct base_err *err)
 {
     struct vtabi_link *link = arg;
     struct vtabi_host *host = link->host;
@@ -393,7 +392,7 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 
     vtabi_txn_discard_ended_reads(host);
     if (autocommit && !link->joined_count) {
-        const bool is_lookup = link->is_looking_up_rows;
+        const bool is_lookup = cmd && cmd->is_transactional_lookup;
         if (is_lookup)
             link->recorded_scope = NODE_READS_STATEMENT;
         node_txn_set_read_scope(link->session,
@@ -406,7 +405,7 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
     vtabi_txn_end_statement(link);
     BASE_TRY(check_single_store(link, true, err));
 
-    if (!link->joined_count && writes)
+    if (!link->joined_count && !cmd)
         BASE_TRY(vtabi_txn_enlist(link, err)); /* a write by ringlet_cql must wait for COMMIT */
     if (!link->joined_count)
         watch_for_end(link);
@@ -429,7 +428,9 @@ static bool is_written(const struct vtabi_link *link, const struct model_table *
     return false;
 }
 
-/* SQLite calls xBegin for all tables that a statement and its triggers write before it reads any.
+/* Implements node_tracker.choose_tracking.
+ *
+ * SQLite calls xBegin for all tables that a statement and its triggers write before it reads any.
  * An autocommit statement cannot be run again from here, so it locks what it reads from them. In an
  * explicit transaction any read may be followed by a write. */
 static enum node_tracking choose_tracking(void *arg, const struct model_table *schema)
@@ -445,8 +446,8 @@ static enum node_tracking choose_tracking(void *arg, const struct model_table *s
     return NODE_TRACK_RECORDED;
 }
 
-/* Implements node_tracker.is_checked. */
-static bool is_checked(void *arg, const struct model_table *schema)
+/* Implements node_tracker.is_protected. */
+static bool is_protected(void *arg, const struct model_table *schema)
 {
     const struct vtabi_link *link = arg;
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
@@ -545,10 +546,11 @@ static bool is_local_serial(void *arg)
 }
 
 const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolation,
-                                               .choose = choose_tracking,
+                                               .choose_tracking = choose_tracking,
                                                .get_busy_timeout_ns = get_busy_timeout_ns,
-                                               .is_checked = is_checked,
-                                               .is_local_serial = is_local_serial};
+                                               .is_protected = is_protected,
+                                               .is_local_serial = is_local_serial,
+                                               .prepare_access = prepare_access};
 
 int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
 {

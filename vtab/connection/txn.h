@@ -13,10 +13,6 @@ BASE_MUST int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err);
 /* Removes the table from its link's transaction. When the last table leaves, the transaction ends,
  * and any writes that were not applied are discarded. */
 void vtabi_txn_leave(struct vtabi_table *table);
-/* Prepares the link's transaction for a read or write of a transactional table, and sets which
- * reads the session records for validation. It is the callback for
- * node_session_on_transactional_access(). `link` is a struct vtabi_link. */
-BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
 /* The callbacks for node_session_set_tracker(), whose context is a struct vtabi_link. */
 extern const struct node_tracker vtabi_txn_tracker;
 /* Returns true if a cluster does not check the writes to the table, because the last one wins. */

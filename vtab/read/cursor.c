@@ -551,7 +551,7 @@ static int open_transactional_lookups(struct cursor *c, struct base_err *err)
 {
     struct vtabi_link *link = c->link;
     const bool is_first = link->recorded_scope != NODE_READS_STATEMENT && c->next_part == 0;
-    link->is_looking_up_rows = true;
+    c->cmd.is_transactional_lookup = true;
     int rc = open_parts(c, LOOKUPS_MAX, err);
     for (int tries = 1; rc == BASE_E_CONFLICT && is_first &&
                         link->recorded_scope == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
@@ -560,7 +560,6 @@ static int open_transactional_lookups(struct cursor *c, struct base_err *err)
         base_err_clear(err);
         rc = open_parts(c, LOOKUPS_MAX, err);
     }
-    link->is_looking_up_rows = false;
     return rc;
 }
 
@@ -572,7 +571,7 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
         return BASE_OK;
 
     if (BASE_UNLIKELY(table->options.transactional) && !c->has_snapshot &&
-        c->plan.kind == VTABI_PLAN_PARTITION && c->plan.prefix_count == table->clustering_count)
+        vtabi_cursor_looks_up_rows(c))
         return open_transactional_lookups(c, err);
 
     struct node_session *session = c->link->session;
@@ -630,7 +629,10 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
         node_txn_get_protection(c->link->session, c->binding->table) == NODE_PROTECT_RECORD)
         return base_err_set(err, BASE_E_CONFLICT,
                             "a node has taken over the store during the statement; run it again");
-    return is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
+
+    if (is_first_read)
+        return check_other_cursors(c, err);
+    return check_table_intact(c, err);
 }
 
 /* Over cassandra://, an empty read can arrive before the news of the TRUNCATE that caused it. If

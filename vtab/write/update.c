@@ -342,7 +342,7 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
     if (is_first)
         spec.bytes = base_buf_share(&w->writer->mutation);
 
-    unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
+    unsigned flags = w->dependencies | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
     /* A conditional write would not keep the timestamp that the statement has chosen. */
     if (w->has_writetime || vtabi_table_is_blind(w->table))
         flags |= NODE_WRITE_BLIND;
@@ -728,7 +728,7 @@ static int depend_on_old_row(struct vtabi_write *w)
 {
     struct vtabi_link *link = w->table->link;
     BASE_ASSERT(w->old); /* README.md, invariant 2 */
-    w->guards |= NODE_WRITE_WHOLE_ROW;
+    w->dependencies |= NODE_WRITE_WHOLE_ROW;
     if (node_txn_get_protection(link->session, w->schema) != NODE_PROTECT_VALUES)
         return BASE_OK;
     return node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err);
@@ -744,7 +744,7 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
     /* The commit must fail if another client has inserted the new key in the meantime. */
     if (w->conflict != SQLITE_REPLACE &&
         (w->table->rejects_duplicates || !vtabi_table_is_blind(w->table)))
-        w->guards = NODE_WRITE_NEW_ROW;
+        w->dependencies = NODE_WRITE_NEW_ROW;
     BASE_TRY(check_movable(w, old_pkey));
     BASE_TRY(depend_on_old_row(w));
 

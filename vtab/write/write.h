@@ -36,7 +36,7 @@ struct vtabi_write {
     int consistency;
     bool local_serial;                    /* a conditional insert (LWT) uses LOCAL_SERIAL */
     struct vtabi_row *old;                /* the existing row, if it was read */
-    unsigned guards;                      /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
+    unsigned dependencies;                /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
     struct base_slice old_pkey;           /* UPDATE: the partition of the row */
     struct base_slice state;              /* UPDATE: see vtabi_row_put_state() */
     struct sql_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
