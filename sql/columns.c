@@ -14,9 +14,10 @@ static const struct refusal {
     const char *phrase, *table_phrase, *name, *alternative;
 } refusals[] = {
     {"references", "foreign key (", "a foreign key",
-     "remove it, and maintain the reference in the application"},
+     "use an ordinary table, or maintain the reference in the application"},
     {"collate", NULL, "COLLATE",
-     "write COLLATE in the query, or store a normalized value such as lower(…)"},
+     "write COLLATE in the query, store a normalized value such as lower(…), or use an ordinary "
+     "table"},
 };
 
 /* Fails if one of them starts at the current token. `column` is the name of the column to which it

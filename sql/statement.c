@@ -180,6 +180,11 @@ static void parse_alter_table(struct sqli_parser *p, struct sql_statement *out)
         return;
     }
 
+    if (sqli_parser_is_at(p, "alter"))
+        sqli_parser_fail(p, BASE_E_INVALID,
+                         "cannot change a column's type or constraints; rebuild the table, or in a "
+                         "cluster copy and switch (docs/migrations.md)");
+
     out->kind = sqli_parser_is_at(p, "add")    ? SQL_ADD_COLUMN
                 : sqli_parser_is_at(p, "drop") ? SQL_DROP_COLUMN
                                                : SQL_RENAME_COLUMN;

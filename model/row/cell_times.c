@@ -159,13 +159,18 @@ int model_cell_times_apply(const struct model_table *table, struct base_slice ti
 
         /* A stored cell that the new row lacks is deleted at its own write time. A computed value
          * can change without becoming newer, and must still prevail over the stored one. */
-        for (; has_old > 0 && model_cell_order(&old, &cell) <= 0;
-             has_old = model_cells_next(&old_cells, &old)) {
-            if (model_cell_order(&old, &cell) < 0)
-                BASE_TRY(put_tombstone(&b, old, now_s));
-            else if (old.ts >= cell.ts &&
-                     (old.local_s != cell.local_s || !base_slice_equal(old.value, cell.value)))
+        for (; has_old > 0 && model_cell_order(&old, &cell) < 0;
+             has_old = model_cells_next(&old_cells, &old))
+            BASE_TRY(put_tombstone(&b, old, now_s));
+
+        if (has_old > 0 && model_cell_order(&old, &cell) == 0) {
+            if (old.ts >= cell.ts &&
+                (old.local_s != cell.local_s || !base_slice_equal(old.value, cell.value)))
                 cell.ts = old.ts + (old.ts < INT64_MAX);
+            has_old = model_cells_next(&old_cells, &old);
+        } else if (stored.len && !entries.next && cell.ts < now_s * 1000000) {
+            /* The value stands for a NULL, so it may have to prevail over an expired cell. */
+            cell.ts = now_s * 1000000;
         }
         BASE_TRY(model_row_put_cell(&b, &cell));
     }

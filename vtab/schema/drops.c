@@ -18,13 +18,26 @@ static bool was_copied(const struct vtabi_link *link, struct base_uuid id)
     return ids->failure != BASE_OK; /* the list is incomplete */
 }
 
+static bool is_being_copied(const struct vtabi_table *table)
+{
+    const struct vtabi_host *host = table->host;
+    for (const struct vtabi_table *target = host->tables; target; target = target->next)
+        if (target->joined && strcmp(target->name, table->name) != 0 &&
+            vtabi_table_classify_write(target).is_insert)
+            return true;
+
+    /* If the mirror is the main database, its ordinary tables end with the connection. */
+    return !host->partitioned && !vtabi_table_classify_write(table).is_direct &&
+           vtabi_is_copying(host->db);
+}
+
 void vtabi_drops_note_read(const struct vtabi_table *table)
 {
     const struct base_uuid id = table->binding->table->id;
-    for (const struct vtabi_table *target = table->host->tables; target; target = target->next)
-        if (target->joined && strcmp(target->name, table->name) != 0 &&
-            !was_copied(table->link, id) && vtabi_table_classify_write(target).is_insert)
-            base_buf_add(&table->link->copied_ids, &id, sizeof id);
+    if ((table->link->joined_count ||
+         sqlite3_txn_state(table->host->db, "main") == SQLITE_TXN_WRITE) &&
+        !was_copied(table->link, id) && is_being_copied(table))
+        base_buf_add(&table->link->copied_ids, &id, sizeof id);
 }
 
 static void remove_entry(struct vtabi_drop **at)

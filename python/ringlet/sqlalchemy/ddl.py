@@ -131,7 +131,7 @@ class PartitionedCompiler(SQLiteDDLCompiler):
         index = create.element
         is_of_one_column = len(index.expressions) == 1 and isinstance(index.expressions[0], Column)
         if index.unique or not is_of_one_column or index.dialect_options["sqlite"]["where"] is not None:
-            _refuse(index.table, f"the index {index.name}", "index one column, without UNIQUE or WHERE")
+            _refuse(index.table, f"the index {index.name}", "index one column, without UNIQUE or WHERE, or use an ordinary table")
         return super().visit_create_index(create, *args, **kw)
 
 
