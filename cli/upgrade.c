@@ -10,6 +10,7 @@
 #include "model/schema/legacy.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
+#include "sql/definition.h"
 #include "vtab/extension.h"
 #include "vtab/upgrade.h"
 
@@ -79,6 +80,26 @@ static int select_tables(const struct request *r, struct vtab_upgrade *u)
     return BASE_OK;
 }
 
+/* Lists the tables that need no conversion, but on which some INSERTs will fail. */
+static int print_notes(struct vtab_upgrade *u)
+{
+    for (size_t i = 0; i < u->schema->table_count; i++) {
+        const struct model_table *table = u->schema->tables_by_id[i];
+        struct sql_definition stored;
+        BASE_TRY(sql_definition_parse_stored(&u->arena, table, &stored, u->err));
+
+        const struct sql_declared_column *key =
+            sql_definition_find_column(&stored, table->columns[0].name, 1);
+        const bool has_integer_key =
+            key && key->is_integer && table->partition_key_count + table->clustering_count == 1;
+        if (!table->needs_upgrade && (stored.generator_error || has_integer_key))
+            printf("Note: %.*s.%.*s no longer generates keys or evaluates DEFAULT expressions. If "
+                   "your INSERTs need that, name it with --ordinary.\n",
+                   BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    }
+    return BASE_OK;
+}
+
 static int run(const struct cli_options *options, struct request *r, struct vtab_upgrade *u)
 {
     BASE_TRY(open_target(options, r, u));
@@ -101,6 +122,8 @@ static int run(const struct cli_options *options, struct request *r, struct vtab
                r->makes_ordinary || r->drops_constraints ? "converted" : reason.text);
     }
 
+    if (!r->table)
+        BASE_TRY(print_notes(u));
     fflush(stdout);
     if (!u->table_count)
         puts("No table is left to convert.");
@@ -139,6 +162,8 @@ int cli_upgrade(const struct cli_options *options, const struct cli_command *com
     base_arena_init(&u.arena);
     cli_limit_time(options, "the conversion to finish", "run the same command again");
     const int rc = run(options, &r, &u);
+    if (rc != BASE_OK && u.db && sqlite3_errcode(u.db) == SQLITE_IOERR)
+        (void)!base_err_set(&err, rc, "%s", vtab_describe_error(u.db));
 
     sqlite3_close(u.db);
     model_schema_release(u.schema);

@@ -73,6 +73,11 @@ static bool put_converted_default(const struct conversion *c,
                                   const struct sql_declared_column *column)
 {
     const struct model_column *stored = sql_find_listed_column(c->table, column);
+    if (stored && column->default_value.kind == SQL_DEFAULT_CURRENT_DATE &&
+        (stored->type->kind == MODEL_TYPE_TIMESTAMP || column->type == &model_sql_datetime_us)) {
+        base_buf_add_str(c->out, " DEFAULT (datetime('now', 'start of day'))");
+        return true;
+    }
     if (!stored || column->default_value.kind != SQL_DEFAULT_CONSTANT ||
         column->format == SQL_FORMAT_NUMBER || column->format == SQL_FORMAT_BLOB)
         return false;
@@ -88,12 +93,16 @@ static bool put_converted_default(const struct conversion *c,
         base_buf_addf(c->out, " DEFAULT %lld", (long long)value.integer);
         return true;
     }
-    if (value.kind != MODEL_SQL_TEXT && value.kind != MODEL_SQL_JSON)
+    if (value.kind == MODEL_SQL_REAL || value.kind == MODEL_SQL_NULL)
         return false;
 
-    base_buf_add_str(c->out, " DEFAULT '");
-    for (size_t i = 0; i < value.bytes.len; i++)
-        base_buf_addf(c->out, value.bytes.data[i] == '\'' ? "'%c" : "%c", value.bytes.data[i]);
+    base_buf_add_str(c->out, value.kind == MODEL_SQL_BLOB ? " DEFAULT x'" : " DEFAULT '");
+    for (size_t i = 0; i < value.bytes.len; i++) {
+        if (value.kind == MODEL_SQL_BLOB)
+            base_buf_addf(c->out, "%02x", value.bytes.data[i]);
+        else
+            base_buf_addf(c->out, value.bytes.data[i] == '\'' ? "'%c" : "%c", value.bytes.data[i]);
+    }
     base_buf_add_str(c->out, "'");
     return true;
 }
@@ -143,13 +152,10 @@ static void put_column(const struct conversion *c, const struct sql_declared_col
                       BASE_SLICE_ARG(column->source_type));
     }
 
-    /* The texts of some types do not compare as their values do, and a CHECK may spell a time in any
-     * way. Other columns get no collation, so that they work without the extension. */
-    const bool needs_collation =
-        column->checks ||
-        sql_is_one_of(base_slice_str(column->collation),
-                      "ringlet_decimal ringlet_varint ringlet_timeuuid ringlet_inet");
-    if (c->is_ordinary && needs_collation && column->format != SQL_FORMAT_NUMBER)
+    /* The texts of some types do not compare as their values do. Without the collation, another
+     * spelling of a time or a UUID would escape UNIQUE and CHECK. */
+    if (c->is_ordinary && strcmp(column->collation, "BINARY") != 0 &&
+        column->format != SQL_FORMAT_NUMBER)
         base_buf_addf(c->out, " COLLATE %s", column->collation);
     if (c->is_ordinary && column->key_position && !column->is_not_null)
         base_buf_add_str(c->out, " NOT NULL");

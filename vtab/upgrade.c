@@ -83,6 +83,39 @@ static int check_definition(struct vtab_upgrade *u, const struct model_table *ta
     return BASE_OK;
 }
 
+/* The test of the texts is coarse, because the user can overrule it. */
+static int check_dependents(struct vtab_upgrade *u, const char *name)
+{
+    const char *what;
+    BASE_TRY(SELECT(u, &what,
+                    "SELECT printf('the hidden column %%s, which the %%s %%s seems to use', "
+                    "column1, type, name) "
+                    "FROM main.sqlite_schema, (VALUES ('allow_filtering'), ('consistency'), "
+                    "('ttl'), ('writetime'), ('token'), ('ringlet_key')) "
+                    "WHERE type IN ('view', 'trigger') AND instr(lower(sql), lower(%Q)) AND "
+                    "lower(sql) || ' ' GLOB '*[^a-z]' || column1 || '[^a-z_]*' AND "
+                    "column1 NOT IN (SELECT lower(c.name) FROM ringlet_columns(%Q) AS c)",
+                    name, name));
+    return check_loss(u, what, what);
+}
+
+/* SQLite computes the generated columns of the copy anew, but does not convert the results to their
+ * declared types as release 0.5.0 did. */
+static int check_generated(struct vtab_upgrade *u, const char *name, const char *copy)
+{
+    const char *values, *differing = NULL;
+    BASE_TRY(SELECT(u, &values,
+                    "SELECT group_concat(printf('quote(t.\"%%w\")', name)) FROM "
+                    "pragma_table_xinfo(%Q) WHERE hidden",
+                    copy));
+    if (values)
+        BASE_TRY(SELECT(u, &differing,
+                        "SELECT %s FROM main.\"%w\" AS t EXCEPT SELECT %s FROM \"%w\" AS t WHERE "
+                        "ringlet_allow_filtering = 1",
+                        values, copy, values, name));
+    return check_loss(u, differing, "the spelling or rounding of some generated values");
+}
+
 static bool has_expiry(struct base_slice encoded)
 {
     struct model_row row;
@@ -138,8 +171,12 @@ static int find_sql_name(struct vtab_upgrade *u, const struct model_table *table
             base_uuid_equal(t->binding->table->id, table->id))
             found = t;
 
-    if (!(found && found->is_owned) && !node_is_owned_by(table, ".") &&
-        !node_is_abandoned_table(table, node_dir(node_session_node(u->session))))
+    const char *dir = node_dir(node_session_node(u->session)), *is_beside;
+    BASE_TRY(SELECT(u, &is_beside, "SELECT 1 WHERE %Q || '-ringlet' = %Q",
+                    vtabi_get_path(u->db, "main"), dir));
+    const bool is_ours =
+        node_is_owned_by(table, ".") ? is_beside != NULL : found && found->is_owned;
+    if (!is_ours && !node_is_abandoned_table(table, dir))
         return base_err_set(u->err, BASE_E_INVALID,
                             "it belongs to another database file; name each table with its file");
     if (!(*name = base_arena_strdup(&u->arena, found ? base_slice_str(found->name) : table->name)))
@@ -182,6 +219,7 @@ static int copy_table(struct vtab_upgrade *u, const struct model_table *table)
     const char *name = NULL, *copy, *columns, *last_key, *none;
     base_uuid_print(table->id, id);
     BASE_TRY(find_sql_name(u, table, &name));
+    BASE_TRY(check_dependents(u, name));
     BASE_TRY(SELECT(u, &copy, "SELECT '" COPY_PREFIX "%s%q'", id, name));
     BASE_TRY(SELECT(u, &columns, "SELECT sql FROM ringlet_as_ordinary(%Q)", name));
     BASE_TRY(SELECT(u, &last_key, "SELECT last_key FROM ringlet_as_ordinary(%Q)", name));
@@ -199,6 +237,7 @@ static int copy_table(struct vtab_upgrade *u, const struct model_table *table)
                     "INSERT OR ABORT INTO main.\"%w\" SELECT %s FROM \"%w\" AS t WHERE "
                     "ringlet_allow_filtering = 1 AND ringlet_consistency = 'ALL'",
                     copy, columns, name));
+    BASE_TRY(check_generated(u, name, copy));
     return copy_indexes(u, table, copy);
 }
 

@@ -71,6 +71,18 @@ int model_legacy_check_schema(const struct model_schema *schema, struct base_err
     return BASE_OK;
 }
 
+/* A constraint that names a dropped or renamed column would stop holding for release 0.5.0. */
+static int check_columns_kept(const struct model_table *old, const struct model_table *table,
+                              struct base_err *err)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < table->column_count; i++)
+        kept += model_table_column(old, table->columns[i].name) != NULL;
+    if (kept < old->column_count)
+        return model_legacy_refuse_write(old, err);
+    return BASE_OK;
+}
+
 int model_legacy_check_change(const struct model_schema *schema, const struct model_change *change,
                               struct base_err *err)
 {
@@ -78,9 +90,12 @@ int model_legacy_check_change(const struct model_schema *schema, const struct mo
         BASE_TRY(model_legacy_check_change(schema, &change->parts[i], err));
 
     const struct model_table *table = change->table_new;
-    if (model_legacy_check_table(table, NULL) == BASE_OK ||
-        model_legacy_check_table(model_schema_table_by_id(schema, table->id), NULL) != BASE_OK)
+    if (model_legacy_check_table(table, NULL) == BASE_OK)
         return BASE_OK;
+
+    const struct model_table *old = model_schema_table_by_id(schema, table->id);
+    if (model_legacy_check_table(old, NULL) != BASE_OK)
+        return check_columns_kept(old, table, err);
     return base_err_set(err, BASE_E_INVALID,
                         "partitioned table %.*s.%.*s cannot have UNIQUE, a generated column or a "
                         "general CHECK after release 0.5.0; use an ordinary table",

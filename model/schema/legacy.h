@@ -34,7 +34,7 @@ bool model_legacy_take_unique(const struct model_table *table, struct base_slice
 BASE_MUST int model_legacy_check_table(const struct model_table *table, struct base_err *err);
 /* Does the same for all tables of a snapshot. */
 BASE_MUST int model_legacy_check_schema(const struct model_schema *schema, struct base_err *err);
-/* Returns INVALID if the change would add a legacy table to `schema`. */
+/* Returns INVALID if the change would add a legacy table to `schema`, or remove a column of one. */
 BASE_MUST int model_legacy_check_change(const struct model_schema *schema,
                                         const struct model_change *change, struct base_err *err);
 /* Returns INVALID, with the reason why `table`, which has `needs_upgrade`, cannot be changed. */

@@ -102,6 +102,12 @@ def test_conversion_of_a_real_database(tmp_path):
     with pytest.raises(sa.exc.InvalidRequestError, match="0.5.0.*convert"):
         sa.create_engine(old, poolclass=sa.NullPool).connect()
 
+    for kind in sa.UniqueConstraint, sa.CheckConstraint:
+        weaker = table.to_metadata(sa.MetaData())
+        weaker.constraints = {each for each in weaker.constraints if not isinstance(each, kind)}
+        with pytest.raises(ValueError, match="lacks a constraint"):
+            convert(weaker.metadata, old, old + "_new")
+
     assert convert(table.metadata, old, old + "_new") == {"Users": 1, "frame": 1}
     engine = sa.create_engine(old + "_new", poolclass=sa.NullPool)
     assert run(engine, "SELECT * FROM Users, frame") == [(1, "ann", 7, 14, 5)]

@@ -34,7 +34,7 @@ def refuse_old_database(connection: Any) -> None:
         )
 
 
-def _choose_model(old: Any, metadata: sa.MetaData, skip: Collection[str]) -> sa.Table:
+def _choose_model(old: Any, metadata: sa.MetaData, skip: Collection[str], reader: Any) -> sa.Table:
     """Return the table that receives the rows of `old`. Raises ValueError if some of its data would be lost."""
     names = [column.name for column in old.c if column.name not in _HIDDEN_KEY]
     model = metadata.tables.get(old.name)
@@ -49,7 +49,11 @@ def _choose_model(old: Any, metadata: sa.MetaData, skip: Collection[str]) -> sa.
         raise ValueError(f"{old.name} has no model; add one to the metadata, or list the name in skip=")
     if missing := set(names) - {column.name for column in model.c}:
         raise ValueError(f"the model of {old.name} lacks the column {min(missing)}; drop it after the conversion")
-    if missing := {index.name for index in old.indexes} - {each.name for each in model.indexes | model.constraints} - set(skip):
+
+    # Reflection omits the indexes of expressions.
+    stored = reader.exec_driver_sql("SELECT name FROM ringlet_indexes(?) WHERE origin = 'c'", (old.name,)).scalars()
+    index_names = {*stored, *(index.name for index in old.indexes)}
+    if missing := index_names - {each.name for each in model.indexes | model.constraints} - set(skip):
         raise ValueError(f"the model of {old.name} lacks the index {min(missing)}; add it, or list the name in skip=")
     if ddl.is_partitioned(model) and {c.name for c in old.primary_key} - {c.name for c in model.primary_key}:
         raise ValueError(f"the partitioned model of {old.name} has another primary key, which could merge rows")
@@ -78,6 +82,18 @@ def _check_texts(reader: Any, old: Any, model: sa.Table) -> None:
         if found := reader.execute(sa.select(text).where(number == text, sa.cast(number, sa.Text) != text)).first():
             remedy = "the type Uuid" if kind == "UUID" else "a TypeDecorator of Text"
             raise ValueError(f"SQLite would store {found[0]} in {old.name}.{column.name} as another number; use {remedy}")
+
+
+def _check_constraints(reader: Any, old: Any, model: sa.Table, statement: str) -> None:
+    """Raise ValueError if the model, whose CREATE TABLE is `statement`, has fewer constraints of some kind than `old`."""
+    definition = reader.exec_driver_sql("SELECT sql FROM ringlet_as_ordinary(?)", (old.name,)).scalar() or ""
+    lacking = [kind for kind in ("UNIQUE", "CHECK", "GENERATED") if definition.count(kind) > statement.count(kind)]
+    lacking += {each.name for each in old.indexes if each.unique} & {each.name for each in model.indexes if not each.unique}
+    if lacking:
+        raise ValueError(
+            f"the model of {old.name} lacks a constraint ({lacking[0]}) of the table ({definition}); "
+            f"add it, or list '{old.name}.constraints' in skip="
+        )
 
 
 def _copy_rows(reader: Any, old: Any, writer: Any, model: sa.Table) -> int:
@@ -128,11 +144,13 @@ def convert(metadata: sa.MetaData, old_url: Any, new_url: Any, skip: Collection[
         found.reflect(reader, views=True, resolve_fks=False, only=lambda name, _: name not in skip)
         if not found.tables or sa.inspect(writer).get_table_names():
             raise ValueError("the old database must have tables, and the new one must have none")
-        models = {old: _choose_model(old, metadata, skip) for old in found.tables.values()}
+        models = {old: _choose_model(old, metadata, skip, reader) for old in found.tables.values()}
 
         for old, model in models.items():
             _check_texts(reader, old, model)
-            sa.schema.CreateTable(model).compile(writer)  # a refusal must leave the new database empty
+            statement = sa.schema.CreateTable(model).compile(writer)  # a refusal must leave the new database empty
+            if old.name + ".constraints" not in skip:
+                _check_constraints(reader, old, model, str(statement))
         for model in models.values():
             model.create(writer)
             writer.commit()
