@@ -27,7 +27,8 @@ static inline int32_t model_get_ttl(int64_t expires_s, int64_t now_s)
 BASE_MUST int model_cell_times_encode(const struct model_table *table,
                                       const struct model_live_row *live, struct base_buf *out);
 
-/* Returns true if untrusted `times` are well formed, and all write times in them are known and committed. */
+/* Returns true if untrusted `times` are well formed, and all write times in them are known and
+ * committed. */
 bool model_cell_times_check(struct base_slice times);
 
 /* Appends a copy of the new row or static row `row` of `table`, without its tombstones, in which

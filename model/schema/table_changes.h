@@ -10,8 +10,8 @@ BASE_MUST int model_options_set(struct base_arena *arena, struct model_options *
                                 struct base_slice key, struct base_slice value);
 
 /* A driver keeps the types of a prepared statement for as long as the statement's id is valid. A
- * table therefore records the first type of each column name that ringlet_alter has removed or given
- * another type (docs/decisions/0114).
+ * table therefore records the first type of each column name that ringlet_alter has removed or
+ * given another type (docs/decisions/0114).
  *
  * Gives `draft` the record of `old`, its previous version, and adds their differences. */
 BASE_MUST int model_record_first_types(struct base_arena *arena, const struct model_table *old,

@@ -345,8 +345,8 @@ BASE_MUST int model_value_to_text(const struct model_type *type, struct base_sli
 /* Appends the value as Cassandra's toJson prints it. Decimals keep all their digits. */
 BASE_MUST int model_value_to_json(const struct model_type *type, struct base_slice value,
                                   struct base_buf *out, struct base_err *err);
-/* Appends the name of a column or field as a JSON string. As in Cassandra, a name with an upper-case
- * letter is enclosed in double quotes inside the string. Fails with NOMEM or LIMIT. */
+/* Appends the name of a column or field as a JSON string. As in Cassandra, a name with an
+ * upper-case letter is enclosed in double quotes inside the string. Fails with NOMEM or LIMIT. */
 BASE_MUST int model_put_json_name(struct base_slice name, struct base_buf *out);
 /* The rules by which model_value_from_json() converts a JSON document to serialized bytes. The SQL
  * rules accept more forms than Cassandra, such as 7.0 for an integer and [[key, value]] for a map.

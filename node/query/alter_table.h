@@ -25,8 +25,8 @@ struct node_alteration {
     size_t entry_count;
 };
 
-/* Applies an alteration. Returns CONFLICT if another client has changed the table's name, columns or
- * indexes since that version, or the error of a CQL statement. */
+/* Applies an alteration. Returns CONFLICT if another client has changed the table's name, columns
+ * or indexes since that version, or the error of a CQL statement. */
 BASE_MUST int node_alter_table(struct node_session *session,
                                const struct node_alteration *alteration, struct base_err *err);
 
