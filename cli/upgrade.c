@@ -2,6 +2,7 @@
 #include <getopt.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "cli/command_table.h"
@@ -24,13 +25,14 @@ struct request {
 static int open_target(const struct cli_options *options, struct request *r, struct vtab_upgrade *u)
 {
     const bool is_file = cli_is_database_file(r->target);
-    char dir[PATH_MAX], store[PATH_MAX + 8];
+    char dir[PATH_MAX + 8], store[PATH_MAX + 16], file[PATH_MAX];
     struct node_location location;
     struct node_config config = {.dir = r->data ? r->data : dir,
                                  .credentials.secret_file = options->secret_file,
                                  .read_only = !r->makes_ordinary && !r->drops_constraints,
                                  .is_upgrading = true};
-    snprintf(dir, sizeof dir, "%s%s", r->target, is_file ? "-ringlet" : "");
+    snprintf(dir, sizeof dir, "%s%s", realpath(r->target, file) ? file : r->target,
+             is_file ? "-ringlet" : "");
     snprintf(store, sizeof store, "%s/store", config.dir);
 
     if (strncmp(r->target, "http", 4) == 0 && node_is_url(base_slice_str(r->target))) {
@@ -129,7 +131,8 @@ static int run(const struct cli_options *options, struct request *r, struct vtab
         puts("No table is left to convert.");
     else if (!r->makes_ordinary && !r->drops_constraints)
         return base_err_set(u->err, BASE_E_INVALID,
-                            "nothing was changed; add --ordinary or --drop-constraints");
+                            "nothing was changed; add --ordinary or --drop-constraints, or for a "
+                            "site of Django or SQLAlchemy use its converter (docs/upgrade.md)");
     return BASE_OK;
 }
 

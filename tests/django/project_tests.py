@@ -170,7 +170,7 @@ class Project(unittest.TestCase):
         self.assertEqual(self.sql("SELECT name, partition, descending FROM ringlet_columns('app_reading') WHERE key ORDER BY key"),
                          [("sensor_id", 1, 0), ("day", 1, 0), ("at", 0, 1)])
 
-        added = "    seen = models.DateTimeField(null=True, db_index=True)\n    tags = models.JSONField(null=True)\n"
+        added = "    seen = models.DateTimeField(null=True, db_index=True, db_column='last seen')\n    tags = models.JSONField(null=True)\n"
         self.migrate_to(MODELS.replace("days=30", "days=1").replace(CELSIUS, CELSIUS + added))
         self.assertEqual(self.sql("SELECT columns FROM ringlet_indexes('app_reading')"), [('["seen"]',)])
         self.python("Reading.objects.create(**reading(1), seen=at, tags=[1]); assert Reading.objects.get(seen=at).seen == at")

@@ -820,7 +820,7 @@ static int bind_for_read(struct cursor *c, struct base_err *err)
     struct vtabi_table *table = get_table(c);
     BASE_TRY(cursor_bind(c, err));
 
-    if (table->is_mirrored && (c->link->joined_count || !table->host->partitioned))
+    if (table->is_mirrored)
         vtabi_drops_note_read(table);
     return vtabi_txn_check_cluster_alias(table, err);
 }

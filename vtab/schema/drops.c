@@ -26,16 +26,18 @@ static bool is_being_copied(const struct vtabi_table *table)
             vtabi_table_classify_write(target).is_insert)
             return true;
 
-    /* If the mirror is the main database, its ordinary tables end with the connection. */
-    return !host->partitioned && !vtabi_table_classify_write(table).is_direct &&
+    /* Temporary tables end with the connection. So do those of a mirror that is the main
+     * database. */
+    const bool is_transient =
+        !host->partitioned || sqlite3_txn_state(host->db, "temp") == SQLITE_TXN_WRITE;
+    return is_transient && !vtabi_table_classify_write(table).is_direct &&
            vtabi_is_copying(host->db);
 }
 
 void vtabi_drops_note_read(const struct vtabi_table *table)
 {
     const struct base_uuid id = table->binding->table->id;
-    if ((table->link->joined_count ||
-         sqlite3_txn_state(table->host->db, "main") == SQLITE_TXN_WRITE) &&
+    if (sqlite3_txn_state(table->host->db, NULL) == SQLITE_TXN_WRITE &&
         !was_copied(table->link, id) && is_being_copied(table))
         base_buf_add(&table->link->copied_ids, &id, sizeof id);
 }
@@ -115,6 +117,25 @@ int vtabi_drops_update(struct vtabi_link *link, struct base_err *err)
     return BASE_OK;
 }
 
+/* CQL drops a table by its name, which another client may have given to a new table. */
+static int check_not_replaced(const struct vtabi_link *link, const struct vtabi_drop *drop,
+                              struct base_err *err)
+{
+    BASE_TRY(node_refresh_schema(link->session, true, err));
+    struct model_schema *schema = node_schema(link->node);
+    const struct model_table *found = model_schema_table(
+        schema, base_slice_str(link->host->keyspace), base_slice_str(drop->cql_name));
+    const bool is_replaced = found && !base_uuid_equal(found->id, drop->table_id);
+    model_schema_release(schema);
+
+    if (is_replaced)
+        return base_err_set(
+            err, BASE_E_CONFLICT,
+            "another client has replaced table %s; run DROP again to delete the new one",
+            drop->sql_name);
+    return BASE_OK;
+}
+
 int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err)
 {
     BASE_TRY(vtabi_drops_update(link, err));
@@ -127,6 +148,8 @@ int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err)
                                 ", or delete its rows with ringlet_cql('DROP TABLE ...')",
                                 drop->sql_name,
                                 is_copied ? "copying it" : "a failed CREATE or copy");
+        if (!vtabi_link_can(link, VTABI_DROP_ATOMICALLY))
+            BASE_TRY(check_not_replaced(link, drop, err));
     }
     return BASE_OK;
 }

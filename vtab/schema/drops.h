@@ -9,7 +9,7 @@
 #include "vtab/schema/table.h"
 
 /* Precedes a read of a bound table of the mirror, and notes whether the statement copies it to
- * another partitioned table, or to an ordinary one that exists only in memory. */
+ * another partitioned table, or to an ordinary one that ends with the connection. */
 void vtabi_drops_note_read(const struct vtabi_table *table);
 /* Records the DROP of a table of the mirror, whose declaration need not be valid. */
 BASE_MUST int vtabi_drops_add(struct vtabi_table *table, struct base_err *err);

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import django
 from django.core.management import call_command
-from django.db import connections
+from django.db import OperationalError, connections
 from django.db.migrations.loader import MigrationLoader
 
 import ringlet
@@ -86,7 +86,10 @@ def convert(old, db):
         # The mark's row says that the schema is complete. From then on, the migration records may be half copied.
         if not values(new, f"SELECT 1 FROM {CONVERSION_MARK}"):
             db.is_converting = True
-            call_command("migrate", database=db.alias, run_syncdb=True, interactive=False, skip_checks=False, verbosity=0)
+            try:
+                call_command("migrate", database=db.alias, run_syncdb=True, interactive=False, skip_checks=False, verbosity=0)
+            except OperationalError as error:
+                sys.exit(f"A migration has failed: {error}. If that persists, set NAME to another new file or keyspace")
             new.execute(f"INSERT INTO {CONVERSION_MARK} VALUES (1)")
 
         for table in sorted(_list_tables(old) - _list_tables(new)):

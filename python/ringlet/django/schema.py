@@ -242,6 +242,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
 
     def _set_index(self, model, field, is_wanted):
         name = self._create_index_name(model._meta.db_table, [field.column]).lower()
+        name = "".join(c if c.isascii() and c.isalnum() else "_" for c in name)  # as CQL requires; its hash keeps it unique
         if is_wanted:
             self._cql(f"CREATE INDEX IF NOT EXISTS {quote(name)} ON", model._meta.db_table, f"({quote(field.column)}) USING 'sai'")
         else:
