@@ -172,7 +172,7 @@ class Project(unittest.TestCase):
 
         added = "    seen = models.DateTimeField(null=True, db_index=True, db_column='last seen')\n    tags = models.JSONField(null=True)\n"
         self.migrate_to(MODELS.replace("days=30", "days=1").replace(CELSIUS, CELSIUS + added))
-        self.assertEqual(self.sql("SELECT columns FROM ringlet_indexes('app_reading')"), [('["seen"]',)])
+        self.assertEqual(self.sql("SELECT columns FROM ringlet_indexes('app_reading')"), [('["last seen"]',)])
         self.python("Reading.objects.create(**reading(1), seen=at, tags=[1]); assert Reading.objects.get(seen=at).seen == at")
         self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading ORDER BY at"), [(30,), (1,)])
 
@@ -181,7 +181,7 @@ class Project(unittest.TestCase):
         self.manage("migrate")
         self.python("Reading.objects.get(tags=[1]).delete()")
         self.migrate_to(MODELS)
-        self.sql("SELECT seen FROM app_reading", error="no such column")
+        self.sql("SELECT [last seen] FROM app_reading", error="no such column")
         self.check_rows()
 
     def check_conversion(self, old):
