@@ -63,6 +63,7 @@ static int add_entry(const struct vtabi_table *table, const struct model_table *
 
     *drop = (struct vtabi_drop){.earlier = link->drops,
                                 .table_id = found->id,
+                                .truncated_us = found->truncated_us,
                                 .schema = sqlite3_mprintf("%s", table->schema),
                                 .sql_name = sqlite3_mprintf("%s", table->name),
                                 .cql_name = vtabi_strdup(found->name)};
@@ -80,6 +81,8 @@ int vtabi_drops_add(struct vtabi_table *table, struct base_err *err)
     const struct model_table *found;
     BASE_ASSERT(table->is_mirrored);
     BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
+    if (!vtabi_link_can(table->link, VTABI_DROP_ATOMICALLY))
+        BASE_TRY(node_refresh_schema(table->link->session, true, err));
 
     int rc = vtabi_table_look_up(table, &schema, &found, err);
     if (rc == BASE_OK)
@@ -117,7 +120,8 @@ int vtabi_drops_update(struct vtabi_link *link, struct base_err *err)
     return BASE_OK;
 }
 
-/* CQL drops a table by its name, which another client may have given to a new table. */
+/* CQL drops a table by its name, which another client may have given to a new table. Over
+ * cassandra:// that table has the same local ID, but another `truncated_us`. */
 static int check_not_replaced(const struct vtabi_link *link, const struct vtabi_drop *drop,
                               struct base_err *err)
 {
@@ -125,13 +129,13 @@ static int check_not_replaced(const struct vtabi_link *link, const struct vtabi_
     struct model_schema *schema = node_schema(link->node);
     const struct model_table *found = model_schema_table(
         schema, base_slice_str(link->host->keyspace), base_slice_str(drop->cql_name));
-    const bool is_replaced = found && !base_uuid_equal(found->id, drop->table_id);
+    const bool is_replaced = found && found->truncated_us != drop->truncated_us;
     model_schema_release(schema);
 
     if (is_replaced)
         return base_err_set(
             err, BASE_E_CONFLICT,
-            "another client has replaced table %s; run DROP again to delete the new one",
+            "another client has replaced or changed table %s; run DROP again to delete the new one",
             drop->sql_name);
     return BASE_OK;
 }

@@ -30,6 +30,7 @@ void vtabi_drops_clear(struct vtabi_link *link);
 struct vtabi_drop {
     struct vtabi_drop *earlier;
     struct base_uuid table_id;
+    int64_t truncated_us; /* that of the table at the DROP */
     char *schema, *sql_name, *cql_name;
 };
 

@@ -71,8 +71,10 @@ def _report_omissions(old, new):
 
     indexes = {name for table in tables.partitioned(new) for name in values(new, "SELECT name FROM ringlet_indexes(?)", table)}
     for name, sql in objects:
-        if name not in indexes and not values(new, "SELECT 1 FROM sqlite_schema WHERE name = ? OR instr(sql, ?)", name, quote(name)):
-            print(f"No migration has created {name}; if the site needs it, run this in dbshell: {sql};")
+        if {name, tables.index_name(name)} & indexes:
+            continue
+        if not values(new, "SELECT 1 FROM sqlite_schema WHERE name = ? OR instr(sql, ?)", name, quote(name)):
+            print(f"No migration has created {name}; if the site needs it, run this in dbshell (a partitioned table needs ringlet_alter): {sql};")
 
 
 def convert(old, db):

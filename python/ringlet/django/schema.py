@@ -241,8 +241,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         return field.db_index and field not in field.model._meta.pk_fields
 
     def _set_index(self, model, field, is_wanted):
-        name = self._create_index_name(model._meta.db_table, [field.column]).lower()
-        name = "".join(c if c.isascii() and c.isalnum() else "_" for c in name)  # as CQL requires; its hash keeps it unique
+        name = tables.index_name(self._create_index_name(model._meta.db_table, [field.column]))
         if is_wanted:
             self._cql(f"CREATE INDEX IF NOT EXISTS {quote(name)} ON", model._meta.db_table, f"({quote(field.column)}) USING 'sai'")
         else:

@@ -10,6 +10,11 @@ def quote(name):
     return '"%s"' % name.replace('"', '""')
 
 
+def index_name(name):
+    """Return Django's name of an index in the characters that CQL allows. Its hash keeps it unique."""
+    return "".join(c if c.isascii() and c.isalnum() else "_" for c in name.lower())
+
+
 def values(raw, sql, *parameters):
     """Return the first column of a query's result."""
     return [row[0] for row in raw.execute(sql, parameters).fetchall()]
