@@ -496,7 +496,7 @@ const tests = {
         };
         let asked = 0;
         await page.route(/api\/v1\/(ring|status)$/, route =>
-            route.fulfill({ json: { ...real, nodes, ring, repair_waits_for: [] } }),
+            route.fulfill({ json: { ...real, nodes, ring, repair_waits_for: [], warnings: [] } }),
         );
         await page.route(/api\/v1\/gossipinfo/, route => route.fulfill({ json: [] }));
         await page.route(/api\/v1\/tablestats/, route => route.fulfill({ json: tables }));
