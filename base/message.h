@@ -16,7 +16,7 @@ struct base_versions {
     uint8_t least, greatest;
 };
 #define BASE_VERSION_LEAST 6
-#define BASE_VERSION_GREATEST 6
+#define BASE_VERSION_GREATEST 7
 /* The remedy in errors about a version below BASE_VERSION_LEAST, which is that of release 0.5.0. */
 #define BASE_UPGRADE_REMEDY                                                                        \
     "first run release 0.5.0 on all members, until `ringlet describecluster` shows messages "      \
