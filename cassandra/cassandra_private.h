@@ -271,6 +271,9 @@ BASE_MUST int cassi_discover(struct cassi_client *f, struct base_err *err);
 /* Closes the control connection and cancels all probes. */
 void cassi_stop_events(struct cassi_client *f);
 
+/* Implements node_backend.request_sizes. (sizes.c) */
+void cassi_request_sizes(struct node_session *session);
+
 /* Statement execution (execute.c). */
 struct cassi_request_options {
     int consistency;

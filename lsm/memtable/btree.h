@@ -51,6 +51,11 @@ struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct 
  * the insertion point. Returns false if it does not, and for a tree of less than two items. */
 bool lsmi_btree_locate_end(const struct lsmi_btree *tree, struct base_slice key,
                            struct lsmi_btree_insertion_point *spot);
+/* Returns whether the key of an item next to `spot`, which lsmi_btree_locate() has set, begins with
+ * `prefix`. That is the first 8 or more bytes of the located key. */
+bool lsmi_btree_adjoins_prefix(const struct lsmi_btree *tree,
+                               const struct lsmi_btree_insertion_point *spot,
+                               struct base_slice prefix);
 /* Inserts `item` at a spot that one of the functions above has set. Returns false if out of
  * memory, leaving the tree unchanged. */
 bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,

@@ -64,6 +64,7 @@ struct lsmi_mt_indexes {
     struct base_buf scratch, key;
     struct lsmi_mt_index {
         struct lsmi_btree tree;
+        uint32_t term_count;              /* the distinct terms in the tree */
         _Atomic uint32_t null_count;      /* rows offered as null, up to LSMI_INDEX_NULLS_MAX + 1 */
         struct lsmi_mt_sketches sketches; /* replaces the tree in a vector index */
     } by_position[];                      /* in the indexer's order */

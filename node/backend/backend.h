@@ -181,6 +181,9 @@ struct node_backend {
     /* Passes a line of the slow-query log to the node that serves this client. Returns false if it
      * has not done so, as when it would have to wait and `may_wait` is false. NULL for a store. */
     bool (*relay_statement)(struct node_session *session, struct base_slice line, bool may_wait);
+    /* Has a size report passed to node_set_sizes(), now or later, unless that fails. NULL if the
+     * sizes are read from the node's own store. */
+    void (*request_sizes)(struct node_session *session);
     /* Checks the servers for node_check_durability(). NULL if synced writes are always durable. */
     int (*check_durability)(struct node_session *session, struct base_err *err);
     /* The next two are only for a client of a cluster that is ready. The first refreshes the
@@ -297,6 +300,8 @@ bool node_pool_put(struct node_pool *pool, struct node_pool_entry *connection);
  * epoch (le64), and the response or the error message. */
 #define NODE_RELAY_CALLS "RINGLET CHANGE LOGS"
 enum { NODE_RELAY_CALLS_MAX = 16 };
+/* The result is one row, a size report (node/core/sizes.h). */
+#define NODE_RELAY_SIZES "RINGLET SIZES"
 /* The only bound value is a line for the node's slow-query log. The result has no rows. */
 #define NODE_RELAY_STATEMENT "RINGLET SLOW STATEMENT"
 

@@ -198,6 +198,10 @@ struct node {
     _Atomic uint64_t conflict_digest; /* what the last checked commit that failed had expected */
     _Atomic bool has_feeds;           /* likewise for a table with cdc = true */
     _Atomic bool has_outboxes;        /* likewise for a table that is being pushed */
+    /* The last size report (node/core/sizes.h), under schema_mutex, and the monotonic times at
+     * which one was last requested and until which a planner waits for it. */
+    struct base_buf sizes;
+    _Atomic uint64_t sizes_requested_ns, sizes_awaited_ns;
     LIST_HEAD(, node_session) sessions;
     struct nodei_guardrails guardrails;
 

@@ -52,6 +52,7 @@ enum nodei_ipc_request {
     /* Like PAGE, for a command with `live_only`. The page is followed by the number of tombstones
      * that it leaves out (le64). An owner of release 0.5.0 rejects this request. */
     NODEI_REQUEST_COUNTED_PAGE,
+    NODEI_REQUEST_SIZES, /* empty -> a size report (node/core/sizes.h); unknown to release 0.5.0 */
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */

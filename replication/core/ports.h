@@ -446,6 +446,10 @@ struct repl_ports {
     /* Estimates the bytes of the largest row that `cmd` may meet in the local store, or returns 0
      * if all are small. It uses only the table id and the partition key or tokens. May be NULL. */
     size_t (*estimate_row_size)(void *ctx, const struct model_read *cmd);
+    /* A member appends its size report (docs/formats/messages.md) with the first, which may be
+     * NULL. A client receives the result of repl_request_sizes() through the second. */
+    void (*put_sizes)(void *ctx, struct base_buf *report);
+    void (*set_sizes)(void *ctx, int rc, struct base_slice report);
     /* Returns true while so many responses wait for their clients or peers that no large one should
      * be added. May be NULL. */
     bool (*is_congested)(void *ctx);

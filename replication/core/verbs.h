@@ -27,6 +27,7 @@ enum repl_verb {
     REPL_VERB_CALL_BACK = 86, /* an address → empty, if the sender can be reached there */
     /* replication/metadata/client_reports.c */
     REPL_VERB_CLIENT_REPORT = 87, /* statistics and slow statements → slow_query_log_timeout */
+    REPL_VERB_SIZES = 88,         /* empty → the estimated sizes of tables and indexes */
     /* replication/write/coordinator.c */
     REPL_VERB_WRITE = 20, /* mutations as one group, without a consistency level → empty */
     /* 21 was WRITE_IF_ABSENT, used before general conditions existed. */

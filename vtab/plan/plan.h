@@ -153,6 +153,8 @@ struct vtabi_plan {
     /* The plan is a full scan that neither the statement nor the table's definition permits.
      * xFilter decides whether it may run. */
     bool is_guarded;
+    bool assumes_filtering; /* it is guarded, and was priced under ringlet_allow_filtering(1) */
+    bool precedes_join;     /* it leaves a term to a later table of a join */
     bool has_limit;       /* SQLite offered a LIMIT, whether or not xFilter receives its value */
     bool ordered, unique; /* the plan guarantees a row order, or at most one row */
     bool grouped;         /* the plan guarantees that the rows of a partition are adjacent */

@@ -141,6 +141,10 @@ struct vtabi_table {
      * number is the host's `plan_count` when no changeset was being applied to the table. */
     bool may_default_ttl;
     uint64_t plan_count_without_changeset;
+    /* The rows that the connection has written in all, their number when it last had the sizes
+     * refreshed, and whether a join was planned since then (vtab/plan/cost.h). */
+    uint64_t written_rows, sized_rows;
+    bool is_in_join;
     int scan_consistency; /* level of the latest scan, which the writes that follow it inherit */
     /* The name of a dropped column that the latest statement has read as NULL, or else NULL. */
     const struct base_slice *dropped_column_read;
