@@ -152,6 +152,8 @@ struct node_backend {
     void (*release_stream)(struct node_stream *stream);
     /* Reads the next row of a stream that has `values` set. out->pkey is empty at the end. */
     int (*next)(struct node_stream *stream, struct model_live_row *out, struct base_err *err);
+    /* Returns the current rows of such a stream as a page, or an empty slice on failure. */
+    struct base_slice (*convert_page)(struct node_stream *stream);
     /* Implements node_refresh_schema() for a remote server. NULL if the node learns of changes by
      * other means. */
     int (*refresh_schema)(struct node *node, const struct node_session *session, bool force,
@@ -245,6 +247,13 @@ struct node_pages {
     struct model_partition pending;
     bool has_pending;
     struct model_dead_counts dead; /* of the read so far */
+    struct base_slice bytes;       /* of the current page, or empty */
+    /* The session's logical clock, which may be NULL, and its value when that page arrived. */
+    uint64_t *clock, received_at;
+    /* The first page has been received before the reader needs it, or else `failure` is set. */
+    bool is_early;
+    struct base_err failure;
+    struct node_pages *next_in_group; /* see struct nodei_read_group */
 };
 void node_pages_init(struct node_pages *pages, const struct node_pages_ops *ops);
 /* Resets the state for a new read whose first page has been requested. */

@@ -14,7 +14,18 @@ struct nodei_read_group {
     uint64_t small_count;
 };
 
+/* Counts the events after which a session's read may have another result, or must be recorded
+ * again. */
+struct nodei_changes {
+    uint64_t count; /* of those that concern all tables */
+    /* The table of the latest write. Further writes to it only increment `write_count`. */
+    struct base_uuid table_id;
+    uint64_t write_count;
+};
+
 struct nodei_backend_state {
+    struct nodei_changes changes;
+    uint64_t clock;       /* a logical clock, which counts the pages that have been received */
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     struct nodei_read_group read_group;
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */

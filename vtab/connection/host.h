@@ -156,6 +156,7 @@ struct vtabi_host {
     uint64_t plan_count;                  /* xBestIndex calls on all tables */
     struct vtabi_plan_history *histories; /* a cache that xBestIndex allocates, or NULL */
     struct cursor *cursors;               /* the open cursors of all tables */
+    struct vtabi_forecaster *forecaster;  /* what predicts the lookups of joins, or NULL */
     struct vtabi_write_cache writes;
     struct vtabi_grouping grouping; /* whether GROUP BY and DISTINCT can do without sorting */
 };
