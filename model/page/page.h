@@ -21,6 +21,7 @@ struct base_arena;
 struct model_read;
 struct model_slices;
 struct model_source;
+struct model_table;
 
 #define MODEL_PAGE_DIGEST_LEN 16 /* XXH3-128 */
 
@@ -82,6 +83,7 @@ struct model_page_writer {
     struct base_buf projected; /* holds a row after projection */
     uint64_t omitted_bytes;    /* bytes of the source's rows that projection has removed */
     enum model_page_blocks blocks;
+    bool takes_spans; /* set by model_page_allow_spans() */
     /* A batch is requested when `batch_wait` more items have been read. `batch_backoff` is the wait
      * after the next refusal. */
     uint32_t batch_wait, batch_backoff;
@@ -132,6 +134,11 @@ void model_page_project(struct model_page_writer *w, const uint32_t *columns, si
  * values as any other, but its bytes and its end depend on the layout of files. It must not be
  * merged with other data or stored. */
 void model_page_allow_blocks(struct model_page_writer *w, enum model_page_blocks blocks);
+/* Lets the writer read narrow partitions in spans (model/row/span.h), if that suits `cmd`, which
+ * reads `table`. Call this directly after model_page_begin(). The page has the same rows and
+ * digest either way, but its sources may be read somewhat beyond its end. */
+void model_page_allow_spans(struct model_page_writer *w, const struct model_read *cmd,
+                            const struct model_table *table);
 /* Makes model_page_finish() write a content digest of MODEL_PAGE_DIGEST_LEN bytes
  * (docs/formats/digest.md). Call this directly after model_page_begin(). The byte limit then
  * applies to the nominal sizes of the items, so neither the digest nor the page's end depends on
