@@ -22,7 +22,8 @@ enum {
 };
 /* The flags of the optional `options` byte. */
 enum {
-    OPTION_LIVE_ONLY = 0x01,
+    OPTION_LIVE_ONLY = 0x01, /* for a partition */
+    OPTION_SURVEY = 0x01,    /* for a token range; a vector search has RANK_SURVEY instead */
     OPTION_SKIP_PAXOS_WAIT = 0x02,
     OPTION_COLUMNS = 0x04,
     OPTION_BLOCKS_SHIFT = 3, /* two bits hold an enum model_page_blocks */
@@ -113,7 +114,8 @@ static void put_filter(const struct model_filter *filter, struct base_buf *out)
 static void put_rank(const struct model_rank_limit *rank, bool is_survey, struct base_buf *out)
 {
     const struct model_nearest *nearest = rank->order.nearest;
-    base_buf_add_u8(out, (uint8_t)((nearest ? RANK_NEAREST : 0) | (is_survey ? RANK_SURVEY : 0) |
+    base_buf_add_u8(out, (uint8_t)((nearest ? RANK_NEAREST : 0) |
+                                   (nearest && is_survey ? RANK_SURVEY : 0) |
                                    (rank->order.descending ? RANK_DESCENDING : 0) |
                                    (rank->keeps_ties ? RANK_KEEPS_TIES : 0) |
                                    (rank->omits_nulls ? RANK_OMITS_NULLS : 0)));
@@ -131,6 +133,7 @@ static void put_rank(const struct model_rank_limit *rank, bool is_survey, struct
 static void put_options(const struct model_command *r, struct base_buf *out)
 {
     const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |
+                        (r->is_survey && !r->rank.order.nearest ? OPTION_SURVEY : 0) |
                         (r->is_projected ? OPTION_COLUMNS : 0) |
                         (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) |
                         (r->rank.count ? OPTION_RANK : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
@@ -377,7 +380,7 @@ static int get_rank(struct base_reader *in, struct base_arena *arena, struct mod
         .count = (uint32_t)count,
         .keeps_ties = flags & RANK_KEEPS_TIES,
         .omits_nulls = flags & RANK_OMITS_NULLS};
-    out->is_survey = flags & RANK_SURVEY;
+    out->is_survey |= (flags & RANK_SURVEY) != 0;
     if ((flags & ~(RANK_KEEPS_TIES | RANK_SURVEY)) == (RANK_NEAREST | RANK_OMITS_NULLS))
         return get_nearest(in, arena, &out->rank.order);
     return flags < RANK_NEAREST ? BASE_OK : BASE_E_CORRUPT;
@@ -398,15 +401,15 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
 
     if (!base_get_u8(in, &options))
         return BASE_OK;
-    out->cmd.live_only = options & OPTION_LIVE_ONLY;
+    out->cmd.live_only = out->cmd.pkey.len && options & OPTION_LIVE_ONLY;
+    out->is_survey = !out->cmd.pkey.len && options & OPTION_SURVEY;
     out->skip_paxos_wait = options & OPTION_SKIP_PAXOS_WAIT;
     out->is_projected = options & OPTION_COLUMNS;
     out->has_content_digest = options & OPTION_CONTENT_DIGEST;
     options &= (uint8_t)~OPTION_CONTENT_DIGEST;
 
     const int blocks = (options & ~OPTION_RANK) >> OPTION_BLOCKS_SHIFT;
-    if (unrepaired || blocks > MODEL_PAGE_BLOCKS_ANY || !(options & ~OPTION_SKIP_PAXOS_WAIT) ||
-        (out->cmd.live_only && !out->cmd.pkey.len))
+    if (unrepaired || blocks > MODEL_PAGE_BLOCKS_ANY || !(options & ~OPTION_SKIP_PAXOS_WAIT))
         return BASE_E_CORRUPT;
     out->blocks = (enum model_page_blocks)blocks;
     if (out->has_content_digest && (!out->blocks || out->by_index || out->subrange_digests))

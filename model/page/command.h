@@ -39,8 +39,8 @@ struct model_command {
     /* The digest is a content digest (model_page_hash_content()), and also follows a page. This
      * requires `blocks`, and is not allowed with `by_index` or `subrange_digests`. */
     bool has_content_digest;
-    /* The node searches whatever it stores of the token range, even where it is no replica. This
-     * requires the rank limit of a vector search. */
+    /* The node reads whatever it stores of the token range, even where it is no replica. Before
+     * message version 7, this requires the rank limit of a vector search. */
     bool is_survey;
     /* The columnar blocks that the page may contain (model_page_allow_blocks()). None are allowed
      * with cmd.unrepaired_s. */

@@ -288,6 +288,17 @@ static bool is_item(const struct record *record)
            record->tag == MODEL_PAGE_BLOCK;
 }
 
+struct base_slice model_page_take_partitions(struct base_reader *in, int64_t upto)
+{
+    const uint8_t *const start = in->next;
+    struct record record;
+    for (struct base_reader ahead = *in; get_record(&ahead, &record); *in = ahead)
+        if (!is_item(&record) &&
+            (record.tag != MODEL_PAGE_PARTITION || model_token_get(record.pkey.data) > upto))
+            break;
+    return base_slice(start, (size_t)(in->next - start));
+}
+
 static int open_block(struct page_source *s, const struct record *record, struct base_err *err)
 {
     const int rc = model_page_block_open(&s->block, record->row, s->reversed);

@@ -183,6 +183,9 @@ BASE_MUST bool model_page_check(struct base_slice page, bool reversed, struct mo
  * CORRUPT, or with NOMEM if the page has blocks. */
 BASE_MUST int model_page_validate(struct base_slice page, bool reversed, bool allows_blocks,
                                   struct model_page_end *end);
+/* Consumes and returns the records of the next partitions whose tokens are at most `upto`. `in`
+ * reads a valid page or its body, and must not be within a partition. */
+struct base_slice model_page_take_partitions(struct base_reader *in, int64_t upto);
 /* The number of subranges for which model_page_subrange_digests() computes digests. */
 #define MODEL_PAGE_SUBRANGES 64u
 /* Splits the tokens (after, upto] into subranges of equal width and computes a digest of the page's
