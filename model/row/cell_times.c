@@ -1,11 +1,15 @@
 /* The times of a row's cells (cell_times.h). */
 #include "model/row/cell_times.h"
 
+#include "model/row/cell_path.h"
 #include "model/type/type.h"
 
 /* These are not valid UTF-8, so no column has such a name. */
 #define WHOLE_ROW base_slice_str("\xff row")
 #define ROW_MARKER base_slice_str("\xff marker")
+
+#define FLOAT_INFINITY_BITS 0x7f800000u
+#define DOUBLE_INFINITY_BITS 0x7ff0000000000000u
 
 struct entry {
     struct base_slice name, path;
@@ -27,24 +31,62 @@ static bool get_entry(struct base_reader *in, struct entry *entry)
            base_get_u64le(in, (uint64_t *)&entry->expires_s);
 }
 
-static void add_row(const struct model_table *table, struct base_slice row, struct base_buf *out)
+/* Returns true if the value is or contains NaN. */
+static bool has_nan(const struct model_type *type, struct base_slice value)
+{
+    if (type->kind == MODEL_TYPE_FLOAT)
+        return value.len == 4 && (base_get_be32(value.data) & INT32_MAX) > FLOAT_INFINITY_BITS;
+    if (type->kind == MODEL_TYPE_DOUBLE)
+        return value.len == 8 && (base_get_be64(value.data) & INT64_MAX) > DOUBLE_INFINITY_BITS;
+
+    struct model_elements it;
+    struct base_slice element;
+    bool is_null;
+    if (type->param_count && model_elements_begin(&it, type, value))
+        for (uint32_t i = 0; model_elements_next(&it, &element, &is_null); i++)
+            if (!is_null && has_nan(model_type_element(type, i), element))
+                return true;
+    return false;
+}
+
+/* Does the same for a cell of a column with this type. Paths need no test, because a write refuses
+ * a null in a set. */
+static bool cell_has_nan(const struct model_type *type, const struct model_cell *cell)
+{
+    uint16_t at = type->kind == MODEL_TYPE_MAP; /* the parameter that is the type of the value */
+    if (!model_type_is_multicell(type))
+        return has_nan(type, cell->value);
+    return (type->kind != MODEL_TYPE_UDT || model_path_get_field(cell->path, &at)) &&
+           at < type->param_count && has_nan(type->params[at], cell->value);
+}
+
+static int add_row(const struct model_table *table, struct base_slice row, struct base_buf *out,
+                   struct base_err *err)
 {
     struct model_row head;
     struct model_cell cell;
     if (!row.len || !model_row_decode(row, &head))
-        return;
+        return BASE_OK;
 
     if (head.flags & MODEL_ROW_LIVENESS)
         add_entry(out, (struct entry){ROW_MARKER, {0}, head.row_ts, head.expires_s});
     for (struct model_cells it = model_cells_begin(&head); model_cells_next(&it, &cell) > 0;) {
         const struct model_column *column = model_table_column_by_id(table, cell.column);
-        if (column && model_cell_is_live(&cell))
-            add_entry(out, (struct entry){column->name, cell.path, cell.ts, cell.local_s});
+        if (!column || !model_cell_is_live(&cell))
+            continue;
+
+        if (cell_has_nan(column->type, &cell))
+            return base_err_set(err, BASE_E_INVALID,
+                                "column %.*s holds NaN, which a copy through SQL would turn into "
+                                "NULL; first set it to NULL or a number",
+                                BASE_SLICE_ARG(column->name));
+        add_entry(out, (struct entry){column->name, cell.path, cell.ts, cell.local_s});
     }
+    return BASE_OK;
 }
 
 int model_cell_times_encode(const struct model_table *table, const struct model_live_row *live,
-                            struct base_buf *out)
+                            struct base_buf *out, struct base_err *err)
 {
     struct entry whole = {.name = WHOLE_ROW};
     if (!model_row_get_times(live->static_row, &whole.expires_s, &whole.ts) ||
@@ -52,8 +94,8 @@ int model_cell_times_encode(const struct model_table *table, const struct model_
         return BASE_E_CORRUPT;
 
     add_entry(out, whole);
-    add_row(table, live->row, out);
-    add_row(table, live->static_row, out);
+    BASE_TRY(add_row(table, live->row, out, err));
+    BASE_TRY(add_row(table, live->static_row, out, err));
     return base_buf_end(out);
 }
 

@@ -23,9 +23,10 @@ static inline int32_t model_get_ttl(int64_t expires_s, int64_t now_s)
 }
 
 /* Appends the times of a row of `table`, including those of its static cells. Fails with CORRUPT,
- * NOMEM or LIMIT. */
+ * NOMEM or LIMIT, or with INVALID if a cell holds NaN, which SQL cannot carry. */
 BASE_MUST int model_cell_times_encode(const struct model_table *table,
-                                      const struct model_live_row *live, struct base_buf *out);
+                                      const struct model_live_row *live, struct base_buf *out,
+                                      struct base_err *err);
 
 /* Returns true if untrusted `times` are well formed, and all write times in them are known and
  * committed. */

@@ -94,7 +94,7 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
     /* If no UPDATE can be running, the column has the times of the row's cells instead. */
     if (!table->joined) {
         base_buf_reset(image);
-        BASE_TRY(model_cell_times_encode(c->binding->table, &c->row.live, image));
+        BASE_TRY(model_cell_times_encode(c->binding->table, &c->row.live, image, err));
         sqlite3_result_blob64(context, image->data, image->len, SQLITE_TRANSIENT);
         return BASE_OK;
     }
