@@ -7,7 +7,7 @@ import sys
 from script import DEFAULT_KEYSPACE, KEYSPACE, NODE
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)) + "/../../proc")
-from fixture import CQL_PORT, LONG_TIMEOUTS, PORT, Cluster
+from fixture import CQL_PORT, LONG_TIMEOUTS, PORT, STAY_STALE, Cluster
 
 
 class Standalone:
@@ -40,6 +40,9 @@ class Standalone:
 
     def run_nodetool(self, connection, sql):
         connection.execute(sql).fetchall()
+
+    def set_outage(self, index):
+        """If the backend has outages, leaves exactly the node with this index stopped, or none if it is None."""
 
     def close(self):
         pass
@@ -102,15 +105,16 @@ class SecondProcess(Shared):
 
 
 class Http(Shared):
-    """Three nodes of our own, each a replica of every row. The fuzzer's process is a coordinator-only member."""
+    """Nodes of our own, with three replicas of every row. The fuzzer's process is a coordinator-only member."""
 
     is_remote = True
     replication_factor = 3
+    node_options = LONG_TIMEOUTS
 
     def __init__(self, options, scratch):
         super().__init__(options, scratch)
         self.cluster, self.nodetool_count = Cluster(), 0
-        nodes = [self.cluster.add(*LONG_TIMEOUTS) for _ in range(3)]
+        nodes = [self.cluster.add(*self.node_options) for _ in range(options.nodes)]
         self.node, self.hosts = f"http://{nodes[0].host}:{PORT}", [node.host for node in nodes]
         try:
             for node in nodes:
@@ -127,7 +131,7 @@ class Http(Shared):
     def run_nodetool(self, connection, sql):
         """Each command omits another node, so that the replicas store the same rows in different ways."""
         self.nodetool_count += 1
-        for node in self.cluster.nodes:
+        for node in self.cluster.running():
             if (node.number + self.nodetool_count) % 3:
                 node.tool(sql.split("'")[1], self.keyspace)
 
@@ -138,6 +142,24 @@ class Http(Shared):
             self.cluster.print_logs()
         self.cluster.close()
         assert not crashed, f"these nodes have exited: {crashed}"
+
+
+class Stale(Http):
+    """The same, but nodes have outages, and neither hinted handoff nor repair brings them the writes that they miss."""
+
+    node_options = LONG_TIMEOUTS + STAY_STALE
+
+    def set_outage(self, index):
+        for node in self.cluster.nodes:
+            if not node.process:
+                node.start()
+                self.cluster.wait_up()
+        if index is not None:
+            self.cluster.nodes[index].stop()
+
+    def end_history(self, connect):
+        self.set_outage(None)
+        super().end_history(connect)
 
 
 class Keyspace(Http):
@@ -192,4 +214,4 @@ class ExistingServer(Shared):
 
 
 BACKENDS = {"standalone": Standalone, "second-process": SecondProcess, "http": Http, "cassandra": Cassandra,
-            "spilling": Spilling, "keyspace": Keyspace}
+            "spilling": Spilling, "keyspace": Keyspace, "stale": Stale}

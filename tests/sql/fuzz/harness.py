@@ -10,7 +10,7 @@ import time
 import zlib
 
 from script import CONTENTS, DEFINE, DISCONNECT, EXPIRE, FEED, INDEX, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN
-from script import SESSION, SUBSET, WRITE
+from script import OUTAGE, SESSION, SUBSET, WRITE
 from strict import MAY_REFUSE_FORM
 from values import COUNTER, TYPES, empty_as_null
 from vectors import K_REFUSAL, MAY_REFUSE_K, measure
@@ -213,6 +213,8 @@ class Harness:
             self.run_nodetool(step)
         elif step.kind in (DEFINE, SESSION, INDEX):
             self.define(step)
+        elif step.kind == OUTAGE:
+            self.backend.set_outage(int(step.ringlet.split()[1]) if step.ringlet else None)
         elif step.kind == FEED:
             self.compare_feed(step)
         elif step.kind == EXPIRE:

@@ -30,6 +30,7 @@ INDEX = "index"  # CREATE INDEX or DROP INDEX, which may run while the other con
 EXPIRE = "expire"  # Writes with a TTL of one second. The step ends when their values have expired.
 FEED = "feed"  # Reads a whole change feed, from which the table must be rebuilt exactly.
 NODETOOL = "nodetool"  # Flush or compaction.
+OUTAGE = "outage"  # Starts the stopped node, and stops the one whose index the statement selects, if any.
 REOPEN = "reopen"  # Close all connections.
 DISCONNECT = "disconnect"  # Close all connections. New ones reach the backend only through node= in table definitions.
 QUERIES = (ROWS, ORDERED, SUBSET, CONTENTS)
