@@ -11,6 +11,7 @@ EXTRA_DIST += \
 	bench/dataframes \
 	bench/instructions \
 	bench/joinbench \
+	bench/joins \
 	bench/local_cluster.py \
 	bench/memory \
 	bench/neighbourbench \
