@@ -117,6 +117,9 @@ libreplication_la_SOURCES = \
 	replication/read/replica.c \
 	replication/read/speculation.c \
 	replication/read/survey.c \
+	replication/read/survey.h \
+	replication/read/survey_rank.c \
+	replication/read/vector_search.c \
 	replication/repair/auto_repair.c \
 	replication/repair/heal.c \
 	replication/repair/incremental.c \

@@ -47,6 +47,17 @@ void repli_rank_prepare_fetch(struct repli_fetch *f, uint32_t count)
         model_command_set_rank(&f->request, count);
 }
 
+int repli_rank_add_keys(const struct model_order *order, const struct model_live_row *row,
+                        struct base_buf *out)
+{
+    const size_t start = out->len;
+    base_buf_add_slice(out, row->pkey);
+    base_buf_add_slice(out, row->ckey);
+    for (size_t i = start; order->descending && i < out->len; i++)
+        out->data[i] ^= 0xFF;
+    return base_buf_end(out);
+}
+
 static int add_ranks(struct model_rows *rows, const struct model_rank_limit *limit, bool adds_keys,
                      struct model_top *top)
 {
@@ -61,11 +72,8 @@ static int add_ranks(struct model_rows *rows, const struct model_rank_limit *lim
         bool is_null;
         base_buf_reset(&rank);
         rc = model_rank_put(rows->table, &limit->order, &row, &scratch, &rank, &is_null);
-        if (rc == BASE_OK && adds_keys) {
-            base_buf_add_slice(&rank, row.pkey);
-            base_buf_add_slice(&rank, row.ckey);
-            rc = base_buf_end(&rank);
-        }
+        if (rc == BASE_OK && adds_keys)
+            rc = repli_rank_add_keys(&limit->order, &row, &rank);
         if (rc == BASE_OK && !(is_null && limit->omits_nulls))
             rc = model_top_add(top, base_buf_view(&rank), NULL);
     }

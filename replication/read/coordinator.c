@@ -48,7 +48,7 @@ struct read_state {
     LIST_ENTRY(read_state) link;
     struct repli_fetch *fetch;   /* for a single-partition read */
     struct repli_range *range;   /* for a range read */
-    struct repli_survey *survey; /* for a vector search, until it switches to `range` */
+    struct repli_search *search; /* for a vector search, until it switches to `range` */
     uint32_t rank_count;         /* for the rank limit of `fetch`; 0 to read all rows */
     uint64_t began_ns, deadline_ns;
     bool is_page_in_progress;       /* a page is in progress (invariant 1) */
@@ -523,15 +523,15 @@ static void on_range_page(void *ctx, const struct repli_range_page *page)
     page_end(s, BASE_OK);
 }
 
-static void on_survey_done(void *ctx, const struct repli_range_page *page)
+static void on_search_done(void *ctx, const struct repli_range_page *page)
 {
     struct read_state *s = ctx;
     if (page) {
         on_range_page(s, page);
         return;
     }
-    repli_survey_free(s->survey);
-    s->survey = NULL;
+    repli_search_free(s->search);
+    s->search = NULL;
     round_begin(s);
 }
 
@@ -558,8 +558,8 @@ static void round_begin(struct read_state *s)
         if (is_client_read(s->read) &&
             !repli_reserve(repl, &s->memory, repli_estimate_response_size(repl, s->read->cmd)))
             repli_timer_arm(repl, &s->timer, s->deadline_ns);
-        else if (s->survey)
-            repli_survey_start(s->survey, s->deadline_ns);
+        else if (s->search)
+            repli_search_start(s->search, s->deadline_ns);
         else if (is_range(s))
             repli_range_page(s->range, rows_wanted(s), get_partition_row_limit(s), s->deadline_ns);
         else
@@ -579,7 +579,7 @@ static void state_free(struct read_state *s)
     if (s->fetch)
         repli_fetch_release(s->fetch);
     repli_range_free(s->range);
-    repli_survey_free(s->survey);
+    repli_search_free(s->search);
     repli_timer_disarm(s->repl, &s->timer);
     repli_release_reservation(s->repl, &s->memory);
     base_buf_fini(&s->position.keys);
@@ -618,7 +618,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     else
         s->fetch = repli_fetch_acquire(repl);
     if (s->range)
-        s->survey = repli_survey_new(repl, read, on_survey_done, s);
+        s->search = repli_search_new(repl, read, on_search_done, s);
     if (s->range || s->fetch)
         return s;
 

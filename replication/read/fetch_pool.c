@@ -115,7 +115,7 @@ void repli_fetch_release(struct repli_fetch *f)
     f->memory = NULL;
     f->move = NULL;
     f->salvage_count = 0;
-    f->each_dc = f->is_splittable = false;
+    f->each_dc = f->is_splittable = f->is_compared = false;
 
     reset_idle_buf(&f->page);
     reset_idle_buf(&f->merged);

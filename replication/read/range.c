@@ -8,6 +8,9 @@
  * estimated number of subranges that the remaining rows will take. It is at most 32, and
  * concurrency is further limited to what fits into PAGES_MAX pages, going by the sizes seen so far.
  *
+ * A ranked read, and any read whose first subrange has few rows, uses a survey (survey.h). Its
+ * results are queued as finished subranges, and the gaps between them as idle ones.
+ *
  * Invariants:
  *  1. The queue and the tokens after `next_after` are exactly what has not been returned yet.
  *  2. A subrange that a limit ended also ends the page, because its last partition may continue and
@@ -15,14 +18,22 @@
  *  3. Results for later subranges are kept for the next page. A subrange that failed while no page
  *     was requested is fetched again.
  *  4. A subrange is planned with the current snapshot each time it is fetched. It is split if its
- *     replicas are no longer the same throughout. */
+ *     replicas are no longer the same throughout.
+ *  5. While a survey runs, the queue is empty and a page is in progress. */
 #include "base/consistency.h"
 #include "model/type/key.h"
-#include "replication/read/read_private.h"
+#include "replication/read/survey.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
 #define SUBRANGES_MAX 32
 #define PAGES_MAX 8
+
+/* A survey saves about one message for each range, but most replicas send it their rows. It costs
+ * less than fetches up to these averages for a range. */
+#define SURVEY_RANGE_ROWS_MAX 16
+#define SURVEY_RANGE_BYTES_MAX 4096
+#define SURVEY_SPARE_ROWS 128 /* a node may return so many rows even if none are expected */
 
 /* Whether a subrange is yet to be fetched, is being fetched, or has a result to return. */
 enum slot_state { SLOT_IDLE, SLOT_REQUESTED, SLOT_READY };
@@ -38,6 +49,7 @@ struct slot {
     struct repli_position position; /* the keys to resume after; empty at first */
     uint64_t rows_before;           /* live rows of the position's partition so far */
     uint64_t rows, bytes;           /* returned by this subrange so far */
+    size_t surveyed_ranges;         /* the ranges in it, if its result is from a survey */
 };
 
 struct repli_range {
@@ -58,6 +70,8 @@ struct repli_range {
     size_t index_choice;         /* the filter whose index is used; passed from fetch to fetch */
     uint64_t rows_min;           /* the smallest row limit of a fetch (repli_grow_row_limit()) */
     uint64_t subranges_done, rows_seen, bytes_seen; /* totals of the finished subranges */
+    struct repli_survey survey;
+    bool may_survey; /* the read permits a survey, and none has been in vain */
     /* The current page. The flags mean: a page is requested; range_step() is running; it must make
      * another iteration; it must free the range when it returns. */
     bool is_page_in_progress, is_stepping, needs_step, is_free_deferred;
@@ -88,7 +102,7 @@ static void skip_unlisted_tokens(struct repli_range *range)
     }
 }
 
-/* The candidates of a survey must fit into one page. */
+/* The candidates of a vector search must fit into one page. */
 static uint64_t get_page_bytes(const struct repli_range *range)
 {
     const bool is_large = range->cmd->row_keys.len && range->rows_wanted == UINT64_MAX;
@@ -120,6 +134,8 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .concurrency_factor = cmd->row_keys.len ? SUBRANGES_MAX : 1,
         .index_choice = SIZE_MAX,
         .rows_min = 1,
+        .may_survey = repl_has_feature(repl, REPL_FEATURE_QUERY_SUMMARIES) && !read->copies &&
+                      !read->repair_bytes && !read->replica && !cmd->row_keys.len,
     };
 
     base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
@@ -154,6 +170,15 @@ static void slot_free(struct slot *slot)
     free(slot);
 }
 
+static void clear_queue(struct repli_range *range)
+{
+    for (; range->head; range->count--) {
+        struct slot *slot = range->head;
+        range->head = slot->next;
+        slot_free(slot);
+    }
+}
+
 void repli_range_free(struct repli_range *range)
 {
     if (!range)
@@ -162,11 +187,8 @@ void repli_range_free(struct repli_range *range)
     range->is_free_deferred = true;
     if (range->is_stepping)
         return; /* range_step() is still using the queue, and frees it afterwards */
-    while (range->head) {
-        struct slot *slot = range->head;
-        range->head = slot->next;
-        slot_free(slot);
-    }
+    clear_queue(range);
+    repli_node_set_clear(&range->survey.nodes);
     base_buf_fini(&range->out);
     base_buf_fini(&range->end.keys);
     free(range);
@@ -436,17 +458,137 @@ static int start_slot_fetch(struct slot *slot)
     return BASE_OK;
 }
 
-/* Appends the next subrange to the queue, as large as possible, and starts to fetch it. */
-static int queue_next_subrange(struct repli_range *range)
+/* Appends an idle slot for the tokens up to `upto`. Returns NULL if memory is exhausted. */
+static struct slot *append_slot(struct repli_range *range, int64_t upto)
 {
     struct slot **tail = &range->head;
     while (*tail)
         tail = &(*tail)->next;
-    if (!insert_slot(range, tail, range->next_after, range->cmd->token_upto))
+    if (!insert_slot(range, tail, range->next_after, upto))
+        return NULL;
+
+    range->next_after = upto;
+    range->is_fully_queued = upto == range->cmd->token_upto;
+    return *tail;
+}
+
+/* Appends the next subrange to the queue, as large as possible, and starts to fetch it. */
+static int queue_next_subrange(struct repli_range *range)
+{
+    struct slot *slot = append_slot(range, range->cmd->token_upto);
+    if (!slot)
         return base_err_no_memory(&range->result.err, "read");
-    range->next_after = range->cmd->token_upto;
-    range->is_fully_queued = true;
-    return start_slot_fetch(*tail); /* may lower `next_after` again */
+    return start_slot_fetch(slot); /* may lower `next_after` again */
+}
+
+/* Surveys. */
+
+static int queue_survey_run(struct repli_survey *survey, const struct repli_survey_run *run)
+{
+    struct repli_range *range = BASE_CONTAINER(survey, struct repli_range, survey);
+    const struct model_read *cmd = range->cmd;
+
+    if (range->next_after < run->after && !append_slot(range, run->after))
+        return BASE_E_NOMEM;
+    struct slot *slot = append_slot(range, run->upto);
+    if (!slot)
+        return BASE_E_NOMEM;
+    slot->state = SLOT_READY;
+    slot->surveyed_ranges = run->range_count;
+
+    /* Writing the page again counts its live rows. */
+    struct repli_fetch *f = slot->fetch;
+    struct model_page_limits limits = MODEL_PAGE_LIMITS_NONE;
+    struct model_source *source;
+    limits.count_static_only = survey->limits.count_static_only;
+    BASE_TRY(model_page_open_source(run->page, cmd->reversed, NULL, &source, NULL));
+    const int rc =
+        model_page_write(source, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &f->page, NULL);
+    source->ops->close(source);
+
+    BASE_TRY(rc);
+    return model_page_validate(base_buf_view(&f->page), cmd->reversed, false, &f->end);
+}
+
+static void on_survey_done(struct repli_survey *survey, bool is_valid)
+{
+    struct repli_range *range = BASE_CONTAINER(survey, struct repli_range, survey);
+    repli_node_set_clear(&survey->nodes);
+    if (!is_valid) {
+        clear_queue(range);
+        range->next_after = survey->after;
+        range->is_fully_queued = false;
+    }
+
+    /* A survey with few results has met a wide partition or a failure, as the next one would. */
+    uint64_t rows = 0;
+    for (const struct slot *slot = range->head; slot; slot = slot->next)
+        rows += slot->state == SLOT_READY ? slot->fetch->end.rows : 0;
+    range->may_survey = !survey->is_ranked && rows > survey->limits.rows_max / 2;
+
+    range_step(range);
+}
+
+/* Estimates the number of ranges among the tokens (after, upto]. */
+static double estimate_ranges(const struct ring_placement *placement, int64_t after, int64_t upto)
+{
+    return (double)((uint64_t)upto - (uint64_t)after) * 0x1p-64 * (double)placement->range_count;
+}
+
+/* Sets the parameters for a survey of the remaining tokens. Returns false if fetches would probably
+ * cost less, or if it takes a first fetch to know. The queue must be empty. */
+static bool plan_survey(struct repli_range *range)
+{
+    const struct model_read *cmd = range->cmd;
+    const struct ring_placement *placement;
+    struct repli_requirement need;
+    if (repli_read_plan(range->repl, range->table, range->consistency, &placement, &need, NULL) !=
+        BASE_OK)
+        return false;
+
+    const bool is_ranked =
+        repli_survey_supports_rank(cmd) && repli_rank_can_send(cmd, need.required > 1);
+    if (range->avoids_combining || !(is_ranked || range->subranges_done))
+        return false;
+
+    /* The ranges that this page will need, and their rows. */
+    const uint64_t wanted = range->rows_wanted - range->result.rows;
+    double ranges = estimate_ranges(placement, range->next_after, cmd->token_upto), rows = 0;
+    if (!is_ranked) {
+        const double seen = estimate_ranges(placement, cmd->token_after, range->next_after);
+        const double density = (double)range->rows_seen / seen;
+        if (density > SURVEY_RANGE_ROWS_MAX ||
+            (double)range->bytes_seen / seen > SURVEY_RANGE_BYTES_MAX)
+            return false;
+        if (ranges * density > (double)wanted)
+            ranges = (double)wanted / density;
+        rows = ranges * density;
+    }
+
+    /* If every node stores everything, one fetch reads all ranges. */
+    const double nodes = (double)range->repl->ring->member_count;
+    const double share = placement->rf_total / nodes;
+    if (ranges <= nodes || (share >= 1 && !need.each_dc))
+        return false;
+
+    /* A node may return twice its share of the rows, and its share of a page's bytes. */
+    const uint64_t rows_max = SURVEY_SPARE_ROWS + (uint64_t)(2 * share * rows);
+    const uint64_t bytes_max = 1 + (uint64_t)(share * (double)get_page_bytes(range));
+    range->survey = (struct repli_survey){
+        .repl = range->repl,
+        .read = range->read,
+        .after = range->next_after,
+        /* The partition in which a page ends has no result, so one more row is needed. */
+        .limits = {wanted < rows_max ? wanted + 1 : rows_max, range->partition_row_limit,
+                   cmd->size_bytes_max < bytes_max ? cmd->size_bytes_max : bytes_max,
+                   model_page_counts_static_only(cmd)},
+        .is_ranked = is_ranked,
+        .index_choice = range->index_choice,
+        .memory = range->memory,
+        .add_run = queue_survey_run,
+        .done = on_survey_done,
+    };
+    return true;
 }
 
 /* Returning results. */
@@ -496,7 +638,7 @@ static int set_slot_position(struct slot *slot, const struct model_page_end *end
 /* Updates the concurrency factor from the rows per subrange seen so far. */
 static void update_concurrency(struct repli_range *range, const struct slot *slot)
 {
-    range->subranges_done++;
+    range->subranges_done += 1 + slot->surveyed_ranges / 2;
     range->rows_seen += slot->rows;
     range->bytes_seen += slot->bytes;
     uint64_t left =
@@ -568,6 +710,13 @@ static bool has_fetch_budget(const struct repli_range *range)
 /* Fetches the first `concurrency_factor` subranges, extending the queue if it is shorter. */
 static int start_more_fetches(struct repli_range *range)
 {
+    if (range->survey.nodes.fetches)
+        return BASE_OK; /* invariant 5 */
+    if (range->may_survey && !range->head && plan_survey(range)) {
+        repli_survey_start(&range->survey, range->deadline_ns);
+        return BASE_OK;
+    }
+
     unsigned n = 0;
     for (struct slot *slot = range->head;
          slot && n < range->concurrency_factor && range->is_page_in_progress;

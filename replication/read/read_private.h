@@ -12,7 +12,8 @@
  * - replica.c: the replica side of a read
  * - by_index.c: choosing the filters that replicas evaluate, and collecting the matching keys
  * - by_rank.c: sending rank limits, and checking that stale replicas have not hidden rows
- * - survey.c: vector searches that ask each node once, however many ranges it has
+ * - survey.c, survey_rank.c: reading many ranges with one request to each node (survey.h)
+ * - vector_search.c: vector searches that ask each node once, however many ranges it has
  *
  * A fence is a key range in which a replica may have lost data. Ordinary reads fail there, and a
  * SALVAGE read returns what is left. COPY is a read for streaming.
@@ -170,6 +171,7 @@ struct repli_fetch {
     /* The request combines several ranges, which have further replicas than the candidates. If a
      * candidate is slow and none is spare, the fetch fails with BUSY and the caller splits it. */
     bool is_splittable;
+    bool is_compared; /* the caller compares the page with those of other replicas */
     /* Used by a refetch, and zero in a new fetch. The first `salvage_count` members are sent
      * SALVAGE. `compare` replaces read repair. It is called once differing pages have been merged
      * into `merged` and `end`, and an error from it fails the fetch. */
@@ -232,7 +234,7 @@ struct repli_fetch {
 /* Returns whether the result may have to be compared with, or merged from, several responses. */
 static inline bool repli_fetch_compares(const struct repli_fetch *fetch)
 {
-    return fetch->required > 1 || fetch->move;
+    return fetch->required > 1 || fetch->move || fetch->is_compared;
 }
 /* Sets fetch->move if `read` must be monotonic across `move`, which may be NULL, and then prefers
  * the candidates that keep the range (moving_range.c). The next two functions require it. */
@@ -385,6 +387,10 @@ enum { REPLI_RANK_GROWTH = 8 };
 /* Returns whether replicas may apply the command's rank limit, and with it all of its filters.
  * `compares` says whether the result is merged from several of them. */
 bool repli_rank_can_send(const struct model_read *cmd, bool compares);
+/* Appends the row's pkey and ckey to its rank in `out`. The resulting sort key orders ties as an
+ * index does. Fails with NOMEM or LIMIT. */
+BASE_MUST int repli_rank_add_keys(const struct model_order *order, const struct model_live_row *row,
+                                  struct base_buf *out);
 /* Offers to `top` the rank of each row of a valid page that counts towards cmd->rank, followed by
  * its pkey and ckey if `adds_keys` is set. Fails like model_rank_put(). */
 BASE_MUST int repli_rank_collect(const struct model_read *cmd, struct base_slice page,
@@ -425,18 +431,18 @@ void repli_range_free(struct repli_range *range);
 void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t partition_row_limit,
                       uint64_t deadline_ns);
 
-/* Surveys (survey.c). */
+/* Vector searches (vector_search.c). */
 
-struct repli_survey;
-/* Creates a survey for a range read, which must outlive it. Returns NULL if the read is no vector
- * search, or memory is exhausted. During or after repli_survey_start(), `done` is called once, with
+struct repli_search;
+/* Creates a search for a range read, which must outlive it. Returns NULL if the read is no vector
+ * search, or memory is exhausted. During or after repli_search_start(), `done` is called once, with
  * the read's only page, or with NULL if an ordinary range read is needed. It may free the
- * survey. */
-struct repli_survey *repli_survey_new(struct repl *repl, const struct repl_read *read,
+ * search. */
+struct repli_search *repli_search_new(struct repl *repl, const struct repl_read *read,
                                       void (*done)(void *, const struct repli_range_page *),
                                       void *ctx);
-void repli_survey_start(struct repli_survey *survey, uint64_t deadline_ns);
-void repli_survey_free(struct repli_survey *survey); /* cancels it; accepts NULL */
+void repli_search_start(struct repli_search *search, uint64_t deadline_ns);
+void repli_search_free(struct repli_search *search); /* cancels it; accepts NULL */
 
 /* The state of the read subsystem (coordinator.c). */
 

@@ -1,203 +1,35 @@
-/* Vector searches of token ranges that have different replicas (read_private.h).
- *
- * A range read would search a store once for each of its ranges. A survey instead asks each node
- * once, for the nearest of all rows that it stores. The nodes are chosen so that every range has as
- * many replicas among them as the consistency level requires. The nearest of these candidates are
- * then read by key, at that level.
+/* Surveys (survey.h). Each node returns one page of whatever it stores of the surveyed tokens. The
+ * coordinator splits these pages at the boundaries of ranges. The part of a replica's page for one
+ * range is what an ordinary fetch of that range would have received from it, so equal parts are a
+ * result for the same reasons as equal digests are.
  *
  * Invariants:
- *  1. Only the read by key supplies rows. A stale candidate, even one from a range that its node
- *     no longer owns, merely takes up a place.
- *  2. No node has omitted a row before the horizon (by_rank.c), which is the rank of candidate
- *     number `count`. If too few rows remain up to it, the survey is repeated with a greater count.
- *  3. A survey handles no failure. It gives up, and leaves time for a normal range read. */
-#include "replication/read/read_private.h"
+ *  1. A range has a result only if all of its replicas that were asked have returned equal parts.
+ *     These include the replicas that the consistency level requires.
+ *  2. A node's part of a range that it does not replicate is ignored, because it may be stale.
+ *  3. A survey neither merges, repairs nor retries. It has no result for a range that is moving, or
+ *     whose replica differs, fails or is slow. A node fails if it meets one of its fences.
+ *  4. There are no results from the token at which a limit has ended any page, or if the metadata
+ *     has changed since the nodes were chosen. */
+#include "replication/read/survey.h"
+
+#include "model/type/key.h"
+#include "replication/gossip/gossip.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
-/* The searches get the remaining time divided by one of these. */
-enum { APPROXIMATE_TIME_DIVISOR = 8, EXACT_TIME_DIVISOR = 2 };
-
-struct repli_survey {
-    struct repl *repl;
-    const struct repl_read *read;
-    void (*done)(void *, const struct repli_range_page *);
-    void *ctx;
-    uint64_t deadline_ns;
-    uint32_t count;               /* rows requested from each node */
-    struct repli_fetch **fetches; /* by member; NULL for those that are not asked */
-    size_t member_count, pending;
-    bool has_failed;
-    struct model_top candidates; /* each key is a rank followed by a primary key */
-    struct base_slice horizon;   /* points into `candidates`; empty if nothing was omitted */
-    struct base_buf row_keys;
-    struct model_read cmd_by_key;
-    struct repl_read read_by_key;
-    struct repli_range *range; /* executes `read_by_key` */
-};
-
-struct repli_survey *repli_survey_new(struct repl *repl, const struct repl_read *read,
-                                      void (*done)(void *, const struct repli_range_page *),
-                                      void *ctx)
-{
-    const struct model_rank_limit *rank = read->cmd->rank;
-    struct repli_survey *s = rank && rank->order.nearest ? malloc(sizeof *s) : NULL;
-    if (!s)
-        return NULL;
-    *s = (struct repli_survey){
-        .repl = repl,
-        .read = read,
-        .done = done,
-        .ctx = ctx,
-        .count = repli_rank_add_spare_rows(rank->count),
-        .candidates = {.count_max = UINT64_MAX, .bytes_max = REPLI_FRAME_SIZE_MAX}};
-    base_buf_init(&s->row_keys, REPLI_FRAME_SIZE_MAX / 2);
-    return s;
-}
-
-static void reset(struct repli_survey *s)
-{
-    for (size_t i = 0; s->fetches && i < s->member_count; i++)
-        if (s->fetches[i])
-            repli_fetch_release(s->fetches[i]);
-    free(s->fetches);
-    s->fetches = NULL;
-    repli_range_free(s->range);
-    s->range = NULL;
-    model_top_clear(&s->candidates);
-    s->horizon = (struct base_slice){0};
-    base_buf_reset(&s->row_keys);
-}
-
-void repli_survey_free(struct repli_survey *s)
-{
-    if (!s)
-        return;
-    reset(s);
-    base_buf_fini(&s->row_keys);
-    free(s);
-}
-
-/* Reading the candidates. */
-
-static void on_candidates_read(void *ctx, const struct repli_range_page *page)
-{
-    struct repli_survey *s = ctx;
-    if (page->rc != BASE_OK || page->more) {
-        s->done(s->ctx, NULL);
-    } else if (repli_rank_has_enough(s->read->cmd, page->bytes, s->horizon)) {
-        s->done(s->ctx, page);
-    } else {
-        s->count *= REPLI_RANK_GROWTH;
-        repli_survey_start(s, s->deadline_ns);
-    }
-}
-
-/* Sets the horizon, and lists the keys of the candidates up to it. */
-static int list_candidates(struct repli_survey *s)
-{
-    struct model_top keys = {.count_max = UINT64_MAX, .bytes_max = SIZE_MAX};
-    int rc = BASE_OK;
-
-    model_top_sort(&s->candidates);
-    for (size_t i = 0; rc == BASE_OK && i < s->candidates.count; i++) {
-        const struct base_slice key = s->candidates.entries[i]->key;
-        const struct base_slice rank = {key.data, MODEL_RANK_DISTANCE_LEN};
-
-        if (i && base_slice_equal(key, s->candidates.entries[i - 1]->key))
-            continue;
-        if (s->horizon.len &&
-            !(s->read->cmd->rank->keeps_ties && base_slice_equal(rank, s->horizon)))
-            break;
-
-        rc = model_top_add(&keys, base_slice(key.data + rank.len, key.len - rank.len), NULL);
-        if (keys.count == s->count)
-            s->horizon = rank;
-    }
-
-    if (rc == BASE_OK)
-        rc = model_top_put_row_keys(&keys, &s->row_keys);
-    model_top_clear(&keys);
-    return rc;
-}
-
-static void read_candidates(struct repli_survey *s)
-{
-    if (!s->has_failed && list_candidates(s) == BASE_OK) {
-        struct model_read *cmd = &s->cmd_by_key;
-        *cmd = *s->read->cmd;
-        cmd->rank = NULL;
-        cmd->no_index = true;
-        cmd->takes_batches = false;
-        cmd->size_bytes_max = UINT64_MAX;
-        cmd->row_keys = base_buf_view(&s->row_keys);
-        if (!cmd->row_keys.len) /* an empty list would select all rows */
-            cmd->token_after = cmd->token_upto;
-        s->read_by_key = (struct repl_read){
-            .cmd = cmd, .table = s->read->table, .consistency = s->read->consistency};
-        s->range = repli_range_new(s->repl, &s->read_by_key, NULL, on_candidates_read, s);
-    }
-
-    if (s->range)
-        repli_range_page(s->range, UINT64_MAX, UINT64_MAX, s->deadline_ns);
-    else
-        s->done(s->ctx, NULL);
-}
-
-/* Searching the nodes. */
-
-static void on_node_searched(struct repli_fetch *f)
-{
-    struct repli_survey *s = f->ctx;
-    s->has_failed |=
-        f->rc != BASE_OK || f->end.more ||
-        repli_rank_collect(s->read->cmd, base_buf_view(&f->page), true, &s->candidates) != BASE_OK;
-    s->fetches[f->members[0]] = NULL;
-    repli_fetch_release(f);
-    if (--s->pending == 0)
-        read_candidates(s);
-}
-
-static void search_node(struct repli_survey *s, struct repli_fetch *f)
-{
-    const struct repl_read *read = s->read;
-    const uint64_t now = repli_now(s->repl), left = s->deadline_ns > now ? s->deadline_ns - now : 0;
-    const bool is_approximate = model_order_is_approximate(&read->cmd->rank->order);
-
-    f->table = read->table;
-    f->request = (struct model_command){
-        .cmd = *read->cmd,
-        .limits.partition_rows_max = UINT64_MAX,
-        .skip_paxos_wait = f->skips_paxos_wait,
-        .is_survey = true,
-    };
-
-    f->request.cmd.columns = &read->cmd->rank->order.column;
-    f->request.cmd.column_count = 1;
-    f->required = 1;
-    model_command_set_rank(&f->request, s->count);
-    repli_choose_page_form(f);
-
-    f->index_choice = SIZE_MAX;
-    f->deadline_ns = now + left / (is_approximate ? APPROXIMATE_TIME_DIVISOR : EXACT_TIME_DIVISOR);
-    f->lane = REPL_LANE_BULK;
-    f->copies = false;
-    f->repair_bytes = 0;
-    f->done = on_node_searched;
-    f->ctx = s;
-
-    repli_fetch_start(f);
-}
+/* Choosing the nodes. */
 
 /* Adds fetches until `required` of the candidate replicas in `plan` have one. Returns false if
  * there are too few, or memory is exhausted. */
-static bool cover_range(struct repli_survey *s, const struct repli_fetch *plan, size_t required)
+static bool cover_range(struct repli_node_set *set, const struct repli_fetch *plan, size_t required)
 {
     /* At EACH_QUORUM only the first replicas are known to form the quorums. */
     const size_t count =
         plan->each_dc && required < plan->member_count ? required : plan->member_count;
     size_t covered = 0;
     for (size_t i = 0; i < count; i++) {
-        struct repli_fetch *f = s->fetches[plan->members[i]];
+        struct repli_fetch *f = set->fetches[plan->members[i]];
         if (!f)
             continue;
         f->skips_paxos_wait &= plan->skips_paxos_wait;
@@ -205,72 +37,251 @@ static bool cover_range(struct repli_survey *s, const struct repli_fetch *plan, 
     }
 
     for (size_t i = 0; i < count && covered < required; i++) {
-        if (s->fetches[plan->members[i]])
+        if (set->fetches[plan->members[i]])
             continue;
-        struct repli_fetch *f = s->fetches[plan->members[i]] = repli_fetch_acquire(s->repl);
+        struct repli_fetch *f = set->fetches[plan->members[i]] = repli_fetch_acquire(plan->repl);
         if (!f || !repli_fetch_reserve_members(f, 1))
             return false;
+
         f->members[0] = plan->members[i];
-        f->member_count = 1;
+        f->member_count = f->required = 1;
         f->repaired_s = plan->repaired_s;
         f->skips_paxos_wait = plan->skips_paxos_wait;
-        s->pending++;
+        f->lane = REPL_LANE_BULK;
+        f->copies = false;
+        f->repair_bytes = 0;
+        set->count++;
         covered++;
     }
     return covered >= required;
 }
 
-/* Creates the fetches, using `plan` to list replicas. Returns false if a survey is impossible, or
- * if a range read would also need only one search on each node. */
-static bool choose_nodes(struct repli_survey *s, struct repli_fetch *plan)
+/* Does the work of repli_node_set_choose(), using `plan` to list replicas. */
+static bool cover_ranges(struct repli_node_set *set, struct repli_fetch *plan,
+                         const struct repl_read *read, int64_t after)
 {
-    const struct repl_read *read = s->read;
-    const struct model_read *cmd = read->cmd;
+    struct repl *repl = plan->repl;
     const struct ring_placement *placement;
     struct repli_requirement need;
     struct repl_outcome outcome = {0};
     bool is_split = false;
 
-    if (s->count > MODEL_RANK_COUNT_MAX || cmd->token_after >= cmd->token_upto ||
-        repli_read_plan(s->repl, read->table, read->consistency, &placement, &need, NULL) !=
-            BASE_OK)
+    if (after >= read->cmd->token_upto ||
+        repli_read_plan(repl, read->table, read->consistency, &placement, &need, NULL) != BASE_OK)
         return false;
 
-    for (const struct ring_range *at = ring_placement_find(placement, cmd->token_after + 1);;
-         at++) {
-        const unsigned required = repli_count_required_for_read(s->repl, &need, placement, at);
-        if (repli_check_alive(s->repl, &need, placement, at, false, &outcome) != BASE_OK ||
+    for (const struct ring_range *at = ring_placement_find(placement, after + 1);; at++) {
+        const unsigned required = repli_count_required_for_read(repl, &need, placement, at);
+        if (repli_check_alive(repl, &need, placement, at, false, &outcome) != BASE_OK ||
             repli_fetch_select_candidates(plan, read, &need, placement, at) != BASE_OK ||
-            !repli_rank_can_send(cmd, required > 1) || !cover_range(s, plan, required))
+            !cover_range(set, plan, required))
             return false;
-        is_split |= need.each_dc || at->move || s->pending > required;
-        if (at->upto >= cmd->token_upto)
+
+        set->compares |= required > 1;
+        is_split |= need.each_dc || at->move || set->count > required;
+        if (at->upto >= read->cmd->token_upto)
             return is_split;
     }
 }
 
-void repli_survey_start(struct repli_survey *s, uint64_t deadline_ns)
+bool repli_node_set_choose(struct repli_node_set *set, struct repl *repl,
+                           const struct repl_read *read, int64_t after)
 {
-    BASE_ASSERT(s->pending == 0);
-    reset(s);
-    s->deadline_ns = deadline_ns;
+    BASE_ASSERT(!set->fetches);
+    set->member_count = repl->ring->member_count;
+    set->fetches = calloc(set->member_count, sizeof *set->fetches);
 
-    s->member_count = s->repl->ring->member_count;
-    s->fetches = calloc(s->member_count, sizeof *s->fetches);
-
-    struct repli_fetch *plan = s->fetches ? repli_fetch_acquire(s->repl) : NULL;
-    const bool is_planned = plan && choose_nodes(s, plan);
+    struct repli_fetch *plan = set->fetches ? repli_fetch_acquire(repl) : NULL;
+    const bool is_chosen = plan && cover_ranges(set, plan, read, after);
     if (plan)
         repli_fetch_release(plan);
-    if (!is_planned) {
-        s->done(s->ctx, NULL);
+    return is_chosen;
+}
+
+void repli_node_set_clear(struct repli_node_set *set)
+{
+    for (size_t i = 0; set->fetches && i < set->member_count; i++)
+        if (set->fetches[i])
+            repli_fetch_release(set->fetches[i]);
+    free(set->fetches);
+    *set = (struct repli_node_set){0};
+}
+
+/* Comparing the pages. */
+
+struct comparison {
+    struct repli_survey *survey;
+    struct base_reader *pages; /* by member: the rest of its page */
+    struct repli_survey_run run;
+    struct base_buf body;   /* of the page of `run` */
+    struct base_buf cut;    /* from repli_survey_cut_pages() */
+    struct model_top ranks; /* if there is a cut, the first ranks of all runs */
+};
+
+/* Sets *part to the records of the tokens (after, upto] of a range. Returns false if the range has
+ * no result (invariants 1 to 3). */
+static bool compare_range(struct comparison *c, const struct ring_range *range, int64_t after,
+                          int64_t upto, struct base_slice *part)
+{
+    bool is_first = true;
+    for (uint16_t i = 0; i < range->read.count; i++) {
+        const uint16_t member = range->read.members[i];
+        const struct repli_fetch *f = c->survey->nodes.fetches[member];
+        if (!f)
+            continue;
+
+        (void)model_page_take_partitions(&c->pages[member], after);
+        const struct base_slice own = model_page_take_partitions(&c->pages[member], upto);
+        if (f->rc != BASE_OK || !(is_first || base_slice_equal(own, *part)))
+            return false;
+        *part = own;
+        is_first = false;
+    }
+
+    BASE_ASSERT(!is_first);
+    return !range->move;
+}
+
+/* Passes the current run, if any, to the owner, and begins another after the token `after`. */
+static int end_run(struct comparison *c, int64_t after)
+{
+    if (c->run.range_count) {
+        BASE_TRY(model_page_put_end(&c->body, &(struct model_page_end){0}));
+        c->run.page = base_buf_view(&c->body);
+        if (c->cut.len)
+            BASE_TRY(repli_rank_collect(c->survey->read->cmd, c->run.page, false, &c->ranks));
+        BASE_TRY(c->survey->add_run(c->survey, &c->run));
+    }
+
+    c->run = (struct repli_survey_run){.after = after, .upto = after};
+    base_buf_reset(&c->body);
+    return BASE_OK;
+}
+
+/* Opens the pages, and returns the last token that all of them cover completely. */
+static int64_t open_pages(struct comparison *c)
+{
+    const struct repli_survey *s = c->survey;
+    int64_t last = s->read->cmd->token_upto;
+
+    for (size_t i = 0; i < s->nodes.member_count; i++) {
+        const struct repli_fetch *f = s->nodes.fetches[i];
+        if (!f || f->rc != BASE_OK)
+            continue;
+
+        c->pages[i] = base_reader(base_buf_view(&f->page));
+        if (f->end.more && model_token_get(f->end.pkey.data) <= last) {
+            last = model_token_get(f->end.pkey.data);
+            last -= last > INT64_MIN;
+        }
+    }
+    return last;
+}
+
+/* Passes all runs to the owner. After a failure they are invalid. */
+static int compare_pages(struct comparison *c)
+{
+    struct repli_survey *s = c->survey;
+    const struct ring_placement *placement = repl_placement(s->repl, s->read->table->keyspace);
+    if (!placement || repl_epoch(s->repl) != s->epoch)
+        return BASE_E_STALE;
+
+    if (s->is_ranked) {
+        c->ranks.count_max = s->read->cmd->rank->count;
+        BASE_TRY(repli_survey_cut_pages(&s->nodes, &c->cut));
+    }
+
+    const int64_t last = open_pages(c);
+    for (const struct ring_range *at = ring_placement_find(placement, s->after + 1);
+         c->run.upto < last; at++) {
+        const int64_t upto = at->upto < last ? at->upto : last;
+        struct base_slice part = {0};
+        if (compare_range(c, at, c->run.upto, upto, &part)) {
+            BASE_TRY(base_buf_put_slice(&c->body, part));
+            c->run.upto = upto;
+            c->run.range_count++;
+        } else {
+            BASE_TRY(end_run(c, upto));
+        }
+    }
+    BASE_TRY(end_run(c, last));
+
+    /* The rows after the cut may be omitted only if the runs have enough rows up to it. */
+    if (c->cut.len && (c->ranks.count < c->ranks.count_max ||
+                       base_slice_compare(c->ranks.entries[0]->key, base_buf_view(&c->cut)) > 0))
+        return BASE_E_LIMIT;
+    return BASE_OK;
+}
+
+static void finish(struct repli_survey *s)
+{
+    struct comparison c = {.survey = s,
+                           .pages = calloc(s->nodes.member_count, sizeof *c.pages),
+                           .run = {.after = s->after, .upto = s->after},
+                           .ranks.bytes_max = REPLI_FRAME_SIZE_MAX};
+    base_buf_init(&c.body, REPLI_FRAME_SIZE_MAX);
+    base_buf_init(&c.cut, REPLI_FRAME_SIZE_MAX);
+
+    const bool is_valid = c.pages && compare_pages(&c) == BASE_OK;
+
+    free(c.pages);
+    base_buf_fini(&c.body);
+    base_buf_fini(&c.cut);
+    model_top_clear(&c.ranks);
+    s->done(s, is_valid);
+}
+
+/* Reading the nodes. */
+
+static void on_node_read(struct repli_fetch *f)
+{
+    struct repli_survey *s = f->ctx;
+    if (s->is_ranked && f->end.more) /* see model_command_set_rank() */
+        f->rc = BASE_E_LIMIT;
+    if (--s->pending == 0)
+        finish(s);
+}
+
+static void read_node(struct repli_survey *s, struct repli_fetch *f, uint64_t deadline_ns)
+{
+    const struct model_read *cmd = s->read->cmd;
+
+    f->table = s->read->table;
+    f->is_compared = s->nodes.compares;
+    f->request = (struct model_command){.cmd = *cmd,
+                                        .limits = s->limits,
+                                        .skip_paxos_wait = f->skips_paxos_wait,
+                                        .is_survey = true};
+    f->request.cmd.token_after = s->after;
+    f->request.cmd.takes_batches = false; /* equal data must yield equal bytes */
+    if (s->is_ranked)
+        model_command_set_rank(&f->request, repli_rank_add_spare_rows(cmd->rank->count));
+    repli_choose_page_form(f);
+
+    /* All nodes must evaluate the same filter. A position past the last selects the default. */
+    f->index_choice = s->index_choice == SIZE_MAX ? cmd->filter_count : s->index_choice;
+    f->deadline_ns = deadline_ns;
+    f->memory = s->memory;
+    f->done = on_node_read;
+    f->ctx = s;
+
+    repli_fetch_start(f);
+}
+
+void repli_survey_start(struct repli_survey *s, uint64_t deadline_ns)
+{
+    const uint64_t now = repli_now(s->repl);
+    if (now >= deadline_ns || !repli_node_set_choose(&s->nodes, s->repl, s->read, s->after) ||
+        (s->is_ranked && !repli_rank_can_send(s->read->cmd, s->nodes.compares))) {
+        s->done(s, false);
         return;
     }
 
-    s->pending++; /* a fetch that completes at once must not end the survey within the loop */
-    for (size_t i = 0; i < s->member_count; i++)
-        if (s->fetches[i])
-            search_node(s, s->fetches[i]);
+    s->epoch = repl_epoch(s->repl);
+    s->pending = s->nodes.count + 1; /* a fetch that completes at once must not end the survey */
+    for (size_t i = 0; i < s->nodes.member_count; i++)
+        if (s->nodes.fetches[i])
+            read_node(s, s->nodes.fetches[i], now + repli_slow_threshold_ns(deadline_ns - now));
     if (--s->pending == 0)
-        read_candidates(s);
+        finish(s);
 }

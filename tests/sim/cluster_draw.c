@@ -307,6 +307,21 @@ static void draw_index_scene(struct run *r, struct rng *rng)
     r->world.config.hinted_handoff_enabled &= rng_one_in(rng, 4);
 }
 
+/* Configures the index workload on many ranges with different replicas, which keep moving. */
+static void draw_survey_scene(struct run *r, struct rng *rng)
+{
+    struct cluster_options *o = &r->world;
+    draw_index_scene(r, rng);
+    r->workloads.spans_ranges = true;
+    o->write_loss_permille = (unsigned)rng_below(rng, 200);
+    o->config.num_tokens = 8;
+
+    o->dcs = rng_one_in(rng, 4) ? 2 : 1;
+    o->late = 2;
+    o->nodes = o->late + (o->dcs > 1 ? 6 : 4 + (unsigned)rng_below(rng, 2));
+    r->members.every_max_ns = (200 + rng_below(rng, 2000)) * CLUSTER_MS;
+}
+
 /* Configures frequent decommissions. Lost writes, without hints, are in a bare quorum of logs. */
 static void draw_feed_scene(struct run *r, struct rng *rng)
 {
@@ -401,6 +416,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_outdated(r, &rng);
     else if (r->scene == SCENE_INDEXES)
         draw_index_scene(r, &rng);
+    else if (r->scene == SCENE_SURVEYS)
+        draw_survey_scene(r, &rng);
     else if (r->scene == SCENE_FEED)
         draw_feed_scene(r, &rng);
     else if (r->scene == SCENE_POWER)
@@ -414,7 +431,7 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         r->load.per_dc[i] |= r->world.dcs > 1;
         r->load.rf[i] = r->scene == SCENE_REGISTERS || r->scene == SCENE_REGAIN ||
                                 r->scene == SCENE_OLD_COPY || r->scene == SCENE_INDEXES ||
-                                rng_chance(&rng, 70)
+                                r->scene == SCENE_SURVEYS || rng_chance(&rng, 70)
                             ? 3
                             : 1 + (unsigned)rng_below(&rng, 5);
         if (r->load.rf[i] > there)

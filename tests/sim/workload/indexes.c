@@ -22,7 +22,7 @@
 #include "model/text/analyzer.h"
 #include "tests/sim/workload/workload.h"
 
-enum { PARTITIONS = 3, ROWS = 4, VALUES = 6, MAP_KEYS = 3, FILTERS_MAX = 4, FINAL_READS = 10 };
+enum { PARTITIONS = 8, ROWS = 4, VALUES = 6, MAP_KEYS = 3, FILTERS_MAX = 4, FINAL_READS = 10 };
 #define DRAW_ATTEMPTS 30
 #define TIMESTAMP_WINDOW 4 /* Writes are out of order by up to this many writes. */
 
@@ -103,6 +103,11 @@ static struct query *get_query(const struct wl_client *client)
 static uint8_t draw_below(struct wl_client *client, unsigned end)
 {
     return (uint8_t)rng_below(&client->run->w->rng, end);
+}
+
+static int draw_partition(struct wl_client *client)
+{
+    return draw_below(client, client->run->mix->options.spans_ranges ? PARTITIONS : 3);
 }
 
 static void set_up(struct wl_run *run)
@@ -274,7 +279,7 @@ static void start_write(struct wl_client *client)
     struct write *w = cluster_must(base_arena_zalloc(&state->arena, sizeof *w));
     const int64_t now_s = base_clock_wall_s(&client->base->node->clock.base);
     const int64_t number = ++state->write_count, delay = draw_below(client, TIMESTAMP_WINDOW);
-    const int k = draw_below(client, PARTITIONS);
+    const int k = draw_partition(client);
     /* Timestamps are unique and even. The odd ones delete a map before it is replaced. */
     w->ts = 2 * ((number + delay) * TIMESTAMP_WINDOW + delay);
     w->era = client->era;
@@ -605,7 +610,7 @@ static void draw_rank_limit(struct wl_client *client)
     struct cl_client *base = client->base;
     struct query *query = get_query(client);
     struct model_rank_limit *limit = &query->limit;
-    const bool is_search = draw_below(client, 3);
+    const bool is_search = draw_below(client, 3) > client->run->mix->options.spans_ranges;
     const uint8_t target = draw_below(client, VALUES);
     query->ranked_cell = is_search ? CELL_V : CELL_A;
     *limit = (struct model_rank_limit){.table = base->table,
@@ -634,7 +639,7 @@ static void draw_query(struct wl_client *client)
 {
     struct cl_client *base = client->base;
     struct query *query = get_query(client);
-    const int k = draw_below(client, PARTITIONS);
+    const int k = draw_partition(client);
     query->k = draw_below(client, 5) ? -1 : k;
     base->table = model_schema_table_by_id(base->schema, base->of->id);
     base->cmd = MODEL_READ_INIT;
@@ -650,6 +655,8 @@ static void draw_query(struct wl_client *client)
     draw_where_clause(client, k);
     if (draw_below(client, 5) < 2)
         draw_rank_limit(client);
+    else if (client->run->mix->options.spans_ranges && draw_below(client, 3) == 0)
+        base->cmd.filter_count = 0;
 }
 
 static void consume_page(struct wl_client *client)

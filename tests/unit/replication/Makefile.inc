@@ -20,6 +20,7 @@ c_tests += \
 	tests/unit/replication/paxos/paxos_test \
 	tests/unit/replication/paxos/transaction_test \
 	tests/unit/replication/read/reads_by_index_test \
+	tests/unit/replication/read/reads_by_survey_test \
 	tests/unit/replication/read/reads_memory_test \
 	tests/unit/replication/read/reads_projection_test \
 	tests/unit/replication/read/reads_random_test \

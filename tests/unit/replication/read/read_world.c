@@ -385,9 +385,11 @@ static void make_snapshots(struct rw_world *w, const struct rw_options *o)
     for (size_t i = 0; i < o->nodes; i++)
         add_allocated(&w->ring, i + 1, o->dcs > 1 && i % 2 ? "dc2" : "dc1", "r1",
                       o->tokens ? o->tokens : 4, o->rf);
-    struct model_table *table = make_table(&w->arena, "ks", "t",
-                                           "p k blob; c c text; s s blob; r a blob; r b blob; "
-                                           "r m map<text, text>; r n map<text, text>");
+    struct model_table *table =
+        make_table(&w->arena, "ks", "t",
+                   o->lacks_static ? "p k blob; c c text; r s blob; r a blob; r b blob"
+                                   : "p k blob; c c text; s s blob; r a blob; r b blob; "
+                                     "r m map<text, text>; r n map<text, text>");
     table->id = lib_table_id;
     static const struct model_index indexes[] = {
         {1, {(const uint8_t *)"ia", 2}, 4, MODEL_INDEX_VALUE, {0}, 0, 0, 0, 0, {0}},
@@ -460,6 +462,7 @@ void rw_init(struct rw_world *w, const struct rw_options *o, uint64_t seed)
         struct repl_initial initial = {.schema = w->schema, .ring = w->ring};
         struct base_err err;
         ck_ok(repl_open(&config, &ports, &initial, &n->repl, &err), err);
+        n->repl->version = BASE_VERSION_GREATEST;
     }
     for (size_t i = 0; i < w->count; i++)
         rw_alive(w, i, true);

@@ -77,6 +77,7 @@ struct rw_options {
     const char *speculative_retry, *read_repair; /* NULL: the table's defaults */
     uint64_t page_size_bytes;                    /* 0: the default */
     bool indexed;                                /* the table has indexes on c, s, a and b */
+    bool lacks_static;                           /* s is a regular column */
     /* With 2, nodes alternate between data centres; the strategy is still SimpleStrategy. 0 means
      * 1. */
     unsigned dcs;

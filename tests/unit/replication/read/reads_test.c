@@ -612,12 +612,13 @@ TEST(a_coordinator_that_is_behind_tries_again)
     }
 }
 
-/* Empty subranges are read concurrently, up to 32 at a time. */
+/* Without a survey, empty subranges are read concurrently, up to 32 at a time. */
 TEST(empty_ranges_are_walked_many_at_once)
 {
     struct rw_options options = {.nodes = 5, .rf = 2, .tokens = 16, .speculative_retry = "NONE"};
     struct rw_result r;
     rw_init(&world, &options, 17);
+    world.nodes[0].repl->version = BASE_VERSION_LEAST;
     struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
     uint64_t before = base_clock_mono(&world.clock.base).ns;
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
