@@ -89,12 +89,34 @@ int model_ranking_begin_round(struct model_ranking *r, const struct model_rank_l
 
     /* If the last limit left that many rows, a wider one would not be applied either. */
     const bool is_limited = count <= MODEL_RANK_COUNT_MAX && r->seen <= MODEL_RANK_COUNT_MAX;
-    model_top_clear(&r->top);
-    r->top.count_max = is_limited ? count : r->config.wanted;
-    r->limit.count = is_limited ? (uint32_t)count : 0;
-    r->seen = r->next = 0;
-    *limit = is_limited ? &r->limit : NULL;
+    *limit = model_ranking_set_limit(r, is_limited ? (uint32_t)count : 0);
     return BASE_OK;
+}
+
+const struct model_rank_limit *model_ranking_set_limit(struct model_ranking *r, uint32_t count)
+{
+    model_top_clear(&r->top);
+    r->top.count_max = count ? count : r->config.wanted;
+    r->limit.count = count;
+    r->seen = r->next = 0;
+    return count ? &r->limit : NULL;
+}
+
+/* Returns true if the row still has the rank with which it was inserted. */
+static bool has_inserted_rank(const struct model_ranking_config *config,
+                              const struct model_live_row *live)
+{
+    struct model_row row;
+    struct model_cell cell;
+    if (!live->row.len || !model_row_decode(live->row, &row))
+        return false;
+
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
+        for (size_t i = 0; i < config->order_count; i++)
+            if (cell.column == config->orders[i].column &&
+                (!(row.flags & MODEL_ROW_LIVENESS) || cell.ts != row.row_ts))
+                return false;
+    return true;
 }
 
 int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *row,
@@ -129,7 +151,8 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
     if (!*is_due || base_slice_compare(*key, base_buf_view(&r->last)) >= 0)
         return BASE_OK;
 
-    *is_due = !model_order_is_approximate(config->orders);
+    *is_due = !model_order_is_approximate(config->orders) &&
+              !(config->skips_inserted && has_inserted_rank(config, row));
     r->has_skipped = true;
     return *is_due ? BASE_E_CONFLICT : BASE_OK;
 }
@@ -149,14 +172,21 @@ int model_ranking_add(struct model_ranking *r, const struct model_live_row *row,
     return key.len && r->limit.count ? model_top_add(&r->top, key, NULL) : BASE_OK;
 }
 
-void model_ranking_end_round(struct model_ranking *r)
+uint64_t model_ranking_count_accepted(const struct model_ranking *r)
 {
     uint64_t accepted = 0;
     for (size_t i = 0; i < r->top.count; i++)
         accepted += r->top.entries[i]->row.pkey.len > 0;
+    return accepted;
+}
+
+void model_ranking_end_round(struct model_ranking *r)
+{
+    const uint64_t accepted = model_ranking_count_accepted(r);
     r->is_complete = r->top.count < r->top.count_max;
     /* Rows that an earlier round has missed take up some places, which must not cost a round. */
-    const bool may_skip = r->returned.count && model_order_is_approximate(r->config.orders);
+    const bool may_skip =
+        r->returned.count && (r->has_skipped || model_order_is_approximate(r->config.orders));
     if (r->is_complete || accepted >= r->config.wanted / (may_skip ? 2 : 1))
         model_top_sort(&r->top);
     else

@@ -26,6 +26,8 @@ struct model_ranking_config {
     size_t order_count;               /* at least 1 */
     bool omits_nulls;                 /* omit the rows whose value in the first order is null */
     bool orders_ties; /* the primary key breaks the remaining ties, whatever `wanted` is */
+    /* A row that an INSERT has put into the part already returned is skipped without CONFLICT. */
+    bool skips_inserted;
     uint64_t wanted;  /* rows that the reader expects to take, from 1; UINT64_MAX for all */
     size_t bytes_max; /* for the rows of a round */
 };
@@ -53,6 +55,11 @@ bool model_ranking_next(struct model_ranking *r, struct model_live_row *row);
  * have no row limits, and must request the columns of all orders. Fails with NOMEM. */
 BASE_MUST int model_ranking_begin_round(struct model_ranking *r,
                                         const struct model_rank_limit **limit);
+/* Discards the rows of the current round and restarts it with a limit of `count` rows, up to
+ * MODEL_RANK_COUNT_MAX, or with none for 0. Returns the new `rank` of its command. */
+const struct model_rank_limit *model_ranking_set_limit(struct model_ranking *r, uint32_t count);
+/* Returns the number of rows that the current round could return so far. */
+uint64_t model_ranking_count_accepted(const struct model_ranking *r);
 /* Adds an encoded row of the round's read. `is_accepted` is false if the row fails a condition that
  * is not a filter of the command. Fails like model_ranking_get_key(), or with LIMIT if the round's
  * rows exceed `bytes_max`. The reader may then sort the remaining rows itself, with the function

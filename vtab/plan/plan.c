@@ -23,7 +23,7 @@
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
  * 5. ORDER BY is consumed within one partition, or if it begins with an indexed column and few rows
- *    are wanted. SQLite must sort the columns as the store does. IN lists are taken whole, and
+ *    may be wanted. SQLite must sort the columns as the store does. IN lists are taken whole, and
  *    their slices are sorted.
  * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
  *    if values of these columns are equal in SQL only when they are the same key. */
@@ -33,7 +33,9 @@
 #include "model/row/rank.h"
 #include "vtab/plan/terms.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/statement.h"
 
+#define COSTLY_GUESS_ROWS 500 /* a wrong guess of a LIMIT is corrected from this many rows on */
 #define TOKEN_COLUMNS_MAX 8
 #define WHOLE_LISTS_END 32 /* SQLite passes an IN list whole only as an argument before this one */
 /* An index is assumed to find more rows than a partition has, even after other filters, because an
@@ -727,53 +729,117 @@ static const struct model_column *get_ranked_column(const struct planner *p, int
     return has_collation_of_type(p, column) ? column : NULL;
 }
 
-/* Returns true if the query may be max(column), which SQLite presents as an ORDER BY without a
- * LIMIT. It does not present min() at all, because that must skip NULL. */
-static bool may_be_maximum(const struct planner *p)
+static bool is_column_used(uint64_t columns_used, int column)
+{
+    return columns_used >> (column < 63 ? column : 63) & 1;
+}
+
+/* Returns true if the statement reads this column, and otherwise only those of its terms. */
+static bool selects_only(const struct planner *p, int selected)
 {
     const sqlite3_index_info *info = p->info;
     for (int column = 0; column < p->table->first_user_column + p->table->column_count; column++) {
         const struct model_column *stored = get_user_column(p, column);
         /* Newer versions of SQLite report the declared primary key as used in every query. */
         bool is_other = stored && !vtabi_can_be_sql_key(p->binding->table, stored) &&
-                        column != info->aOrderBy[0].iColumn &&
-                        (info->colUsed >> (column < 63 ? column : 63) & 1);
+                        column != selected && is_column_used(info->colUsed, column);
         for (int i = 0; is_other && i < info->nConstraint; i++)
             is_other = constrained_column(p, i) != stored;
         if (is_other)
             return false;
     }
-    return info->nOrderBy == 1 && info->aOrderBy[0].desc;
+    return is_column_used(info->colUsed, selected);
 }
 
-/* Returns true if the terms suit a scan in the order of p->ordering_index. The cursor must evaluate
- * all of them, so that one read yields the rows that SQLite keeps. A term that an index can look up
- * is assumed to be the better plan. Sets *has_other_terms if some term is on another column. */
-static bool terms_allow_index_order(const struct planner *p, bool *has_other_terms)
+/* Returns the value of vtabi_plan.shape, which is the same for all join orders. */
+static uint32_t compute_shape(const struct planner *p)
 {
-    bool has_limit = false;
+    const sqlite3_index_info *info = p->info;
+    if (!p->binding || !info->nOrderBy || sqlite3_vtab_distinct(p->info) ||
+        !model_index_find_ordered(p->binding->table, get_user_column(p, info->aOrderBy->iColumn)))
+        return 0;
+
+    uint64_t hash = (uint64_t)info->colUsed * 8191 +
+                    (uint64_t)(2 * info->aOrderBy->iColumn + info->aOrderBy->desc);
+    for (int i = 0; i < info->nConstraint; i++)
+        hash =
+            hash * 8191 + (uint64_t)(256 * info->aConstraint[i].iColumn + info->aConstraint[i].op);
+    return (uint32_t)(hash % UINT32_MAX) + 1;
+}
+
+/* Returns the entry of the shape, or else a free one, or else NULL. */
+static struct vtabi_limit_note *find_limit_note(struct vtabi_table *table, uint32_t shape)
+{
+    for (size_t i = 0; i < BASE_COUNT(table->limit_notes); i++)
+        if (table->limit_notes[i].shape == shape || !table->limit_notes[i].shape)
+            return &table->limit_notes[i];
+    return NULL;
+}
+
+/* If statements with and without a LIMIT share a shape, the former decide, since they gain more. */
+void vtabi_plan_review_limit(const struct vtabi_plan *plan, struct vtabi_table *table,
+                             uint64_t rows)
+{
+    struct vtabi_limit_note *note = find_limit_note(table, plan->shape);
+    if (!note || note->has_limit ||
+        (!plan->guesses_limit &&
+         (rows < COSTLY_GUESS_ROWS || plan->has_limit || plan->order_count || plan->ordered)))
+        return;
+
+    const uint64_t limit = vtabi_guess_limit(table->host->db, table->name).rows;
+    const bool has_limit = limit > 0 && limit <= MODEL_RANK_COUNT_MAX;
+    if (!has_limit && (note->shape || rows < COSTLY_GUESS_ROWS))
+        return;
+
+    *note = (struct vtabi_limit_note){plan->shape, has_limit};
+    table->host->has_stale_plans |= has_limit != plan->guesses_limit;
+}
+
+/* Returns true if the query suits a scan in the order of p->ordering_index. The cursor must
+ * evaluate all usable terms, so that one read yields the rows that SQLite keeps. Sets
+ * *has_other_terms if one is on another column, and on success p->plan.guesses_limit. */
+static bool choose_index_order(struct planner *p, bool *has_other_terms)
+{
+    const struct sqlite3_index_orderby *first = p->info->aOrderBy;
+    bool has_limit = false, has_lookup = false, is_joined = false;
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
         const int *level = p->table->hidden[VTABI_CONSISTENCY];
 
-        if (!c->usable)
-            return false;
+        is_joined |= !c->usable;
         has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
         if (c->op == SQLITE_INDEX_CONSTRAINT_LIMIT || c->op == SQLITE_INDEX_CONSTRAINT_OFFSET ||
             p->info->aConstraintUsage[i].argvIndex || c->iColumn == level[0] ||
-            c->iColumn == level[1])
+            c->iColumn == level[1] || !c->usable)
             continue;
 
         const enum vtabi_op op = choose_filter_op(p, i);
-        if (!op || op == VTABI_OP_NE || op == VTABI_OP_IS)
+        const bool is_on_order = c->iColumn == first->iColumn;
+        if (!op || op == VTABI_OP_NE || op == VTABI_OP_IS ||
+            (is_on_order && is_equality_or_list(op)))
             return false;
 
-        const bool is_on_order = c->iColumn == p->info->aOrderBy[0].iColumn;
         *has_other_terms |= !is_on_order;
-        if (is_on_order ? is_equality_or_list(op) : find_index(p, i, op) != NULL)
-            return false;
+        has_lookup |= !is_on_order && find_index(p, i, op);
     }
-    return has_limit || may_be_maximum(p);
+
+    /* Beside a LIMIT, a term is unusable only if SQLite has rejected an earlier plan. */
+    const bool is_transactional = p->binding->table->options.transactional;
+    if (has_limit)
+        return !is_joined && !(has_lookup && is_transactional);
+
+    /* SQLite presents max(column) as an ORDER BY without a LIMIT. */
+    if (!is_joined && !has_lookup && p->info->nOrderBy == 1 && first->desc &&
+        selects_only(p, first->iColumn))
+        return true;
+
+    /* SQLite hides the LIMIT of any join, and a LEFT or CROSS JOIN altogether. A scan without
+     * permission can run only if it has one. */
+    const struct vtabi_limit_note *note = find_limit_note(p->table, p->plan.shape);
+    const bool is_likely = note && note->shape ? note->has_limit : is_joined || first->desc;
+    const bool is_required = p->plan.is_guarded && !p->table->host->allows_filtering;
+    p->plan.guesses_limit = !is_transactional && (is_likely || is_required);
+    return p->plan.guesses_limit;
 }
 
 /* Copies the terms of ORDER BY to the plan. Returns false if one has no ranks. */
@@ -799,11 +865,11 @@ static void consume_index_order(struct planner *p)
         return;
     p->ordering_index = model_index_find_ordered(p->binding->table,
                                                  get_ranked_column(p, info->aOrderBy[0].iColumn));
-    if (p->ordering_index && !terms_allow_index_order(p, &has_other_terms))
+    if (p->ordering_index && !choose_index_order(p, &has_other_terms))
         p->ordering_index = NULL;
     info->orderByConsumed = p->ordering_index != NULL;
     p->plan.order_count = p->ordering_index ? (uint8_t)info->nOrderBy : 0;
-    p->plan.is_guarded &= !p->ordering_index || has_other_terms;
+    p->plan.is_guarded &= !p->ordering_index || has_other_terms || p->plan.guesses_limit;
 }
 
 /* Returns true if the statement says search_effort = 'exact', the only text that it may be. */
@@ -840,18 +906,26 @@ static void use_search(struct planner *p, int tested_count)
     append_text(p, has_k ? "" : " for a LIMIT by distance, else by scan");
 }
 
+static bool has_equality_filter(const struct vtabi_plan *plan, int column)
+{
+    for (size_t i = 0; i < plan->filter_count; i++)
+        if (plan->filters[i].column == column && is_equality_or_list(plan->filters[i].op))
+            return true;
+    return false;
+}
+
 void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
                             const struct vtabi_binding *binding)
 {
     const struct planner p = {.table = table, .binding = binding};
     int found = -1;
 
-    if (plan->kind != VTABI_PLAN_SCAN || plan->order_count || plan->omitted_count < 0 ||
+    if (plan->kind != VTABI_PLAN_SCAN || plan->order_count || plan->exact_count < 0 ||
         !binding->table->index_count || !vtabi_link_can(table->link, VTABI_RANK_ROWS))
         return;
 
     for (int column = 0; column < table->first_user_column + table->column_count; column++) {
-        if (!(plan->columns_used >> (column < 63 ? column : 63) & 1) ||
+        if (!is_column_used(plan->columns_used, column) || has_equality_filter(plan, column) ||
             !model_index_find_ordered(binding->table, get_user_column(&p, column)))
             continue;
         if (found >= 0 || !get_ranked_column(&p, column))
@@ -859,21 +933,36 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
         found = column;
     }
 
-    for (size_t i = 0; i < plan->filter_count; i++)
-        if (plan->filters[i].column == found && is_equality_or_list(plan->filters[i].op))
-            return;
-
     plan->orders[0] = (struct vtabi_plan_order){(int16_t)found, false};
     plan->order_count = plan->may_be_minimum = found >= 0;
 }
 
-/* Returns the value of vtabi_plan.omitted_count. */
-static int count_omitted(const sqlite3_index_info *info)
+/* Does the same for the first clustering column that varies within a single slice. */
+static void add_clustering_minimum(struct planner *p)
 {
-    for (int i = 0; i < info->nConstraint; i++)
-        if (!info->aConstraintUsage[i].omit || i >= VTABI_PLAN_FILTERS_MAX)
+    struct vtabi_plan *plan = &p->plan;
+    if (plan->kind != VTABI_PLAN_PARTITION || plan->is_search ||
+        plan->prefix_count == p->binding->table->clustering_count)
+        return;
+
+    const int column = p->binding->clustering[plan->prefix_count];
+    plan->orders[0].column = (int16_t)column;
+    plan->may_be_minimum =
+        plan->exact_count >= 0 && get_ranked_column(p, column) && selects_only(p, column);
+}
+
+/* Returns the value of vtabi_plan.exact_count. SQLite tests an equality on text again, but with the
+ * same outcome for all rows that the cursor has selected by it. */
+static int count_exact_terms(const struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint_usage *usage = &p->info->aConstraintUsage[i];
+        const bool selects_text = !usage->omit && usage->argvIndex && constrained_column(p, i) &&
+                                  p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ;
+        if (!(usage->omit || selects_text) || i >= VTABI_PLAN_FILTERS_MAX)
             return -1;
-    return info->nConstraint;
+    }
+    return p->info->nConstraint;
 }
 
 /* Returns true if different keys always have different SQL values in this column. That excludes
@@ -1087,6 +1176,7 @@ static void choose_access_path(struct planner *p)
 {
     const bool keyed = p->binding && (try_row_key_plan(p) || try_partition_plan(p));
     const bool may_scan = allows_filtering(p) || p->table->allows_filtering;
+    p->plan.shape = compute_shape(p);
     if (keyed)
         return;
 
@@ -1230,12 +1320,14 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             consume_grouping(&p);
         }
         plan_query_options(&p);
-        p.plan.omitted_count = count_omitted(info);
+        p.plan.exact_count = count_exact_terms(&p);
         p.plan.outline_len = (unsigned)p.text.len;
-        if (p.binding) {
+        if (p.binding && !info->nOrderBy) {
             vtabi_plan_add_minimum(&p.plan, table, p.binding);
-            append_replicas(&p);
+            add_clustering_minimum(&p);
         }
+        if (p.binding)
+            append_replicas(&p);
     }
 
     BASE_ASSERT(p.plan.kind != VTABI_PLAN_PARTITION || p.plan.key_layout); /* invariant 2 */

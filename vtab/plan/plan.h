@@ -155,9 +155,9 @@ struct vtabi_plan {
     bool is_guarded;
     bool assumes_filtering; /* it is guarded, and was priced under ringlet_allow_filtering(1) */
     bool precedes_join;     /* it leaves a term to a later table of a join */
-    bool has_limit;       /* SQLite offered a LIMIT, whether or not xFilter receives its value */
-    bool ordered, unique; /* the plan guarantees a row order, or at most one row */
-    bool grouped;         /* the plan guarantees that the rows of a partition are adjacent */
+    bool has_limit;         /* SQLite offered a LIMIT, whether or not xFilter receives its value */
+    bool ordered, unique;   /* the plan guarantees a row order, or at most one row */
+    bool grouped;           /* the plan guarantees that the rows of a partition are adjacent */
     /* The plan uses a term for which SQLite reported the collation of another type. For every
      * column of a row-value IN, (a, b) IN (SELECT ...), SQLite reports the collation of the first,
      * so the planner assumed that this is the cause. xFilter verifies that the statement has such
@@ -166,10 +166,16 @@ struct vtabi_plan {
     unsigned retested_count; /* of the struct vtabi_retested_term that follow the plan in idxStr */
     uint8_t order_count;     /* not 0 if a scan returns its rows in the order of an index */
     struct vtabi_plan_order orders[VTABI_PLAN_ORDERS_MAX];
-    /* SQLite has asked for no order. It applies only if the statement's text shows min(column). */
+    /* SQLite has asked for no order. orders[0] applies only if the statement's text shows
+     * min(column). In a PARTITION plan it is a clustering column, and `order_count` is 0. */
     bool may_be_minimum;
-    int omitted_count; /* the number of constraints, or -1 if SQLite tests any of them itself */
-    bool is_search;    /* there is a MATCH, and orders[0] stands for the distance of its column */
+    /* The order was consumed for a LIMIT that SQLite may be hiding, as it does in a join. */
+    bool guesses_limit;
+    /* A hash of the query's columns, terms and order, if such a LIMIT could matter. Otherwise 0. */
+    uint32_t shape;
+    /* The number of constraints, or -1 if SQLite may reject a row by one of them. */
+    int exact_count;
+    bool is_search; /* there is a MATCH, and orders[0] stands for the distance of its column */
     struct vtabi_plan_search search;
 };
 
@@ -182,17 +188,27 @@ struct vtabi_plan_history {
      * cursor records whether an execution has stopped there, and whether a later one read on. */
     bool has_stopped_at_first_row, has_read_past_first_row;
     enum node_isolation write_isolation; /* what vtabi_txn_choose_locks() has found, or NONE */
-    bool has_builtin_aggregate;          /* the plan's min() or max() is known to be SQLite's own */
+    /* Whether the statement's text shows that the first value decides the result. */
+    enum { VTABI_EXTREME_UNKNOWN, VTABI_EXTREME_ONLY, VTABI_EXTREME_NOT } extreme;
+    uint64_t guessed_rows; /* that SQLite takes from a plan that guesses its limit; 0 if unknown */
+    /* The rows that the last ordered index lookup has matched, and a hash of its operands. */
+    uint64_t match_count, operand_hash;
     bool is_k_as_written, has_no_stored_sql; /* results of vtab/search/search_text.c */
     /* What vtabi_check_comparisons() has found in the statement's text. */
     enum { VTABI_TEXT_UNEXAMINED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
     uint64_t quiet_until_ns; /* see vtabi_usage_end() */
 };
 
-/* Sets `may_be_minimum` and the order of a finished plan if it is a scan that uses exactly one
- * indexed column. SQLite presents min(column) like any other scan. */
+/* Sets `may_be_minimum` and the order of a finished plan if it is a scan in which exactly one
+ * indexed column varies. SQLite presents min(column) like any other read. */
 void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
                             const struct vtabi_binding *binding);
+
+/* Notes whether the running statement has the LIMIT that SQLite may have hidden from a plan with a
+ * `shape`, and sets host->has_stale_plans if the planner has guessed wrongly and that was costly.
+ * Call it when the plan's cursor closes, with the number of rows that it has read. */
+void vtabi_plan_review_limit(const struct vtabi_plan *plan, struct vtabi_table *table,
+                             uint64_t rows);
 
 /* search_plan.c: the steps that xBestIndex takes for vectors, in this order. The first sets
  * plan->is_search, and returns SQLITE_CONSTRAINT if an input of the search is not usable. */

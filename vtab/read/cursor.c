@@ -199,6 +199,8 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
 
     if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
         vtabi_txn_end_statement(c->link);
+    if (c->plan.shape && c->filter_calls)
+        vtabi_plan_review_limit(&c->plan, table, c->usage.rows);
     if (c->filter_calls)
         vtabi_usage_end(&c->usage, table, c->outline, &get_history(c)->quiet_until_ns);
 
@@ -277,6 +279,8 @@ static int check_plan_permitted(struct cursor *c, struct base_err *err)
         !(c->plan.may_be_minimum && c->plan.is_unconstrained && vtabi_match_extreme_of_plan(c));
     c->visited_rows = 0;
     c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;
+    if (is_bounded && c->plan.guesses_limit)
+        c->plan.has_limit = vtabi_guess_limit(table->host->db, table->name).has_limit;
     return is_bounded && !c->plan.has_limit ? fail_missing_key(c, err) : BASE_OK;
 }
 
@@ -370,6 +374,19 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
     return push_down_filters(c, err);
 }
 
+/* Reads a single slice in ascending order of its values, if the statement needs only the least. */
+static void limit_to_minimum(struct cursor *c)
+{
+    c->plan.may_be_minimum =
+        c->request.part_count == 1 && c->request.range_count <= 1 && vtabi_needs_only_extreme(c);
+    if (!c->plan.may_be_minimum)
+        return;
+
+    c->cmd.reversed = c->plan.reversed = c->binding->columns[c->plan.orders[0].column]->descending;
+    c->cmd.takes_batches = c->accepts_batches = false;
+    c->expected_rows = 1;
+}
+
 /* Converts xFilter's arguments to the row limit, consistency level, keys, slices and filters. */
 static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **argv,
                                   struct base_err *err)
@@ -408,6 +425,8 @@ static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **ar
         return vtabi_search_open(c, argv, err);
     if (c->plan.order_count)
         return vtabi_ranked_open(c, NULL, err);
+    if (c->plan.may_be_minimum)
+        limit_to_minimum(c);
     return BASE_OK;
 }
 
@@ -491,9 +510,11 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
 }
 
 /* Sets the row limit of the read command. With filters there is none, because they may reject
- * rows. */
+ * rows. A ranked read sets its own. */
 static void set_row_limit(struct cursor *c)
 {
+    if (c->ranked)
+        return;
     c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
     if (c->plan.kind == VTABI_PLAN_KEY)
         c->cmd.row_limit = 1;
@@ -717,6 +738,20 @@ static int remove_limit(struct cursor *c, struct base_err *err)
     return rc;
 }
 
+/* Ends the read of a minimum, unless its first value is NULL, as an empty value is. */
+static int end_at_minimum(struct cursor *c, struct base_err *err)
+{
+    const struct model_column *column = c->binding->columns[c->plan.orders[0].column];
+    struct base_slice value;
+    bool is_present;
+    BASE_TRY(vtabi_row_get_value(&c->row, column, &value, &is_present, err));
+    if (!is_present || model_rank_is_null(column->type, value))
+        return remove_limit(c, err);
+
+    close_reads(c);
+    return BASE_OK;
+}
+
 /* Applies the filters to a new batch, and sets *match if any of its rows remain. */
 static int enter_batch(struct cursor *c, bool *match, struct base_err *err)
 {
@@ -742,7 +777,13 @@ static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err
 /* Moves past the current row or batch to the next row that passes the filters, or to the end. */
 static int advance(struct cursor *c, struct base_err *err)
 {
-    int rc = BASE_UNLIKELY(c->expected_rows == 0) ? remove_limit(c, err) : BASE_OK;
+    int rc = BASE_OK;
+    if (BASE_UNLIKELY(c->expected_rows == 0)) {
+        if (c->plan.may_be_minimum)
+            rc = end_at_minimum(c, err);
+        else
+            rc = remove_limit(c, err);
+    }
 
     for (bool match = false; rc == BASE_OK && !match;) {
         rc = BASE_UNLIKELY(c->search != NULL)   ? vtabi_search_next(c, err)

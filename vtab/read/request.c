@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #include "model/type/key.h"
+#include "sql/token.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 
@@ -582,6 +583,15 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     return BASE_OK;
 }
 
+/* Returns true if the calling statement has an outer join before a WHERE clause. */
+static bool has_filtered_outer_join(const struct vtabi_table *table)
+{
+    for (struct base_slice text = vtabi_find_caller(table->host->db, table->name); text.len;)
+        if (sql_is_one_of(sql_next_token(&text), "left right full"))
+            return sql_skip_past(&text, "join") && sql_skip_past(&text, "where");
+    return false;
+}
+
 int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_binding *binding,
                            const struct vtabi_plan *plan, struct base_err *err)
 {
@@ -602,10 +612,14 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
             table->name, BASE_SLICE_ARG(index->name), names,
             BASE_SLICE_ARG(table->allow_filtering_name));
 
-    return base_err_set(err, BASE_E_INVALID,
-                        "%s: a query requires = or IN on the whole partition key; missing: %s. To "
-                        "scan the whole table instead, add: AND %.*s = 1, or run SELECT "
-                        "ringlet_allow_filtering(1). A simple query with a LIMIT may scan %u rows",
-                        table->name, names, BASE_SLICE_ARG(table->allow_filtering_name),
-                        VTABI_SCAN_ROWS_MAX);
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "%s: a query requires = or IN on the whole partition key; missing: %s. To "
+        "scan the whole table instead, add: AND %.*s = 1, or run SELECT "
+        "ringlet_allow_filtering(1). A simple query with a LIMIT may scan %u rows%s",
+        table->name, names, BASE_SLICE_ARG(table->allow_filtering_name), VTABI_SCAN_ROWS_MAX,
+        has_filtered_outer_join(table)
+            ? ". An outer join cannot start from its optional table: if WHERE requires a row of "
+              "that table, write an inner JOIN, which may need no scan"
+            : "");
 }

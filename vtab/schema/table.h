@@ -156,7 +156,13 @@ struct vtabi_table {
     struct vtabi_key_set replaced_keys;
     /* What UPDATE has added to each static counter since the latest scan, by partition. */
     struct vtabi_key_set static_increments;
-    struct vtabi_writer *writer;  /* in the same allocation (vtab/write/write.h) */
+    struct vtabi_writer *writer; /* in the same allocation (vtab/write/write.h) */
+    /* Whether the ordered queries of a shape (vtabi_plan.shape) have had a hidden LIMIT. Entries
+     * are never evicted, so that each makes SQLite prepare its statements again at most twice. */
+    struct vtabi_limit_note {
+        uint32_t shape; /* 0 if the entry is free */
+        bool has_limit;
+    } limit_notes[32];
     struct cursor *spare_cursor;  /* a closed cursor, reused to avoid allocation */
     struct cursor *newest_cursor; /* the most recently opened cursor, while it is open */
 };

@@ -3,13 +3,20 @@
  * read once more and sorted in a temporary SQLite database. */
 #include "vtab/search/search.h"
 
+#include "base/checksum.h"
 #include "model/row/ranking.h"
+#include "model/type/key.h"
 #include "vtab/sqlite/statement.h"
 
 #define RANKING_BYTES_MAX ((size_t)8 << 20)
 /* SQLite may discard rows by terms that the cursor does not know. Spare rows make it unlikely that
  * a second round is needed, which can conflict with writes. */
-enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256 };
+enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256, SPARE_ROWS = 16 };
+
+/* An index lookup is sampled up to SAMPLE_ROWS. A probe of the order is PROBE_GROWTH times as long
+ * as the result. The lookup must have BLIND_GAIN times its rows, or KNOWN_GAIN times once matches
+ * have been found among the first rows. */
+enum { SAMPLE_ROWS = 64, PROBE_GROWTH = 4, BLIND_GAIN = 16, KNOWN_GAIN = 4 };
 
 /* The virtual table through which the temporary database reads the rows, in its first step. */
 struct input_table {
@@ -27,6 +34,7 @@ struct vtabi_ranked {
     sqlite3 *db;             /* the temporary database, or NULL */
     sqlite3_stmt *statement; /* selects the rows there in order */
     uint64_t read_count;     /* rows that the current read has yielded */
+    int64_t last_token;      /* of the last of these rows */
     /* The sorter's current input, or empty at the end: a sort key, the parts of its row, and their
      * 32-bit lengths. No sort key is a prefix of another, so records sort like their keys. */
     struct base_buf record;
@@ -73,33 +81,59 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
 {
     const struct vtabi_plan *plan = &c->plan;
     const struct model_column *column = c->binding->columns[plan->orders[0].column];
-    if (!column || plan->omitted_count < 0)
+    struct vtabi_host *host = get_table(c)->host;
+    struct vtabi_plan_history history = *vtabi_plan_get_history(host, plan);
+    if (!column || plan->exact_count < 0 || history.extreme == VTABI_EXTREME_NOT)
         return VTABI_MATCH_NONE;
+    if (history.extreme == VTABI_EXTREME_ONLY)
+        return VTABI_MATCH_CALLER;
 
     const struct base_slice alias = vtabi_get_declaration(get_table(c), column)->written_name;
-    struct vtabi_host *host = get_table(c)->host;
     const char *function = plan->may_be_minimum ? "min" : "max";
-    const enum vtabi_match match =
+    enum vtabi_match match =
         vtabi_match_aggregate(host->db, function, alias.len ? alias : column->name,
-                              get_table(c)->name, plan->omitted_count);
-    if (match == VTABI_MATCH_NONE || vtabi_plan_get_history(host, plan)->has_builtin_aggregate)
-        return match;
+                              get_table(c)->name, plan->exact_count);
 
     /* An application's function may need every row. A statement keeps the function with which it
      * was compiled, so one check holds for the life of the plan. */
-    if (!vtabi_is_builtin_function(host->db, function))
-        return VTABI_MATCH_NONE;
-    vtabi_plan_get_history(host, plan)->has_builtin_aggregate = true;
+    if (match != VTABI_MATCH_NONE && !vtabi_is_builtin_function(host->db, function))
+        match = VTABI_MATCH_NONE;
+
+    /* A doubt may pass with the other statements, but the check costs more than most lookups. */
+    if (match != VTABI_MATCH_SOME || !plan->is_full_scan)
+        history.extreme = match == VTABI_MATCH_CALLER ? VTABI_EXTREME_ONLY : VTABI_EXTREME_NOT;
+    *vtabi_plan_get_history(host, plan) = history;
     return match;
 }
 
-/* Returns true if the first row in the plan's order certainly decides the statement's result. */
-static bool needs_only_extreme(const struct cursor *c)
+bool vtabi_needs_only_extreme(const struct cursor *c)
 {
     for (size_t i = 0; i < c->plan.filter_count; i++)
         if (c->filters[i].ignored)
             return false;
     return vtabi_match_extreme_of_plan(c) == VTABI_MATCH_CALLER;
+}
+
+static struct vtabi_plan_history *get_history(const struct cursor *c)
+{
+    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
+}
+
+/* Returns the size of the first round for a LIMIT that only the text shows. Without a snapshot, a
+ * row could move between two rounds, so all rows are read at once if a second one is likely. */
+static uint64_t guess_wanted_rows(const struct cursor *c)
+{
+    const struct vtabi_plan *plan = &c->plan;
+    const struct model_column *column = c->binding->columns[plan->orders[0].column];
+    const struct vtabi_limit_guess guess =
+        vtabi_guess_limit(get_table(c)->host->db, get_table(c)->name);
+    const bool may_filter =
+        get_history(c)->has_read_past_first_row ||
+        guess.condition_count > plan->filter_count + plan->has_allow_filtering + plan->consistency;
+
+    if (!guess.rows || (may_filter && !c->has_snapshot && column && !model_column_is_key(column)))
+        return UINT64_MAX;
+    return (may_filter ? PROBE_GROWTH : 1) * guess.rows + guess.rows / 2 + SPARE_ROWS;
 }
 
 /* Returns the number of rows that SQLite will probably take. */
@@ -113,15 +147,31 @@ static uint64_t estimate_wanted_rows(const struct cursor *c)
         return c->expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
                    ? 2 * c->expected_rows + SPARE_TIES
                    : c->expected_rows;
-    if (vtabi_plan_get_history(host, &c->plan)->has_read_past_first_row ||
-        !vtabi_may_stop_early(host->db, &may_filter))
+
+    if (c->plan.guesses_limit) {
+        if (c->filter_calls == 1 || !get_history(c)->guessed_rows)
+            get_history(c)->guessed_rows = guess_wanted_rows(c);
+        return get_history(c)->guessed_rows;
+    }
+
+    if (get_history(c)->has_read_past_first_row || !vtabi_may_stop_early(host->db, &may_filter))
         return UINT64_MAX;
     return may_filter ? ROWS_FOR_UNKNOWN_TERMS : 1;
 }
 
+/* Returns true if an index serves a filter on another column than that of the order. */
+static bool has_other_lookup(const struct cursor *c)
+{
+    const struct model_column *column = c->binding->columns[c->plan.orders[0].column];
+    for (size_t i = 0; column && !c->plan.is_search && i < c->cmd.filter_count; i++)
+        if (c->cmd.filters[i].column != column->id)
+            return true;
+    return false;
+}
+
 int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, struct base_err *err)
 {
-    const bool is_extreme = !nearest && needs_only_extreme(c);
+    const bool is_extreme = !nearest && vtabi_needs_only_extreme(c);
     if (c->plan.may_be_minimum && !is_extreme)
         return BASE_OK;
 
@@ -130,10 +180,13 @@ int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, str
         return base_err_no_memory(err, NULL);
     *r = (struct vtabi_ranked){0};
 
+    /* Where the method can vary between executions, ties must not, or OFFSET would repeat rows. */
+    const bool may_vary = !is_extreme && (c->plan.guesses_limit || has_other_lookup(c));
     struct model_ranking_config config = {.table = c->binding->table,
                                           .orders = r->orders,
                                           .omits_nulls = is_extreme,
-                                          .orders_ties = nearest != NULL,
+                                          .orders_ties = nearest || may_vary,
+                                          .skips_inserted = c->plan.guesses_limit,
                                           .wanted = is_extreme ? 1 : estimate_wanted_rows(c),
                                           .bytes_max = RANKING_BYTES_MAX};
     for (size_t i = 0; i < c->plan.order_count; i++) {
@@ -206,21 +259,27 @@ static int read_row(struct cursor *c, bool *match, struct base_err *err)
     return vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, match, err);
 }
 
-/* Reads c->cmd from its start, and passes the rows to the ranking until that is full. */
-static int read_round(struct cursor *c, struct base_err *err)
+/* Reads c->cmd from its start, and passes the rows to the ranking until that is full or
+ * `rows_max` have been read. */
+static int read_round(struct cursor *c, uint64_t rows_max, struct base_err *err)
 {
     struct vtabi_ranked *r = c->ranked;
     rewind_read(c);
-    for (;;) {
+    r->is_full = false;
+    model_top_clear(&r->ranking.top);
+    while (r->read_count < rows_max) {
         bool match;
         BASE_TRY(read_row(c, &match, err));
         if (!c->row.live.pkey.len)
             return BASE_OK;
+
+        r->last_token = model_token_get(c->row.live.pkey.data);
         const int rc = model_ranking_add(&r->ranking, &c->row.live, match);
         r->is_full = rc == BASE_E_LIMIT;
         if (rc != BASE_OK)
             return r->is_full ? BASE_OK : check_ranking(c, rc, err);
     }
+    return BASE_OK;
 }
 
 /* Over cassandra://, a search that returns too few rows may have missed others
@@ -232,9 +291,97 @@ static int complete_round(struct cursor *c, struct base_err *err)
         !model_order_is_approximate(&c->cmd.rank->order) ||
         vtabi_link_can(c->link, VTABI_RANK_ROWS))
         return BASE_OK;
-    model_top_clear(top);
     c->cmd.rank = NULL;
-    return read_round(c, err);
+    return read_round(c, UINT64_MAX, err);
+}
+
+/* An order beside a lookup in another index. A rare value is best looked up and sorted, whereas a
+ * common one is usually among the first rows in the order. Each attempt replaces the rows of the
+ * previous one, so those of a round still come from a single read. */
+
+/* Reads the rows of the lookup, up to `rows_max`, and notes how many it has in all. They arrive in
+ * the order of their tokens, so the last token tells which share of them has been read. */
+static int look_up(struct cursor *c, uint64_t rows_max, bool *is_done, struct base_err *err)
+{
+    struct vtabi_ranked *r = c->ranked;
+    c->cmd.rank = model_ranking_set_limit(&r->ranking, 0);
+    if (!c->plan.limit && get_history(c)->extreme != VTABI_EXTREME_ONLY)
+        r->ranking.top.count_max = UINT64_MAX; /* no second round can then be needed */
+
+    c->cmd.row_limit = rows_max;
+    const int rc = read_round(c, rows_max, err);
+    c->cmd.row_limit = UINT64_MAX;
+
+    *is_done = r->read_count < rows_max || r->is_full;
+    const double share = *is_done ? 1 : (double)r->last_token / 0x1p64 + 0.5 + 0x1p-32;
+    get_history(c)->match_count = (uint64_t)((double)r->read_count / share);
+    return rc;
+}
+
+/* Reads the first `count` rows in the order, and leaves the lookup's filters to the cursor, because
+ * replicas cannot filter by one cell and rank by another (replication/read/by_rank.c). It stops at
+ * `rows_max`, which only a store that ignores the limit can reach. */
+static int probe_order(struct cursor *c, uint32_t count, uint64_t rows_max, struct base_err *err)
+{
+    struct model_filter bounds[2 * VTABI_PLAN_FILTERS_MAX];
+    const struct model_read lookup = c->cmd;
+    c->cmd.filters = bounds;
+    c->cmd.filter_count = 0;
+    for (size_t i = 0; i < lookup.filter_count; i++)
+        if (lookup.filters[i].column == c->ranked->orders[0].column)
+            bounds[c->cmd.filter_count++] = lookup.filters[i];
+
+    c->cmd.rank = model_ranking_set_limit(&c->ranked->ranking, count);
+    const int rc = read_round(c, rows_max, err);
+    vtabi_cursor_rewind(c);
+    c->cmd = lookup;
+    return rc;
+}
+
+/* Probes the order, beginning with `count` rows, while that costs much less than the lookup. */
+static int probe_while_cheap(struct cursor *c, uint64_t count, bool *is_done, struct base_err *err)
+{
+    struct vtabi_ranked *r = c->ranked;
+    const uint64_t matches = get_history(c)->match_count, wanted = r->ranking.config.wanted;
+
+    for (uint64_t found = 0; !*is_done && count <= MODEL_RANK_COUNT_MAX &&
+                             count * (found ? KNOWN_GAIN : BLIND_GAIN) <= matches;) {
+        const uint64_t rows_max = count + matches / KNOWN_GAIN;
+        BASE_TRY(probe_order(c, (uint32_t)count, rows_max, err));
+        if (r->is_full || r->read_count == rows_max)
+            break;
+
+        found = model_ranking_count_accepted(&r->ranking);
+        *is_done = found >= wanted || r->ranking.top.count < count;
+        count = found ? count * 3 * (wanted + 1) / (2 * found) : count * 2 * PROBE_GROWTH;
+    }
+    return BASE_OK;
+}
+
+static int read_round_with_lookup(struct cursor *c, struct base_err *err)
+{
+    const uint64_t count = (uint64_t)PROBE_GROWTH * c->ranked->ranking.limit.count + SPARE_ROWS;
+    bool is_done = false;
+
+    /* In a cluster's transaction, the other rows of a probe could fail the COMMIT. */
+    if (!c->cmd.rank ||
+        (!c->has_snapshot && (!sqlite3_get_autocommit(get_table(c)->host->db) ||
+                              c->link->joined_count || c->binding->table->options.transactional)))
+        return look_up(c, UINT64_MAX, &is_done, err);
+
+    uint64_t hash = 0;
+    for (size_t i = 0; i < c->cmd.filter_count; i++)
+        hash = 31 * hash +
+               base_checksum(c->cmd.filters[i].operand.data, c->cmd.filters[i].operand.len);
+
+    /* A sample is wasted if the lookup exceeds it but is too small for a probe. */
+    const uint64_t last = get_history(c)->match_count;
+    if (hash != get_history(c)->operand_hash && (last < SAMPLE_ROWS || last >= count * BLIND_GAIN))
+        BASE_TRY(look_up(c, SAMPLE_ROWS, &is_done, err));
+    get_history(c)->operand_hash = hash;
+
+    BASE_TRY(probe_while_cheap(c, count, &is_done, err));
+    return is_done ? BASE_OK : look_up(c, UINT64_MAX, &is_done, err);
 }
 
 /* The sorter's input is a virtual table, so that the rows are not stored before they are sorted. */
@@ -396,10 +543,14 @@ int vtabi_ranked_next(struct cursor *c, struct base_err *err)
 
     while (!r->db && !model_ranking_next(&r->ranking, &c->row.live)) {
         if (c->visited_rows)
-            vtabi_plan_get_history(get_table(c)->host, &c->plan)->has_read_past_first_row = true;
+            get_history(c)->has_read_past_first_row = true;
         if (model_ranking_begin_round(&r->ranking, &c->cmd.rank) != BASE_OK)
             return base_err_no_memory(err, "sort rows");
-        BASE_TRY(read_round(c, err));
+
+        if (has_other_lookup(c))
+            BASE_TRY(read_round_with_lookup(c, err));
+        else
+            BASE_TRY(read_round(c, UINT64_MAX, err));
         BASE_TRY(complete_round(c, err));
         if (r->is_full)
             BASE_TRY(open_sorter(c, err));

@@ -8,6 +8,9 @@
 /* Looks for a running statement that selects only the first value in the order of the cursor's
  * plan, which must have one. */
 enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c);
+/* Returns true if the first row in the plan's order whose value is not NULL certainly decides the
+ * statement's result. The cursor's filters must have been built. */
+bool vtabi_needs_only_extreme(const struct cursor *c);
 /* Sets c->ranked if the plan's orders apply, once its arguments are parsed. `nearest` is the
  * query of a vector search, which must outlive c->ranked, or NULL. Fails with NOMEM. */
 BASE_MUST int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest,

@@ -38,9 +38,9 @@ unsigned vtabi_running_statement_count(sqlite3 *db)
 }
 
 /* A statement that has a current row is normally waiting for the application. */
-struct base_slice vtabi_find_caller(sqlite3 *db, const char *table)
+static sqlite3_stmt *find_calling_statement(sqlite3 *db, const char *table)
 {
-    struct base_slice best = {0};
+    sqlite3_stmt *best = NULL;
     int best_score = -1;
 
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
@@ -49,11 +49,16 @@ struct base_slice vtabi_find_caller(sqlite3 *db, const char *table)
             score |= sql_may_be_name(sql_next_token(&text), base_slice_str(table));
 
         if (score > best_score) {
-            best = text_of(s);
+            best = s;
             best_score = score;
         }
     }
     return best;
+}
+
+struct base_slice vtabi_find_caller(sqlite3 *db, const char *table)
+{
+    return text_of(find_calling_statement(db, table));
 }
 
 bool vtabi_is_select_without_table(sqlite3 *db)
@@ -152,64 +157,130 @@ static bool accept_digits(struct base_slice *text)
     return true;
 }
 
-/* Accepts a parameter, a number or a string. */
-static bool accept_operand(struct base_slice *text)
+static bool accept_one_of(struct base_slice *text, const char *words)
 {
-    (void)accept_word(text, "-");
-    if (accept_digits(text))
-        return !accept_word(text, ".") || accept_digits(text);
-    const struct base_slice token = sql_next_token(text);
-    if (!token.len || !strchr("?:@$'", token.data[0]))
+    struct base_slice rest = *text;
+    if (!sql_is_one_of(sql_next_token(&rest), words))
         return false;
-    if (token.data[0] == '?')
-        (void)accept_digits(text);
-    else if (token.data[0] != '\'')
-        (void)sql_next_token(text);
+    *text = rest;
     return true;
 }
 
-/* Accepts a comparison, and subtracts the number of its constraints from *count. */
+/* Accepts arithmetic on names, parameters, numbers and strings. */
+static bool accept_operand(struct base_slice *text)
+{
+    do {
+        (void)accept_word(text, "-");
+        (void)accept_one_of(text, ": @ $");
+        if (accept_word(text, "?"))
+            (void)accept_digits(text);
+        else if (accept_word(text, "not") ||
+                 (!accept_digits(text) && !sql_is_name(sql_next_token(text))))
+            return false;
+    } while (accept_one_of(text, ". + - * /"));
+    return true;
+}
+
+/* Accepts a comparison, and adds the number of its constraints to *count. */
 static bool accept_comparison(struct base_slice *text, int *count)
 {
-    (void)read_name(text);
+    if (!accept_operand(text))
+        return false;
     if (accept_word(text, "between")) {
-        *count -= 2;
+        *count += 2;
         return accept_operand(text) && accept_word(text, "and") && accept_operand(text);
     }
-    --*count;
-    const bool is_range = accept_word(text, "<") || accept_word(text, ">");
+    ++*count;
+    const bool is_range = accept_one_of(text, "< >");
     return (accept_word(text, "=") || is_range) && accept_operand(text);
 }
 
-static bool is_single_aggregate(struct base_slice text, const char *function,
-                                struct base_slice column, const char *table, int term_count)
+/* Accepts an optional WHERE clause of comparisons that are joined by AND. */
+static bool accept_conjunction(struct base_slice *text, int *count)
 {
-    if (!accept_word(&text, "select") || !accept_word(&text, function) ||
-        !accept_word(&text, "(") || !is_identifier(read_name(&text), column) ||
-        !accept_word(&text, ")"))
-        return false;
-    if (accept_word(&text, "as"))
-        (void)sql_next_token(&text);
-    if (!accept_word(&text, "from") || !is_identifier(sql_next_token(&text), base_slice_str(table)))
-        return false;
-    for (const char *word = "where"; accept_word(&text, word); word = "and")
-        if (!accept_comparison(&text, &term_count))
+    int depth = 0;
+    for (const char *word = "where"; accept_word(text, word); word = "and") {
+        while (accept_word(text, "("))
+            depth++;
+        if (!accept_comparison(text, count))
             return false;
-    (void)accept_word(&text, ";");
-    return term_count == 0 && !sql_next_token(&text).len;
+        while (depth && accept_word(text, ")"))
+            depth--;
+    }
+    return depth == 0;
+}
+
+static void skip_alias(struct base_slice *text)
+{
+    struct base_slice rest = *text;
+    const bool has_as = accept_word(&rest, "as");
+    const struct base_slice name = sql_next_token(&rest);
+    if (has_as ||
+        (sql_is_name(name) && !sqlite3_keyword_check((const char *)name.data, (int)name.len)))
+        *text = rest;
+}
+
+/* The arguments and findings of vtabi_match_aggregate(). */
+struct aggregate_search {
+    const char *function;
+    struct base_slice column, table;
+    int term_count;
+    bool has_match, has_other_use;
+};
+
+/* Accepts the rest of a SELECT that has nothing but min() or max() of the column, and notes it. */
+static void accept_aggregate(struct base_slice *text, struct aggregate_search *search)
+{
+    struct base_slice rest = *text;
+    const bool is_sought = accept_word(&rest, search->function);
+    if (!(is_sought || accept_word(&rest, "max")) || !accept_word(&rest, "(") ||
+        !is_identifier(read_name(&rest), search->column) || !accept_word(&rest, ")"))
+        return;
+
+    skip_alias(&rest);
+    if (!accept_word(&rest, "from") || !is_identifier(read_name(&rest), search->table))
+        return;
+
+    int count = 0;
+    skip_alias(&rest);
+    if (!accept_conjunction(&rest, &count) || (is_sought && count != search->term_count))
+        return;
+
+    if (accept_one_of(&rest, ") ; limit union") || !sql_next_token(&rest).len) {
+        search->has_match |= is_sought;
+        *text = rest;
+    }
+}
+
+static void find_aggregates(void *ctx, struct base_slice text, sqlite3_stmt *statement)
+{
+    struct aggregate_search *search = ctx;
+    (void)statement;
+    for (struct base_slice token; (token = sql_next_token(&text)).len;) {
+        if (sql_token_is(token, "select"))
+            accept_aggregate(&text, search);
+        else if (sql_may_be_name(token, search->table) && !accept_word(&text, "."))
+            search->has_other_use = true;
+    }
 }
 
 enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
                                        const char *table, int term_count)
 {
-    sqlite3_stmt *s = next_running_statement(db, NULL);
-    while (s && !is_single_aggregate(text_of(s), function, column, table, term_count))
-        s = next_running_statement(db, s);
-    /* The lookup fails if a view in another database hides the table. */
-    if (!s || sqlite3_table_column_metadata(db, NULL, table, NULL, NULL, NULL, NULL, NULL, NULL) !=
-                  SQLITE_OK)
+    struct aggregate_search search = {function, column, base_slice_str(table),
+                                      .term_count = term_count};
+    struct vtabi_text_query query = {table, .includes_waiting = true, .visit = find_aggregates,
+                                     .ctx = &search};
+
+    /* Most statements are ruled out before the queries for views and triggers. */
+    for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
+        find_aggregates(&search, text_of(s), s);
+    if (!search.has_match || vtabi_visit_texts(db, &query) != BASE_OK)
         return VTABI_MATCH_NONE;
-    return vtabi_running_statement_count(db) == 1 ? VTABI_MATCH_CALLER : VTABI_MATCH_SOME;
+
+    if (search.has_other_use && vtabi_running_statement_count(db) == 1)
+        return VTABI_MATCH_NONE;
+    return search.has_other_use || query.has_unreadable ? VTABI_MATCH_SOME : VTABI_MATCH_CALLER;
 }
 
 bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
@@ -228,6 +299,71 @@ bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
     }
     sqlite3_finalize(list);
     return is_listed && rc == SQLITE_DONE;
+}
+
+/* Limits. */
+
+/* Returns true if the text begins with an equality of two columns. */
+static bool starts_join_term(struct base_slice text)
+{
+    (void)accept_word(&text, "(");
+    (void)read_name(&text);
+    const struct base_slice name =
+        accept_word(&text, "=") ? read_name(&text) : (struct base_slice){0};
+    return sql_is_name(name) && name.data[0] != '\'' && !sql_is_one_of(name, "true false") &&
+           !accept_word(&text, "(");
+}
+
+/* Reads a token of a NUL-terminated text. Returns its value if it is a number, and otherwise 0. */
+static uint32_t read_count(struct base_slice *text)
+{
+    (void)accept_word(text, "+");
+    const struct base_slice token = sql_next_token(text);
+    const long long count =
+        token.len ? strtoll((const char *)sql_strip_quotes(token).data, NULL, 10) : 0;
+    return count > 0 && count < UINT32_MAX ? (uint32_t)count : 0;
+}
+
+static struct vtabi_limit_guess guess_limit(struct base_slice whole, struct base_slice table)
+{
+    struct vtabi_limit_guess guess = {0};
+    struct base_slice text = whole, token;
+    while ((token = sql_next_token(&text)).len &&
+           (!sql_may_be_name(token, table) || accept_word(&text, ".")))
+        guess.rows |= sql_token_is(token, "max");
+
+    /* A view hides the table, and perhaps conditions. */
+    if (!token.len) {
+        text = whole;
+        guess.condition_count = UINT16_MAX;
+    }
+
+    /* The LIMIT of an enclosing query counts, because SQLite may have flattened the subquery. */
+    for (int depth = 0; (token = sql_next_token(&text)).len;) {
+        depth += sql_token_is(token, "(") - (depth && sql_token_is(token, ")"));
+        guess.condition_count += sql_is_one_of(token, "on where and") && !starts_join_term(text);
+        if (depth == 0 && sql_token_is(token, "limit")) {
+            guess.has_limit = true;
+            guess.rows = read_count(&text);
+            if (accept_word(&text, ",") || (guess.rows && accept_word(&text, "offset")))
+                guess.rows += read_count(&text);
+            break;
+        }
+    }
+    return guess;
+}
+
+struct vtabi_limit_guess vtabi_guess_limit(sqlite3 *db, const char *table)
+{
+    sqlite3_stmt *caller = find_calling_statement(db, table);
+    if (!strcasestr(get_sql(caller), "limit") && !strcasestr(get_sql(caller), "max"))
+        return (struct vtabi_limit_guess){0};
+
+    char *expanded = sqlite3_expanded_sql(caller);
+    const struct vtabi_limit_guess guess =
+        guess_limit(base_slice_str(expanded ? expanded : get_sql(caller)), base_slice_str(table));
+    sqlite3_free(expanded);
+    return guess;
 }
 
 /* Writes. */
@@ -510,8 +646,9 @@ struct stored_sql {
 };
 
 /* Prepends the views and triggers of one database to *list. Returns NOMEM on failure. A database
- * that the connection's authorizer protects is skipped. */
-static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **list)
+ * that the connection's authorizer protects is skipped, which sets *is_skipped. */
+static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **list,
+                           bool *is_skipped)
 {
     sqlite3_stmt *query = NULL;
     char *text = sqlite3_mprintf("SELECT tbl_name, sql, type = 'trigger' FROM \"%w\".sqlite_master "
@@ -538,6 +675,7 @@ static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **
 
     sqlite3_finalize(query);
     sqlite3_free(text);
+    *is_skipped |= rc != SQLITE_DONE;
     return rc == SQLITE_NOMEM ? BASE_E_NOMEM : BASE_OK;
 }
 
@@ -601,7 +739,7 @@ int vtabi_visit_texts(sqlite3 *db, struct vtabi_text_query *query)
                     (schema = i == 1 ? "temp" : vtabi_get_schema_name(db, i));
          i++)
         if (i == 1 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)
-            rc = list_stored_sql(db, schema, &search.stored);
+            rc = list_stored_sql(db, schema, &search.stored, &query->has_unreadable);
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &foreign_keys);
     search.has_foreign_keys = foreign_keys;
     query->stored = search.stored;

@@ -37,6 +37,15 @@ bool vtabi_may_use_unqualified(sqlite3 *db, const char *name);
  * LIMIT, or WHERE after MAX. */
 bool vtabi_may_stop_early(sqlite3 *db, bool *may_filter);
 
+/* An estimate, from the caller's text, of how many rows the first SELECT on a table takes. */
+struct vtabi_limit_guess {
+    uint64_t rows; /* LIMIT plus OFFSET, 1 for max(), or else 0 */
+    bool has_limit;
+    unsigned condition_count; /* in WHERE and ON, other than the equalities of two columns */
+};
+/* Returns that estimate, with the current values of parameters. It runs no SQL. */
+struct vtabi_limit_guess vtabi_guess_limit(sqlite3 *db, const char *table);
+
 struct vtabi_text_query {
     const char *table;
     bool includes_waiting; /* also visit the statements that seem to wait for the application */
@@ -45,6 +54,7 @@ struct vtabi_text_query {
     void (*visit)(void *ctx, struct base_slice text, sqlite3_stmt *statement);
     void *ctx;
     bool has_stored;                 /* is set if a view or trigger was visited */
+    bool has_unreadable;             /* is set if those of some database could not be listed */
     const struct stored_sql *stored; /* private */
 };
 /* Visits the text of the statement that is reading the table, and those of the views and triggers
@@ -58,12 +68,14 @@ struct base_slice vtabi_get_view_text(const struct vtabi_text_query *query,
 
 enum vtabi_match {
     VTABI_MATCH_NONE,
-    VTABI_MATCH_SOME,   /* one of several running statements matches */
-    VTABI_MATCH_CALLER, /* the only running statement matches */
+    VTABI_MATCH_SOME,   /* several statements are running, and only some uses match */
+    VTABI_MATCH_CALLER, /* all uses match, and therefore the caller's */
 };
-/* Looks for a running statement that is exactly SELECT function(column) [AS name] FROM table
- * [WHERE ...], where `table` is not a view. The clause must be a conjunction of `term_count`
- * comparisons of a column with a literal or a parameter, in which BETWEEN counts twice. */
+/* Compares each use of `table` by the running statements, their views and their triggers with the
+ * query or subquery SELECT function(column) FROM table [WHERE ...], which may have aliases. The
+ * clause must be a conjunction of `term_count` comparisons of names, literals and parameters, in
+ * which BETWEEN counts twice. For "min", uses of that form with max(column) are ignored, so the
+ * caller's plan must be one for which SQLite has offered no order. */
 enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
                                        const char *table, int term_count);
 /* Returns true if SQLite defines the function and the application has registered none of that name.
