@@ -18,6 +18,7 @@ libcassandra_la_SOURCES = \
 	cassandra/rows.c \
 	cassandra/schema.c \
 	cassandra/select.c \
+	cassandra/sizes.c \
 	cassandra/statement.c \
 	cassandra/topology.c \
 	cassandra/uplink.c \

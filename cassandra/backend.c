@@ -106,6 +106,7 @@ const struct node_backend cassi_backend = {
     .query = cassi_query,
     .prepare = cassi_prepare,
     .relay_statement = cassi_relay_statement,
+    .request_sizes = cassi_request_sizes,
     .check_durability = cassi_check_durability,
     .discover_table = cassi_discover_table,
     .read_time = cassi_read_time,

@@ -9,6 +9,8 @@ liblsm_la_SOURCES = \
 	lsm/fence.h \
 	lsm/lsm.h \
 	lsm/repaired.c \
+	lsm/sizes.c \
+	lsm/sizes.h \
 	lsm/store.c \
 	lsm/store_private.h \
 	lsm/table.c \

@@ -98,6 +98,8 @@ libnode_la_SOURCES = \
 	node/core/progress.h \
 	node/core/registry.c \
 	node/core/schema.c \
+	node/core/sizes.c \
+	node/core/sizes.h \
 	node/core/slow_log.c \
 	node/core/slow_log.h \
 	node/core/stale_data.c \
@@ -191,6 +193,8 @@ libnode_la_SOURCES = \
 	node/session/ddl.c \
 	node/session/ddl.h \
 	node/session/outcome.h \
+	node/session/estimates.c \
+	node/session/estimates.h \
 	node/session/overwrite.c \
 	node/session/protocol.c \
 	node/session/protocol.h \

@@ -121,6 +121,7 @@ static const struct verb {
     [REPL_VERB_LOCATE] = {&repli_locator_subsystem, false},
     [REPL_VERB_CALL_BACK] = {&repli_reachability_subsystem, false},
     [REPL_VERB_CLIENT_REPORT] = {&repli_client_reports_subsystem, false},
+    [REPL_VERB_SIZES] = {&repli_client_reports_subsystem, false},
     [REPL_VERB_WRITE] = {&repli_writes_subsystem, true},
     [REPL_VERB_WRITE_BATCH] = {&repli_writes_subsystem, true},
     [REPL_VERB_REPAIR] = {&repli_writes_subsystem, true},

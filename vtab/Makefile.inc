@@ -45,6 +45,8 @@ libvtab_la_SOURCES = \
 	vtab/functions/scan.c \
 	vtab/functions/table_function.c \
 	vtab/plan/comparisons.c \
+	vtab/plan/cost.c \
+	vtab/plan/cost.h \
 	vtab/plan/plan.c \
 	vtab/plan/plan.h \
 	vtab/plan/retested.c \

@@ -26,6 +26,7 @@
 #include "vtab/connection/mixed.h"
 #include "vtab/connection/txn.h"
 #include "vtab/database/vfs.h"
+#include "vtab/plan/cost.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/owned.h"
@@ -667,7 +668,9 @@ static int module_commit(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     const int rc = vtabi_txn_commit(vtab);
+    const uint64_t rows = table->write_usage.rows;
     vtabi_usage_end(&table->write_usage, table, "write", NULL);
+    vtabi_review_sizes_after_commit(table, rows);
     return rc;
 }
 

@@ -144,6 +144,32 @@ struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct 
     return exact ? node_items(node)[at] : NULL;
 }
 
+static bool begins_with(const struct lsmi_btree_item *item, struct base_slice prefix)
+{
+    return item->key_len >= prefix.len &&
+           !memcmp(lsmi_btree_key(item).data, prefix.data, prefix.len);
+}
+
+bool lsmi_btree_adjoins_prefix(const struct lsmi_btree *tree,
+                               const struct lsmi_btree_insertion_point *spot,
+                               struct base_slice prefix)
+{
+    if (tree->height == 0)
+        return tree->root && begins_with(tree->root, prefix);
+
+    /* Only in the first leaf can a key precede all items. */
+    const struct lsmi_btree_node *leaf = spot->node[tree->height - 1];
+    unsigned at = spot->at[tree->height - 1];
+    if (at && leaf->prefix[at - 1] == spot->prefix && begins_with(node_items(leaf)[at - 1], prefix))
+        return true;
+
+    if (at == leaf->count) {
+        leaf = leaf->next;
+        at = 0;
+    }
+    return leaf && leaf->prefix[at] == spot->prefix && begins_with(node_items(leaf)[at], prefix);
+}
+
 bool lsmi_btree_locate_end(const struct lsmi_btree *tree, struct base_slice key,
                            struct lsmi_btree_insertion_point *spot)
 {

@@ -64,9 +64,14 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     struct lsmi_btree_insertion_point spot;
     base_buf_reset(&indexes->key);
     BASE_TRY(lsmi_index_put_term(term, &indexes->key));
+    const size_t term_len = indexes->key.len;
     BASE_TRY(lsmi_index_put_row_key(a->pkey, a->ckey, &indexes->key));
     if (lsmi_btree_locate(tree, base_buf_view(&indexes->key), &spot))
         return BASE_OK;
+
+    if (!lsmi_btree_adjoins_prefix(tree, &spot, base_slice(indexes->key.data, term_len)))
+        indexes->by_position[index].term_count++;
+
     struct item *item = base_arena_alloc(&a->shard->arena, sizeof *item + indexes->key.len);
     if (!item)
         return BASE_E_NOMEM;

@@ -899,6 +899,17 @@ static bool relay_statement(struct node_session *session, struct base_slice line
            node_run_on_loop(session->node, report_on_loop, &line, NULL) == BASE_OK;
 }
 
+static void request_sizes_on_loop(void *ctx, struct repl *repl)
+{
+    (void)ctx;
+    repl_request_sizes(repl);
+}
+
+static void request_sizes(struct node_session *session)
+{
+    (void)!node_run_on_loop(session->node, request_sizes_on_loop, NULL, NULL);
+}
+
 /* Polls of the members. */
 
 struct poll_call {
@@ -958,6 +969,7 @@ const struct node_backend nodei_backend_cluster = {
     .sync = nodei_sync_store,
     .call_logs = call_logs,
     .relay_statement = relay_statement,
+    .request_sizes = request_sizes,
     .discover_table = discover_table,
     .read_time = read_time,
 };

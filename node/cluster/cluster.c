@@ -26,6 +26,7 @@
 #include "node/cluster/seeds.h"
 #include "node/cluster/service.h"
 #include "node/core/core.h"
+#include "node/core/sizes.h"
 #include "node/os/os.h"
 #include "node/os/testing.h"
 #include "replication/replication.h"
@@ -706,6 +707,22 @@ static void log_statement(void *cluster, const char *client, struct base_slice l
     node_write_slow_line(((struct node_cluster *)cluster)->node, client, line);
 }
 
+void node_put_member_sizes(void *ctx, struct base_buf *report)
+{
+    struct node_cluster *cluster = ctx;
+    node_enter_store(cluster->work.writer.session);
+    nodei_put_store_sizes(cluster->node, cluster->repl, report);
+    node_leave_store(cluster->work.writer.session);
+}
+
+static void set_sizes(void *ctx, int rc, struct base_slice report)
+{
+    struct node *node = ((struct node_cluster *)ctx)->node;
+    if (rc == BASE_OK)
+        node_set_sizes(node, report);
+    node->sizes_awaited_ns = 0;
+}
+
 static void set_slow_timeout(void *cluster, uint64_t timeout_ns)
 {
     nodei_set_slow_timeout(((struct node_cluster *)cluster)->node, timeout_ns);
@@ -739,6 +756,8 @@ static struct repl_ports make_repl_ports(struct node_cluster *cluster)
         .is_congested = is_congested,
         .pause_point = node_has_pause_points() ? node_pause_point : NULL,
         .log_statement = log_statement,
+        .put_sizes = node->coordinator_only ? NULL : node_put_member_sizes,
+        .set_sizes = set_sizes,
         .set_slow_timeout = set_slow_timeout,
         .ctx = cluster,
     };

@@ -194,6 +194,7 @@ static void free_node(struct node *node)
     free(node->location);
     free(node->password);
     base_buf_fini(&node->client_key);
+    base_buf_fini(&node->sizes);
     base_buf_fini(&node->options_given);
     free(node);
 }

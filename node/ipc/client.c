@@ -11,6 +11,7 @@
 #include "model/row/transaction.h"
 #include "model/schema/change.h"
 #include "node/backend/backends.h"
+#include "node/core/sizes.h"
 #include "node/ipc/call.h"
 #include "node/serial/conflict/conflict.h"
 #include "node/session/session.h"
@@ -889,6 +890,20 @@ static bool relay_to_owner(struct node_session *session, struct base_slice line,
     return call_for_status(session->node, parts, 2, true, NULL) == BASE_OK;
 }
 
+static void request_sizes(struct node_session *session)
+{
+    const struct base_slice request = {&(uint8_t){NODEI_REQUEST_SIZES}, 1};
+    struct base_buf response;
+    struct base_slice report;
+    struct base_err err = {0};
+
+    base_buf_init(&response, 2 * NODE_SIZES_LEN_MAX);
+    if (nodei_call_owner(session->node, session, &request, 1, true, &response, &report, &err) ==
+        BASE_OK)
+        node_set_sizes(session->node, report);
+    base_buf_fini(&response);
+}
+
 const struct node_backend nodei_backend_attached = {
     .reads_ahead = 4,
     .check_table = check_table,
@@ -903,5 +918,6 @@ const struct node_backend nodei_backend_attached = {
     .release_stream = node_pages_release_stream,
     .change = change_at_owner,
     .call_logs = call_logs_at_owner,
+    .request_sizes = request_sizes,
     .relay_statement = relay_to_owner,
 };

@@ -17,7 +17,9 @@
 #include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/core/parts.h"
+#include "node/core/sizes.h"
 #include "node/query/query.h"
+#include "node/session/estimates.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
 
@@ -357,6 +359,24 @@ static int handle_admin(struct nodei_handler *handler, struct base_reader *in, s
     return rc;
 }
 
+/* NODEI_REQUEST_SIZES. A member computes its report on the event loop, and leaves it in the node. */
+static int handle_sizes(struct nodei_handler *handler, struct base_buf *out, struct base_err *err)
+{
+    struct node *node = handler->node;
+    if (!node->cluster) {
+        BASE_TRY(nodei_store_enter(handler->session, err));
+        nodei_put_store_sizes(node, NULL, out);
+        node_leave_store(handler->session);
+        return BASE_OK;
+    }
+
+    node_refresh_estimates(handler->session, 0);
+    pthread_mutex_lock(&node->schema_mutex);
+    const int rc = base_buf_put_slice(out, base_buf_view(&node->sizes));
+    pthread_mutex_unlock(&node->schema_mutex);
+    return rc;
+}
+
 /* Dispatch. */
 
 static int handle_slow_statement(struct nodei_handler *handler, const struct base_reader *in)
@@ -374,7 +394,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
     if (!base_get_u8(in, &spec))
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
 
-    if (handler->socket >= 0 && spec != NODEI_REQUEST_SCHEMA && spec != NODEI_REQUEST_ADMIN)
+    if (handler->socket >= 0 && spec != NODEI_REQUEST_SCHEMA && spec != NODEI_REQUEST_ADMIN &&
+        spec != NODEI_REQUEST_SIZES)
         handler->session->client_requests++;
 
     switch (spec) {
@@ -404,6 +425,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
         return handler->backend->sync(handler->session, base_reader_left(in) && *in->next, err);
     case NODEI_REQUEST_SLOW_STATEMENT:
         return handle_slow_statement(handler, in);
+    case NODEI_REQUEST_SIZES:
+        return handle_sizes(handler, out, err);
     case NODEI_REQUEST_TIMESTAMP:
         nodei_timestamps_renew(handler->node);
         return BASE_OK;

@@ -18,7 +18,7 @@
 #define CALL_TIMEOUT_NS UINT64_C(2000000000)
 #define CLOSE_WAIT_NS UINT64_C(500000000)
 
-enum { CLIENTS_MAX = 4096, LINES_SIZE_MAX = 64 << 10 };
+enum { CLIENTS_MAX = 4096, LINES_SIZE_MAX = 64 << 10, SIZES_LEN_MAX = 1 << 20 };
 
 /* The reported members of struct repl_stats, in the order of the message. */
 #define AT(member) offsetof(struct repl_stats, member)
@@ -40,7 +40,7 @@ static const size_t histograms[] = {AT(read_latency), AT(range_latency), AT(writ
 struct repli_client_reports {
     /* The sender's state. */
     struct repli_timer timer;
-    struct repli_call call;
+    struct repli_call call, sizes_call;
     struct repl_stats reported, sent; /* the totals before and after the report in flight */
     struct base_buf lines;            /* encoded as in a report */
     size_t sent_lines_len;            /* the bytes of `lines` that are in flight */
@@ -97,23 +97,29 @@ static int put_report(struct repl *repl, struct base_buf *out)
     return base_buf_end(out);
 }
 
-static void send_report(struct repl *repl, struct repli_timer *timer)
+/* Returns the member that was used last, or else the next one that is alive. */
+static struct repli_peer choose_member(struct repl *repl)
 {
-    struct repli_client_reports *r = BASE_CONTAINER(timer, struct repli_client_reports, timer);
+    struct repli_client_reports *r = repl->client_reports;
     const size_t count = repl->ring->member_count;
-    struct base_buf body;
 
     for (size_t i = 0; i < count; i++, r->member++)
         if (repl_is_alive(repl, repl->ring->members[r->member % count].host_id))
             break;
+    return repli_member_peer(repl, r->member % count);
+}
+
+static void send_report(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_client_reports *r = BASE_CONTAINER(timer, struct repli_client_reports, timer);
+    struct base_buf body;
 
     /* The outcomes of the requests in flight need another report. */
     r->has_news = repl->client_requests > 0 && !repl->draining;
     base_buf_init(&body, 2 * LINES_SIZE_MAX);
     if (put_report(repl, &body) == BASE_OK)
-        repli_call_start(repl, &r->call, repli_member_peer(repl, r->member % count),
-                         REPL_LANE_GOSSIP, REPL_VERB_CLIENT_REPORT, base_buf_view(&body),
-                         CALL_TIMEOUT_NS);
+        repli_call_start(repl, &r->call, choose_member(repl), REPL_LANE_GOSSIP,
+                         REPL_VERB_CLIENT_REPORT, base_buf_view(&body), CALL_TIMEOUT_NS);
     else
         repli_timer_arm_after(repl, timer, BUSY_INTERVAL_NS);
     base_buf_fini(&body);
@@ -292,6 +298,57 @@ static void handle_report(struct repl *repl, struct repl_inbound *request)
     repli_reply(repl, request, base_slice(reply, sizeof reply));
 }
 
+/* Size reports, which travel in the other direction. */
+
+static void on_sizes(struct repl *repl, struct repli_call *call, int rc,
+                     const struct base_message *reply)
+{
+    (void)call;
+    repl->ports.set_sizes(repl->ports.ctx, rc,
+                          rc == BASE_OK ? reply->body : (struct base_slice){0});
+}
+
+/* Returns this node's report, which the caller frees. */
+static struct base_buf make_sizes(struct repl *repl)
+{
+    struct base_buf report;
+    base_buf_init(&report, SIZES_LEN_MAX);
+    if (repl->ports.put_sizes)
+        repl->ports.put_sizes(repl->ports.ctx, &report);
+    return report;
+}
+
+void repl_request_sizes(struct repl *repl)
+{
+    struct repli_call *call = &repl->client_reports->sizes_call;
+    repli_event_begin(repl);
+
+    /* A client that is not ready, or whose cluster is too old, gets an empty report. */
+    if (repl->client_reports->call.done && repl_has_feature(repl, REPL_FEATURE_QUERY_SUMMARIES)) {
+        repli_call_cancel(repl, call);
+        call->done = on_sizes;
+        repli_call_start(repl, call, choose_member(repl), REPL_LANE_GOSSIP, REPL_VERB_SIZES,
+                         (struct base_slice){0}, CALL_TIMEOUT_NS);
+    } else {
+        struct base_buf report = make_sizes(repl);
+        repl->ports.set_sizes(repl->ports.ctx, BASE_OK, base_buf_view(&report));
+        base_buf_fini(&report);
+    }
+    repli_event_end(repl);
+}
+
+static void handle_request(struct repl *repl, struct repl_inbound *request)
+{
+    if (request->message.verb == REPL_VERB_CLIENT_REPORT) {
+        handle_report(repl, request);
+        return;
+    }
+
+    struct base_buf report = make_sizes(repl);
+    repli_reply(repl, request, base_buf_view(&report));
+    base_buf_fini(&report);
+}
+
 /* Lifecycle. */
 
 static int reports_open(struct repl *repl, struct base_err *err)
@@ -326,6 +383,7 @@ static void reports_close(struct repl *repl)
         return;
 
     repli_call_cancel(repl, &r->call);
+    repli_call_cancel(repl, &r->sizes_call);
     repli_timer_disarm(repl, &r->timer);
     base_buf_fini(&r->lines);
     base_buf_fini(&r->clients);
@@ -337,6 +395,6 @@ const struct repli_subsystem repli_client_reports_subsystem = {
     .drain = reports_drain,
     .is_idle = reports_are_idle,
     .close = reports_close,
-    .handle = handle_report,
+    .handle = handle_request,
     .on_request = note_news,
 };

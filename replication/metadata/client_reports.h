@@ -27,6 +27,10 @@ const struct repl_client *repl_next_client(const struct repl *repl, size_t *posi
  * are already waiting. */
 void repl_report_statement(struct repl *repl, struct base_slice line);
 
+/* Has a size report or a failure passed to repl_ports.set_sizes. A member does so at once, from its
+ * own store. A client asks the member to which it reports, and abandons any earlier request. */
+void repl_request_sizes(struct repl *repl);
+
 /* Adds `change` to the number of writes that have failed with `rc`, which is UNAVAILABLE or
  * TIMEOUT. It is 1 for a write that was refused before it reached the coordinator, and -1 for a
  * failed attempt that is being repeated. */

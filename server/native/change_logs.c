@@ -11,6 +11,7 @@
 #include "model/type/type.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
+#include "node/core/sizes.h"
 #include "replication/cdc/messages.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"
@@ -50,11 +51,14 @@ static int report_encoding_error(int rc, struct base_err *err)
     return base_err_explain(err, rc, "cannot encode the response");
 }
 
-static int put_schema(struct serveri_native_request *r)
+static int put_metadata(struct serveri_native_request *r, bool is_sizes)
 {
     static const uint8_t length[4];
     BASE_TRY(base_buf_put(&r->rows, length, sizeof length));
-    BASE_TRY(model_schema_encode(r->schema, &r->rows));
+    if (is_sizes)
+        node_put_member_sizes(r->client->node->cluster, &r->rows);
+    else
+        BASE_TRY(model_schema_encode(r->schema, &r->rows));
     base_put_be32(r->rows.data, (uint32_t)(r->rows.len - sizeof length));
     return BASE_OK;
 }
@@ -209,19 +213,20 @@ bool serveri_change_logs_handle(struct serveri_native_request *r)
     }
 
     const bool is_calls = base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_CALLS));
-    if (!is_calls && !base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_SCHEMA)))
+    const bool is_sizes = base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_SIZES));
+    if (!is_calls && !is_sizes && !base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_SCHEMA)))
         return false;
     r->schema = node_schema(r->client->node);
     if (is_calls) {
         relay_calls(r);
         return true;
     }
-    /* Every role can read the schema in system_schema. */
+    /* Every role can read the schema in system_schema, and sizes in system.size_estimates. */
     struct base_err err = {0};
     int rc = auth_principal_check(r->client->principal, AUTH_RIGHTS_ORDINARY, &err);
     r->is_audited = true; /* it names no table, and the calls that follow are audited */
     if (rc == BASE_OK)
-        rc = report_encoding_error(put_schema(r), &err);
+        rc = report_encoding_error(put_metadata(r, is_sizes), &err);
     finish_request(r, 1, rc, &err);
     return true;
 }

@@ -50,6 +50,7 @@ script_tests += \
 	tests/proc/secure_cluster_test \
 	tests/proc/setup_test \
 	tests/proc/shell_test \
+	tests/proc/sizes_test \
 	tests/proc/sql_monitoring_test \
 	tests/proc/sql_test \
 	tests/proc/table_activity_test \

@@ -13,6 +13,7 @@
 #include "backup/backup.h"
 #include "base/consistency.h"
 #include "model/row/multicell.h"
+#include "node/session/estimates.h"
 #include "server/server.h"
 #include "vtab/connection/txn.h"
 #include "vtab/database/dispatch.h"
@@ -541,6 +542,9 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
 
     link->node = node;
     link->session = session;
+
+    enum { FRESH_ESTIMATES_MS = 250 };
+    node_refresh_estimates(session, FRESH_ESTIMATES_MS);
     return BASE_OK;
 }
 

@@ -380,7 +380,19 @@ static int access_flag(const struct call *call, bool *flag, struct base_err *err
 
 static int allow_filtering_function(struct call *call, struct base_err *err)
 {
-    return access_flag(call, &call->host->allows_filtering, err);
+    struct vtabi_host *host = call->host;
+    const bool was_allowed = host->allows_filtering;
+    BASE_TRY(access_flag(call, &host->allows_filtering, err));
+    if (was_allowed == host->allows_filtering)
+        return BASE_OK;
+
+    /* A prepared statement may have preferred a scan to a plan that needs no permission. If the
+     * caller reads tables, expiry could abort it, and is left to the end of the next query. */
+    for (const struct vtabi_table *table = host->tables; table; table = table->next)
+        host->has_stale_plans |= table->has_guarded_plan;
+    if (vtabi_is_select_without_table(host->db))
+        vtabi_host_expire_plans(host);
+    return BASE_OK;
 }
 
 static int last_write_wins_function(struct call *call, struct base_err *err)

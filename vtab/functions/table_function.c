@@ -105,7 +105,7 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
      * operand of an OR, without the arguments. The plan is therefore merely too expensive, and
      * xFilter reports the error. */
     if (function->argument_count && !usages[0]) {
-        info->estimatedCost = 1e30;
+        info->estimatedCost = 1e100;
         return SQLITE_OK;
     }
 

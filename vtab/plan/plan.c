@@ -7,9 +7,9 @@
  *
  * 1. Planning rejects no query. SQLite also calls xBestIndex with subsets of the terms, such as
  *    each arm of an OR, so a call that lacks the key does not mean that the final plan will. Such a
- *    call gets a guarded scan that costs 1e50. If SQLite chooses it nevertheless, xFilter decides
- *    whether it may run. No plan depends on ringlet_allow_filtering(), so that setting also applies
- *    to statements that are already prepared.
+ *    call gets a guarded scan at a prohibitive cost (cost.c). If SQLite chooses it nevertheless,
+ *    xFilter decides whether it may run. ringlet_allow_filtering() changes only the cost of a plan,
+ *    so that setting also applies to statements that are already prepared.
  * 2. A term is used only if SQLite would compare as the column's type does. A <> term is normally
  *    left to SQLite, which does not report its collation and, in version 3.40, offers it even from
  *    the ON clause of an outer join. The cursor evaluates it only for operands that SQLite would
@@ -31,6 +31,7 @@
 #include "admin/admin.h"
 #include "model/row/index_terms.h"
 #include "model/row/rank.h"
+#include "vtab/plan/cost.h"
 #include "vtab/plan/terms.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
@@ -38,10 +39,6 @@
 #define COSTLY_GUESS_ROWS 500 /* a wrong guess of a LIMIT is corrected from this many rows on */
 #define TOKEN_COLUMNS_MAX 8
 #define WHOLE_LISTS_END 32 /* SQLite passes an IN list whole only as an argument before this one */
-/* An index is assumed to find more rows than a partition has, even after other filters, because an
- * indexed column may have few distinct values. */
-#define INDEX_ROWS_MIN 4400
-#define TABLE_ROWS 1e6 /* the assumed size of a table, as in SQLite without statistics */
 
 void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan)
 {
@@ -63,17 +60,17 @@ struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
 struct planner {
     struct vtabi_table *table;
     const struct vtabi_binding
-        *binding;           /* NULL if the table is unavailable or has not been opened */
-    bool by_index;          /* the scan uses a secondary index */
-    int indexed_list;       /* the IN constraint that the scan looks up value by value, or -1 */
-    bool has_other_filters; /* some filter is not reflected in `row_count` */
+        *binding;     /* NULL if the table is unavailable or has not been opened */
+    bool by_index;    /* the scan uses a secondary index */
+    int indexed_list; /* the IN constraint that the scan looks up value by value, or -1 */
+    /* by the number of the constraint, the index that can serve its filter, or NULL */
+    const struct model_index *indexes[VTABI_PLAN_FILTERS_MAX];
     const struct model_index *ordering_index; /* serves the ORDER BY of a scan, or NULL */
     sqlite3_index_info *info;
     struct vtabi_plan plan;
     int argc; /* number of xFilter arguments assigned so far */
     /* the plan may read several partitions, because of an IN or of signed zeros */
     bool reads_many_partitions;
-    double row_count;         /* estimated */
     struct base_buf text;     /* the plan's description, which becomes idxStr */
     struct base_buf retested; /* an array of struct vtabi_retested_term */
 };
@@ -288,7 +285,6 @@ static bool try_row_key_plan(struct planner *p)
     p->plan.hex_key = p->info->aConstraint[i].iColumn == p->table->hex_key_column;
     p->plan.kind = VTABI_PLAN_KEY;
     bool in = use_constraint(p, i);
-    p->row_count = in ? 25 : 1;
     append_text(p, in ? "rows ringlet_key=in" : "row ringlet_key=");
     if (!in)
         p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
@@ -306,7 +302,6 @@ static enum vtabi_bound use_bound(struct planner *p, int i)
     (void)use_constraint(p, i);
     append_text(p, " ");
     append_column(p, c->iColumn, op_symbols[op]);
-    p->row_count /= 4;
     return op == VTABI_OP_LT || op == VTABI_OP_GT ? VTABI_BOUND_STRICT : VTABI_BOUND_INCLUSIVE;
 }
 
@@ -332,13 +327,11 @@ static bool try_partition_plan(struct planner *p)
             return false;
 
     p->plan.kind = VTABI_PLAN_PARTITION;
-    p->row_count = 1000;
     append_text(p, "partition ");
     for (size_t i = 0; i < schema->partition_key_count; i++) {
         int column = p->binding->partition[i];
         bool in = use_constraint(p, find_equality(p, column));
         p->reads_many_partitions |= in || vtabi_has_signed_zeros(schema->columns[i].type);
-        p->row_count *= in ? 4 : 1;
         append_text(p, i ? "," : "");
         append_column(p, column, in ? "=in" : "=");
     }
@@ -357,17 +350,13 @@ static bool try_partition_plan(struct planner *p)
         is_single_row &= !in && !vtabi_has_signed_zeros(type);
         append_text(p, p->plan.prefix_count ? "," : " rows ");
         append_column(p, column, in ? "=in" : "=");
-        p->row_count /= in ? 3 : 12;
         p->plan.prefix_count++;
     }
 
     if (is_single_row && p->plan.prefix_count == schema->clustering_count) {
         p->plan.unique = true;
         p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
-        p->row_count = 1;
     }
-    if (p->row_count < 1)
-        p->row_count = 1;
     return true;
 }
 
@@ -432,13 +421,6 @@ static const struct model_index *find_index(const struct planner *p, int i, enum
         return NULL;
     return vtabi_find_index(p->table, p->binding, constrained_column(p, i),
                             i == p->indexed_list ? VTABI_OP_EQ : op);
-}
-
-/* Returns true if different SQL values can stand for the same value of the column. */
-static bool has_several_forms(const struct planner *p, const struct model_column *column)
-{
-    return sql_has_collation(vtabi_get_sql_type(p->binding, column)) ||
-           vtabi_alternative_storage_class(p->table, column);
 }
 
 /* Returns true if constraint i is a usable IS, IS NOT or <> whose operand SQLite might misread. */
@@ -534,7 +516,7 @@ static enum vtabi_op find_filter_op(const struct planner *p, int i)
      * xFilter call. */
     const bool in = sqlite3_vtab_in(p->info, i, -1);
     if (in && p->plan.kind != VTABI_PLAN_SCAN && !p->plan.is_search &&
-        !has_several_forms(p, column))
+        !vtabi_has_several_forms(p->table, column))
         return VTABI_OP_NONE;
 
     /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
@@ -596,12 +578,6 @@ static bool has_equality_on_unusable_index(const struct planner *p)
     return false;
 }
 
-/* Returns the share of the rows that a filter is assumed to select. */
-static double estimate_selectivity(enum vtabi_op op)
-{
-    return op == VTABI_OP_EQ ? 1.0 / 200 : op == VTABI_OP_IN ? 1.0 / 160 : 1.0 / 12;
-}
-
 /* Appends the names of the distinct indexes to the description, as in " using by_score". */
 static void append_index_names(struct planner *p, const struct model_index *const *indexes,
                                size_t count)
@@ -641,14 +617,11 @@ static void use_filters(struct planner *p)
         BASE_ASSERT(p->plan.filter_count < VTABI_PLAN_FILTERS_MAX); /* README.md, invariant 1 */
         p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
 
-        if ((indexes[index_count] = find_index(p, i, op)) == NULL)
-            continue;
-        index_count++;
-        if (p->by_index)
-            p->row_count *= estimate_selectivity(op);
+        p->indexes[i] = find_index(p, i, op);
+        if (p->indexes[i])
+            indexes[index_count++] = p->indexes[i];
     }
 
-    p->has_other_filters = p->plan.filter_count > (p->by_index ? index_count : 0);
     /* Over cassandra://, a read of a partition often cannot send its filters. */
     if (index_count && (p->by_index || vtabi_link_can(p->table->link, VTABI_FILTER_ROWS)))
         append_index_names(p, indexes, index_count);
@@ -1061,13 +1034,12 @@ static void note_if_retested(struct planner *p, int i)
     bool in = is_early && sqlite3_vtab_in(p->info, i, -1);
     if (is_ambiguous) {
         pass_operand(p, i);
-        p->has_other_filters = true; /* favours the join order in which the operand is checked */
     } else if (!usage->argvIndex) {
-        if (!find_filter_op(p, i) || (is_equality(c->op) && !has_several_forms(p, column)))
+        if (!find_filter_op(p, i) ||
+            (is_equality(c->op) && !vtabi_has_several_forms(p->table, column)))
             return;
         in = p->argc < WHOLE_LISTS_END && sqlite3_vtab_in(p->info, i, 1);
         pass_operand(p, i);
-        p->has_other_filters = true;
     }
 
     const enum vtabi_op op =
@@ -1181,7 +1153,6 @@ static void choose_access_path(struct planner *p)
         return;
 
     p->plan.kind = VTABI_PLAN_SCAN;
-    p->row_count = TABLE_ROWS;
     p->by_index = p->binding && (has_indexed_term(p) || choose_indexed_list(p));
     if (p->plan.is_search) {
         append_text(p, "search");
@@ -1201,7 +1172,7 @@ static void choose_access_path(struct planner *p)
         base_buf_addf(&p->text, " order %.*s", BASE_SLICE_ARG(p->ordering_index->name));
 }
 
-/* Replicas and costs. */
+/* Replicas. */
 
 /* Computes the partition's token. Returns false unless the statement gives the whole partition key
  * as literals. */
@@ -1244,28 +1215,6 @@ static void append_replicas(struct planner *p)
         base_buf_record(&p->text, admin_replicas_describe(
                                       binding->replicas, p->table->host->consistency,
                                       compute_literal_token(p, &token) ? &token : NULL, &p->text));
-}
-
-static void estimate_cost(struct planner *p)
-{
-    sqlite3_index_info *info = p->info;
-    double rows = p->row_count;
-    if (p->plan.kind == VTABI_PLAN_REFUSED || p->plan.is_guarded) {
-        rows = TABLE_ROWS;
-        info->estimatedCost = 1e50;
-    } else if (p->by_index) {
-        /* An index lookup asks every token range and reads each row by its key. Inside BEGIN, it is
-         * refused on a transactional table, so any plan that uses keys must win there. */
-        rows += INDEX_ROWS_MIN;
-        info->estimatedCost = p->binding->table->options.transactional ? 1e40 : 8 * rows;
-    } else if (p->plan.kind == VTABI_PLAN_SCAN) {
-        rows = TABLE_ROWS;
-        info->estimatedCost = 3 * rows;
-    } else {
-        info->estimatedCost = 4 + 1.5 * rows;
-    }
-
-    info->estimatedRows = (sqlite3_int64)(p->has_other_filters ? rows / 4 + 1 : rows);
 }
 
 /* Sets p->binding if the table is available. Otherwise xFilter reports the cause, because SQLite
@@ -1333,7 +1282,8 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     BASE_ASSERT(p.plan.kind != VTABI_PLAN_PARTITION || p.plan.key_layout); /* invariant 2 */
     BASE_ASSERT(!p.plan.is_search || !info->orderByConsumed); /* invariant 2 of vtab/search/ */
 
-    estimate_cost(&p);
+    vtabi_estimate_cost(&(struct vtabi_access_path){table, p.binding, p.indexes, p.by_index},
+                        &p.plan, info);
     vtabi_search_plan_adjust_cost(&p.plan, info);
 
     /* The plan and its retested terms follow the description in idxStr, where xFilter finds

@@ -153,11 +153,12 @@ struct vtabi_plan {
     /* The plan is a full scan that neither the statement nor the table's definition permits.
      * xFilter decides whether it may run. */
     bool is_guarded;
-    bool assumes_filtering; /* it is guarded, and was priced under ringlet_allow_filtering(1) */
-    bool precedes_join;     /* it leaves a term to a later table of a join */
-    bool has_limit;         /* SQLite offered a LIMIT, whether or not xFilter receives its value */
-    bool ordered, unique;   /* the plan guarantees a row order, or at most one row */
-    bool grouped;           /* the plan guarantees that the rows of a partition are adjacent */
+    /* The estimated rows of the table if the plan leaves a term to a later table of a join, and
+     * depends on that estimate. Otherwise 0. */
+    uint32_t planned_rows;
+    bool has_limit;       /* SQLite offered a LIMIT, whether or not xFilter receives its value */
+    bool ordered, unique; /* the plan guarantees a row order, or at most one row */
+    bool grouped;         /* the plan guarantees that the rows of a partition are adjacent */
     /* The plan uses a term for which SQLite reported the collation of another type. For every
      * column of a row-value IN, (a, b) IN (SELECT ...), SQLite reports the collation of the first,
      * so the planner assumed that this is the cause. xFilter verifies that the statement has such

@@ -6,7 +6,7 @@
 #define COST_FACTOR_PER_TERM 1.15 /* SQLite rounds costs to steps of up to an eighth */
 #define UNSPLIT_COST 8.0          /* below that of two lookups of a row */
 #define SEARCH_ROWS 10
-#define UNSEARCHED_COST 1e60 /* above that of a guarded scan */
+#define UNSEARCHED_COST 1e300 /* above that of a guarded scan */
 
 static bool is_used(const sqlite3_index_info *info, int column)
 {

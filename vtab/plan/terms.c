@@ -67,6 +67,12 @@ int vtabi_alternative_storage_class(const struct vtabi_table *table,
     return type->kind == MODEL_TYPE_BOOLEAN || type->kind == MODEL_TYPE_BLOB ? SQLITE_TEXT : 0;
 }
 
+bool vtabi_has_several_forms(const struct vtabi_table *table, const struct model_column *column)
+{
+    return sql_has_collation(vtabi_get_sql_type(table->binding, column)) ||
+           vtabi_alternative_storage_class(table, column);
+}
+
 /* Converts the operand as SQLite does before it compares it with a column of this type. */
 static void apply_affinity(const struct model_type *type, sqlite3_value *in,
                            struct model_sql_value *out)

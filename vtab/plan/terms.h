@@ -54,6 +54,8 @@ bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *i
  * class (SQLITE_*) of that second form, or 0 if the type has none. */
 int vtabi_alternative_storage_class(const struct vtabi_table *table,
                                     const struct model_column *column);
+/* Returns true if different SQL values can stand for the same value of the column. */
+bool vtabi_has_several_forms(const struct vtabi_table *table, const struct model_column *column);
 /* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). */
 BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
                                     const struct model_column *column, sqlite3_value *in,

@@ -21,6 +21,7 @@
  * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
  *    through its selected rows. */
 #include "vtab/read/cursor.h"
+#include "vtab/plan/cost.h"
 #include "vtab/search/search.h"
 
 #include "base/consistency.h"
@@ -203,6 +204,10 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
         vtabi_plan_review_limit(&c->plan, table, c->usage.rows);
     if (c->filter_calls)
         vtabi_usage_end(&c->usage, table, c->outline, &get_history(c)->quiet_until_ns);
+
+    const uint32_t planned_rows = c->filter_calls && c->link ? c->plan.planned_rows : 0;
+    if (planned_rows || table->host->has_stale_plans)
+        vtabi_review_sizes_after_read(table, planned_rows);
 
     c->filter_calls = 0;
     c->has_hit = c->has_miss = c->is_miss_unconfirmed = false;
