@@ -17,7 +17,8 @@
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
 
-enum { PAGE_KEYS = 64, EXACT_COUNT_MAX = 256, INPUT_MEMORY_MIN = 1024 };
+/* Most shards have no key of a rare term, so the first page from each is short. */
+enum { FIRST_PAGE_KEYS = 4, PAGE_KEYS = 64, EXACT_COUNT_MAX = 256, INPUT_MEMORY_MIN = 1024 };
 
 /* One sorted stream of row keys: a memtable's index tree, an SSTable's component, or a scan. */
 struct input {
@@ -28,7 +29,7 @@ struct input {
     unsigned shard;
     /* index keys fetched from the tree; they point into the memtable */
     struct base_slice page[PAGE_KEYS];
-    size_t page_at, page_count;
+    size_t page_at, page_count, page_max;
     /* Used if the input is a component. */
     struct lsm_sstable *sst, *component;
     struct lsmi_sst_source source;
@@ -72,8 +73,9 @@ static void load_page(struct term_lookup *c, struct input *in, bool first)
 {
     const struct base_slice key = first ? base_buf_view(&c->start) : in->page[in->page_count - 1];
     in->page_at = 0;
+    in->page_max = first ? FIRST_PAGE_KEYS : PAGE_KEYS;
     in->page_count =
-        lsmi_mt_index_read_page(in->mt, in->shard, in->index, key, !first, in->page, PAGE_KEYS);
+        lsmi_mt_index_read_page(in->mt, in->shard, in->index, key, !first, in->page, in->page_max);
 }
 
 /* Advances an indexed memtable to the term's next row key, moving on to later shards as needed. */
@@ -90,7 +92,7 @@ static int memtable_next(struct term_lookup *c, struct input *in)
                 return BASE_OK;
             }
             in->page_count = 0; /* this shard has no more keys for the term */
-        } else if (in->page_count == PAGE_KEYS) {
+        } else if (in->page_count == in->page_max) {
             load_page(c, in, false);
             if (in->page_count)
                 continue;

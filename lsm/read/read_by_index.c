@@ -19,6 +19,7 @@
 
 #include "lsm/core/index_key.h"
 #include "lsm/index/index.h"
+#include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
 #include "model/row/index_terms.h"
 
@@ -99,6 +100,56 @@ int lsm_index_estimate_rows(struct lsm_table *table, const struct model_read *cm
     lsmi_version_release(version);
     lsmi_desc_release(desc);
     return rc;
+}
+
+/* Returns whether the index `id` may have the term with this key, or is missing for some data. */
+static bool may_have_term(const struct lsmi_version *version, uint32_t id, struct base_slice term)
+{
+    bool may = false;
+    for (size_t i = 0; !may && i < version->sstable_count; i++) {
+        struct lsm_sstable *component = lsmi_component_find(version->sstables[i], id);
+        may = !component || !atomic_load_explicit(&component->filter, memory_order_acquire) ||
+              lsmi_sst_may_contain(component, term);
+        lsmi_sst_release(component);
+    }
+
+    for (size_t i = 0; !may && i < version->memtable_count; i++) {
+        struct lsmi_memtable *mt = version->memtables[i];
+        struct base_slice key;
+        size_t index = 0;
+        may = !lsmi_indexer_has_index(mt->indexer, id);
+        while (!may && model_indexer_id(mt->indexer, index) != id)
+            index++;
+        for (unsigned shard = 0; !may && shard < mt->shard_count; shard++)
+            may = lsmi_mt_index_read_page(mt, shard, index, term, false, &key, 1) &&
+                  key.len >= term.len && memcmp(key.data, term.data, term.len) == 0;
+    }
+    return may;
+}
+
+bool lsmi_index_read_is_empty(struct lsm_table *table, const struct model_read *cmd)
+{
+    if (cmd->filter_count != 1 || cmd->rank || cmd->no_index || cmd->row_keys.len)
+        return false;
+
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    struct model_indexer *indexer = desc->desc.indexer;
+    struct model_index_lookup lookup = {0};
+    struct model_range keys;
+    struct base_arena arena;
+
+    base_arena_init(&arena);
+    const bool is_empty = indexer &&
+                          model_indexer_find_lookup(indexer, cmd, 0, &arena, &lookup) == BASE_OK &&
+                          lookup.ranges && model_index_lookup_is_single(&lookup) &&
+                          lsmi_index_get_key_range(lookup.ranges, &arena, &keys) == BASE_OK &&
+                          !may_have_term(version, model_indexer_id(indexer, lookup.index), keys.lo);
+
+    base_arena_fini(&arena);
+    lsmi_version_release(version);
+    lsmi_desc_release(desc);
+    return is_empty;
 }
 
 int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct lsmi_desc *desc,

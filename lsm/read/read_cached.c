@@ -192,12 +192,12 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
 
 #define INLINE_ROWS_MAX 20
 
-/* `cmd` has one slice. */
+/* `cmd` has one slice of one partition. */
 static bool slice_may_wait(struct lsm_table *table, const struct model_read *cmd)
 {
     uint8_t key[LSM_READ_INLINE_KEY_MAX];
     const struct model_range *row = cmd->slices.ranges;
-    if (!cmd->pkey.len || !row->lo.len || !base_slice_equal(row->lo, row->hi) ||
+    if (!row->lo.len || !base_slice_equal(row->lo, row->hi) ||
         cmd->pkey.len + row->lo.len > sizeof key)
         return true;
 
@@ -220,6 +220,9 @@ static bool slice_may_wait(struct lsm_table *table, const struct model_read *cmd
 
 bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
 {
+    if (!cmd->pkey.len)
+        return !lsmi_index_read_is_empty(table, cmd);
+
     struct model_read one = *cmd;
     bool waits = cmd->slices.count == 0 || cmd->slices.count > INLINE_ROWS_MAX;
     for (size_t i = 0; i < cmd->slices.count && !waits; i++) {

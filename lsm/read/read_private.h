@@ -95,6 +95,9 @@ BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_rea
                                      struct model_source *const *extra, size_t extra_count,
                                      struct base_err *err);
 
+/* Returns whether `cmd` looks up a single term of an index, and the memtables and the loaded Bloom
+ * filters show that no row has it. Never reads a file. */
+bool lsmi_index_read_is_empty(struct lsm_table *table, const struct model_read *cmd);
 /* Opens an iterator over the keys of the rows that config->cmd->rank leaves (read_by_rank.c). Sets
  * *out to NULL if the limit is to be ignored. The merge must be empty, and is so afterwards. The
  * arena must outlive the iterator. Fails with NOMEM or IO. */

@@ -303,8 +303,8 @@ static void execute_read(struct nodei_writer *writer, struct repl_store_op *op)
     }
 }
 
-/* Executes a read on the loop thread if it names a few rows in memory, which is cheaper than
- * passing it to a stage. Returns false if the read may block and was not executed. */
+/* Executes a read on the loop thread if it needs at most a few rows in memory, which is cheaper
+ * than passing it to a stage. Returns false if the read may block and was not executed. */
 static bool try_read_on_loop(struct nodei_stages *work, struct repl_store_op *op)
 {
     /* A partition of a table without clustering columns has one row, whatever the slices. */

@@ -8,8 +8,8 @@
  * estimated number of subranges that the remaining rows will take. It is at most 32, and
  * concurrency is further limited to what fits into PAGES_MAX pages, going by the sizes seen so far.
  *
- * A ranked read, and any read whose first subrange has few rows, uses a survey (survey.h). Its
- * results are queued as finished subranges, and the gaps between them as idle ones.
+ * A ranked read, an index lookup and any read whose first subrange has few rows use a survey
+ * (survey.h). Its results are queued as finished subranges, and the gaps between them as idle ones.
  *
  * Invariants:
  *  1. The queue and the tokens after `next_after` are exactly what has not been returned yet.
@@ -548,13 +548,19 @@ static bool plan_survey(struct repli_range *range)
 
     const bool is_ranked =
         repli_survey_supports_rank(cmd) && repli_rank_can_send(cmd, need.required > 1);
-    if (range->avoids_combining || !(is_ranked || range->subranges_done))
+
+    /* A lookup in one index usually finds few rows. It needs a sample only if that might satisfy
+     * its limit, or if it continues a result that has filled a page. */
+    const bool is_lookup = range->rows_wanted > SURVEY_SPARE_ROWS && !cmd->start_pkey.len &&
+                           cmd->token_after == INT64_MIN &&
+                           repli_can_push_all_filters(range->table, cmd, 2);
+    if (range->avoids_combining || !(is_ranked || is_lookup || range->subranges_done))
         return false;
 
     /* The ranges that this page will need, and their rows. */
     const uint64_t wanted = range->rows_wanted - range->result.rows;
     double ranges = estimate_ranges(placement, range->next_after, cmd->token_upto), rows = 0;
-    if (!is_ranked) {
+    if (!is_ranked && range->subranges_done) {
         const double seen = estimate_ranges(placement, cmd->token_after, range->next_after);
         const double density = (double)range->rows_seen / seen;
         if (density > SURVEY_RANGE_ROWS_MAX ||

@@ -20,6 +20,21 @@
 
 /* Choosing the nodes. */
 
+/* Lets those of the members that are already chosen serve another range, and counts them. */
+static size_t share_fetches(struct repli_node_set *set, const uint16_t *members, size_t count,
+                            bool skips_paxos_wait)
+{
+    size_t covered = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct repli_fetch *f = set->fetches[members[i]];
+        if (!f)
+            continue;
+        f->skips_paxos_wait &= skips_paxos_wait;
+        covered++;
+    }
+    return covered;
+}
+
 /* Adds fetches until `required` of the candidate replicas in `plan` have one. Returns false if
  * there are too few, or memory is exhausted. */
 static bool cover_range(struct repli_node_set *set, const struct repli_fetch *plan, size_t required)
@@ -27,14 +42,7 @@ static bool cover_range(struct repli_node_set *set, const struct repli_fetch *pl
     /* At EACH_QUORUM only the first replicas are known to form the quorums. */
     const size_t count =
         plan->each_dc && required < plan->member_count ? required : plan->member_count;
-    size_t covered = 0;
-    for (size_t i = 0; i < count; i++) {
-        struct repli_fetch *f = set->fetches[plan->members[i]];
-        if (!f)
-            continue;
-        f->skips_paxos_wait &= plan->skips_paxos_wait;
-        covered++;
-    }
+    size_t covered = share_fetches(set, plan->members, count, plan->skips_paxos_wait);
 
     for (size_t i = 0; i < count && covered < required; i++) {
         if (set->fetches[plan->members[i]])
@@ -72,9 +80,16 @@ static bool cover_ranges(struct repli_node_set *set, struct repli_fetch *plan,
 
     for (const struct ring_range *at = ring_placement_find(placement, after + 1);; at++) {
         const unsigned required = repli_count_required_for_read(repl, &need, placement, at);
-        if (repli_check_alive(repl, &need, placement, at, false, &outcome) != BASE_OK ||
-            repli_fetch_select_candidates(plan, read, &need, placement, at) != BASE_OK ||
-            !cover_range(set, plan, required))
+
+        /* The chosen nodes are alive and count towards the level, and usually they suffice. */
+        const bool is_covered =
+            !need.each_dc && !at->move &&
+            share_fetches(set, at->read.members, at->read.count,
+                          repli_read_skips_paxos_wait(read, placement, at)) >= required;
+        if (!is_covered &&
+            (repli_check_alive(repl, &need, placement, at, false, &outcome) != BASE_OK ||
+             repli_fetch_select_candidates(plan, read, &need, placement, at) != BASE_OK ||
+             !cover_range(set, plan, required)))
             return false;
 
         set->compares |= required > 1;

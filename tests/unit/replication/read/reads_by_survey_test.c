@@ -96,7 +96,7 @@ TEST(lookups_and_small_scans_ask_each_node_once)
             cmd.row_limit = cmd.filter_count ? 1 : 25;
 
         expect_merge(i & 4 ? BASE_CL_ONE : BASE_CL_QUORUM, 1000);
-        ck_assert_uint_le(count_store_reads(), QUORUM + NODES);
+        ck_assert_uint_le(count_store_reads(), i % 4 == 1 ? NODES : QUORUM + NODES);
         rw_fini(&world);
     }
 }
