@@ -536,7 +536,7 @@ static void run_first_page_task(struct net_task *task)
 static void run_next_page_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, next_task);
-    if (p->read.page_rows_max >= PAGE_ROWS)
+    if (p->read.page_rows_max >= PAGE_ROWS || p->cmd.filter_count)
         p->read.page_rows_max =
             p->read.block_rows > PAGE_ROWS / 4 * 3 ? BLOCK_PAGE_ROWS : PAGE_ROWS;
     repl_read_next(p->cluster->repl, &p->read);
@@ -711,7 +711,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (has_writes || stream->raw || cmd->times)
         p->cmd.columns = NULL; /* the reader merges the rows, or needs the times of all cells */
 
-    bool filtered = cmd->filter_count > 0;
+    /* An index lookup counts only matching rows, so the limit can size its first page too. */
+    const bool filtered = cmd->filter_count > 0 && (cmd->pkey.len || cmd->no_index);
     p->read.table = table;
     p->read.timeout_ns = session->policy.timeout_ms * UINT64_C(1000000);
     p->read.replica = session->policy.replica;

@@ -838,10 +838,10 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->consistency = consistency;
     p->command = (struct model_command){
         .cmd = *cmd,
-        .limits = {.rows_max =
-                       !filtered && !has_buffered_writes && cmd->row_limit < NODEI_IPC_PAGE_ROWS
-                           ? cmd->row_limit
-                           : NODEI_IPC_PAGE_ROWS,
+        .limits = {.rows_max = !(filtered && cmd->no_index) && !has_buffered_writes &&
+                                       cmd->row_limit < NODEI_IPC_PAGE_ROWS
+                                   ? cmd->row_limit
+                                   : NODEI_IPC_PAGE_ROWS,
                    .partition_rows_max =
                        has_buffered_writes || filtered ? UINT64_MAX : cmd->partition_row_limit,
                    .bytes_max = NODEI_IPC_PAGE_BYTES,

@@ -759,6 +759,7 @@ void vtabi_plan_review_limit(const struct vtabi_plan *plan, struct vtabi_table *
          (rows < COSTLY_GUESS_ROWS || plan->has_limit || plan->order_count || plan->ordered)))
         return;
 
+    rows = vtabi_plan_get_history(table->host, plan)->ordered_rows += rows;
     const uint64_t limit = vtabi_guess_limit(table->host->db, table->name).rows;
     const bool has_limit = limit > 0 && limit <= MODEL_RANK_COUNT_MAX;
     if (!has_limit && (note->shape || rows < COSTLY_GUESS_ROWS))

@@ -40,8 +40,10 @@ unsigned vtabi_running_statement_count(sqlite3 *db)
 /* A statement that has a current row is normally waiting for the application. */
 static sqlite3_stmt *find_calling_statement(sqlite3 *db, const char *table)
 {
-    sqlite3_stmt *best = NULL;
+    sqlite3_stmt *best = next_running_statement(db, NULL);
     int best_score = -1;
+    if (!next_running_statement(db, best))
+        return best;
 
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s)) {
         int score = sqlite3_data_count(s) ? 0 : 2;
