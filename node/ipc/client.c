@@ -710,6 +710,8 @@ static int advance_command(struct owner_pages *p, const struct model_page_end *e
     p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
     p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
     p->command.rows_before = end->partition_rows;
+    if (p->command.by_index)
+        p->command.limits.rows_max = NODEI_IPC_PAGE_ROWS;
     return BASE_OK;
 }
 

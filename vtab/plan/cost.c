@@ -13,6 +13,8 @@
 #include "node/session/estimates.h"
 #include "vtab/plan/terms.h"
 
+#define SORTED_ROW_COST 20 /* about what SQLite charges */
+#define ORDERED_SHARE 0.45 /* see price_scan() */
 #define GUARDED_COST 1e240
 #define UNVALIDATED_FACTOR 1e120 /* for a read that a transaction may refuse */
 #define UNUSED_TERM_FACTOR 1.15  /* SQLite rounds costs to steps of up to an eighth */
@@ -187,6 +189,28 @@ static bool needs_keys(const struct vtabi_binding *binding)
     return table && table->options.transactional;
 }
 
+/* Returns the cost of reaching all rows through the best join term and sorting them, or 0 if no
+ * such term permits a lookup. */
+static double price_as_inner_table(const struct estimate *e, const struct prices *prices)
+{
+    double best = INFINITY;
+    for (int i = 0; i < e->info->nConstraint; i++) {
+        const struct model_column *column = get_column(e, i);
+        if (!column || e->info->aConstraint[i].usable || !is_equality(e, i))
+            continue;
+
+        const struct model_index *index =
+            vtabi_find_index(e->access->table, e->access->binding, column, VTABI_OP_EQ);
+        if (column->kind == MODEL_COLUMN_PARTITION_KEY)
+            best = fmin(best,
+                        e->size.total * (prices->lookup / e->size.per_key + prices->scanned_row));
+        else if (index)
+            best = fmin(best, prices->range / estimate_value_share(e, column, index) +
+                                  e->rows * prices->indexed_row);
+    }
+    return isinf(best) ? 0 : best + e->rows * e->selectivity * SORTED_ROW_COST;
+}
+
 /* Returns the cost of a SCAN plan, and adjusts e->rows and e->scale. */
 static double price_scan(struct estimate *e, const struct prices *prices)
 {
@@ -195,20 +219,26 @@ static double price_scan(struct estimate *e, const struct prices *prices)
     /* An ordered read probably ends at a LIMIT, unless it is the inner loop of a join. */
     const bool stops_early = e->plan->order_count && e->info->orderByConsumed &&
                              (!e->has_variable || e->plan->has_limit || e->unusable_count);
+
+    /* A term on another table may reject nearly all rows, and SQLite assumes that it keeps a quarter.
+     * The order must therefore beat only the joins that would read most of this table anyway. */
+    const double least = stops_early ? ORDERED_SHARE * price_as_inner_table(e, prices) : 0;
     if (stops_early)
         e->rows = sqrt(e->rows);
 
     const double cost = prices->range + e->rows * (by_index || stops_early ? prices->indexed_row
                                                                            : prices->scanned_row);
     if (by_index)
-        return cost;
+        return fmax(cost, least);
 
     /* Scaling the rows scales the cost of all inner loops, so orders that begin with different
      * scans still compete by their true costs. */
     const double handicap = get_handicap(e, prices);
+    if (least > 0 && handicap < FULL_HANDICAP)
+        return least;
     if (e->unusable_count || e->selectivity < 1)
         e->scale = handicap;
-    return cost * handicap;
+    return fmax(cost, least) * handicap;
 }
 
 void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_plan *plan,
@@ -223,6 +253,8 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     info->estimatedRows = TABLE_ROWS / (1 + plan->filter_count);
     info->estimatedCost =
         is_refused ? GUARDED_COST : TABLE_ROWS * prices_by_distance[0].scanned_row;
+    if (plan->guesses_limit)
+        info->estimatedCost /= 2; /* of the guarded scans of a join, a LIMIT permits only this */
     table->has_guarded_plan |= plan->is_guarded;
     if (is_refused || !access->binding)
         return;
