@@ -99,6 +99,7 @@ const struct node_backend cassi_backend = {
     .read = cassi_read,
     .release_stream = node_pages_release_stream,
     .next = cassi_next,
+    .convert_page = cassi_convert_page,
     .refresh_schema = cassi_refresh_schema,
     .change = change_schema,
     .call_logs = cassi_call_logs,

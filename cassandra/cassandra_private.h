@@ -458,6 +458,8 @@ BASE_MUST int cassi_read(struct node_session *session, const struct model_table 
                          struct base_err *err);
 BASE_MUST int cassi_next(struct node_stream *stream, struct model_live_row *out,
                          struct base_err *err);
+/* Implements node_backend.convert_page. */
+struct base_slice cassi_convert_page(struct node_stream *stream);
 BASE_MUST int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
                                       struct base_err *err);
 BASE_MUST int cassi_write(struct node_session *session, const struct node_write_request *write,

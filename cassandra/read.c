@@ -33,6 +33,7 @@ struct foreign_pages {
     struct base_arena arena, response_arena;
     /* For cassi_next(), which returns rows without converting them: */
     struct base_reader direct_rows; /* remaining rows of the current page */
+    struct cql_result_info result;  /* that page */
     struct cql_value *cells;
     struct base_slice *values; /* indexed by column id */
     bool more;                 /* another page follows */
@@ -269,6 +270,8 @@ int cassi_next(struct node_stream *stream, struct model_live_row *out, struct ba
         if (reply.result.kind != CQL_RESULT_ROWS || reply.result.column_count != selection->count)
             return fail_altered(err);
         p->direct_rows = base_reader(reply.result.rows);
+        p->result = reply.result;
+        p->pages.received_at = ++*p->pages.clock;
     }
 
     for (size_t i = 0; i < selection->count; i++)
@@ -276,6 +279,15 @@ int cassi_next(struct node_stream *stream, struct model_live_row *out, struct ba
     out->pkey = p->cmd.pkey;
     out->values = p->values;
     return BASE_OK;
+}
+
+struct base_slice cassi_convert_page(struct node_stream *stream)
+{
+    struct foreign_pages *p = foreign_pages_of(stream->pages);
+    if (!base_reader_left(&p->direct_rows) ||
+        cassi_page_convert(&p->rows, &p->result, NULL) != BASE_OK)
+        return (struct base_slice){0};
+    return base_buf_view(&p->rows.page);
 }
 
 static void close_pages(struct node_pages *pages)

@@ -200,6 +200,8 @@ libnode_la_SOURCES = \
 	node/session/protocol.h \
 	node/session/read.c \
 	node/session/read.h \
+	node/session/reuse.c \
+	node/session/reuse.h \
 	node/session/session.c \
 	node/session/session.h \
 	node/session/sql_writes.c \

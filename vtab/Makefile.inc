@@ -14,6 +14,7 @@ libvtab_la_SOURCES = \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
 	vtab/connection/access.c \
+	vtab/connection/forecaster.h \
 	vtab/connection/host.c \
 	vtab/connection/host.h \
 	vtab/connection/mixed.c \
@@ -57,6 +58,9 @@ libvtab_la_SOURCES = \
 	vtab/read/cursor.c \
 	vtab/read/cursor.h \
 	vtab/read/filter.c \
+	vtab/read/forecast.c \
+	vtab/read/lookups.c \
+	vtab/read/lookups.h \
 	vtab/read/noted.c \
 	vtab/read/read.h \
 	vtab/read/request.c \

@@ -494,7 +494,6 @@ struct cluster_pages {
     /* Set by the loop when it has closed the read after the last page. */
     bool is_closed_by_loop;
     struct base_buf last;                    /* copy of the last page */
-    struct node_pages *next_in_group;        /* the read that `first_task` starts after this one */
     bool is_grouped, is_extra;               /* invariants 5 and 6 */
     uint64_t size_bytes_max;                 /* the caller's page size, for pages after the first */
     uint64_t taken_count;                    /* pages that the consumer has received */
@@ -527,7 +526,8 @@ static void run_first_page_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, first_task);
     while (p) { /* the session may reuse a read as soon as it has started */
-        struct cluster_pages *next = p->next_in_group ? cluster_pages_of(p->next_in_group) : NULL;
+        struct cluster_pages *next =
+            p->pages.next_in_group ? cluster_pages_of(p->pages.next_in_group) : NULL;
         repl_read_start(p->cluster->repl, &p->read);
         p = next;
     }
@@ -571,13 +571,8 @@ static void request_first_page(struct cluster_pages *p)
 {
     struct nodei_read_group *group = &p->session->backend.read_group;
     p->is_closed_by_loop = false;
-    p->next_in_group = NULL;
     discard_signals(&p->done);
-    if (group->last)
-        cluster_pages_of(group->last)->next_in_group = &p->pages;
-    else
-        group->first = &p->pages;
-    group->last = &p->pages;
+    nodei_group_add(group, &p->pages);
     if (!group->is_open)
         submit_reads(p->session);
 }
@@ -590,17 +585,6 @@ static int request_page(struct node_pages *pages, struct base_err *err)
         post_page_request(p, &p->next_task);
     p->is_fetching_ahead = false;
     return BASE_OK;
-}
-
-/* Records for node_max_grouped_reads() whether a grouped read has ended with one small page. */
-static void record_result_size(const struct cluster_pages *p)
-{
-    struct nodei_read_group *group = &p->session->backend.read_group;
-    if (!base_uuid_equal(group->table_id, p->cmd.table_id))
-        group->small_count = 0;
-    group->table_id = p->cmd.table_id;
-    const bool is_small = p->read.outcome.rc == BASE_OK && p->is_closed_by_loop;
-    group->small_count = is_small ? group->small_count + 1 : 0;
 }
 
 /* Requests the next page early, and redirects *page to a copy that outlives that request. Does
@@ -625,7 +609,8 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
         if (!await_signal(&p->done, p->cluster, p->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         if (p->is_grouped)
-            record_result_size(p);
+            nodei_group_note_result(&p->session->backend.read_group, p->cmd.table_id,
+                                    p->read.outcome.rc == BASE_OK && p->is_closed_by_loop);
         repeats = p->is_extra && p->read.outcome.rc == BASE_E_OVERLOADED && p->is_closed_by_loop;
         if (p->is_extra)
             p->cmd.size_bytes_max = p->size_bytes_max;
@@ -722,6 +707,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
 
     p->is_grouped = session->backend.read_group.is_open;
     p->is_extra = p->is_grouped && session->open_reads >= READS_AHEAD;
+    if (p->is_grouped && cmd->live_only && !filtered)
+        p->cmd.row_limit = cmd->row_limit; /* so that the first page is the last (invariant 3) */
     p->size_bytes_max = cmd->size_bytes_max;
     if (p->is_extra && cmd->size_bytes_max > LAST_PAGE_BYTES)
         p->cmd.size_bytes_max = LAST_PAGE_BYTES;

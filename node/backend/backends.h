@@ -70,6 +70,14 @@ void nodei_write_call_free(struct nodei_write_call *call);
  * SERIAL for one partition and at least QUORUM for several, whatever the client requested. */
 int nodei_get_read_consistency(const struct model_table *table, const struct model_read *cmd,
                                int consistency);
+/* Appends a read to those that node_backend.submit_reads will start. */
+struct nodei_read_group;
+void nodei_group_add(struct nodei_read_group *group, struct node_pages *pages);
+/* Records for node_max_grouped_reads() whether a grouped read has ended with one small page. */
+void nodei_group_note_result(struct nodei_read_group *group, struct base_uuid table_id,
+                             bool is_small);
+/* Receives the first page if it is still in flight, and keeps it or the error for the reader. */
+void nodei_pages_receive_early(struct node_pages *pages);
 /* Compares two struct model_mutation by table and partition key, for qsort(). */
 int nodei_compare_partitions(const void *a, const void *b);
 /* Starts a write like repl_write_start, but runs an unconditional write to a transactional table as

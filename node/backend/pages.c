@@ -20,6 +20,7 @@ static void drop_page(struct node_pages *pages)
     if (pages->page)
         pages->page->ops->close(pages->page);
     pages->page = NULL;
+    pages->bytes.len = pages->is_early = false;
 }
 
 static int request_page(struct node_pages *pages, struct base_err *err)
@@ -31,14 +32,40 @@ static int request_page(struct node_pages *pages, struct base_err *err)
     return rc;
 }
 
-/* Waits for the requested page and opens it as a source. After an interrupt the page may still be
- * in flight. */
+/* Waits for the requested page. After an interrupt it may still be in flight. */
+static int receive_page(struct node_pages *pages, struct base_err *err)
+{
+    BASE_ASSERT(pages->is_page_requested && !pages->page);
+    const int rc = pages->ops->take(pages, &pages->bytes, &pages->more, err);
+    pages->is_page_requested = rc == BASE_E_INTERRUPTED;
+    if (rc != BASE_OK)
+        pages->bytes.len = 0;
+    if (pages->clock)
+        pages->received_at = ++*pages->clock;
+    return rc;
+}
+
+void nodei_pages_receive_early(struct node_pages *pages)
+{
+    if (!pages->is_first_page || !pages->is_page_requested || pages->is_early)
+        return;
+
+    base_err_clear(&pages->failure);
+    pages->failure.code = receive_page(pages, &pages->failure);
+    pages->is_early = true;
+}
+
+/* Opens the requested page as a source. */
 static int take_page(struct node_pages *pages, struct base_err *err)
 {
-    struct base_slice page;
-    BASE_ASSERT(pages->is_page_requested && !pages->page);
-    int rc = pages->ops->take(pages, &page, &pages->more, err);
-    pages->is_page_requested = rc == BASE_E_INTERRUPTED;
+    int rc;
+    if (!pages->is_early)
+        rc = receive_page(pages, err);
+    else if ((rc = pages->failure.code) != BASE_OK)
+        base_err_copy(err, &pages->failure);
+    pages->is_early = false;
+
+    const struct base_slice page = pages->bytes;
     if (rc == BASE_OK && !pages->is_first_page)
         rc = node_check_table_intact(pages->node, pages->table, pages->epoch, err);
     pages->is_first_page &= rc != BASE_OK;
@@ -51,12 +78,13 @@ static int take_page(struct node_pages *pages, struct base_err *err)
 /* Advances to the next page, or sets *end if there is none. */
 static int next_page(struct node_pages *pages, bool *end, struct base_err *err)
 {
-    *end = !pages->is_page_requested && !pages->more;
+    const bool is_requested = pages->is_page_requested || pages->is_early;
+    *end = !is_requested && !pages->more;
     if (*end) {
         drop_page(pages);
         return BASE_OK;
     }
-    if (!pages->is_page_requested)
+    if (!is_requested)
         BASE_TRY(request_page(pages, err));
     return take_page(pages, err);
 }
@@ -173,6 +201,22 @@ void node_pages_begin(struct node_pages *pages, bool reversed)
     pages->is_page_requested = true;
 }
 
+void nodei_group_add(struct nodei_read_group *group, struct node_pages *pages)
+{
+    pages->next_in_group = NULL;
+    *(group->last ? &group->last->next_in_group : &group->first) = pages;
+    group->last = pages;
+}
+
+void nodei_group_note_result(struct nodei_read_group *group, struct base_uuid table_id,
+                             bool is_small)
+{
+    if (!base_uuid_equal(group->table_id, table_id))
+        group->small_count = 0;
+    group->table_id = table_id;
+    group->small_count = is_small ? group->small_count + 1 : 0;
+}
+
 void nodei_stream_fini(struct node_stream *stream)
 {
     struct node_pages *pages = stream->pages;
@@ -225,6 +269,7 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
 
     if (rc == BASE_OK) {
         stream->pages->node = session->node;
+        stream->pages->clock = &session->backend.clock;
         stream->pages->table = table;
         stream->pages->epoch = cmd->epoch;
         stream->pages->dead = (struct model_dead_counts){0};

@@ -274,6 +274,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
 {
     struct nodei_txn *txn = &session->txn;
     node_txn_savepoint_release(session, level + 1);
+    session->backend.changes.count++;
 
     if (txn->savepoint_count == 0) {
         nodei_txn_discard_writes(session);

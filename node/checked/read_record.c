@@ -27,6 +27,7 @@
 #include "model/view/view.h"
 #include "node/checked/row_digests.h"
 #include "node/session/read.h"
+#include "node/session/reuse.h"
 #include "node/session/session.h"
 
 #define RANGES_BYTES_MAX ((size_t)32 << 20)
@@ -67,6 +68,7 @@ struct node_trail {
     struct base_uuid table_id; /* of the base table */
     struct base_buf pages[2];  /* older and newer pages, each after its struct reading */
     struct nodei_row_digests rows;
+    uint64_t version;       /* counts how often the older pages were dropped */
     bool is_followed;       /* rows go to `rows`, and pages are no longer kept */
     bool is_released;       /* the cursor is closed */
     bool is_in_transaction; /* it is kept until the transaction ends */
@@ -465,6 +467,11 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
 
 /* Trails. */
 
+uint64_t node_trail_get_version(const struct node_trail *trail)
+{
+    return trail ? trail->version : 0;
+}
+
 int nodei_recorder_add_page(struct nodei_recorder *r, struct base_slice page, struct base_err *err)
 {
     if (get_destination(r) || !r->trail || page.len > 2 * TRAIL_BYTES)
@@ -476,6 +483,7 @@ int nodei_recorder_add_page(struct nodei_recorder *r, struct base_slice page, st
         pages[0] = pages[1];
         pages[1] = older;
         base_buf_reset(&pages[1]);
+        r->trail->version++;
     }
 
     if (base_buf_reserve(&pages[1], sizeof r->reading + BASE_VARINT_LEN_MAX + page.len) != BASE_OK)

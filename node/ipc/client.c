@@ -609,6 +609,9 @@ static int call_logs_at_owner(struct node_session *session, struct node_log_call
 
 /* Paged reads. */
 
+/* Larger pages gain more from READS_AHEAD concurrent requests than from sharing one. */
+enum { READS_AHEAD = 4, SMALL_PAGE_BYTES = 8192 };
+
 struct owner_pages {
     struct node_pages pages;
     struct node_session *session;
@@ -626,6 +629,7 @@ struct owner_pages {
     int at;                     /* Index of the response that is being read. */
     struct nodei_ipc_call call; /* in flight if `requested` is set */
     bool requested;
+    bool is_grouped; /* the read was opened in a group, and its first page has not been taken */
     struct base_buf after; /* the position after which the next page starts */
     uint32_t *columns;     /* storage for the columns of a projected command */
     size_t column_cap;
@@ -676,15 +680,11 @@ static int fetch_page(struct owner_pages *p, struct base_buf *response, struct b
     return fetch_page(p, response, page, err);
 }
 
-/* Sends the request for the next page without waiting, unless it has been sent already. */
-static int request_page(struct node_pages *pages, struct base_err *err)
+/* Sends `request` in the read's snapshot, without the read set and without waiting. */
+static int begin_call(struct owner_pages *p, struct base_slice request, struct base_err *err)
 {
-    struct owner_pages *p = owner_pages_of(pages);
-    if (p->requested || p->is_received)
-        return BASE_OK;
-    BASE_TRY(encode_request(p, err));
-
     p->parts[0] = (struct base_slice){0};
+    p->parts[1] = request;
     if (p->uses_snapshot && p->session->serial.txn_state) {
         struct nodei_txn_state state = *p->session->serial.txn_state;
         state.flags = NODEI_TXN_OMITS_READS;
@@ -694,9 +694,76 @@ static int request_page(struct node_pages *pages, struct base_err *err)
 
     p->call = (struct nodei_ipc_call){
         .node = p->session->node, .session = p->session, .parts = p->parts, .count = 2};
-    const int rc = nodei_call_begin(&p->call, err);
-    p->requested = rc == BASE_OK;
-    return rc;
+    return nodei_call_begin(&p->call, err);
+}
+
+/* Sends the request for the next page without waiting, unless it has been sent already. */
+static int request_page(struct node_pages *pages, struct base_err *err)
+{
+    struct owner_pages *p = owner_pages_of(pages);
+    if (p->requested || p->is_received)
+        return BASE_OK;
+
+    BASE_TRY(encode_request(p, err));
+    BASE_TRY(begin_call(p, base_buf_view(&p->request), err));
+    p->requested = true;
+    return BASE_OK;
+}
+
+/* Fetches the first pages of a list of reads with one request, as far as it succeeds. */
+static int fetch_group(struct owner_pages *first, struct base_buf *request,
+                       struct base_buf *response)
+{
+    base_buf_add_u8(request, NODEI_REQUEST_PAGES);
+    for (struct node_pages *at = &first->pages;
+         at && owner_pages_of(at)->uses_snapshot == first->uses_snapshot; at = at->next_in_group) {
+        BASE_TRY(encode_request(owner_pages_of(at), NULL));
+        base_buf_add_bytes(request, base_buf_view(&owner_pages_of(at)->request));
+    }
+
+    struct base_slice body, page;
+    BASE_TRY(base_buf_end(request));
+    BASE_TRY(begin_call(first, base_buf_view(request), NULL));
+    BASE_TRY(nodei_call_end(&first->call, response, NULL));
+    BASE_TRY(nodei_parse_response(response, &body, NULL));
+
+    struct base_reader in = base_reader(body);
+    for (struct node_pages *at = &first->pages; at && base_get_raw(&in, sizeof(uint32_t), &page) &&
+                                                base_get_raw(&in, base_get_le32(page.data), &page);
+         at = at->next_in_group) {
+        struct owner_pages *p = owner_pages_of(at);
+        base_buf_reset(&p->responses[p->at ^ 1]);
+        BASE_TRY(base_buf_put_slice(&p->responses[p->at ^ 1], page));
+        p->received = base_buf_view(&p->responses[p->at ^ 1]);
+        p->is_received = true;
+    }
+    return BASE_OK;
+}
+
+/* Implements node_backend.submit_reads. A read that gets no page here requests it alone, and so
+ * meets any error itself. */
+static void submit_reads(struct node_session *session)
+{
+    struct nodei_read_group *group = &session->backend.read_group;
+    struct node_pages *at = group->first;
+    if (!at)
+        return;
+    group->first = group->last = NULL;
+
+    const struct nodei_attachment *a = session->node->attachment;
+    const bool were_large = !group->small_count && base_uuid_equal(group->table_id, at->table->id);
+    if (a && a->uncounting_generation != a->owner_generation + 1 &&
+        !(were_large && session->open_reads <= READS_AHEAD)) {
+        struct base_buf request, response;
+        base_buf_init(&request, SIZE_MAX / 2);
+        base_buf_init(&response, SIZE_MAX / 2);
+        (void)fetch_group(owner_pages_of(at), &request, &response);
+        base_buf_fini(&request);
+        base_buf_fini(&response);
+    }
+
+    for (int i = 0; at && i < READS_AHEAD && request_page(at, NULL) == BASE_OK; i++)
+        at = at->next_in_group;
 }
 
 /* Advances the command so that the next page starts after `end`. */
@@ -725,6 +792,11 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
     struct model_page_end end;
     bool first = !p->command.after_pkey.len;
 
+    if (p->is_grouped) {
+        submit_reads(p->session);
+        BASE_TRY(request_page(pages, err));
+    }
+
     int rc = BASE_OK;
     if (p->is_received)
         *page = p->received;
@@ -751,6 +823,12 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
     if (rc != BASE_OK)
         return base_err_set(err, rc,
                             "malformed result page from the process that owns the data directory");
+
+    if (p->is_grouped)
+        nodei_group_note_result(&p->session->backend.read_group, p->command.cmd.table_id,
+                                page->len <= SMALL_PAGE_BYTES);
+    p->is_grouped = false;
+
     *more = end.more;
     if (end.more && !p->command.rank.count)
         rc = advance_command(p, &end, err);
@@ -778,6 +856,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
 static void close_pages(struct node_pages *pages)
 {
     struct owner_pages *p = owner_pages_of(pages);
+    submit_reads(p->session);
     if (p->requested)
         (void)nodei_call_end(&p->call, &p->responses[0], NULL);
     p->requested = p->is_received = false;
@@ -870,7 +949,11 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         p->is_received = true;
     }
 
-    BASE_TRY(request_page(&p->pages, err));
+    p->is_grouped = session->backend.read_group.is_open && !p->is_received;
+    if (p->is_grouped)
+        nodei_group_add(&session->backend.read_group, &p->pages);
+    else
+        BASE_TRY(request_page(&p->pages, err));
     node_pages_begin(&p->pages, cmd->reversed);
     return BASE_OK;
 }
@@ -907,7 +990,7 @@ static void request_sizes(struct node_session *session)
 }
 
 const struct node_backend nodei_backend_attached = {
-    .reads_ahead = 4,
+    .reads_ahead = READS_AHEAD,
     .check_table = check_table,
     .check_available = check_available_at_owner,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
@@ -917,6 +1000,7 @@ const struct node_backend nodei_backend_attached = {
     .update_txn = nodei_update_txn_at_owner,
     .sync = sync_at_owner,
     .read = open_read,
+    .submit_reads = submit_reads,
     .release_stream = node_pages_release_stream,
     .change = change_at_owner,
     .call_logs = call_logs_at_owner,

@@ -23,7 +23,7 @@
 #include "node/session/session.h"
 #include "node/system/system.h"
 
-enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
+enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64, GROUP_BYTES_MAX = 2 << 20 };
 
 int nodei_handler_init(struct nodei_handler *handler, struct node *node, struct base_err *err)
 {
@@ -49,6 +49,8 @@ struct page {
     const struct model_table *table;
     struct model_command command;
     int consistency;
+    bool is_counted;
+    struct node_stream *started; /* its read if that is already open, or NULL */
     struct model_page_writer writer;
     uint64_t tombstones; /* that the reads have passed */
 };
@@ -92,13 +94,17 @@ static int add_read_to_page(struct nodei_handler *handler, struct page *p, struc
         system->ops->close(system);
         return rc;
     }
-    handler->stream.raw = model_read_needs_tombstones(cmd);
-    BASE_TRY(handler->backend->read(handler->session, p->table, cmd, p->consistency,
-                                    &handler->stream, err));
-    rc = add_rows(p, cmd, handler->stream.source, stopped, err);
-    p->tombstones += handler->stream.pages ? handler->stream.pages->dead.tombstones
-                                           : lsm_read_count_tombstones(handler->stream.source);
-    handler->backend->release_stream(&handler->stream);
+
+    struct node_stream *stream = p->started ? p->started : &handler->stream;
+    stream->raw = model_read_needs_tombstones(cmd);
+    if (!p->started)
+        BASE_TRY(
+            handler->backend->read(handler->session, p->table, cmd, p->consistency, stream, err));
+
+    rc = add_rows(p, cmd, stream->source, stopped, err);
+    p->tombstones +=
+        stream->pages ? stream->pages->dead.tombstones : lsm_read_count_tombstones(stream->source);
+    handler->backend->release_stream(stream);
     return rc;
 }
 
@@ -131,6 +137,8 @@ static int read_page(struct nodei_handler *handler, struct page *p, struct base_
 
     if (rc != BASE_OK)
         model_page_abandon(&p->writer);
+    else if (p->is_counted)
+        rc = base_err_explain(err, base_buf_put_le64(out, p->tombstones), "read");
     return rc;
 }
 
@@ -148,32 +156,98 @@ static int check_filters(struct page *p, struct base_err *err)
     return BASE_OK;
 }
 
-static int handle_page(struct nodei_handler *handler, bool is_counted, struct base_reader *in,
-                       struct base_buf *out, struct base_err *err)
+/* Decodes and validates the rest of a page request. p->table is borrowed from `schema`. */
+static int parse_page(struct nodei_handler *handler, const struct model_schema *schema,
+                      struct base_reader *in, struct page *p, struct base_err *err)
 {
-    struct page p = {0};
     uint8_t consistency = 0;
     if (!base_get_u8(in, &consistency))
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
-    p.consistency = consistency;
+    p->consistency = consistency;
     BASE_TRY(model_command_decode(base_slice(in->next, base_reader_left(in)), &handler->arena,
-                                  &p.command, err));
+                                  &p->command, err));
 
+    p->table = model_schema_table_by_id(schema, p->command.cmd.table_id);
+    if (!p->table)
+        p->table = model_schema_table_by_id(node_system_schema(), p->command.cmd.table_id);
+    if (!p->table)
+        return base_err_set(err, BASE_E_STALE, "the table no longer exists");
+
+    BASE_TRY(nodei_check_consistency(p->consistency, false, err));
+    return check_filters(p, err);
+}
+
+static int handle_page(struct nodei_handler *handler, bool is_counted, struct base_reader *in,
+                       struct base_buf *out, struct base_err *err)
+{
+    struct page p = {.is_counted = is_counted};
     struct model_schema *schema = node_schema(handler->node);
-    p.table = model_schema_table_by_id(schema, p.command.cmd.table_id);
-    if (!p.table)
-        p.table = model_schema_table_by_id(node_system_schema(), p.command.cmd.table_id);
-    int rc = p.table ? nodei_check_consistency(p.consistency, false, err)
-                     : base_err_set(err, BASE_E_STALE, "the table no longer exists");
-
-    if (rc == BASE_OK)
-        rc = check_filters(&p, err);
+    int rc = parse_page(handler, schema, in, &p, err);
     if (rc == BASE_OK)
         rc = read_page(handler, &p, out, err);
-    if (rc == BASE_OK && is_counted)
-        rc = base_err_explain(err, base_buf_put_le64(out, p.tombstones), "read");
     model_schema_release(schema);
     return rc;
+}
+
+struct grouped_page {
+    struct page page;
+    struct model_read cmd; /* of `stream` */
+    struct node_stream stream;
+};
+
+/* Parses the next request of a group. A member of a cluster also starts its read. */
+static int begin_grouped_page(struct nodei_handler *handler, const struct model_schema *schema,
+                              struct base_reader *in, struct grouped_page *g, struct base_err *err)
+{
+    struct page *p = &g->page;
+    struct base_slice request;
+    if (!base_get_bytes(in, &request) || !request.len)
+        return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
+
+    struct base_reader rest = base_reader(request);
+    p->is_counted = *rest.next++ == NODEI_REQUEST_COUNTED_PAGE;
+    BASE_TRY(parse_page(handler, schema, &rest, p, err));
+    if (handler->backend != &nodei_backend_cluster || p->command.after_pkey.len ||
+        nodei_is_system_table(p->table))
+        return BASE_OK;
+
+    g->cmd = p->command.cmd;
+    g->stream.raw = model_read_needs_tombstones(&g->cmd);
+    p->started = &g->stream;
+    handler->session->open_reads++;
+    return handler->backend->read(handler->session, p->table, &g->cmd, p->consistency, &g->stream,
+                                  err);
+}
+
+/* Only an error of the first page is reported. The client requests the missing ones singly. */
+static int handle_pages(struct nodei_handler *handler, struct base_reader *in, struct base_buf *out,
+                        struct base_err *err)
+{
+    struct model_schema *schema = node_schema(handler->node);
+    struct grouped_page *all[NODE_GROUPED_READS_MAX];
+    size_t count = 0, answered = 0, len = out->len;
+    int rc = BASE_OK;
+
+    node_read_group_begin(handler->session);
+    while (rc == BASE_OK && count < BASE_COUNT(all) && base_reader_left(in) &&
+           (all[count] = base_arena_zalloc(&handler->arena, sizeof **all)))
+        rc = begin_grouped_page(handler, schema, in, all[count++], err);
+    node_read_group_end(handler->session);
+
+    while (rc == BASE_OK && answered < count && len < GROUP_BYTES_MAX &&
+           base_buf_put_le32(out, 0) == BASE_OK &&
+           (rc = read_page(handler, &all[answered]->page, out, err)) == BASE_OK) {
+        base_put_le32(out->data + len, (uint32_t)(out->len - len - sizeof(uint32_t)));
+        len = out->len;
+        answered++;
+    }
+    out->len = len;
+
+    while (count)
+        nodei_stream_fini(&all[--count]->stream);
+    handler->session->open_reads = 0;
+    model_schema_release(schema);
+    return answered ? BASE_OK : rc;
 }
 
 /* Writes. */
@@ -405,6 +479,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
     case NODEI_REQUEST_EXTENDED_PAGE:
     case NODEI_REQUEST_COUNTED_PAGE:
         return handle_page(handler, spec == NODEI_REQUEST_COUNTED_PAGE, in, out, err);
+    case NODEI_REQUEST_PAGES:
+        return handle_pages(handler, in, out, err);
     case NODEI_REQUEST_WRITE:
     case NODEI_REQUEST_WRITE_SHARDS:
     case NODEI_REQUEST_WRITE_MIXED:

@@ -53,6 +53,10 @@ enum nodei_ipc_request {
      * that it leaves out (le64). An owner of release 0.5.0 rejects this request. */
     NODEI_REQUEST_COUNTED_PAGE,
     NODEI_REQUEST_SIZES, /* empty -> a size report (node/core/sizes.h); unknown to release 0.5.0 */
+    /* Up to NODE_GROUPED_READS_MAX requests of type PAGE or COUNTED_PAGE -> the bodies of the first
+     * responses, as far as they succeed and fit. Each request is preceded by its length as a varint,
+     * and each body by its length as le32. Unknown to release 0.5.0. */
+    NODEI_REQUEST_PAGES,
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */

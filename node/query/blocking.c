@@ -513,6 +513,7 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,
                                 "this statement cannot run inside a transaction; commit first");
     } else if (query->was_forwarded) {
+        query->session->backend.changes.count++;
         exec->rc = query->session->node->backend->query(query->session, query->text, exec);
         if (exec->rc == BASE_OK && options->paging_state.len)
             exec->rc = nodei_query_check_table(query, !exec->result.has_more, &exec->err);

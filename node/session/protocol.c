@@ -144,5 +144,6 @@ bool node_txn_has_read(struct node_session *session, struct base_uuid table_id)
 
 void node_txn_discard_reads(struct node_session *session)
 {
+    session->backend.changes.count++;
     nodei_get_protocol(session)->end(session);
 }

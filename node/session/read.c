@@ -355,8 +355,11 @@ void node_read_group_begin(struct node_session *session)
 void node_read_group_end(struct node_session *session)
 {
     session->backend.read_group.is_open = false;
-    if (session->backend.read_group.first)
-        session->node->backend->submit_reads(session);
+
+    /* Another thread may have found a new owner meanwhile. The reads then start when needed. */
+    const struct node_backend *backend = session->node->backend;
+    if (session->backend.read_group.first && backend->submit_reads)
+        backend->submit_reads(session);
 }
 
 unsigned node_max_grouped_reads(const struct node_session *session, const struct model_table *table)

@@ -233,6 +233,12 @@ int nodei_write(struct node_session *session, struct node_write_request *write,
     BASE_TRY(node_begin_request(session, err));
     BASE_TRY(check_write_allowed(session, table, spec, err));
 
+    /* A write of several mutations may concern any table. */
+    struct nodei_changes *changes = &session->backend.changes;
+    changes->count += spec->mutation_count > 1 || !base_uuid_equal(changes->table_id, table->id);
+    changes->table_id = table->id;
+    changes->write_count++;
+
     const bool was_open = session->txn.open;
     const struct nodei_protocol *protocol = nodei_get_protocol(session);
     bool is_validated = false;
@@ -278,6 +284,8 @@ int nodei_transact(struct node_session *session, struct model_transaction *spec,
     BASE_TRY(nodei_reject_unvalidated_read(session, NULL, "CQL BEGIN TRANSACTION", err));
     BASE_TRY(nodei_check_not_aborted(session, err));
     BASE_TRY(node_check_not_dropping(session->node, NULL, spec->footprint, err));
+
+    session->backend.changes.count++;
     return nodei_transact_now(session, spec, err);
 }
 

@@ -99,6 +99,7 @@ slow_script_tests += \
 	tests/proc/push_target_test \
 	tests/proc/serializable_test \
 	tests/proc/left_out_test \
+	tests/proc/lookups_test \
 	tests/proc/push_test \
 	tests/proc/recover_test \
 	tests/proc/restore_model_test \

@@ -15,6 +15,7 @@
 #include "model/row/multicell.h"
 #include "node/session/estimates.h"
 #include "server/server.h"
+#include "vtab/connection/forecaster.h"
 #include "vtab/connection/txn.h"
 #include "vtab/database/dispatch.h"
 #include "vtab/database/vfs.h"
@@ -115,6 +116,18 @@ static void link_free(struct vtabi_link *link)
     sqlite3_free(link);
 }
 
+static void free_forecaster(struct vtabi_forecaster *forecaster)
+{
+    for (size_t i = 0; i < BASE_COUNT(forecaster->values); i++)
+        sqlite3_value_free(forecaster->values[i]);
+    for (size_t i = 0; i < BASE_COUNT(forecaster->logs); i++)
+        base_buf_fini(&forecaster->logs[i].tuples);
+
+    sqlite3_finalize(forecaster->echo);
+    sqlite3_close(forecaster->db);
+    free(forecaster);
+}
+
 void vtabi_host_release(void *arg)
 {
     struct vtabi_host *host = arg;
@@ -140,6 +153,8 @@ void vtabi_host_release(void *arg)
             (void)rmdir(link->dir); /* the node has removed it, unless it was never opened */
         link_free(link);
     }
+    if (host->forecaster)
+        free_forecaster(host->forecaster);
     free(host->histories);
     sqlite3_free(host);
 }

@@ -20,8 +20,8 @@
  *    Rows that the filters reject count too, since the store and the cluster do not filter.
  * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
  *    through its selected rows. */
-#include "vtab/read/cursor.h"
 #include "vtab/plan/cost.h"
+#include "vtab/read/lookups.h"
 #include "vtab/search/search.h"
 
 #include "base/consistency.h"
@@ -67,14 +67,13 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     return SQLITE_OK;
 }
 
-/* Returns the entry of the ring buffer that is `offset` places after the first open read. */
-static struct part_read *get_part(const struct cursor *c, unsigned offset)
-{
-    return &c->reads[(c->first_open + offset) & (c->read_capacity - 1)];
-}
-
 static void release_read(struct cursor *c, struct node_read *read)
 {
+    if (c->ranked)
+        c->ranked_at = node_get_read_clock(c->link->session);
+    if (!read)
+        return;
+
     c->usage.has_uncounted_tombstones |= !node_read_count_tombstones(read, &c->usage.tombstones);
     vtabi_link_release_read(c->link, read);
 }
@@ -118,6 +117,7 @@ static void cursor_reset(struct cursor *c)
 
     base_buf_reset(&c->resume_key);
     c->eof = true;
+    c->uses_lookups = false;
     c->now_s = 0;
 }
 
@@ -128,6 +128,9 @@ static void cursor_detach(struct cursor *c)
         return;
     BASE_ASSERT(c->link->cursor_count > 0); /* README.md, invariant 1 */
     c->link->cursor_count--;
+    if (c->lookups)
+        vtabi_lookups_free(c);
+    c->confirmed_at = 0;
     if (c->trail)
         node_trail_release(c->link->session, c->trail);
     c->trail = NULL;
@@ -141,6 +144,8 @@ static void cursor_unbind(struct cursor *c)
     if (!c->binding)
         return;
     BASE_ASSERT(c->open_count == 0);
+    if (c->lookups)
+        vtabi_lookups_free(c);
     vtabi_row_fini(&c->row);
     sqlite3_free(c->fetched_row_numbers);
     c->fetched_row_numbers = NULL;
@@ -160,13 +165,22 @@ void vtabi_cursor_free(struct cursor *c)
     sqlite3_free(c);
 }
 
-/* Returns true for an ordered read of a remote partition without a LIMIT. Such a read fetches a
- * whole page, unless the statement has so far needed only the first row. */
+/* Returns true for a remote read without a LIMIT that is ordered, as for max(), or repeated, as for
+ * EXISTS. It fetches a whole page, unless the statement has so far needed only the first row. */
 static bool may_expect_one_row(const struct cursor *c)
 {
-    return c->plan.ordered && !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
-           c->filter_calls == 1 && node_max_concurrent_reads(c->link->session) > 1 &&
+    return !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
+           (c->plan.ordered || c->filter_calls > 1) &&
+           node_max_concurrent_reads(c->link->session) > 1 &&
            !get_history(c)->has_read_past_first_row;
+}
+
+/* Ends the scan, which SQLite may have abandoned. */
+static void end_scan(struct cursor *c)
+{
+    if (!c->eof && c->visited_rows == 1 && may_expect_one_row(c))
+        get_history(c)->has_stopped_at_first_row = true;
+    cursor_reset(c);
 }
 
 /* Implements xClose. The table keeps one closed cursor, so that a statement that runs again reuses
@@ -176,10 +190,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     struct cursor *c = (struct cursor *)cursor;
     struct vtabi_table *table = get_table(c);
     struct cursor *next = table->newest_cursor;
-
-    if (!c->eof && c->visited_rows == 1 && may_expect_one_row(c))
-        get_history(c)->has_stopped_at_first_row = true;
-    cursor_reset(c);
+    end_scan(c);
 
     struct cursor **at = &table->host->cursors;
     while (*at != c)
@@ -330,7 +341,7 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     const bool pushes_all = c->plan.is_search && vtabi_link_can(c->link, VTABI_FILTER_ROWS);
     /* With an index, a lookup could not tell an absent row from one that does not match. */
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
-        (c->notes_values && vtabi_cursor_looks_up_rows(c)))
+        ((c->notes_values || c->lookups) && vtabi_cursor_looks_up_rows(c)))
         return BASE_OK;
 
     c->cmd.filters = c->index_filters = sqlite3_malloc64(2 * count * sizeof *c->index_filters);
@@ -352,6 +363,7 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 /* Converts the filters, whose operands start at argv[first]. */
 static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, struct base_err *err)
 {
+    c->first_filter = first;
     BASE_TRY(
         vtabi_filters_build(get_table(c), c->binding, &c->plan, argv, first, &c->filters, err));
 
@@ -482,10 +494,16 @@ static bool select_next_partitions(struct cursor *c, struct part_read *part)
     return true;
 }
 
-/* Sets part->cmd to the read command for the next part. Returns false if there is none. */
-static bool build_next_read_command(struct cursor *c, struct part_read *part)
+bool vtabi_cursor_next_command(struct cursor *c, struct part_read *part)
 {
     const struct vtabi_request *request = &c->request;
+
+    /* With filters there is no row limit, because they may reject rows. A ranked read sets its
+     * own. */
+    if (!c->ranked)
+        c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
+    if (c->plan.kind == VTABI_PLAN_KEY)
+        c->cmd.row_limit = 1;
     part->cmd = c->cmd;
 
     if (c->plan.kind == VTABI_PLAN_SCAN)
@@ -514,15 +532,17 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
     return true;
 }
 
-/* Sets the row limit of the read command. With filters there is none, because they may reject
- * rows. A ranked read sets its own. */
-static void set_row_limit(struct cursor *c)
+int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd, struct node_read **read,
+                           struct base_err *err)
 {
-    if (c->ranked)
-        return;
-    c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
-    if (c->plan.kind == VTABI_PLAN_KEY)
-        c->cmd.row_limit = 1;
+    *read = vtabi_link_take_read(c->link);
+    const int rc = node_read_open_with_trail(c->link->session, c->binding->table, cmd,
+                                             c->consistency, &c->trail, read, err);
+    if (rc != BASE_OK) {
+        vtabi_link_release_read(c->link, *read);
+        *read = NULL;
+    }
+    return rc;
 }
 
 /* Grows the ring buffer, which must be empty, for as many of the parts as can be open at once. */
@@ -548,23 +568,20 @@ static int reserve_reads(struct cursor *c, struct base_err *err)
 /* Opens the reads of the next parts until `ahead` of them are open. */
 static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
 {
-    struct vtabi_link *link = c->link;
     int rc = c->open_count ? BASE_OK : reserve_reads(c, err);
 
-    set_row_limit(c);
     while (rc == BASE_OK && c->open_count < ahead && c->open_count < c->read_capacity) {
         struct part_read *part = get_part(c, c->open_count);
-        if (!build_next_read_command(c, part))
+        if (!vtabi_cursor_next_command(c, part))
             break;
         part->is_unread = true;
         part->passed_count = 0;
-        part->read = vtabi_link_take_read(link);
-        rc = node_read_open_with_trail(link->session, c->binding->table, &part->cmd, c->consistency,
-                                       &c->trail, &part->read, err);
-        if (rc == BASE_OK)
-            c->open_count++;
+        part->result = NULL;
+        if (c->uses_lookups)
+            rc = vtabi_lookups_open(c, part, err);
         else
-            vtabi_link_release_read(link, part->read);
+            rc = vtabi_cursor_open_read(c, &part->cmd, &part->read, err);
+        c->open_count += rc == BASE_OK;
     }
     return rc;
 }
@@ -650,7 +667,8 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
     part->is_unread = false;
     c->has_hit |= is_hit;
     c->has_miss |= !is_hit;
-    c->is_miss_unconfirmed |= !is_hit;
+    c->is_miss_unconfirmed |=
+        !is_hit && (!c->uses_lookups || vtabi_lookups_get_arrival(c) > c->confirmed_at);
     if (c->has_snapshot &&
         node_txn_get_protection(c->link->session, c->binding->table) == NODE_PROTECT_RECORD)
         return base_err_set(err, BASE_E_CONFLICT,
@@ -668,6 +686,7 @@ static int confirm_misses(struct cursor *c, struct base_err *err)
     if (!c->is_miss_unconfirmed || !c->has_hit || vtabi_link_can(c->link, VTABI_REPORT_TRUNCATION))
         return BASE_OK;
     c->is_miss_unconfirmed = false;
+    c->confirmed_at = node_get_read_clock(c->link->session);
     BASE_TRY(node_refresh_schema(c->link->session, true, err));
     return check_table_intact(c, err);
 }
@@ -687,6 +706,8 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
         struct part_read *part = get_part(c, 0);
         if (c->has_single_rows && !part->is_unread)
             *live = (struct model_live_row){0};
+        else if (BASE_UNLIKELY(part->result != NULL))
+            rc = vtabi_lookups_next(c, part, live, err);
         else
             rc = node_read_next_or_batch(part->read, live,
                                          c->accepts_batches ? &c->row.vectors : NULL, err);
@@ -911,6 +932,13 @@ static void init_read_command(struct cursor *c)
     c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
 }
 
+int vtabi_cursor_prepare(struct cursor *c, int argc, sqlite3_value **argv, struct base_err *err)
+{
+    cursor_reset(c);
+    init_read_command(c);
+    return parse_filter_arguments(c, argc, argv, err);
+}
+
 /* Prepares the table for writes to the rows that the cursor is about to return. */
 static void reset_write_state(struct cursor *c)
 {
@@ -958,6 +986,8 @@ static int start_scan(struct cursor *c, const char *idx_str, int argc, sqlite3_v
     init_read_command(c);
     BASE_TRY(parse_filter_arguments(c, argc, argv, err));
     reset_write_state(c);
+    if (c->filter_calls > 1 && node_max_concurrent_reads(c->link->session) > 1)
+        BASE_TRY(vtabi_lookups_begin(c, argc, argv, err));
 
     c->eof = false;
     return advance(c, err);
@@ -971,7 +1001,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     (void)idx_num;
     base_err_clear(&err);
 
-    cursor_reset(c);
+    end_scan(c);
     c->filter_calls++;
     get_table(c)->host->filter_count++;
 

@@ -10,6 +10,10 @@
  * parts. */
 struct part_read {
     struct node_read *read;
+    /* The remembered result that supplies the rows while `read` is NULL, and otherwise receives
+     * them, and its current row. Both may be NULL (lookups.c). */
+    struct vtabi_result *result;
+    struct vtabi_saved_row *last;
     struct model_read cmd;
     struct model_range row_range; /* KEY plan: the range that selects the row */
     struct model_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
@@ -35,6 +39,7 @@ struct cursor {
     struct vtabi_request request;
     size_t next_part; /* index of the next part whose read is to be opened */
     struct vtabi_filter *filters;
+    size_t first_filter;                /* index of their first operand in xFilter's arguments */
     struct model_filter *index_filters; /* storage for cmd.filters: those that an index serves */
     const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
     struct vtabi_row row;
@@ -44,7 +49,7 @@ struct cursor {
     uint64_t visited_rows;      /* rows that the current read has yielded, before filtering */
     uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
-    struct base_buf image;      /* storage for result_row_image() */
+    struct base_buf image;      /* a scratch buffer, as for result_row_image() */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
     bool has_snapshot;     /* see NODE_PROTECT_SNAPSHOT; as of xFilter */
@@ -58,6 +63,10 @@ struct cursor {
     struct node_trail *trail;    /* see node_read_open_with_trail(); may be NULL */
     struct vtabi_ranked *ranked; /* sorts the rows if the plan has orders, and is otherwise NULL */
     struct vtabi_search *search; /* yields the rows if the plan has a MATCH, or NULL */
+    struct vtabi_lookups *lookups; /* see lookups.h; NULL before the second xFilter */
+    bool uses_lookups;             /* in the current scan */
+    /* When `ranked` last finished a read, and confirm_misses() last ran (node_get_read_clock()). */
+    uint64_t ranked_at, confirmed_at;
     /* For the slow-query log: the reads since the cursor was opened, and the first plan. */
     struct vtabi_usage usage;
     char outline[160];
@@ -68,6 +77,21 @@ static inline struct vtabi_table *get_table(const struct cursor *c)
     return (struct vtabi_table *)c->base.pVtab;
 }
 
+/* Returns the entry of the ring buffer that is `offset` places after the first open read. */
+static inline struct part_read *get_part(const struct cursor *c, unsigned offset)
+{
+    return &c->reads[(c->first_open + offset) & (c->read_capacity - 1)];
+}
+
+/* Ends the current scan, and prepares one of the same plan for these arguments without reading.
+ * Returns the errors of xFilter for invalid arguments. */
+BASE_MUST int vtabi_cursor_prepare(struct cursor *c, int argc, sqlite3_value **argv,
+                                   struct base_err *err);
+/* Sets part->cmd to the read command for the next part. Returns false if there is none. */
+bool vtabi_cursor_next_command(struct cursor *c, struct part_read *part);
+/* Opens a read like node_read_open(), for vtabi_link_release_read(). *read is NULL on failure. */
+BASE_MUST int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd,
+                                     struct node_read **read, struct base_err *err);
 /* Reads the next row before filtering, moving to the next part as needed. live->pkey is empty at
  * the end. */
 BASE_MUST int vtabi_cursor_read_row(struct cursor *c, struct model_live_row *live,

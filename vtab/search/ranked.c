@@ -56,6 +56,15 @@ void vtabi_ranked_rewind(struct vtabi_ranked *r)
     sqlite3_reset(r->statement);
 }
 
+void vtabi_ranked_peek(const struct vtabi_ranked *r, node_peek_fn *visit, void *ctx)
+{
+    for (size_t i = r->ranking.next; i < r->ranking.top.count; i++) {
+        const struct model_live_row *row = &r->ranking.top.entries[i]->row;
+        if (row->pkey.len && !visit(ctx, row))
+            return;
+    }
+}
+
 bool vtabi_ranked_is_approximate(const struct vtabi_ranked *r)
 {
     return !r->db && !r->ranking.is_complete && r->ranking.limit.count &&
@@ -299,6 +308,11 @@ static int complete_round(struct cursor *c, struct base_err *err)
  * common one is usually among the first rows in the order. Each attempt replaces the rows of the
  * previous one, so those of a round still come from a single read. */
 
+bool vtabi_ranked_is_small_lookup(const struct cursor *c)
+{
+    return has_other_lookup(c) && get_history(c)->match_count < SAMPLE_ROWS * KNOWN_GAIN;
+}
+
 /* Reads the rows of the lookup, up to `rows_max`, and notes how many it has in all. They arrive in
  * the order of their tokens, so the last token tells which share of them has been read. */
 static int look_up(struct cursor *c, uint64_t rows_max, bool *is_done, struct base_err *err)
@@ -364,7 +378,7 @@ static int read_round_with_lookup(struct cursor *c, struct base_err *err)
     bool is_done = false;
 
     /* In a cluster's transaction, the other rows of a probe could fail the COMMIT. */
-    if (!c->cmd.rank ||
+    if (!c->cmd.rank || c->uses_lookups ||
         (!c->has_snapshot && (!sqlite3_get_autocommit(get_table(c)->host->db) ||
                               c->link->joined_count || c->binding->table->options.transactional)))
         return look_up(c, UINT64_MAX, &is_done, err);

@@ -256,19 +256,6 @@ static bool is_within_bound(double distance, unsigned char op, sqlite3_value *op
                                               : distance >= bound;
 }
 
-static int bind_value(sqlite3_stmt *statement, int position, const struct model_sql_value *value)
-{
-    if (value->kind == MODEL_SQL_INTEGER)
-        return sqlite3_bind_int64(statement, position, value->integer);
-    if (value->kind == MODEL_SQL_REAL)
-        return sqlite3_bind_double(statement, position, value->real);
-    const char *bytes = value->bytes.len ? (const char *)value->bytes.data : "";
-    if (value->kind == MODEL_SQL_BLOB)
-        return sqlite3_bind_blob64(statement, position, bytes, value->bytes.len, SQLITE_TRANSIENT);
-    return sqlite3_bind_text64(statement, position, bytes, value->bytes.len, SQLITE_TRANSIENT,
-                               SQLITE_UTF8);
-}
-
 /* Sets *holds to whether a column that is not NULL matches the pattern of LIKE or GLOB. SQLite
  * decides, because a pragma or the application may have redefined the operator. */
 static int test_pattern(struct cursor *c, unsigned char op, const struct model_sql_value *value,
@@ -279,7 +266,7 @@ static int test_pattern(struct cursor *c, unsigned char op, const struct model_s
     sqlite3_stmt *test = NULL;
     const char *sql = is_like ? "SELECT ? LIKE ?" : "SELECT ? GLOB ?";
     int sqlite_rc = sqlite3_prepare_v2(db, sql, -1, &test, NULL);
-    if (sqlite_rc == SQLITE_OK && (sqlite_rc = bind_value(test, 1, value)) == SQLITE_OK &&
+    if (sqlite_rc == SQLITE_OK && (sqlite_rc = vtabi_bind_value(test, 1, value)) == SQLITE_OK &&
         (sqlite_rc = sqlite3_bind_value(test, 2, operand)) == SQLITE_OK)
         sqlite_rc = sqlite3_step(test);
     *holds = sqlite_rc == SQLITE_ROW && sqlite3_column_int(test, 0);

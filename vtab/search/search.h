@@ -3,6 +3,7 @@
 #ifndef VTAB_SEARCH_SEARCH_H
 #define VTAB_SEARCH_SEARCH_H
 
+#include "node/session/reuse.h"
 #include "vtab/read/cursor.h"
 
 /* Looks for a running statement that selects only the first value in the order of the cursor's
@@ -19,6 +20,11 @@ BASE_MUST int vtabi_ranked_open(struct cursor *c, const struct model_nearest *ne
 BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
 /* Returns to the first row. No more rows may have been taken than the first round was to have. */
 void vtabi_ranked_rewind(struct vtabi_ranked *ranked);
+/* Returns true if c->ranked sorts an index lookup that has lately had few rows. If the caller then
+ * sets c->uses_lookups, the lookup is read whole, with c->cmd as it is. */
+bool vtabi_ranked_is_small_lookup(const struct cursor *c);
+/* Implements vtabi_lookups_peek() with the remaining rows of the current round. */
+void vtabi_ranked_peek(const struct vtabi_ranked *r, node_peek_fn *visit, void *ctx);
 /* Returns true if the current row comes from a round that may have missed rows. */
 bool vtabi_ranked_is_approximate(const struct vtabi_ranked *ranked);
 /* Returns true if a row that sorts before the current one may not have been returned. */

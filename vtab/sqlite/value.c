@@ -90,6 +90,21 @@ void vtabi_value_get_numeric(sqlite3_value *in, struct model_sql_value *out)
 
 /* Results are always SQLITE_TRANSIENT, because min(), max() and GROUP BY keep a SQLITE_STATIC
  * pointer past xNext. SQLite copies the value into memory that its register already owns. */
+int vtabi_bind_value(sqlite3_stmt *statement, int position, const struct model_sql_value *value)
+{
+    if (value->kind == MODEL_SQL_NULL)
+        return sqlite3_bind_null(statement, position);
+    if (value->kind == MODEL_SQL_INTEGER)
+        return sqlite3_bind_int64(statement, position, value->integer);
+    if (value->kind == MODEL_SQL_REAL)
+        return sqlite3_bind_double(statement, position, value->real);
+    const char *bytes = value->bytes.len ? (const char *)value->bytes.data : "";
+    if (value->kind == MODEL_SQL_BLOB)
+        return sqlite3_bind_blob64(statement, position, bytes, value->bytes.len, SQLITE_TRANSIENT);
+    return sqlite3_bind_text64(statement, position, bytes, value->bytes.len, SQLITE_TRANSIENT,
+                               SQLITE_UTF8);
+}
+
 void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value)
 {
     switch (value->kind) {

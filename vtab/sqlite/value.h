@@ -33,6 +33,8 @@ void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes);
 /* Appends the key for which hex() returns `in`. Returns INVALID if there is none or if it is
  * shorter than a token, or NOMEM or LIMIT. After a failure the contents of `out` are unchanged. */
 BASE_MUST int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out);
+/* Binds a copy of the value to a parameter, and returns an SQLite result code. */
+int vtabi_bind_value(sqlite3_stmt *statement, int position, const struct model_sql_value *value);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
 void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value);
 /* Does the same for text, whose `kind` is MODEL_SQL_TEXT or MODEL_SQL_JSON. */

@@ -1,0 +1,32 @@
+/* What a reader needs in order to keep the results of remote reads, or to open reads before it
+ * knows that it needs them (docs/decisions/0138). All functions run on the session's thread. */
+#ifndef NODE_SESSION_REUSE_H
+#define NODE_SESSION_REUSE_H
+
+#include "node/client.h"
+
+/* Returns false if each read of the table must be made exactly when it is needed, because opening
+ * it takes a Paxos promise or validates earlier reads. */
+bool node_may_reuse_reads(struct node_session *session, const struct model_table *table);
+/* Returns a number that changes when the session may have written the table, has undone writes or
+ * has discarded its record of reads, and in the child of a fork. */
+uint64_t node_get_read_version(const struct node_session *session, const struct model_table *table);
+/* Returns a number that changes before the trail, which may be NULL, can lose a recent page. A row
+ * that was read under another number must be read again for a later write to check it. */
+uint64_t node_trail_get_version(const struct node_trail *trail);
+
+/* Returns the session's logical clock, which advances with each page that it receives. */
+uint64_t node_get_read_clock(const struct node_session *session);
+/* Returns a time on that clock by which the current row of the open read had arrived. */
+uint64_t node_read_get_arrival(const struct node_read *read);
+
+/* Waits for the first page of an open read, and returns the length of the current page in bytes, or
+ * 0 if there is none. It records no row, and leaves any error to node_read_next(). */
+size_t node_read_await(struct node_read *read);
+/* Does the same, and passes the stored rows of that page to `visit`, from the first until it
+ * returns false. The read keeps its position. The rows are only a hint: they lack the transaction's
+ * writes, and a failure omits some silently. A local read has no pages. */
+typedef bool node_peek_fn(void *ctx, const struct model_live_row *row);
+void node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx);
+
+#endif
