@@ -27,6 +27,7 @@ enum {
     LIST_LENGTH = 4, /* SQLite does not report the length of an IN list */
 
     TABLE_ROWS_MIN = 16,
+    REMEMBERED_ROWS = 50000,
     REPLAN_FACTOR = 4,
     REFRESH_INTERVAL_MS = 5000,
 };
@@ -259,16 +260,23 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     if (is_refused || !access->binding)
         return;
 
+    const enum node_distance distance = node_get_distance(table->link->node);
     if (plan->kind == VTABI_PLAN_KEY)
         e.lookups = plan->in ? LIST_LENGTH : 1;
-    else if (!plan->unique)
+    else if (!plan->unique || distance != NODE_IN_PROCESS)
         e.size = get_table_size(table);
     e.rows = plan->kind == VTABI_PLAN_SCAN ? e.size.total : e.size.per_key;
+    if (plan->unique)
+        e.rows = 1;
     apply_terms(&e);
     e.rows = fmax(e.rows, 1) * e.lookups;
 
-    const struct prices *prices = &prices_by_distance[node_get_distance(table->link->node)];
-    double cost = e.lookups * prices->lookup + e.rows * prices->scanned_row;
+    const struct prices *prices = &prices_by_distance[distance];
+
+    /* A cursor remembers its lookups, so most of those in a small table need no request. */
+    const double lookup = fmax(prices->lookup * fmin(1, e.size.total / REMEMBERED_ROWS),
+                               prices_by_distance[NODE_IN_PROCESS].lookup);
+    double cost = e.lookups * lookup + e.rows * prices->scanned_row;
     if (plan->kind == VTABI_PLAN_SCAN)
         cost = price_scan(&e, prices) * (needs_keys(access->binding) ? UNVALIDATED_FACTOR : 1);
 
@@ -277,7 +285,7 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     /* Terms rarely exclude all rows, but each must still lower the estimate. */
     const double kept = e.rows * e.selectivity;
     info->estimatedRows =
-        (sqlite3_int64)fmax(1, (kept < 1 ? pow(kept, 0.25) : kept) * e.scale + 0.5);
+        (sqlite3_int64)fmax(1, (kept < 1 ? pow(kept, 0.25) : kept) * e.scale + 0.75);
 
     /* Only these plans can have been preferred to others because of a size. */
     if (e.unusable_count && !plan->unique && plan->kind != VTABI_PLAN_KEY) {
