@@ -19,7 +19,8 @@
  * 6. A scan that only its LIMIT permits fails when it reaches a row beyond VTABI_SCAN_ROWS_MAX.
  *    Rows that the filters reject count too, since the store and the cluster do not filter.
  * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
- *    through its selected rows. */
+ *    through its selected rows.
+ * 8. From the second xFilter on, remote parts may be remembered or prefetched (lookups.h). */
 #include "vtab/plan/cost.h"
 #include "vtab/read/lookups.h"
 #include "vtab/search/search.h"
@@ -62,6 +63,7 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     c->next_open = table->host->cursors;
     table->host->cursors = c;
     c->eof = true;
+    c->opened_at = table->host->filter_count;
     table->newest_cursor = c;
     *out = &c->base;
     return SQLITE_OK;
@@ -201,6 +203,8 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
      * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
      * record of earlier reads and the count of xFilter calls. */
     if (next && next != c && next->filter_calls == 0) {
+        if (c->lookups && next->opened_at != table->host->filter_count)
+            vtabi_lookups_free(c); /* `next` may belong to another statement */
         struct cursor fresh = *next;
         *next = *c;
         next->next_open = fresh.next_open;
@@ -339,7 +343,8 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 {
     const size_t count = c->plan.filter_count;
     const bool pushes_all = c->plan.is_search && vtabi_link_can(c->link, VTABI_FILTER_ROWS);
-    /* With an index, a lookup could not tell an absent row from one that does not match. */
+    /* With an index, a lookup could not tell an absent row from one that does not match, and
+     * could not be remembered for other operands. */
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
         ((c->notes_values || c->lookups) && vtabi_cursor_looks_up_rows(c)))
         return BASE_OK;

@@ -56,6 +56,7 @@ struct cursor {
     bool has_single_rows;  /* each part is one row of a standalone store, so it ends after that */
     bool notes_values;     /* see NODE_PROTECT_VALUES */
     bool accepts_batches;  /* batches provide all that the statement reads */
+    uint64_t opened_at;    /* host->filter_count at xOpen */
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */
     /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
     bool has_hit, has_miss;

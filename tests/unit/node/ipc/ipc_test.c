@@ -644,6 +644,10 @@ TEST(malformed_requests_are_refused)
         if (len)
             request[0] = (uint8_t)(i % 2 ? NODEI_REQUEST_PAGE
                                          : i % 9); /* ADMIN is skipped: it could have an effect */
+        if (len > 2 && i % 4 == 1) {
+            request[0] = NODEI_REQUEST_PAGES;
+            request[1] = (uint8_t)(request[1] % len); /* the length of its first request */
+        }
         if (len && request[0] == NODEI_REQUEST_ADMIN)
             continue;
         ck_assert_int_eq(nodei_handle_request(&answerer, base_slice(request, len), &answer), 0);
