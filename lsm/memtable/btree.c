@@ -457,6 +457,10 @@ size_t lsmi_btree_list_following(const struct lsmi_btree_cursor *cursor,
     for (const struct lsmi_btree_node *leaf = cursor->leaf; leaf && count < max;
          leaf = leaf->next) {
         __builtin_prefetch(leaf->next);
+        /* The next leaf has its items at the same offset. */
+        for (size_t i = 0; i < leaf->cap; i += 64 / sizeof *out)
+            __builtin_prefetch((const void *)((uintptr_t)leaf->next +
+                                              ((uintptr_t)&node_items(leaf)[i] - (uintptr_t)leaf)));
         while (at < leaf->count && count < max)
             out[count++] = node_items(leaf)[at++];
         at = 0;

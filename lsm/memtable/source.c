@@ -560,12 +560,19 @@ static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
     return true;
 }
 
+/* Prefetches a partition with its key, or a row with the beginning of its first version. */
+static inline void prefetch_item(const void *item)
+{
+    __builtin_prefetch(item);
+    __builtin_prefetch((const void *)((uintptr_t)item + 63));
+}
+
 /* Gathers within the current shard. Partitions lie in the order of their writes, so they are
- * prefetched, each with the first row that follows it. */
+ * prefetched, and then their first rows, from which index entries may separate them. */
 static int source_gather(struct model_source *base, struct model_entries *list,
                          struct base_err *err)
 {
-    enum { DISTANCE = 12 };
+    enum { DISTANCE = 24 };
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     const struct lsmi_btree *tree = &src->mt->shards[src->shard].partitions;
     struct lsmi_btree_item *items[MODEL_SPAN_ROWS_MAX];
@@ -581,11 +588,12 @@ static int source_gather(struct model_source *base, struct model_entries *list,
 
     for (size_t i = 0, fetched = 0; i < count && !model_entries_are_full(list); i++) {
         for (; fetched < count && fetched < i + DISTANCE; fetched++)
-            for (uintptr_t offset = 0; offset < 3 * 64; offset += 64)
-                __builtin_prefetch((const void *)((uintptr_t)items[fetched] + offset));
+            prefetch_item(items[fetched]);
+        if (i + DISTANCE / 2 < count)
+            prefetch_item(((struct lsmi_mt_partition *)(void *)items[i + DISTANCE / 2])->rows.root);
 
         struct lsmi_mt_partition *part = (void *)items[i];
-        if (model_token_get(part->key) > src->cmd->token_upto ||
+        if ((int64_t)(base_get_be64(part->key) ^ UINT64_C(1) << 63) > src->cmd->token_upto ||
             !gather_partition(part, src->seq[src->shard], list))
             break;
         src->part = part;

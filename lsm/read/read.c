@@ -174,7 +174,7 @@ static int read_next_span(struct model_source *base, uint32_t rows_max, struct m
     *out = (struct model_span){0};
     if (s->version && !s->indexed)
         BASE_TRY(s->merge->ops->span(s->merge, rows_max, out, err));
-    s->activity.rows += out->count;
+    s->activity.rows += out->count - out->dead_count;
     return BASE_OK;
 }
 

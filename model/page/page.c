@@ -12,6 +12,7 @@
 #include "base/checksum.h"
 #include "model/page/block.h"
 #include "model/row/read.h"
+#include "model/row/span.h"
 #include "model/type/key.h"
 
 /* One decoded record of a page. */
@@ -69,6 +70,37 @@ static bool get_record(struct base_reader *in, struct record *out)
         break; /* these are flags, not record types */
     }
     return false;
+}
+
+/* Decodes a ROW record whose key is below 128 bytes and whose row is below 16 KiB. Returns false,
+ * and consumes nothing, if anything else follows. */
+__attribute__((always_inline)) static inline bool
+get_row_record(struct base_reader *in, struct base_slice *ckey, struct base_slice *row)
+{
+    const uint8_t *p = in->next;
+    if (in->end - p < 2 || p[0] != MODEL_PAGE_ROW || p[1] >= 0x80 || in->end - p < 4 + p[1])
+        return false;
+    *ckey = base_slice(p + 2, p[1]);
+
+    p += 2 + p[1];
+    *row = p[0] < 0x80 ? base_slice(p + 1, p[0]) : base_slice(p + 2, p[0] - 0x80u + 0x80u * p[1]);
+    if (row->len >= 0x80 * 0x80 || row->len > (size_t)(in->end - row->data))
+        return false;
+    in->next = row->data + row->len;
+    return true;
+}
+
+/* Decodes the key of a PARTITION record with the given flags in the same way. */
+__attribute__((always_inline)) static inline bool
+get_partition_record(struct base_reader *in, unsigned flags, struct base_slice *pkey)
+{
+    const uint8_t *p = in->next;
+    if (in->end - p < 2 || p[0] != (MODEL_PAGE_PARTITION | flags) || p[1] >= 0x80 ||
+        in->end - p < 2 + p[1])
+        return false;
+    *pkey = base_slice(p + 2, p[1]);
+    in->next = p + 2 + p[1];
+    return true;
 }
 
 /* Compares two clustering keys in the direction of the read. */
@@ -139,6 +171,42 @@ static bool check_item(struct validator *c, const struct record *record)
     return true;
 }
 
+/* Works like model_pkey_is_valid(), but needs no call for a key of up to eight nonzero bytes. */
+static inline bool is_valid_pkey(struct base_slice pkey)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+    if (pkey.len < 11 || pkey.len > 18 || base_get_be16(pkey.data + pkey.len - 2) != 1)
+        return model_pkey_is_valid(pkey);
+
+    const uint64_t bytes = base_get_le64(pkey.data + pkey.len - 10);
+    return BASE_LIKELY(!((bytes - ones) & ~bytes & ones << 7)) || model_pkey_is_valid(pkey);
+}
+
+/* Accepts the following partitions as long as they are evidently valid, each up to its first row.
+ * This is a shortcut for tables with one row in each partition. It leaves every doubt to
+ * check_partition() and check_item(). */
+__attribute__((noinline)) static void pass_plain_partitions(struct validator *c,
+                                                            struct base_reader *in)
+{
+    struct base_reader ahead = *in;
+    struct base_slice pkey, ckey, row;
+    uint64_t token = base_get_be64(c->pkey.data);
+
+    while (get_partition_record(&ahead, 0, &pkey) && is_valid_pkey(pkey) &&
+           token < base_get_be64(pkey.data) && get_row_record(&ahead, &ckey, &row) &&
+           model_ckey_is_valid(ckey, true)) {
+        const bool is_bare = row.len == MODEL_ROW_HEAD_LEN && row.data[0] == MODEL_ROW_LIVENESS &&
+                             (int64_t)base_get_le64(row.data + 1) != MODEL_TS_NONE;
+        if (!is_bare && !model_row_check(row))
+            return;
+
+        token = base_get_be64(pkey.data);
+        c->pkey = pkey;
+        c->ckey = ckey;
+        in->next = ahead.next;
+    }
+}
+
 /* Validates the structure and the keys of a columnar block. Fails with CORRUPT or NOMEM. */
 static int check_block(struct validator *c, const struct record *record)
 {
@@ -194,6 +262,8 @@ int model_page_validate(struct base_slice page, bool reversed, bool allows_block
         if (record.tag == MODEL_PAGE_ROW || record.tag == MODEL_PAGE_MARKER) {
             if (!check_item(&c, &record))
                 return BASE_E_CORRUPT;
+            if (base_reader_left(&in) && *in.next == MODEL_PAGE_PARTITION && can_end_partition(&c))
+                pass_plain_partitions(&c, &in);
         } else if (record.tag == MODEL_PAGE_PARTITION) {
             if (!check_partition(&c, &record))
                 return BASE_E_CORRUPT;
@@ -267,6 +337,7 @@ int model_page_end_compare(const struct model_page_end *a, const struct model_pa
 struct page_source {
     struct model_source source;
     struct base_reader in;
+    const uint8_t *partition_at; /* the record of the current partition */
     bool reversed, bounded, items_ended, at_end;
     /* If `bounded`, where to stop. An empty `closing_ckey` includes the whole partition. */
     struct base_slice upto_pkey, closing_ckey;
@@ -318,6 +389,7 @@ static int page_next_partition(struct model_source *source, struct model_partiti
     s->block.begin = s->block.end;
 
     while (!s->at_end) {
+        s->partition_at = s->in.next;
         if (!get_record(&s->in, &record))
             return fail_corrupt(s, err);
         if (is_item(&record))
@@ -434,6 +506,65 @@ static int page_batch(struct model_source *source, const struct model_batch_limi
     return BASE_OK;
 }
 
+/* Lists the partition tombstone that `in` begins with. Returns its end, or NULL if out of memory. */
+static const uint8_t *gather_deletion(struct base_reader in, struct model_entry *entry,
+                                      struct base_arena *arena)
+{
+    struct model_deletion *deletion = base_arena_alloc(arena, sizeof *deletion);
+    entry->row = (const uint8_t *)deletion;
+    return deletion && model_deletion_get(&in, deletion) ? in.next : NULL;
+}
+
+/* Implements model_source_ops.gather. It may also be called directly after partition(), and then
+ * gives that partition back first.
+ *
+ * The entries point into the page. The function therefore leaves the page's last partition, which the
+ * next page may continue, and marks the list as full. Its owner then reads no further until it has
+ * consumed the entries. */
+static int page_gather(struct model_source *source, struct model_entries *restrict list,
+                       struct base_err *err)
+{
+    struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
+    if (!s->items_ended)
+        s->in.next = s->partition_at;
+    s->items_ended = true;
+    if (s->bounded || s->at_end)
+        return BASE_OK;
+
+    struct base_reader in = s->in;
+    struct base_slice pkey, ckey, row;
+    struct model_entry *const first = list->items + list->count, *const end =
+                                                                     list->items + list->count_max;
+    struct model_entry *entry = first, *whole = first;
+    while (entry < end) {
+        const bool is_deleted = *in.next == (MODEL_PAGE_PARTITION | MODEL_PAGE_DELETION);
+        if (!get_partition_record(&in, is_deleted ? MODEL_PAGE_DELETION : 0, &pkey))
+            break;
+
+        const struct model_entry key = {.token = base_get_be64(pkey.data),
+                                        .key = pkey.data + sizeof key.token,
+                                        .key_len = (uint32_t)(pkey.len - sizeof key.token)};
+        if (BASE_UNLIKELY(is_deleted)) {
+            *entry = key;
+            if (!(in.next = gather_deletion(in, entry++, &list->arena)))
+                return base_err_no_memory(err, "page");
+        }
+        while (entry < end && get_row_record(&in, &ckey, &row))
+            model_entry_set_row(entry++, &key, ckey, row,
+                                model_entry_flags_are_permanent(row.data[0]));
+
+        if ((*in.next & 0x0F) != MODEL_PAGE_PARTITION)
+            break;
+        s->in.next = in.next;
+        whole = entry;
+    }
+
+    list->count += (uint32_t)(whole - first);
+    if (whole > first)
+        list->size_bytes = MODEL_ENTRIES_BYTES_MAX;
+    return BASE_OK;
+}
+
 static void page_close(struct model_source *source)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
@@ -441,8 +572,11 @@ static void page_close(struct model_source *source)
     free(s);
 }
 
-static const struct model_source_ops page_source_ops = {
-    .partition = page_next_partition, .next = page_next, .close = page_close, .batch = page_batch};
+static const struct model_source_ops page_source_ops = {.partition = page_next_partition,
+                                                        .next = page_next,
+                                                        .close = page_close,
+                                                        .batch = page_batch,
+                                                        .gather = page_gather};
 
 int model_page_open_source(struct base_slice page, bool reversed, const struct model_page_end *upto,
                            struct model_source **out, struct base_err *err)

@@ -13,7 +13,9 @@
  *  4. The closing marker and the end record always fit, because each item leaves enough free space
  *     for them, including the copies of its keys.
  *  5. With hashing, a batch adds the same hashes and ends the page at the same row as its rows
- *     would one by one. If only the digest is wanted, records have keys but no rows. */
+ *     would one by one. If only the digest is wanted, records have keys but no rows.
+ *  6. A span adds the same bytes and ends the page at the same row as its partitions would one by
+ *     one. */
 #include "base/checksum.h"
 #include "model/columnar/columnar.h"
 #include "model/page/block.h"
@@ -21,6 +23,8 @@
 #include "model/page/projection.h"
 #include "model/page/row_hash.h"
 #include "model/row/read.h"
+#include "model/row/span.h"
+#include "model/schema/table.h"
 #include "model/type/key.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
@@ -34,6 +38,11 @@
 #define LARGE_ROW_BYTES ((size_t)4 << 20)
 #define LARGE_STATIC_BYTES ((size_t)64 << 10)
 #define BATCH_BACKOFF_MAX 32 /* the most items between two requests for a batch */
+#define SPAN_WAIT 8          /* consecutive narrow partitions after which spans are requested */
+#define SPAN_ROWS_MAX 256    /* so that the rows stay in the CPU's caches until they are written */
+#define SPAN_ROWS_MIN 16     /* fewer rows do not repay the cost of reading ahead */
+#define SPAN_ROW_BYTES_MAX 1024 /* nor do rows that are larger on average */
+#define SHORT_LEN_MAX 0x7f      /* the greatest length whose varint has one byte */
 
 void model_page_begin(struct model_page_writer *w, bool reversed, int64_t now_s,
                       int64_t gc_before_s, const struct model_page_limits *limits,
@@ -64,6 +73,13 @@ void model_page_allow_blocks(struct model_page_writer *w, enum model_page_blocks
     BASE_ASSERT(!w->has_content);
     w->blocks = blocks;
     w->batch_wait = w->batch_backoff = 1;
+}
+
+void model_page_allow_spans(struct model_page_writer *w, const struct model_read *cmd,
+                            const struct model_table *table)
+{
+    w->takes_spans = model_span_serves(cmd, table) && w->limits.partition_rows_max == UINT64_MAX &&
+                     !table->static_count && !model_table_has_counters(table);
 }
 
 void model_page_hash_content(struct model_page_writer *w, enum model_page_hashing hashing)
@@ -615,23 +631,225 @@ static int add_partition(struct model_page_writer *w, struct model_source *sourc
     return BASE_OK;
 }
 
+/* Spans. */
+
+/* Copies a few bytes and returns the end of the copy. Most keys need no call of memcpy(). */
+static inline uint8_t *put_short(uint8_t *p, const uint8_t *from, size_t len)
+{
+    if (len == 1) {
+        *p = *from;
+    } else if (len >= 8 && len <= 16) {
+        memcpy(p, from, 8);
+        memcpy(p + len - 8, from + len - 8, 8);
+    } else {
+        memcpy(p, from, len);
+    }
+    return p + len;
+}
+
+/* Writes the cells that prepare_row() leaves of a row whose only flag is LIVENESS, after the header at
+ * `row`. Returns the length of the result, which is at most that of the original, or SIZE_MAX at a cell that is not plain. */
+__attribute__((noinline)) static size_t
+put_plain_cells(const struct model_page_writer *w, const struct model_entry *entry, uint8_t *row)
+{
+    struct model_cells it = {
+        .reader = {entry->row + MODEL_ROW_HEAD_LEN, entry->row + entry->row_len}};
+    struct base_slice value = {0};
+    uint32_t previous = 0;
+    if (!w->columns)
+        return (size_t)(put_short(row, entry->row, entry->row_len) - row);
+
+    uint8_t *p = row + MODEL_ROW_HEAD_LEN;
+    for (const uint32_t *id = w->columns; id < w->columns + w->column_count; id++) {
+        while (it.column < *id && it.reader.next < it.reader.end)
+            if (!model_cells_next_plain(&it, &value) || !value.len)
+                return SIZE_MAX;
+        if (it.column != *id || !value.len)
+            continue;
+
+        p = base_put_varint(p, *id - previous);
+        *p++ = 0; /* the cell's flags */
+        p = base_put_bytes(p, value);
+        previous = *id;
+    }
+    return (size_t)(p - row);
+}
+
+/* Adds the entries from `at` on while they are rows of the most common kind, which are short and have
+ * one timestamp, and while the page has room. Returns the first entry that is left. Each entry
+ * after the first must begin a partition, and so does the first unless `is_written` is set. */
+__attribute__((noinline)) static uint32_t add_plain_rows(struct model_page_writer *restrict w,
+                                                         const struct model_span *restrict span,
+                                                         uint32_t at, bool is_written)
+{
+    /* This exceeds what reserve_item() demands for any of these rows. */
+    const size_t margin = 2 * SPAN_ROW_BYTES_MAX;
+    if (w->hashing || w->out->cap < margin || w->omitted_bytes >= MODEL_PAGE_OMITTED_BYTES_MAX / 2)
+        return at;
+    size_t stop = w->out->cap - margin;
+    if (stop > w->start && stop - w->start > w->limits.bytes_max)
+        stop = w->start + w->limits.bytes_max;
+
+    /* A row whose first cell comes after all requested columns keeps only its header. */
+    const uint32_t first = at, id_max = !w->columns       ? UINT32_MAX
+                                        : w->column_count ? w->columns[w->column_count - 1]
+                                                          : 0;
+    uint8_t *const data = w->out->data, *end = data + w->out->len, *ckey = NULL;
+    for (uint64_t token = ~span->rows[at]->token; at < span->count && end < data + stop; at++) {
+        const struct model_entry *restrict entry = span->rows[at];
+        const size_t pkey_len = sizeof token + entry->key_len;
+        if (entry->token == token || !entry->ckey_len ||
+            entry->row_len - MODEL_ROW_HEAD_LEN > SPAN_ROW_BYTES_MAX ||
+            *entry->row != MODEL_ROW_LIVENESS || (pkey_len | entry->ckey_len) > SHORT_LEN_MAX)
+            break;
+
+        uint8_t *p = end;
+        token = entry->token;
+        if (!is_written) {
+            *p++ = MODEL_PAGE_PARTITION;
+            *p++ = (uint8_t)pkey_len;
+            base_put_be64(p, token);
+            p = put_short(p + sizeof token, entry->key, entry->key_len);
+        }
+        *p++ = MODEL_PAGE_ROW;
+        *p++ = (uint8_t)entry->ckey_len;
+        uint8_t *row = put_short(p, entry->ckey, entry->ckey_len) + 1;
+        size_t len = MODEL_ROW_HEAD_LEN;
+        memcpy(row, entry->row, len);
+        if (entry->row_len > len && (entry->row[len] & 0x7fu) <= id_max &&
+            (len = put_plain_cells(w, entry, row)) > SHORT_LEN_MAX)
+            break;
+
+        row[-1] = (uint8_t)len;
+        w->omitted_bytes += entry->row_len - len;
+        end = row + len;
+        ckey = p;
+        is_written = false;
+    }
+    if (!ckey)
+        return at;
+
+    /* A partition's key ends two bytes before the key of its first row. */
+    w->ckey_at = (size_t)(ckey - data);
+    w->ckey_len = ckey[-1];
+    if (w->ckey_at > w->out->len + 2) {
+        w->pkey_len = sizeof(uint64_t) + span->rows[at - 1]->key_len;
+        w->pkey_at = w->ckey_at - 2 - w->pkey_len;
+        w->partition_rows = 0;
+    }
+    w->partition_rows++;
+    w->rows += at - first;
+    w->out->len = (size_t)(end - data);
+    return at;
+}
+
+/* Adds any row or partition tombstone of a span. `pkey` is working space. */
+static int add_entry(struct model_page_writer *w, struct partition *partition,
+                     const struct model_entry *entry, struct base_buf *pkey, bool *live,
+                     struct base_err *err)
+{
+    base_buf_reset(pkey);
+    BASE_TRY(base_err_explain(err, model_entry_put_pkey(entry, pkey), "encode page"));
+    partition->pkey = base_buf_view(pkey);
+
+    if (!entry->ckey_len) {
+        struct model_partition from = {.pkey = partition->pkey};
+        memcpy(&from.deletion, entry->row, sizeof from.deletion);
+        return begin_partition(w, &from, partition, NULL, err);
+    }
+
+    struct model_item item = {.kind = MODEL_ITEM_ROW,
+                              .ckey = {entry->ckey, entry->ckey_len},
+                              .row = {entry->row, entry->row_len}};
+    return add_row_or_marker(w, partition, &item, live, err);
+}
+
+/* Adds a span to a page that already has content, until a limit is reached. The span must not exceed
+ * the limit on rows. */
+static int add_span(struct model_page_writer *w, const struct model_span *span,
+                    struct base_buf *pkey, struct base_err *err)
+{
+    struct partition partition = {0};
+
+    for (uint32_t i = 0; i < span->count; i++) {
+        const struct model_entry *entry = span->rows[i];
+        if (i == 0 || !model_entries_share_partition(span->rows[i - 1], entry)) {
+            partition.deletion = MODEL_DELETION_NONE;
+            partition.written = w->static_counted = false;
+            w->partition_rows = w->ckey_len = 0;
+        }
+
+        const uint32_t next = add_plain_rows(w, span, i, partition.written);
+        if (next > i) {
+            partition.written = true;
+            i = next - 1;
+            continue;
+        }
+
+        bool live = false;
+        BASE_TRY(add_entry(w, &partition, entry, pkey, &live, err));
+        if (w->ended)
+            return BASE_OK;
+        w->rows += live;
+        w->partition_rows += live;
+    }
+
+    w->ckey_len = 0; /* the last partition is whole */
+    return BASE_OK;
+}
+
+/* Returns the number of rows that will probably fit into the page, judging by those that it has. */
+static uint64_t estimate_rows_left(const struct model_page_writer *w)
+{
+    const uint64_t size = w->hashing ? w->nominal_size : w->out->len - w->start;
+    if (size >= w->limits.bytes_max || is_full(w) ||
+        size + w->omitted_bytes >= w->rows * SPAN_ROW_BYTES_MAX)
+        return 0;
+
+    const uint64_t by_size = (w->limits.bytes_max - size) / (size / w->rows + 1),
+                   by_count = w->limits.rows_max - w->rows;
+    return by_size < by_count ? by_size : by_count;
+}
+
+/* Adds spans until the source refuses or the page is nearly full. */
+__attribute__((noinline)) static int add_spans(struct model_page_writer *w,
+                                               struct model_source *source, struct base_buf *pkey,
+                                               struct base_err *err)
+{
+    struct model_span span = {.consumed_count = 1};
+
+    for (uint64_t left;
+         span.consumed_count && !w->ended && (left = estimate_rows_left(w)) >= SPAN_ROWS_MIN;) {
+        const uint32_t rows_max = left < SPAN_ROWS_MAX ? (uint32_t)left : SPAN_ROWS_MAX;
+        BASE_TRY(source->ops->span(source, rows_max, &span, err));
+        BASE_TRY(add_span(w, &span, pkey, err));
+    }
+    return BASE_OK;
+}
+
 int model_page_add(struct model_page_writer *w, struct model_source *source,
                    struct base_slice continued, uint64_t rows_before, struct base_err *err)
 {
     struct model_partition from;
-    struct base_buf static_row;
+    struct base_buf space; /* holds a static row, or a key of a span */
+    uint64_t narrow_count = 0;
     int rc = BASE_OK;
     w->continued = continued;
     w->rows_before = rows_before;
-    base_buf_init(&static_row, ROW_LEN_MAX);
+    base_buf_init(&space, ROW_LEN_MAX);
     for (bool first = true; rc == BASE_OK && !w->ended; first = false) {
         rc = source->ops->partition(source, &from, err);
         if (rc != BASE_OK || from.pkey.len == 0)
             break;
         w->partition_rows = first && base_slice_equal(from.pkey, continued) ? rows_before : 0;
-        rc = add_partition(w, source, &from, &static_row, err);
+        rc = add_partition(w, source, &from, &space, err);
+
+        if (rc != BASE_OK || !w->takes_spans || w->partition_rows > MODEL_NARROW_ROWS_MAX)
+            narrow_count = 0;
+        else if (++narrow_count % SPAN_WAIT == 0 && source->ops->span)
+            rc = add_spans(w, source, &space, err);
     }
-    base_buf_fini(&static_row);
+    base_buf_fini(&space);
     return rc;
 }
 

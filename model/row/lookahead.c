@@ -77,6 +77,8 @@ static int copy_head(struct model_lookahead *a, struct base_err *err)
         entry.row_len = (uint32_t)item->row.len;
         if (!entry.ckey || !entry.row)
             return base_err_no_memory(err, "read");
+        entry.is_permanent =
+            entry.row_len >= MODEL_ROW_HEAD_LEN && model_entry_flags_are_permanent(*entry.row);
         list->items[list->count++] = entry;
     }
 }
@@ -131,12 +133,6 @@ int model_lookahead_skip_partition(struct model_lookahead *a, struct base_err *e
 
 /* The ordinary operations. */
 
-static bool is_same_partition(const struct model_entry *a, const struct model_entry *b)
-{
-    return a->token == b->token &&
-           base_slice_equal(base_slice(a->key, a->key_len), base_slice(b->key, b->key_len));
-}
-
 static int lookahead_partition(struct model_source *src, struct model_partition *out,
                                struct base_err *err)
 {
@@ -151,7 +147,8 @@ static int lookahead_partition(struct model_source *src, struct model_partition 
         a->end = a->list.count;
         *out = a->head;
     } else {
-        while (a->end < a->whole_count && is_same_partition(&items[a->at], &items[a->end]))
+        while (a->end < a->whole_count &&
+               model_entries_share_partition(&items[a->at], &items[a->end]))
             a->end++;
         base_buf_reset(&a->pkey);
         BASE_TRY(base_err_explain(err, model_entry_put_pkey(&items[a->at], &a->pkey), "read"));

@@ -776,6 +776,7 @@ static int merge_partition(struct model_source *src, struct model_partition *out
 static int begin_spans(struct merge *m, struct base_err *err)
 {
     struct model_purge purge = m->options.purge;
+    purge.live_only = !m->options.keep_tombstones;
     purge.tombstone_count = m->options.dead ? &m->options.dead->tombstones : NULL;
 
     if (!(m->spans = model_span_merger_new(m->input_count, &purge)))
@@ -796,7 +797,7 @@ static int merge_span(struct model_source *src, uint32_t rows_max, struct model_
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     const struct model_merge_options *options = &m->options;
     *out = (struct model_span){0};
-    if (m->failed || options->keep_tombstones || options->keep_empty || options->tombstones)
+    if (m->failed || options->purgeable_ts || options->keep_empty || options->tombstones)
         return BASE_OK;
 
     if (!m->spans)
@@ -815,6 +816,7 @@ static int merge_span(struct model_source *src, uint32_t rows_max, struct model_
     m->active_count = m->input_count;
     m->partitions.count = 0;
     m->at_end = true;
+    m->has_first = false;
     return m->failed = model_span_merger_next(m->spans, rows_max, out, err);
 }
 

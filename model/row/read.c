@@ -598,13 +598,18 @@ static int request_batch(struct model_rows *rows, struct model_batch *batch, str
     return rc;
 }
 
+bool model_span_serves(const struct model_read *cmd, const struct model_table *table)
+{
+    return !cmd->pkey.len && !cmd->reversed && !table->view && cmd->slices.count == 1 &&
+           !cmd->slices.ranges[0].lo.len && !cmd->slices.ranges[0].hi.len;
+}
+
 bool model_rows_supports_spans(const struct model_rows *rows)
 {
     const struct model_read *cmd = rows->cmd;
-    return rows->source->ops->span && !cmd->pkey.len && !cmd->reversed && !rows->table->view &&
-           cmd->slices.count == 1 && !cmd->slices.ranges[0].lo.len &&
-           !cmd->slices.ranges[0].hi.len && cmd->partition_row_limit == UINT64_MAX &&
-           cmd->size_bytes_max == UINT64_MAX && !rows->more && !rows->last.len;
+    return rows->source->ops->span && model_span_serves(cmd, rows->table) &&
+           cmd->partition_row_limit == UINT64_MAX && cmd->size_bytes_max == UINT64_MAX &&
+           !rows->more && !rows->last.len;
 }
 
 /* Asks the source for a span with live rows if one is due, and decides when to ask again. */

@@ -8,6 +8,7 @@
 #include "model/row/span.h"
 
 #include "model/row/lookahead.h"
+#include "model/row/simple.h"
 #include "model/schema/table.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
@@ -29,6 +30,7 @@ struct model_span_merger {
     uint64_t keys[3][MODEL_SPAN_ROWS_MAX + 2]; /* two sorted runs and their merge */
     struct model_entry *slots[MODEL_SPAN_ROWS_MAX], *rows[MODEL_SPAN_ROWS_MAX];
     struct base_slice versions[MODEL_SPAN_ROWS_MAX];
+    uint32_t dead_count; /* of the current span */
     size_t input_count;
     struct input inputs[];
 };
@@ -39,7 +41,6 @@ struct model_span_merger *model_span_merger_new(size_t input_count, const struct
     if (!m)
         return NULL;
     m->purge = *purge;
-    m->purge.live_only = true;
     m->input_count = input_count;
     base_buf_init(&m->merged, ROW_LEN_MAX);
     base_buf_init(&m->purged, ROW_LEN_MAX);
@@ -208,10 +209,14 @@ static bool is_evidently_live(const struct model_purge *purge, struct model_entr
            (!(flags & MODEL_ROW_MORTAL) && purge->drop_filter_count == 0);
 }
 
-/* Links the versions of a row to the first if they are evidently live, and returns whether so. */
+/* Links the versions of a row to the first if they are evidently live, and returns whether so.
+ * If tombstones are kept, only a single version that needs no purging qualifies. */
 static inline bool link_if_live(const struct model_purge *purge,
                                 struct model_entry *const *versions, size_t count)
 {
+    if (!purge->live_only)
+        return count == 1 && model_simple_is_intact(get_row(versions[0]), purge);
+
     /* Versions without TTLs and deletions in their headers cannot end a permanent row. */
     bool has_permanent = false;
     uint8_t flags = MODEL_ROW_LIVENESS;
@@ -227,13 +232,13 @@ static inline bool link_if_live(const struct model_purge *purge,
     return true;
 }
 
-/* Reconciles and purges the versions of a row. If the result is live, versions[0] becomes it. */
+/* Reconciles and purges the versions of a row. If the result belongs in the span, versions[0]
+ * becomes it. */
 static int rewrite_row(struct model_span_merger *m, struct model_entry *const *versions,
-                       size_t count, struct model_deletion covering, bool *is_live)
+                       size_t count, struct model_deletion covering, bool *is_kept)
 {
     struct base_slice row = get_row(versions[0]);
-    bool is_changed;
-    *is_live = false;
+    bool is_changed = false, is_live = false;
 
     base_buf_reset(&m->merged);
     base_buf_reset(&m->purged);
@@ -245,11 +250,15 @@ static int rewrite_row(struct model_span_merger *m, struct model_entry *const *v
     }
 
     if (row.len)
-        BASE_TRY(model_row_purge(row, &m->purge, &m->purged, &is_changed, is_live));
-    if (!*is_live)
+        BASE_TRY(model_row_purge(row, &m->purge, &m->purged, &is_changed, &is_live));
+    if (is_changed)
+        row = base_buf_view(&m->purged);
+    *is_kept = is_live || (!m->purge.live_only && row.len);
+    if (!*is_kept)
         return BASE_OK;
 
-    BASE_TRY(base_arena_copy(&m->arena, is_changed ? base_buf_view(&m->purged) : row, &row));
+    m->dead_count += !is_live;
+    BASE_TRY(base_arena_copy(&m->arena, row, &row));
     versions[0]->row = row.data;
     versions[0]->row_len = (uint32_t)row.len;
     versions[0]->cell_at = 0;
@@ -304,28 +313,36 @@ static inline bool sort_entries(struct model_entry **entries, size_t count,
     return are_equal;
 }
 
-/* Stores the live rows among the entries of one partition at *out, and advances that pointer. It
+/* Stores what remains of the entries of one partition at *out, and advances that pointer. It
  * may point into the same array, but not after `entries`. */
 static int resolve_partition(struct model_span_merger *m, struct model_entry **entries,
                              size_t count, struct model_entry ***out)
 {
     struct model_deletion covering = MODEL_DELETION_NONE, deletion;
+    struct model_entry *tombstone = NULL;
     const bool is_one_row = sort_entries(entries, count, compare_rows);
 
     /* The partition's deletions sort first, because they have no clustering key. */
     for (; count && entries[0]->ckey_len == 0; entries++, count--) {
         memcpy(&deletion, entries[0]->row, sizeof deletion);
         covering = model_deletion_max(covering, deletion);
+        if (model_deletion_equal(covering, deletion))
+            tombstone = entries[0];
+    }
+    if (tombstone && !m->purge.live_only &&
+        (covering.local_s >= m->purge.gc_before_s || covering.ts >= m->purge.purgeable_ts)) {
+        *(*out)++ = tombstone;
+        m->dead_count++;
     }
 
     for (size_t n; count; entries += n, count -= n) {
         n = is_one_row ? count : 1;
         while (n < count && compare_rows(entries[0], entries[n]) == 0)
             n++;
-        bool is_live = model_deletion_is_none(covering) && link_if_live(&m->purge, entries, n);
-        if (!is_live)
-            BASE_TRY(rewrite_row(m, entries, n, covering, &is_live));
-        if (is_live)
+        bool is_kept = model_deletion_is_none(covering) && link_if_live(&m->purge, entries, n);
+        if (!is_kept)
+            BASE_TRY(rewrite_row(m, entries, n, covering, &is_kept));
+        if (is_kept)
             *(*out)++ = entries[0];
     }
     return BASE_OK;
@@ -347,17 +364,44 @@ __attribute__((noinline)) static int resolve_group(struct model_span_merger *m,
     return BASE_OK;
 }
 
+/* Returns whether purging may change a permanent row. */
+static inline bool may_lose_cells(const struct model_span_merger *m,
+                                  const struct model_entry *entry)
+{
+    return m->purge.drop_filter_count || (*entry->row & MODEL_ROW_MORTAL);
+}
+
+/* If one input has the whole window, and its rows need no attention, consumes them into m->rows. */
+static bool take_window_as_is(struct model_span_merger *m, uint32_t total)
+{
+    struct input *in = find_shortest_input(m);
+    struct model_entry *entries = in->lookahead.list.items + in->lookahead.at;
+    if (in->count < total)
+        return false;
+
+    for (uint32_t i = 0; i < total; i++) {
+        if (!entries[i].is_permanent || (i && entries[i].token < entries[i - 1].token) ||
+            (!m->purge.live_only && may_lose_cells(m, &entries[i])))
+            return false;
+        m->rows[i] = &entries[i];
+    }
+    model_lookahead_consume(&in->lookahead, total);
+    return true;
+}
+
 /* Sets m->rows[0, total) to the live rows of the sorted window, with NULLs between them. Entries
  * that need attention are listed first, without branches, so that they can be prefetched. */
 static int resolve_window(struct model_span_merger *m, const uint64_t *keys, size_t total)
 {
     uint16_t listed[MODEL_SPAN_ROWS_MAX];
     size_t listed_count = 0;
+    const bool purges_cells = !m->purge.live_only;
 
     for (size_t i = 0; i < total; i++) {
         m->rows[i] = m->slots[(keys[i] & LOW_BITS) / 2];
         listed[listed_count] = (uint16_t)i;
-        listed_count += (size_t)((keys[i] ^ keys[i + 1]) <= LOW_BITS) | (~keys[i] & 1);
+        listed_count += (size_t)((keys[i] ^ keys[i + 1]) <= LOW_BITS) | (~keys[i] & 1) |
+                        (purges_cells && may_lose_cells(m, m->rows[i]));
     }
 
     for (size_t k = 0; k < listed_count && listed[k] + 1u < total; k++) {
@@ -400,11 +444,17 @@ int model_span_merger_next(struct model_span_merger *m, uint32_t rows_max, struc
     if (total == 0)
         return BASE_OK;
 
+    if (take_window_as_is(m, total)) {
+        *out = (struct model_span){m->rows, total, total, 0, &m->purge};
+        return BASE_OK;
+    }
+
     const uint64_t *key = sort_window(m);
     if (!key)
         return base_err_set(err, BASE_E_CORRUPT, "merge: partitions are out of order");
 
     base_arena_reset(&m->arena);
+    m->dead_count = 0;
     BASE_TRY(base_err_explain(err, resolve_window(m, key, total), "merge: cannot read row"));
 
     /* Close the gaps that merged and dead rows have left. */
@@ -414,7 +464,7 @@ int model_span_merger_next(struct model_span_merger *m, uint32_t rows_max, struc
         m->rows[count] = row;
         count += row != NULL;
     }
-    *out = (struct model_span){m->rows, count, total, &m->purge};
+    *out = (struct model_span){m->rows, count, total, m->dead_count, &m->purge};
     return BASE_OK;
 }
 

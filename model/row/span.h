@@ -12,6 +12,9 @@
 #include "base/arena.h"
 #include "model/row/merge.h"
 
+struct model_read;
+struct model_table;
+
 enum {
     MODEL_SPAN_ROWS_MAX = 512,
     MODEL_NARROW_ROWS_MAX = 32, /* a partition with more rows may be read in the ordinary way */
@@ -55,6 +58,12 @@ static inline void model_entry_set_row(struct model_entry *entry, const struct m
     entry->cell_at = entry->cell_column = 0;
     entry->is_permanent = is_permanent;
 }
+static inline bool model_entries_share_partition(const struct model_entry *a,
+                                                 const struct model_entry *b)
+{
+    return a->token == b->token &&
+           base_slice_equal(base_slice(a->key, a->key_len), base_slice(b->key, b->key_len));
+}
 /* Appends the entry's pkey to `out`. Fails with NOMEM or LIMIT. */
 BASE_MUST int model_entry_put_pkey(const struct model_entry *entry, struct base_buf *out);
 
@@ -83,11 +92,15 @@ BASE_MUST int model_entries_add_deletion(struct model_entries *list,
                                          struct model_deletion deletion);
 
 /* The live rows of consecutive whole partitions, none of which has a static row. No range or
- * partition deletion affects their versions, but cells may be deleted, expired or dropped. */
+ * partition deletion affects their versions, but cells may be deleted, expired or dropped.
+ *
+ * A merge that keeps tombstones returns what its ordinary operations would: each row has one
+ * reconciled version, which may be dead, and a partition's tombstone precedes its rows. */
 struct model_span {
     struct model_entry *const *rows; /* in key order */
     uint32_t count;
     uint32_t consumed_count; /* entries that were read for it; 0 if the source has refused */
+    uint32_t dead_count;     /* members of `rows` that are not live rows */
     const struct model_purge *purge;
 };
 /* Sets values[i] to the value of `column` in row i, for the `count` numbers i in `selected`. Null
@@ -98,12 +111,17 @@ BASE_MUST int model_span_get_cells(const struct model_span *span, uint32_t colum
                                    const uint16_t *selected, uint32_t count,
                                    struct base_slice *values);
 
+/* Returns whether spans can serve `cmd`, which reads `table`, if its limits are disregarded. */
+bool model_span_serves(const struct model_read *cmd, const struct model_table *table);
+
 /* The rest of this file serves merge.c. */
 
 struct model_lookahead;
 struct model_span_merger;
-/* Returns a merger for `input_count` inputs, or NULL if out of memory. It borrows `purge`. The
- * caller initializes every input, and closes them all before it frees the merger. */
+/* Returns a merger for `input_count` inputs, or NULL if out of memory. It borrows `purge`, and
+ * keeps tombstones unless purge->live_only is set.
+ *
+ * The caller initializes every input, and closes them all before it frees the merger. */
 struct model_span_merger *model_span_merger_new(size_t input_count,
                                                 const struct model_purge *purge);
 void model_span_merger_free(struct model_span_merger *m);

@@ -33,6 +33,7 @@
 #define INTERRUPT_POLL_NS 20000000L
 #define PAGE_ROWS 5000
 #define BLOCK_PAGE_ROWS 32000 /* after a page that had much of its data in columnar blocks */
+#define NARROW_ROW_BYTES 48   /* the same applies after a page of a scan with smaller rows */
 #define READS_AHEAD 16
 #define CHANGE_RETRY_NS 1000000u
 #define REPEAT_TIME_MIN_NS 100000000u /* a write with less time left is not repeated */
@@ -536,9 +537,11 @@ static void run_first_page_task(struct net_task *task)
 static void run_next_page_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, next_task);
+    const bool is_narrow = p->cmd.takes_batches && !p->cmd.pkey.len && !p->cmd.filter_count &&
+                           p->read.page.len < p->read.page_rows_max * NARROW_ROW_BYTES;
     if (p->read.page_rows_max >= PAGE_ROWS || p->cmd.filter_count)
         p->read.page_rows_max =
-            p->read.block_rows > PAGE_ROWS / 4 * 3 ? BLOCK_PAGE_ROWS : PAGE_ROWS;
+            p->read.block_rows > PAGE_ROWS / 4 * 3 || is_narrow ? BLOCK_PAGE_ROWS : PAGE_ROWS;
     repl_read_next(p->cluster->repl, &p->read);
 }
 
@@ -693,7 +696,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->cmd = *cmd;
     p->cmd.row_limit = UINT64_MAX;
     p->cmd.partition_row_limit = has_writes ? UINT64_MAX : cmd->partition_row_limit;
-    if (has_writes || stream->raw || cmd->times)
+    if ((has_writes && cmd->no_index) || (stream->raw && !cmd->omits_values) || cmd->times)
         p->cmd.columns = NULL; /* the reader merges the rows, or needs the times of all cells */
 
     /* An index lookup counts only matching rows, so the limit can size its first page too. */

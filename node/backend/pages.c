@@ -171,6 +171,17 @@ static int pages_batch(struct model_source *src, const struct model_batch_limits
                : BASE_OK;
 }
 
+/* pages_next() has already begun the next partition, which the page's source takes back. */
+static int pages_gather(struct model_source *src, struct model_entries *list, struct base_err *err)
+{
+    struct node_pages *pages = BASE_CONTAINER(src, struct node_pages, source);
+    if (!pages->has_pending)
+        return BASE_OK;
+
+    pages->has_pending = false;
+    return pages->page->ops->gather(pages->page, list, err);
+}
+
 /* Does not free the struct, which the node_stream owns and reuses. */
 static void pages_close(struct model_source *src)
 {
@@ -180,8 +191,11 @@ static void pages_close(struct model_source *src)
     pages->is_page_requested = false;
 }
 
-static const struct model_source_ops source_ops = {
-    .partition = pages_partition, .next = pages_next, .close = pages_close, .batch = pages_batch};
+static const struct model_source_ops source_ops = {.partition = pages_partition,
+                                                   .next = pages_next,
+                                                   .close = pages_close,
+                                                   .batch = pages_batch,
+                                                   .gather = pages_gather};
 
 void node_pages_init(struct node_pages *pages, const struct node_pages_ops *ops)
 {

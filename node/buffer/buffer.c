@@ -378,8 +378,9 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
 
     bool is_needed = true;
     int rc = update_overlay(txn, err);
-    /* A read that merges a source cannot use an index, so it gets none that would be empty. */
-    if (rc == BASE_OK && (cmd->filter_count || cmd->rank))
+    /* A read that merges a source can neither use an index nor omit columns, so it gets none that
+     * would be empty. */
+    if (rc == BASE_OK && (cmd->filter_count || cmd->rank || (cmd->omits_values && !cmd->pkey.len)))
         rc = find_writes(txn, cmd, &is_needed, err);
     if (rc == BASE_OK && is_needed)
         rc = open_writes(txn, cmd, out, err);

@@ -86,6 +86,7 @@ struct nodei_recorder {
     struct base_slice pkey;                 /* of the current partition */
     uint64_t partition;                     /* its hash */
     const struct model_read *range_cmd;     /* the command if its range is recorded, or NULL */
+    bool may_read_ahead;                    /* so the trail must keep even a huge page */
     bool has_begun, has_ended;              /* the range */
     uint64_t sum;
     struct base_buf last_ckey;
@@ -357,6 +358,16 @@ static int pass_batch(struct model_source *source, const struct model_batch_limi
     return get_destination(r) ? BASE_OK : r->stored->ops->batch(r->stored, limits, out, err);
 }
 
+/* Refuses likewise. The trail has the pages of the rows that are read ahead. */
+static int pass_gather(struct model_source *source, struct model_entries *list,
+                       struct base_err *err)
+{
+    struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
+    if (get_destination(r) || !r->stored->ops->gather)
+        return BASE_OK;
+    return r->stored->ops->gather(r->stored, list, err);
+}
+
 static void close_source(struct model_source *source)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
@@ -367,8 +378,11 @@ static void close_source(struct model_source *source)
 
 struct model_source *nodei_recorder_wrap(struct nodei_recorder *r, struct model_source *stored)
 {
-    static const struct model_source_ops ops = {
-        .partition = pass_partition, .next = pass_item, .close = close_source, .batch = pass_batch};
+    static const struct model_source_ops ops = {.partition = pass_partition,
+                                                .next = pass_item,
+                                                .close = close_source,
+                                                .batch = pass_batch,
+                                                .gather = pass_gather};
     r->source.ops = &ops;
     r->stored = stored;
     return &r->source;
@@ -462,6 +476,7 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
         LIST_INSERT_HEAD(&r->record->trails, *trail, link);
     }
     r->trail = trail ? *trail : NULL;
+    r->may_read_ahead = cmd->takes_batches && !cmd->pkey.len;
     return BASE_OK;
 }
 
@@ -474,7 +489,7 @@ uint64_t node_trail_get_version(const struct node_trail *trail)
 
 int nodei_recorder_add_page(struct nodei_recorder *r, struct base_slice page, struct base_err *err)
 {
-    if (get_destination(r) || !r->trail || page.len > 2 * TRAIL_BYTES)
+    if (get_destination(r) || !r->trail || (page.len > 2 * TRAIL_BYTES && !r->may_read_ahead))
         return BASE_OK;
 
     struct base_buf *pages = r->trail->pages;

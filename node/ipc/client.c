@@ -934,7 +934,8 @@ static int open_pages(struct node_session *session, const struct model_table *ta
 
     if (cmd->rank && !cmd->no_index)
         model_command_set_rank(&p->command, cmd->rank->count);
-    if (!has_buffered_writes && !stream->raw) /* a projected page must not be merged */
+    /* A projected page must not be merged. node_pages_read() sets `no_index` if it will be. */
+    if (!(has_buffered_writes && cmd->no_index) && !stream->raw)
         project_command(p, table);
     p->command.blocks = model_command_choose_blocks(&p->command, table);
 

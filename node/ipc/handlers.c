@@ -127,6 +127,7 @@ static int read_page(struct nodei_handler *handler, struct page *p, struct base_
     if (c->is_projected)
         model_page_project(&p->writer, c->cmd.columns, c->cmd.column_count);
     model_page_allow_blocks(&p->writer, c->blocks);
+    model_page_allow_spans(&p->writer, &c->cmd, p->table);
 
     if (has_partition)
         rc = add_read_to_page(handler, p, &partition, &stopped, err);

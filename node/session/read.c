@@ -81,7 +81,12 @@ static int poll_span(struct model_source *src, uint32_t rows_max, struct model_s
     *out = (struct model_span){0};
     if (poll_interrupt(read, ITEMS_PER_BATCH))
         return report_interrupt(err);
-    return source->ops->span ? source->ops->span(source, rows_max, out, err) : BASE_OK;
+
+    /* A transaction must record only the rows that it has consumed. Spans also need the order of
+     * tokens, which Cassandra does not promise for every table. */
+    const bool may_span =
+        (!read->recorder || read->cmd.takes_batches) && !read->session->node->foreign;
+    return source->ops->span && may_span ? source->ops->span(source, rows_max, out, err) : BASE_OK;
 }
 
 static void ignore_close(struct model_source *src)

@@ -442,6 +442,9 @@ static void begin_page(struct repl *repl, struct repli_replica_read *r)
     if (request->is_projected)
         model_page_project(&r->writer, request->cmd.columns, request->cmd.column_count);
     model_page_allow_blocks(&r->writer, request->blocks);
+    if (!request->cmd.pkey.len && !r->salvage)
+        model_page_allow_spans(&r->writer, &request->cmd,
+                               model_schema_table_by_id(repl->schema, request->cmd.table_id));
     if (request->has_content_digest)
         model_page_hash_content(&r->writer, request->digest ? MODEL_PAGE_HASHING_ONLY
                                                             : MODEL_PAGE_HASHING_APPEND);

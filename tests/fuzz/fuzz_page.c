@@ -9,6 +9,7 @@
 
 #include "base/arena.h"
 #include "model/page/command.h"
+#include "model/row/span.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -78,6 +79,21 @@ static void copy_blocks(struct base_slice page, bool reversed, enum model_page_b
     base_buf_fini(&out);
 }
 
+/* Alternates between single partitions and spans. */
+static void walk_spans(struct base_slice page)
+{
+    const struct model_merge_options options = {.keep_tombstones = true};
+    struct model_source *source, *merge;
+    struct model_partition part;
+    struct model_span span;
+    require(model_page_open_source(page, false, NULL, &source, NULL) == BASE_OK);
+    require(model_merge_open(&source, 1, &options, &merge, NULL) == BASE_OK);
+    while (merge->ops->partition(merge, &part, NULL) == BASE_OK && part.pkey.len &&
+           merge->ops->span(merge, 8, &span, NULL) == BASE_OK)
+        require(span.count <= 8);
+    merge->ops->close(merge);
+}
+
 static void fuzz_page(struct base_slice page, bool reversed)
 {
     struct model_page_end end, again, positions[POSITIONS_MAX];
@@ -91,6 +107,8 @@ static void fuzz_page(struct base_slice page, bool reversed)
         copy_blocks(page, reversed, MODEL_PAGE_BLOCKS_ANY);
         return;
     }
+    if (!reversed)
+        walk_spans(page);
     size_t n = walk(page, reversed, NULL, positions);
     for (size_t i = 0; i < n; i++) /* The positions point into the page. */
         (void)walk(page, reversed, &positions[i], NULL);

@@ -110,7 +110,8 @@ static int read_source(struct model_source *source, bool in_spans, bool *seen, s
         if (in_spans)
             BASE_TRY(source->ops->span(source, MODEL_NARROW_ROWS_MAX, &span, err));
         for (uint32_t i = 0; i < span.count; i++)
-            mark_seen(span.rows[i]->ckey, seen);
+            if (span.rows[i]->ckey_len)
+                mark_seen(span.rows[i]->ckey, seen);
         int rc = source->ops->partition(source, &head, err);
         if (rc != BASE_OK || head.pkey.len == 0)
             return rc;

@@ -932,8 +932,11 @@ static void init_read_command(struct cursor *c)
     c->cmd.precedes_deletion = is_range_of_delete(c);
 
     choose_columns(c);
+    /* Spans read ahead, which at the end of a LIMIT would ask a cluster for another page. */
+    const bool may_read_ahead =
+        c->has_snapshot || (protection == NODE_PROTECT_NOTHING && !c->plan.limit);
     c->row.vectors.accepts_spans =
-        c->plan.kind == VTABI_PLAN_SCAN && c->has_snapshot && !c->binding->table->static_count;
+        c->plan.kind == VTABI_PLAN_SCAN && may_read_ahead && !c->binding->table->static_count;
     c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
 }
 

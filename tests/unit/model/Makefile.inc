@@ -5,6 +5,7 @@ c_tests += \
 	tests/unit/model/page/block_test \
 	tests/unit/model/page/digest_test \
 	tests/unit/model/page/page_test \
+	tests/unit/model/page/span_test \
 	tests/unit/model/row/condition_test \
 	tests/unit/model/row/counter_add_test \
 	tests/unit/model/row/index_test \
