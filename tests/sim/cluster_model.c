@@ -402,11 +402,14 @@ static bool may_be_gone(const struct atom_checker *j)
 static bool may_be_purged_before(const struct atom_checker *j, const struct cm_op *late)
 {
     const struct cm_model *m = j->model;
-    const int64_t stored_s = late->end ? late->end_s : m->latest_s;
     if (!m->gc_grace_s)
         return false;
     for (const struct cm_write *w = j->table->partitions[j->partition].writes; w; w = w->next) {
         struct effect e = effect_of(w, j->atom);
+        /* A hint or a batchlog entry may be replayed for a grace period after its write. If that
+         * write began after `w` had ended, the period outlasts that of `w`. */
+        const bool may_outlast = !late->end || (w->op->end && w->op->end < late->begin);
+        const int64_t stored_s = may_outlast ? m->latest_s : late->end_s;
         if (e.any && w->op->outcome != CM_REFUSED && compare(&e, &j->least) >= 0 &&
             (!late->end || w->op->begin < late->end) && is_gone(&e, stored_s) &&
             w->op->begin_s < stored_s - m->gc_grace_s)
