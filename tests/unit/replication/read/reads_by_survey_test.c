@@ -3,7 +3,9 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
+#include "model/schema/schema.h"
 #include "replication/read/read_private.h"
+#include "ring/members.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/replication/read/read_world.h"
 
@@ -184,5 +186,53 @@ TEST(a_cut_keeps_rows_that_may_become_null)
 
     rw_result_fini(&r);
     base_buf_fini(&mutation);
+    rw_fini(&world);
+}
+
+TEST(failures_do_not_agree_on_an_empty_result)
+{
+    struct rw_result r;
+    begin();
+    for (size_t i = 0; i < NODES; i++)
+        world.nodes[i].store_rc = BASE_E_CORRUPT;
+    cmd.filter_count = 1;
+    rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 1000, &r);
+    rw_expect_failure(&r, BASE_E_CORRUPT, "");
+    rw_fini(&world);
+}
+
+/* One replica is leaving and another is down. The live two agree, but a later quorum need include
+ * neither, so the read must repair the future replica. */
+TEST(a_read_of_a_moving_range_stays_monotonic)
+{
+    begin();
+    const unsigned replicas = get_replicas(3);
+    const int leaving = __builtin_ctz(get_replica(3, 1)), dead = __builtin_ctz(get_replica(3, 2));
+    rw_put_row(&world, replicas & ~(1u << dead), 3, 0, "4=x@5");
+
+    const struct ring_change change = {.kind = RING_CHANGE_LEAVE,
+                                       .host_id = world.ring->members[leaving].host_id};
+    struct ring_state *ring;
+    struct base_err err;
+    ck_ok(ring_state_apply(world.ring, &change, ++world.schema->epoch, world.schema, &ring, &err),
+          err);
+    for (size_t i = 0; i < NODES; i++) {
+        struct repl *repl = world.nodes[i].repl;
+        repli_event_begin(repl);
+        repli_publish_snapshots(repl, model_schema_acquire(world.schema), ring_state_acquire(ring));
+        repli_event_end(repl);
+        repl->version = BASE_VERSION_GREATEST;
+    }
+    ring_state_release(ring);
+    rw_alive(&world, (size_t)dead, false);
+
+    struct base_buf text;
+    base_buf_init(&text, 1 << 20);
+    cmd.filter_count = 1;
+    expect_merge(BASE_CL_QUORUM, 1000);
+    rw_expect(&world, ALL_NODES & ~replicas, &cmd, &text);
+    ck_assert_str_eq((char *)text.data, "3/a [] live@3 4=x@5\n");
+
+    base_buf_fini(&text);
     rw_fini(&world);
 }
