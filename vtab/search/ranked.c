@@ -314,7 +314,7 @@ bool vtabi_ranked_is_small_lookup(const struct cursor *c)
 }
 
 /* Reads the rows of the lookup, up to `rows_max`, and notes how many it has in all. They arrive in
- * the order of their tokens, so the last token tells which share of them has been read. */
+ * the order of their tokens, so the last token shows which share of them has been read. */
 static int look_up(struct cursor *c, uint64_t rows_max, bool *is_done, struct base_err *err)
 {
     struct vtabi_ranked *r = c->ranked;
