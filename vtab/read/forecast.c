@@ -316,7 +316,7 @@ void vtabi_forecast_renew(struct vtabi_forecast *f, struct cursor *c, size_t row
         predict_from_source(f, c, rows_max);
     if (!f->coming.len && log && !f->prefers_history)
         predict_from_log(f, log);
-    if (!f->coming.len)
+    if (!f->coming.len && !f->source_plan_id)
         predict_from_step(f);
 }
 

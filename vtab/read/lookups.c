@@ -28,7 +28,7 @@
 #define ROWS_PER_GUESS 32                   /* outer rows that a forecast may examine */
 
 /* Credit. Every lookup that misses earns 1, so that prefetching is eventually tried again. */
-enum { GUESS_COST = 8, GUESSES_MIN = 3, CREDIT_MAX = 4 * NODE_GROUPED_READS_MAX * GUESS_COST };
+enum { GUESS_COST = 8, GUESSES_MIN = 4, CREDIT_MAX = 4 * NODE_GROUPED_READS_MAX * GUESS_COST };
 
 struct vtabi_saved_row {
     struct vtabi_saved_row *next;
@@ -60,7 +60,8 @@ struct vtabi_lookups {
     int mode;
     struct base_arena arena;
     struct base_hash_table results;
-    struct base_buf key; /* of the command that is being looked up */
+    size_t abandoned_count; /* of the attempts to copy them */
+    struct base_buf key;    /* of the command that is being looked up */
     uint64_t hash;
 
     /* The latest group. Its guesses begin at `first_guess`, and those from `next` on come after the
@@ -73,6 +74,10 @@ struct vtabi_lookups {
     bool has_strayed;  /* the previous lookup was not predicted */
 
     int credit;
+    /* The number of unused guesses less that of used ones, with more weight on recent groups.
+     * If it was positive before this group, further tables are not prefetched for its rows. */
+    int waste;
+    bool is_doubtful;
     struct vtabi_forecast forecast;
 };
 
@@ -121,6 +126,7 @@ static void discard_outdated(struct cursor *c)
     l->results = (struct base_hash_table){.arena = &l->arena};
     l->version = node_get_read_version(c->link->session, c->binding->table);
     l->trail_version = node_trail_get_version(c->trail);
+    l->abandoned_count = 0;
     l->mode = mode;
 }
 
@@ -356,7 +362,7 @@ static int get_reward(const struct cursor *c)
 {
     if (c->lookups->page_bytes > SMALL_PAGE_BYTES || c->plan.kind == VTABI_PLAN_SCAN)
         return 2 * GUESS_COST;
-    return (c->has_snapshot || (node_is_foreign(c->link->node) && !uses_list(c)) ? 3 : 5) *
+    return (c->has_snapshot || (node_is_foreign(c->link->node) && !uses_list(c)) ? 3 : 4) *
            GUESS_COST;
 }
 
@@ -369,6 +375,7 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
     if (l->credit < GUESSES_MIN * GUESS_COST) {
         f->prefers_history |= f->is_from_source;
         f->position = f->coming.len;
+        l->is_doubtful = true;
         return BASE_OK;
     }
 
@@ -399,8 +406,12 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
     base_err_clear(err);
     BASE_TRY(vtabi_cursor_prepare(c, argc, argv, err));
 
-    l->credit -= (int)(l->count - l->first_guess) * GUESS_COST;
-    if (l->count == l->first_guess) {
+    const int guess_count = (int)(l->count - l->first_guess);
+    l->credit -= guess_count * GUESS_COST;
+    l->is_doubtful = l->waste > 0;
+    l->waste = l->waste / 2 + guess_count;
+
+    if (!guess_count) {
         l->credit -= 2 + (int)(f->work / GUESS_COST); /* such a search must not be repeated often */
         l->count = 0;
     } else if (uses_list(c)) {
@@ -483,7 +494,12 @@ int vtabi_lookups_open(struct cursor *c, struct part_read *part, struct base_err
 
     struct prefetch *p = find_prefetch(c);
     r->first = NULL;
-    r->size_bytes = r->is_complete = false;
+    r->is_complete = false;
+
+    /* If most results are large, the first attempt begins at its limit. */
+    const bool expects_large =
+        2 * l->abandoned_count > l->results.count && r->stage == FIRST_ATTEMPT;
+    r->size_bytes = expects_large ? SMALL_RESULT_MAX : 0;
     r->requested_at = p ? l->requested_at : node_get_read_clock(c->link->session);
     part->result = r->stage == TOO_LARGE ? NULL : r;
     part->cmd.values &= r->stage != SECOND_ATTEMPT;
@@ -501,8 +517,10 @@ int vtabi_lookups_open(struct cursor *c, struct part_read *part, struct base_err
     *p = (struct prefetch){0};
     l->next = (size_t)(p - l->group) + 1;
     l->has_strayed = false;
-    if (l->next > l->first_guess)
+    if (l->next > l->first_guess) {
         l->credit += get_reward(c);
+        l->waste -= 2;
+    }
     return BASE_OK;
 }
 
@@ -533,6 +551,7 @@ static void save_row(struct cursor *c, struct part_read *part, const struct mode
     if (!c->row.vectors.count || !c->has_snapshot)
         r->size_bytes_max = MEMORY_MAX / 2;
     r->stage = r->stage == FIRST_ATTEMPT ? SECOND_ATTEMPT : TOO_LARGE;
+    c->lookups->abandoned_count++;
     r->first = NULL;
     part->result = NULL;
 }
@@ -634,7 +653,9 @@ void vtabi_lookups_peek(struct cursor *c, node_peek_fn *visit, void *ctx)
     }
 
     const struct vtabi_lookups *l = c->lookups;
-    for (size_t i = l ? l->next : 0; l && p.wants_more && i < l->count; i++)
+    if (!l || l->is_doubtful)
+        return;
+    for (size_t i = l->next; p.wants_more && i < l->count; i++)
         if (l->group[i].read)
             node_read_peek(l->group[i].read, pass_row, &p);
         else if (l->group[i].row.pkey.len)
