@@ -59,7 +59,7 @@ size_t node_read_await(struct node_read *read)
     return len;
 }
 
-void node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx)
+bool node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx)
 {
     struct base_slice page = {0};
     if (receive(read))
@@ -76,7 +76,7 @@ void node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx)
     if (!page.len ||
         model_page_open_source(page, read->cmd.reversed, NULL, &stored, NULL) != BASE_OK ||
         model_merge_open(&stored, 1, &options, &live, NULL) != BASE_OK)
-        return;
+        return false;
 
     struct model_rows rows;
     struct model_live_row row;
@@ -84,4 +84,5 @@ void node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx)
     while (model_rows_next(&rows, &row, NULL) == BASE_OK && row.pkey.len && visit(ctx, &row))
         continue;
     model_rows_close(&rows);
+    return true;
 }

@@ -25,8 +25,9 @@ uint64_t node_read_get_arrival(const struct node_read *read);
 size_t node_read_await(struct node_read *read);
 /* Does the same, and passes the stored rows of that page to `visit`, from the first until it
  * returns false. The read keeps its position. The rows are only a hint: they lack the transaction's
- * writes, and a failure omits some silently. A local read has no pages. */
+ * writes, and a failure omits some silently. Returns false if there is no page, as for a local read
+ * or one that has failed. */
 typedef bool node_peek_fn(void *ctx, const struct model_live_row *row);
-void node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx);
+bool node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx);
 
 #endif

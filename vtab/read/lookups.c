@@ -645,11 +645,12 @@ void vtabi_lookups_peek(struct cursor *c, node_peek_fn *visit, void *ctx)
 
     for (unsigned i = 0; p.wants_more && i < c->open_count; i++, p.current.pkey.len = 0) {
         const struct part_read *part = get_part(c, i);
-        if (part->read)
-            node_read_peek(part->read, pass_row, &p);
-        else
-            for (const struct vtabi_saved_row *r = *get_tail(part); r && pass_row(&p, &r->live);)
-                r = r->next;
+        if (part->read && !node_read_peek(part->read, pass_row, &p))
+            return; /* each further read might wait for its own timeout */
+
+        const struct vtabi_saved_row *saved = part->read ? NULL : *get_tail(part);
+        while (saved && pass_row(&p, &saved->live))
+            saved = saved->next;
     }
 
     const struct vtabi_lookups *l = c->lookups;
