@@ -798,7 +798,7 @@ static int add_span(struct model_page_writer *w, const struct model_span *span,
     return BASE_OK;
 }
 
-/* Returns the number of rows that will probably fit into the page, judging by those that it has. */
+/* Returns the number of rows that will probably fit into the page, given those that it has. */
 static uint64_t estimate_rows_left(const struct model_page_writer *w)
 {
     const uint64_t size = w->hashing ? w->nominal_size : w->out->len - w->start;
