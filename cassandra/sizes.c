@@ -43,8 +43,7 @@ static void put_sample(const struct sample *s, struct base_buf *report)
     double rows = s->partitions;
     if (s->table->clustering_count)
         rows = fmax(rows, s->bytes / ASSUMED_CELL_SIZE / (double)s->table->column_count);
-    node_put_size(report, s->table, NULL,
-                  (struct lsm_size){rows / s->share, s->partitions / s->share});
+    node_put_size(report, s->table, NULL, rows / s->share, s->partitions / s->share);
 }
 
 /* Sets the node's report from the result of SELECT_ESTIMATES, in which a table's rows adjoin. */

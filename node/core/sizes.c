@@ -19,15 +19,15 @@ static uint64_t compute_key(const struct model_table *table, const struct model_
 }
 
 void node_put_size(struct base_buf *report, const struct model_table *table,
-                   const struct model_index *index, struct lsm_size size)
+                   const struct model_index *index, double items, double groups)
 {
     uint8_t record[NODE_SIZE_RECORD_LEN];
-    if (size.items <= 0 || report->len + sizeof record > NODE_SIZES_LEN_MAX)
+    if (items <= 0 || report->len + sizeof record > NODE_SIZES_LEN_MAX)
         return;
 
     base_put_le64(record, compute_key(table, index));
-    base_put_le64(record + 8, (uint64_t)fmin(size.items + 0.5, 0x1p63));
-    base_put_le64(record + 16, (uint64_t)fmin(size.groups + 0.5, 0x1p63));
+    base_put_le64(record + 8, (uint64_t)fmin(items + 0.5, 0x1p63));
+    base_put_le64(record + 16, (uint64_t)fmin(groups + 0.5, 0x1p63));
     (void)!base_buf_put(report, record, sizeof record);
 }
 
@@ -38,11 +38,14 @@ static void put_table_sizes(struct node *node, const struct model_table *table, 
     if (!stored)
         return;
 
-    node_put_size(report, table, NULL, lsm_estimate_size(stored, 0, share));
+    struct lsm_size size = lsm_estimate_size(stored, 0, share);
+    node_put_size(report, table, NULL, size.items, size.groups);
+
     for (size_t i = 0; i < table->index_count; i++) {
-        const struct model_index *index = &table->indexes[i];
-        if (!index->metric)
-            node_put_size(report, table, index, lsm_estimate_size(stored, index->id, share));
+        if (table->indexes[i].metric)
+            continue;
+        size = lsm_estimate_size(stored, table->indexes[i].id, share);
+        node_put_size(report, table, &table->indexes[i], size.items, size.groups);
     }
 }
 

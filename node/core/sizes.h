@@ -13,9 +13,9 @@ struct repl;
 enum { NODE_SIZE_RECORD_LEN = 24, NODE_SIZES_LEN_MAX = 8192 * NODE_SIZE_RECORD_LEN };
 
 /* Appends the record of an index or, if `index` is NULL, of the table. An empty size, and one that
- * does not fit in the report or in memory, is left out. */
+ * does not fit in the report or in memory, is left out. The numbers are those of lsm_size. */
 void node_put_size(struct base_buf *report, const struct model_table *table,
-                   const struct model_index *index, struct lsm_size size);
+                   const struct model_index *index, double items, double groups);
 /* Appends the records of the node's store, which the caller has entered (node_enter_store()).
  * `repl` is NULL for a standalone store. Otherwise the call must be on the event loop. */
 void nodei_put_store_sizes(struct node *node, struct repl *repl, struct base_buf *report);

@@ -10,7 +10,7 @@
 #include "node/core/core.h"
 #include "node/core/sizes.h"
 
-enum { PATIENCE_NS = 100000000, POLL_US = 100, URGENT_AGE_MS = 1000 };
+enum { TIMEOUT_NS = 100000000, POLL_US = 100, URGENT_AGE_MS = 1000 };
 
 enum node_distance node_get_distance(struct node *node)
 {
@@ -70,7 +70,7 @@ void node_refresh_estimates(struct node_session *session, unsigned age_ms)
 
     /* Only a coordinator-only node receives its report in the background. A time that is still set
      * means that the last request is unanswered, and then nobody waits again. */
-    struct deadline deadline = {node->clock, now_ns + PATIENCE_NS};
+    struct deadline deadline = {node->clock, now_ns + TIMEOUT_NS};
     if (node->cluster && node->coordinator_only && age_ms < URGENT_AGE_MS &&
         !node->sizes_awaited_ns)
         node->sizes_awaited_ns = deadline.ns;
