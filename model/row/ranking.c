@@ -102,23 +102,6 @@ const struct model_rank_limit *model_ranking_set_limit(struct model_ranking *r, 
     return count ? &r->limit : NULL;
 }
 
-/* Returns true if the row still has the rank with which it was inserted. */
-static bool has_inserted_rank(const struct model_ranking_config *config,
-                              const struct model_live_row *live)
-{
-    struct model_row row;
-    struct model_cell cell;
-    if (!live->row.len || !model_row_decode(live->row, &row))
-        return false;
-
-    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
-        for (size_t i = 0; i < config->order_count; i++)
-            if (cell.column == config->orders[i].column &&
-                (!(row.flags & MODEL_ROW_LIVENESS) || cell.ts != row.row_ts))
-                return false;
-    return true;
-}
-
 int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *row,
                           struct base_slice *key, bool *is_due)
 {
@@ -151,8 +134,7 @@ int model_ranking_get_key(struct model_ranking *r, const struct model_live_row *
     if (!*is_due || base_slice_compare(*key, base_buf_view(&r->last)) >= 0)
         return BASE_OK;
 
-    *is_due = !model_order_is_approximate(config->orders) &&
-              !(config->skips_inserted && has_inserted_rank(config, row));
+    *is_due = !model_order_is_approximate(config->orders) && !config->skips_inserted;
     r->has_skipped = true;
     return *is_due ? BASE_E_CONFLICT : BASE_OK;
 }

@@ -26,7 +26,7 @@ struct model_ranking_config {
     size_t order_count;               /* at least 1 */
     bool omits_nulls;                 /* omit the rows whose value in the first order is null */
     bool orders_ties; /* the primary key breaks the remaining ties, whatever `wanted` is */
-    /* A row that an INSERT has put into the part already returned is skipped without CONFLICT. */
+    /* A row that a write has put into the part already returned is skipped without CONFLICT. */
     bool skips_inserted;
     uint64_t wanted;  /* rows that the reader expects to take, from 1; UINT64_MAX for all */
     size_t bytes_max; /* for the rows of a round */

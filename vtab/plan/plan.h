@@ -192,6 +192,7 @@ struct vtabi_plan_history {
     /* Whether the statement's text shows that the first value decides the result. */
     enum { VTABI_EXTREME_UNKNOWN, VTABI_EXTREME_ONLY, VTABI_EXTREME_NOT } extreme;
     uint64_t ordered_rows; /* read by all executions, until its LIMIT is known */
+    uint64_t taken_rows;   /* the most that SQLite has requested of a ranked read */
     uint64_t guessed_rows; /* that SQLite takes from a plan that guesses its limit; 0 if unknown */
     /* The rows that the last ordered index lookup has matched, and a hash of its operands. */
     uint64_t match_count, operand_hash;

@@ -11,7 +11,7 @@
 #define RANKING_BYTES_MAX ((size_t)8 << 20)
 /* SQLite may discard rows by terms that the cursor does not know. Spare rows make it unlikely that
  * a second round is needed, which can conflict with writes. */
-enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256, SPARE_ROWS = 16 };
+enum { SPARE_TIES = 32, ROWS_FOR_UNKNOWN_TERMS = 256, SPARE_ROWS = 16, UNTRIED_ROWS = 512 };
 
 /* An index lookup is sampled up to SAMPLE_ROWS. A probe of the order is PROBE_GROWTH times as long
  * as the result. The lookup must have BLIND_GAIN times its rows, or KNOWN_GAIN times once matches
@@ -128,21 +128,38 @@ static struct vtabi_plan_history *get_history(const struct cursor *c)
     return vtabi_plan_get_history(get_table(c)->host, &c->plan);
 }
 
-/* Returns the size of the first round for a LIMIT that only the text shows. Without a snapshot, a
- * row could move between two rounds, so all rows are read at once if a second one is likely. */
+/* Returns true if another connection can move a row within the order between two rounds. */
+static bool may_rows_move(const struct cursor *c)
+{
+    for (size_t i = 0; !c->has_snapshot && i < c->plan.order_count; i++) {
+        const struct model_column *column = c->binding->columns[c->plan.orders[i].column];
+        if (column && !model_column_is_key(column))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the size of the first round for a LIMIT that only the text shows. */
 static uint64_t guess_wanted_rows(const struct cursor *c)
 {
     const struct vtabi_plan *plan = &c->plan;
-    const struct model_column *column = c->binding->columns[plan->orders[0].column];
     const struct vtabi_limit_guess guess =
         vtabi_guess_limit(get_table(c)->host->db, get_table(c)->name);
     const bool may_filter =
         get_history(c)->has_read_past_first_row ||
         guess.condition_count > plan->filter_count + plan->has_allow_filtering + plan->consistency;
-
-    if (!guess.rows || (may_filter && !c->has_snapshot && column && !model_column_is_key(column)))
+    if (!guess.rows)
         return UINT64_MAX;
-    return (may_filter ? PROBE_GROWTH : 1) * guess.rows + guess.rows / 2 + SPARE_ROWS;
+    if (!may_rows_move(c))
+        return (may_filter ? PROBE_GROWTH : 1) * guess.rows + guess.rows / 2 + SPARE_ROWS;
+
+    /* A second round could fail, so all rows are read at once if it is likely. Otherwise the margin
+     * is wide until an execution has shown how many rows lack a partner in the join. */
+    const uint64_t taken = get_history(c)->taken_rows;
+    const uint64_t rows = 2 * (taken > guess.rows ? taken : guess.rows) + SPARE_ROWS;
+    if (may_filter || rows > MODEL_RANK_COUNT_MAX)
+        return UINT64_MAX;
+    return taken || rows > UNTRIED_ROWS ? rows : UNTRIED_ROWS;
 }
 
 /* Returns the number of rows that SQLite will probably take. */
@@ -195,7 +212,8 @@ int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, str
                                           .orders = r->orders,
                                           .omits_nulls = is_extreme,
                                           .orders_ties = nearest || may_vary,
-                                          .skips_inserted = c->plan.guesses_limit,
+                                          .skips_inserted =
+                                              c->plan.guesses_limit && !may_rows_move(c),
                                           .wanted = is_extreme ? 1 : estimate_wanted_rows(c),
                                           .bytes_max = RANKING_BYTES_MAX};
     for (size_t i = 0; i < c->plan.order_count; i++) {
@@ -554,6 +572,9 @@ int vtabi_ranked_next(struct cursor *c, struct base_err *err)
         c->row.live = (struct model_live_row){0};
         return BASE_OK;
     }
+
+    if (c->plan.guesses_limit && get_history(c)->taken_rows <= c->visited_rows)
+        get_history(c)->taken_rows = c->visited_rows + 1;
 
     while (!r->db && !model_ranking_next(&r->ranking, &c->row.live)) {
         if (c->visited_rows)
