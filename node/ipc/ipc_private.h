@@ -54,8 +54,8 @@ enum nodei_ipc_request {
     NODEI_REQUEST_COUNTED_PAGE,
     NODEI_REQUEST_SIZES, /* empty -> a size report (node/core/sizes.h); unknown to release 0.5.0 */
     /* Up to NODE_GROUPED_READS_MAX requests of type PAGE or COUNTED_PAGE -> the bodies of the first
-     * responses, as far as they succeed and fit. Each request is preceded by its length as a varint,
-     * and each body by its length as le32. Unknown to release 0.5.0. */
+     * responses, as far as they succeed and fit. Each request is preceded by its length as a
+     * varint, and each body by its length as le32. Unknown to release 0.5.0. */
     NODEI_REQUEST_PAGES,
 };
 enum {
