@@ -30,6 +30,7 @@ dist_doc_DATA = \
 	docs/glossary.md \
 	docs/guarantees.md \
 	docs/isolation.md \
+	docs/joins.md \
 	docs/maintenance.md \
 	docs/migrations.md \
 	docs/operations.md \
