@@ -781,6 +781,8 @@ static int add_span(struct model_page_writer *w, const struct model_span *span,
 
         const uint32_t next = add_plain_rows(w, span, i, partition.written);
         if (next > i) {
+            if (!model_entries_share_partition(entry, span->rows[next - 1]))
+                partition.deletion = MODEL_DELETION_NONE;
             partition.written = true;
             i = next - 1;
             continue;

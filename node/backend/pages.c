@@ -20,7 +20,8 @@ static void drop_page(struct node_pages *pages)
     if (pages->page)
         pages->page->ops->close(pages->page);
     pages->page = NULL;
-    pages->bytes.len = pages->is_early = false;
+    pages->bytes.len = 0;
+    pages->is_early = false;
 }
 
 static int request_page(struct node_pages *pages, struct base_err *err)

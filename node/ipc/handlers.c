@@ -206,7 +206,10 @@ static int begin_grouped_page(struct nodei_handler *handler, const struct model_
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
 
     struct base_reader rest = base_reader(request);
-    p->is_counted = *rest.next++ == NODEI_REQUEST_COUNTED_PAGE;
+    const uint8_t type = *rest.next++;
+    p->is_counted = type == NODEI_REQUEST_COUNTED_PAGE;
+    if (!p->is_counted && type != NODEI_REQUEST_PAGE)
+        return base_err_set(err, BASE_E_CORRUPT, "read: a group contains request type %u", type);
     BASE_TRY(parse_page(handler, schema, &rest, p, err));
     if (handler->backend != &nodei_backend_cluster || p->command.after_pkey.len ||
         nodei_is_system_table(p->table))

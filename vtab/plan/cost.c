@@ -16,9 +16,10 @@
 #define SORTED_ROW_COST 20 /* about what SQLite charges */
 #define ORDERED_SHARE 0.45 /* see price_scan() */
 #define GUARDED_COST 1e240
-#define UNVALIDATED_FACTOR 1e120 /* for a read that a transaction may refuse */
-#define UNUSED_TERM_FACTOR 1.15  /* SQLite rounds costs to steps of up to an eighth */
-#define FULL_HANDICAP 1e9        /* see get_handicap() */
+/* For a read that a transaction may refuse. FTS4 prices a plan that cannot run at only 1e50. */
+#define UNVALIDATED_FACTOR 1e28
+#define UNUSED_TERM_FACTOR 1.15 /* SQLite rounds costs to steps of up to an eighth */
+#define FULL_HANDICAP 1e9       /* see get_handicap() */
 
 enum {
     /* These are assumed where no data are known. An empty table will probably be filled. */

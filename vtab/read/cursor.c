@@ -33,11 +33,6 @@
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
 #define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
 
-static struct vtabi_plan_history *get_history(const struct cursor *c)
-{
-    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
-}
-
 int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
@@ -294,8 +289,13 @@ static int check_plan_permitted(struct cursor *c, struct base_err *err)
                             table->name);
     if (c->plan.search.named_kinds && !c->plan.is_search)
         return vtabi_fail_missing_search(c, err);
+
+    /* A join may have preferred this scan to a plan that needs no permission. If the permission has
+     * ended since, the scan may run until SQLite can be made to plan again. */
+    const bool is_allowed =
+        table->host->allows_filtering || (c->plan.planned_rows && table->host->has_stale_plans);
     const bool is_bounded =
-        c->plan.is_guarded && !table->host->allows_filtering &&
+        c->plan.is_guarded && !is_allowed &&
         !(c->plan.may_be_minimum && c->plan.is_unconstrained && vtabi_match_extreme_of_plan(c));
     c->visited_rows = 0;
     c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;

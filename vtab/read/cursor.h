@@ -78,6 +78,11 @@ static inline struct vtabi_table *get_table(const struct cursor *c)
     return (struct vtabi_table *)c->base.pVtab;
 }
 
+static inline struct vtabi_plan_history *get_history(const struct cursor *c)
+{
+    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
+}
+
 /* Returns the entry of the ring buffer that is `offset` places after the first open read. */
 static inline struct part_read *get_part(const struct cursor *c, unsigned offset)
 {

@@ -196,7 +196,7 @@ static struct prefetch *find_prefetch(const struct cursor *c)
     struct vtabi_lookups *l = c->lookups;
     for (struct prefetch *p = l->group; p < l->group + l->count; p++)
         if (p->hash == l->hash && base_slice_equal(p->key, base_buf_view(&l->key)))
-            return l->forecast.is_from_source || is_after_outer_row(c, l->requested_at) ? p : NULL;
+            return is_after_outer_row(c, l->requested_at) ? p : NULL;
     return NULL;
 }
 

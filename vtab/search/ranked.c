@@ -123,11 +123,6 @@ bool vtabi_needs_only_extreme(const struct cursor *c)
     return vtabi_match_extreme_of_plan(c) == VTABI_MATCH_CALLER;
 }
 
-static struct vtabi_plan_history *get_history(const struct cursor *c)
-{
-    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
-}
-
 /* Returns true if another connection can move a row within the order between two rounds. */
 static bool may_rows_move(const struct cursor *c)
 {

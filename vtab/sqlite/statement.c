@@ -230,12 +230,11 @@ struct aggregate_search {
     bool has_match, has_other_use;
 };
 
-/* Accepts the rest of a SELECT that has nothing but min() or max() of the column, and notes it. */
+/* Accepts the rest of a SELECT that has nothing but the function of the column, and notes it. */
 static void accept_aggregate(struct base_slice *text, struct aggregate_search *search)
 {
     struct base_slice rest = *text;
-    const bool is_sought = accept_word(&rest, search->function);
-    if (!(is_sought || accept_word(&rest, "max")) || !accept_word(&rest, "(") ||
+    if (!accept_word(&rest, search->function) || !accept_word(&rest, "(") ||
         !is_identifier(read_name(&rest), search->column) || !accept_word(&rest, ")"))
         return;
 
@@ -245,11 +244,11 @@ static void accept_aggregate(struct base_slice *text, struct aggregate_search *s
 
     int count = 0;
     skip_alias(&rest);
-    if (!accept_conjunction(&rest, &count) || (is_sought && count != search->term_count))
+    if (!accept_conjunction(&rest, &count) || count != search->term_count)
         return;
 
     if (accept_one_of(&rest, ") ; limit union") || !sql_next_token(&rest).len) {
-        search->has_match |= is_sought;
+        search->has_match = true;
         *text = rest;
     }
 }

@@ -74,8 +74,7 @@ enum vtabi_match {
 /* Compares each use of `table` by the running statements, their views and their triggers with the
  * query or subquery SELECT function(column) FROM table [WHERE ...], which may have aliases. The
  * clause must be a conjunction of `term_count` comparisons of names, literals and parameters, in
- * which BETWEEN counts twice. For "min", uses of that form with max(column) are ignored, so the
- * caller's plan must be one for which SQLite has offered no order. */
+ * which BETWEEN counts twice. */
 enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
                                        const char *table, int term_count);
 /* Returns true if SQLite defines the function and the application has registered none of that name.

@@ -88,8 +88,6 @@ void vtabi_value_get_numeric(sqlite3_value *in, struct model_sql_value *out)
         *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = (int64_t)out->real};
 }
 
-/* Results are always SQLITE_TRANSIENT, because min(), max() and GROUP BY keep a SQLITE_STATIC
- * pointer past xNext. SQLite copies the value into memory that its register already owns. */
 int vtabi_bind_value(sqlite3_stmt *statement, int position, const struct model_sql_value *value)
 {
     if (value->kind == MODEL_SQL_NULL)
@@ -105,6 +103,8 @@ int vtabi_bind_value(sqlite3_stmt *statement, int position, const struct model_s
                                SQLITE_UTF8);
 }
 
+/* Results are always SQLITE_TRANSIENT, because min(), max() and GROUP BY keep a SQLITE_STATIC
+ * pointer past xNext. SQLite copies the value into memory that its register already owns. */
 void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value)
 {
     switch (value->kind) {
