@@ -32,6 +32,7 @@ PARTS = {
     "Write an application": [
         "docs/sql",
         "docs/queries",
+        "docs/joins",
         "docs/transactions",
         "docs/migrations",
         "docs/isolation",
