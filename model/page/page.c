@@ -506,7 +506,8 @@ static int page_batch(struct model_source *source, const struct model_batch_limi
     return BASE_OK;
 }
 
-/* Lists the partition tombstone that `in` begins with. Returns its end, or NULL if out of memory. */
+/* Lists the partition tombstone that `in` begins with. Returns its end, or NULL if out of
+ * memory. */
 static const uint8_t *gather_deletion(struct base_reader in, struct model_entry *entry,
                                       struct base_arena *arena)
 {
@@ -518,9 +519,9 @@ static const uint8_t *gather_deletion(struct base_reader in, struct model_entry 
 /* Implements model_source_ops.gather. It may also be called directly after partition(), and then
  * gives that partition back first.
  *
- * The entries point into the page. The function therefore leaves the page's last partition, which the
- * next page may continue, and marks the list as full. Its owner then reads no further until it has
- * consumed the entries. */
+ * The entries point into the page. The function therefore leaves the page's last partition, which
+ * the next page may continue, and marks the list as full. Its owner then reads no further until it
+ * has consumed the entries. */
 static int page_gather(struct model_source *source, struct model_entries *restrict list,
                        struct base_err *err)
 {

@@ -647,8 +647,9 @@ static inline uint8_t *put_short(uint8_t *p, const uint8_t *from, size_t len)
     return p + len;
 }
 
-/* Writes the cells that prepare_row() leaves of a row whose only flag is LIVENESS, after the header at
- * `row`. Returns the length of the result, which is at most that of the original, or SIZE_MAX at a cell that is not plain. */
+/* Writes the cells that prepare_row() leaves of a row whose only flag is LIVENESS, after the header
+ * at `row`. Returns the length of the result, which is at most that of the original, or SIZE_MAX at
+ * a cell that is not plain. */
 __attribute__((noinline)) static size_t
 put_plain_cells(const struct model_page_writer *w, const struct model_entry *entry, uint8_t *row)
 {
@@ -675,8 +676,8 @@ put_plain_cells(const struct model_page_writer *w, const struct model_entry *ent
     return (size_t)(p - row);
 }
 
-/* Adds the entries from `at` on while they are rows of the most common kind, which are short and have
- * one timestamp, and while the page has room. Returns the first entry that is left. Each entry
+/* Adds the entries from `at` on while they are rows of the most common kind, which are short and
+ * have one timestamp, and while the page has room. Returns the first entry that is left. Each entry
  * after the first must begin a partition, and so does the first unless `is_written` is set. */
 __attribute__((noinline)) static uint32_t add_plain_rows(struct model_page_writer *restrict w,
                                                          const struct model_span *restrict span,
@@ -764,8 +765,8 @@ static int add_entry(struct model_page_writer *w, struct partition *partition,
     return add_row_or_marker(w, partition, &item, live, err);
 }
 
-/* Adds a span to a page that already has content, until a limit is reached. The span must not exceed
- * the limit on rows. */
+/* Adds a span to a page that already has content, until a limit is reached. The span must not
+ * exceed the limit on rows. */
 static int add_span(struct model_page_writer *w, const struct model_span *span,
                     struct base_buf *pkey, struct base_err *err)
 {

@@ -437,7 +437,8 @@ static int handle_admin(struct nodei_handler *handler, struct base_reader *in, s
     return rc;
 }
 
-/* NODEI_REQUEST_SIZES. A member computes its report on the event loop, and leaves it in the node. */
+/* NODEI_REQUEST_SIZES. A member computes its report on the event loop, and leaves it in the
+ * node. */
 static int handle_sizes(struct nodei_handler *handler, struct base_buf *out, struct base_err *err)
 {
     struct node *node = handler->node;

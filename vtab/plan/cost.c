@@ -4,8 +4,12 @@
  * 2. A plan that xFilter may refuse has a fixed cost, above that of any practical join of other
  *    plans. SQLite extends the cheapest partial orders by one table at a time, and a
  *    further outer table makes no term unusable. It thus finds a permitted order if there is one.
- * 3. A plan that uses a join term costs less than the plan without it, even in a tiny table.
- *    Otherwise SQLite would discard it. */
+ * 3. SQLite discards a plan with a join term unless it has a lower cost or fewer rows than the plan
+ *    without it. That is ensured, even in a tiny table, for the terms that matter.
+ * 4. Only the key or the best index decides a cost, and other terms lower only the rows. SQLite
+ *    keeps three plans for an OR, so more variants with different costs would displace the one that
+ *    needs no outer table. Where that would end in a refusal, all index lookups of a table have the
+ *    same cost, and so have all slices. */
 #include "vtab/plan/cost.h"
 
 #include <math.h>
@@ -18,8 +22,7 @@
 #define GUARDED_COST 1e240
 /* For a read that a transaction may refuse. FTS4 prices a plan that cannot run at only 1e50. */
 #define UNVALIDATED_FACTOR 1e28
-#define UNUSED_TERM_FACTOR 1.15 /* SQLite rounds costs to steps of up to an eighth */
-#define FULL_HANDICAP 1e9       /* see get_handicap() */
+#define FULL_HANDICAP 1e9 /* see get_handicap() */
 
 enum {
     /* These are assumed where no data are known. An empty table will probably be filled. */
@@ -28,6 +31,7 @@ enum {
     LIST_LENGTH = 4, /* SQLite does not report the length of an IN list */
 
     TABLE_ROWS_MIN = 16,
+    FLAT_INDEX_ROWS = 16,
     REMEMBERED_ROWS = 50000,
     REPLAN_FACTOR = 4,
     REFRESH_INTERVAL_MS = 5000,
@@ -56,6 +60,12 @@ struct estimate {
     double scale;              /* the factor for the rows that are reported to SQLite */
     bool has_variable;         /* an operand is a parameter or comes from another table */
     int unusable_count;
+    int missed_keys;     /* unusable terms that would narrow the slice of a partition */
+    int missed_forms;    /* unusable terms that only the cursor compares by type */
+    bool has_flat_costs; /* see rule 4 */
+    bool has_indexed_equality;
+    double index_shares[VTABI_PLAN_FILTERS_MAX]; /* of each constraint's index, up to that term */
+    double best_share;                           /* the least of these */
 };
 
 /* Sizes. */
@@ -137,10 +147,21 @@ static void apply_term(struct estimate *e, int i, const struct model_column *col
              op == SQLITE_INDEX_CONSTRAINT_GLOB)
         share = 1.0 / 16;
 
-    if (is_key || (index && e->access->by_index))
-        e->rows *= fmin(1, share * values);
+    share = fmin(1, share * values);
+    if (is_key)
+        e->rows *= share;
     else
-        e->selectivity *= fmin(1, share * values);
+        e->selectivity *= share;
+    if (!index || !e->access->by_index)
+        return;
+
+    /* Two bounds form one range. */
+    e->index_shares[i] = share;
+    for (int j = 0; j < i; j++)
+        if (e->access->indexes[j] == index && !is_equality(e, i) && !is_equality(e, j))
+            e->index_shares[i] = share * e->index_shares[j];
+    e->best_share = fmin(e->best_share, e->index_shares[i]);
+    e->has_indexed_equality |= is_equality(e, i);
 }
 
 static void apply_terms(struct estimate *e)
@@ -150,14 +171,29 @@ static void apply_terms(struct estimate *e)
         sqlite3_value *literal;
         if (!e->info->aConstraint[i].usable) {
             e->unusable_count += column || is_equality(e, i);
+            if (!column || e->plan->unique)
+                continue;
+            e->missed_forms += vtabi_has_several_forms(e->access->table, column);
+            e->missed_keys += e->plan->kind == VTABI_PLAN_PARTITION &&
+                              column->kind == MODEL_COLUMN_CLUSTERING &&
+                              column->position == e->plan->prefix_count;
         } else if (column && !e->plan->unique) {
             e->has_variable |= sqlite3_vtab_rhs_value(e->info, i, &literal) != SQLITE_OK;
             apply_term(e, i, column);
         }
     }
+
+    e->rows *= e->best_share;
+    e->selectivity /= e->best_share;
 }
 
 /* Costs. */
+
+static bool is_analyzed(const struct vtabi_table *table)
+{
+    return sqlite3_table_column_metadata(table->host->db, "main", "sqlite_stat1", NULL, NULL, NULL,
+                                         NULL, NULL, NULL) == SQLITE_OK;
+}
 
 /* Returns the factor for the cost of a scan. SQLite takes an ordinary table without statistics for
  * a million rows, so at true costs it would scan a large table rather than look up twenty keys.
@@ -171,15 +207,7 @@ static double get_handicap(const struct estimate *e, const struct prices *prices
     for (size_t i = 0; i < table->binding->table->partition_key_count; i++)
         if (vtabi_has_several_forms(table, &table->binding->table->columns[i]))
             return FULL_HANDICAP;
-    for (int i = 0; i < e->info->nConstraint; i++) {
-        const struct model_column *column = get_column(e, i);
-        if (column && !e->info->aConstraint[i].usable && vtabi_has_several_forms(table, column))
-            return FULL_HANDICAP;
-    }
-
-    const int rc = sqlite3_table_column_metadata(table->host->db, "main", "sqlite_stat1", NULL,
-                                                 NULL, NULL, NULL, NULL, NULL);
-    return rc == SQLITE_OK ? prices->handicap : FULL_HANDICAP;
+    return is_analyzed(table) && !e->missed_forms ? prices->handicap : FULL_HANDICAP;
 }
 
 /* Returns true if a transaction may refuse to read the table other than by key. */
@@ -222,16 +250,23 @@ static double price_scan(struct estimate *e, const struct prices *prices)
     const bool stops_early = e->plan->order_count && e->info->orderByConsumed &&
                              (!e->has_variable || e->plan->has_limit || e->unusable_count);
 
-    /* A term on another table may reject nearly all rows, and SQLite assumes that it keeps a quarter.
-     * The order must therefore beat only the joins that would read most of this table anyway. */
+    /* A term on another table may reject nearly all rows, and SQLite assumes that it keeps a
+     * quarter. The order must therefore beat only the joins that would read most of this table
+     * anyway. */
     const double least = stops_early ? ORDERED_SHARE * price_as_inner_table(e, prices) : 0;
     if (stops_early)
         e->rows = sqrt(e->rows);
 
     const double cost = prices->range + e->rows * (by_index || stops_early ? prices->indexed_row
                                                                            : prices->scanned_row);
+
+    /* A range may cover most of its table, so it competes with ordinary tables at their size. */
+    if (by_index && !e->has_indexed_equality && !stops_early && !is_analyzed(e->access->table))
+        e->scale = fmax(1, TABLE_ROWS / e->size.total);
+    if (by_index && e->has_flat_costs)
+        return prices->range + FLAT_INDEX_ROWS * prices->indexed_row;
     if (by_index)
-        return fmax(cost, least);
+        return fmax(cost, least) * e->scale;
 
     /* Scaling the rows scales the cost of all inner loops, so orders that begin with different
      * scans still compete by their true costs. */
@@ -247,8 +282,9 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
                          sqlite3_index_info *info)
 {
     struct vtabi_table *table = access->table;
-    struct estimate e = {access,           plan,      info, .size = {TABLE_ROWS, 1}, .lookups = 1,
-                         .selectivity = 1, .scale = 1};
+    struct estimate e = {
+        access,           plan,       info,           .size = {TABLE_ROWS, 1}, .lookups = 1,
+        .selectivity = 1, .scale = 1, .best_share = 1};
     const bool is_refused =
         plan->kind == VTABI_PLAN_REFUSED || (plan->is_guarded && !table->host->allows_filtering);
 
@@ -262,9 +298,11 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
         return;
 
     const enum node_distance distance = node_get_distance(table->link->node);
+    e.has_flat_costs = access->binding->table->index_count && !plan->has_allow_filtering &&
+                       !table->allows_filtering && !table->host->allows_filtering;
     if (plan->kind == VTABI_PLAN_KEY)
         e.lookups = plan->in ? LIST_LENGTH : 1;
-    else if (!plan->unique || distance != NODE_IN_PROCESS)
+    else if (!plan->unique || distance != NODE_IN_PROCESS || e.has_flat_costs)
         e.size = get_table_size(table);
     e.rows = plan->kind == VTABI_PLAN_SCAN ? e.size.total : e.size.per_key;
     if (plan->unique)
@@ -277,16 +315,19 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     /* A cursor remembers its lookups, so most of those in a small table need no request. */
     const double lookup = fmax(prices->lookup * fmin(1, e.size.total / REMEMBERED_ROWS),
                                prices_by_distance[NODE_IN_PROCESS].lookup);
-    double cost = e.lookups * lookup + e.rows * prices->scanned_row;
+    const double priced_rows = e.has_flat_costs ? e.lookups * sqrt(e.size.per_key) : e.rows;
     if (plan->kind == VTABI_PLAN_SCAN)
-        cost = price_scan(&e, prices) * (needs_keys(access->binding) ? UNVALIDATED_FACTOR : 1);
-
-    info->estimatedCost = cost * pow(UNUSED_TERM_FACTOR, fmin(e.unusable_count, 16));
+        info->estimatedCost =
+            price_scan(&e, prices) * (needs_keys(access->binding) ? UNVALIDATED_FACTOR : 1);
+    else
+        info->estimatedCost = e.lookups * lookup + priced_rows * prices->scanned_row;
 
     /* Terms rarely exclude all rows, but each must still lower the estimate. */
     const double kept = e.rows * e.selectivity;
     info->estimatedRows =
-        (sqlite3_int64)fmax(1, (kept < 1 ? pow(kept, 0.25) : kept) * e.scale + 0.75);
+        (sqlite3_int64)fmax(1, (kept < 1 ? pow(kept, 0.25) : kept) * e.scale + 0.75) *
+            (e.missed_forms < 8 ? 1 + e.missed_forms : 8) +
+        e.missed_keys;
 
     /* Only these plans can have been preferred to others because of a size. */
     if (e.unusable_count && !plan->unique && plan->kind != VTABI_PLAN_KEY) {
@@ -329,7 +370,8 @@ void vtabi_review_sizes_after_read(struct vtabi_table *table, uint32_t planned_r
     if (!host->has_stale_plans || host->cursors)
         return;
 
-    /* Expiry would abort a statement that goes on. A query closes its last cursor only as it ends. */
+    /* Expiry would abort a statement that goes on. A query closes its last cursor only as it
+     * ends. */
     for (sqlite3_stmt *s = NULL; (s = sqlite3_next_stmt(host->db, s));)
         if (sqlite3_stmt_busy(s) && !sqlite3_stmt_readonly(s))
             return;

@@ -105,7 +105,7 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
 
     /* An application's function may need every row. A statement keeps the function with which it
      * was compiled, so one check holds for the life of the plan. */
-    if (match != VTABI_MATCH_NONE && !vtabi_is_builtin_function(host->db, function))
+    if (match != VTABI_MATCH_NONE && !vtabi_is_builtin_extreme(host->db, plan->may_be_minimum))
         match = VTABI_MATCH_NONE;
 
     /* A doubt may pass with the other statements, but the check costs more than most lookups. */

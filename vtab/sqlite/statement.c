@@ -284,22 +284,20 @@ enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct
     return search.has_other_use || query.has_unreadable ? VTABI_MATCH_SOME : VTABI_MATCH_CALLER;
 }
 
-bool vtabi_is_builtin_function(sqlite3 *db, const char *function)
+/* SQLite passes a collation only to its own functions. PRAGMA function_list would answer directly,
+ * but costs as much as a hundred lookups. */
+bool vtabi_is_builtin_extreme(sqlite3 *db, bool is_minimum)
 {
-    sqlite3_stmt *list = NULL;
-    bool is_listed = false;
-    int rc = sqlite3_prepare_v2(db, "PRAGMA function_list", -1, &list, NULL);
-    while (list && (rc = sqlite3_step(list)) == SQLITE_ROW) {
-        const char *name = (const char *)sqlite3_column_text(list, 0);
-        const bool is_builtin = sqlite3_column_int(list, 1);
-        if (name && sqlite3_stricmp(name, function) != 0)
-            continue;
-        if (!name || !is_builtin)
-            break;
-        is_listed = true;
-    }
-    sqlite3_finalize(list);
-    return is_listed && rc == SQLITE_DONE;
+    const char *query = is_minimum ? "EXPLAIN SELECT min(0)" : "EXPLAIN SELECT max(0)";
+    sqlite3_stmt *program = NULL;
+    bool has_collation = false;
+
+    sqlite3_prepare_v2(db, query, -1, &program, NULL);
+    while (program && !has_collation && sqlite3_step(program) == SQLITE_ROW)
+        has_collation =
+            sqlite3_stricmp((const char *)sqlite3_column_text(program, 1), "CollSeq") == 0;
+    sqlite3_finalize(program);
+    return has_collation;
 }
 
 /* Limits. */

@@ -77,9 +77,9 @@ enum vtabi_match {
  * which BETWEEN counts twice. */
 enum vtabi_match vtabi_match_aggregate(sqlite3 *db, const char *function, struct base_slice column,
                                        const char *table, int term_count);
-/* Returns true if SQLite defines the function and the application has registered none of that name.
- * It runs PRAGMA function_list, and returns false if that fails or is unavailable. */
-bool vtabi_is_builtin_function(sqlite3 *db, const char *function);
+/* Returns true if the application has not replaced the aggregate min(), or else max(). It prepares
+ * a statement, and returns false if that fails. */
+bool vtabi_is_builtin_extreme(sqlite3 *db, bool is_minimum);
 
 /* Returns true if a running write contains a SELECT. */
 bool vtabi_is_copying(sqlite3 *db);
