@@ -860,6 +860,12 @@ static void close_pages(struct node_pages *pages)
     if (p->requested)
         (void)nodei_call_end(&p->call, &p->responses[0], NULL);
     p->requested = p->is_received = false;
+
+    /* A connection keeps many closed reads, which must not each retain the memory of a large
+     * row. */
+    for (size_t i = 0; i < BASE_COUNT(p->responses); i++)
+        if (p->responses[i].cap > 2 * NODEI_IPC_PAGE_BYTES)
+            base_buf_fini(&p->responses[i]);
 }
 
 static void free_pages(struct node_pages *pages)

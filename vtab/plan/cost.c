@@ -63,6 +63,7 @@ struct estimate {
     int missed_keys;     /* unusable terms that would narrow the slice of a partition */
     int missed_forms;    /* unusable terms that only the cursor compares by type */
     bool has_flat_costs; /* see rule 4 */
+    bool belongs_inside, belongs_outside; /* see note_mixed_types() */
     bool has_indexed_equality;
     double index_shares[VTABI_PLAN_FILTERS_MAX]; /* of each constraint's index, up to that term */
     double best_share;                           /* the least of these */
@@ -164,6 +165,23 @@ static void apply_term(struct estimate *e, int i, const struct model_column *col
     e->has_indexed_equality |= is_equality(e, i);
 }
 
+/* A join of a type such as UUID with text or blobs compares by type only if it looks up the typed
+ * column. The table of the right operand can recognize such a join, because the unusable term i
+ * then has the collation of the left one. */
+static void note_mixed_types(struct estimate *e, int i, const struct model_column *column)
+{
+    const struct vtabi_table *table = e->access->table;
+    const char *collation = sqlite3_vtab_collation(e->info, i);
+    if (!is_equality(e, i))
+        return;
+
+    if (!sql_has_collation(vtabi_get_sql_type(e->access->binding, column)))
+        e->belongs_outside |= sqlite3_strglob("ringlet_*", collation) == 0;
+    else if (sqlite3_stricmp(collation, "BINARY") == 0)
+        e->belongs_inside |= column->kind == MODEL_COLUMN_PARTITION_KEY ||
+                             vtabi_find_index(table, e->access->binding, column, VTABI_OP_EQ);
+}
+
 static void apply_terms(struct estimate *e)
 {
     for (int i = 0; i < e->info->nConstraint; i++) {
@@ -174,6 +192,7 @@ static void apply_terms(struct estimate *e)
             if (!column || e->plan->unique)
                 continue;
             e->missed_forms += vtabi_has_several_forms(e->access->table, column);
+            note_mixed_types(e, i, column);
             e->missed_keys += e->plan->kind == VTABI_PLAN_PARTITION &&
                               column->kind == MODEL_COLUMN_CLUSTERING &&
                               column->position == e->plan->prefix_count;
@@ -201,6 +220,8 @@ static bool is_analyzed(const struct vtabi_table *table)
 static double get_handicap(const struct estimate *e, const struct prices *prices)
 {
     const struct vtabi_table *table = e->access->table;
+    if (e->belongs_outside)
+        return prices->handicap;
 
     /* Only the cursor compares some operands by type, so a size must not leave them to SQLite. The
      * key counts in any case, because the arm of an OR does not see the join terms. */
@@ -275,7 +296,7 @@ static double price_scan(struct estimate *e, const struct prices *prices)
         return least;
     if (e->unusable_count || e->selectivity < 1)
         e->scale = handicap;
-    return fmax(cost, least) * handicap;
+    return fmax(cost, least) * handicap * (e->belongs_inside ? FULL_HANDICAP : 1);
 }
 
 void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_plan *plan,
@@ -298,8 +319,7 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
         return;
 
     const enum node_distance distance = node_get_distance(table->link->node);
-    e.has_flat_costs = access->binding->table->index_count && !plan->has_allow_filtering &&
-                       !table->allows_filtering && !table->host->allows_filtering;
+    e.has_flat_costs = access->binding->table->index_count && !vtabi_may_scan(table, plan);
     if (plan->kind == VTABI_PLAN_KEY)
         e.lookups = plan->in ? LIST_LENGTH : 1;
     else if (!plan->unique || distance != NODE_IN_PROCESS || e.has_flat_costs)

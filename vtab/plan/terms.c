@@ -18,6 +18,11 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
     return op == VTABI_OP_IS ? NULL : node_find_index(table->link->node, binding->table, &filter);
 }
 
+bool vtabi_may_scan(const struct vtabi_table *table, const struct vtabi_plan *plan)
+{
+    return plan->has_allow_filtering || table->allows_filtering || table->host->allows_filtering;
+}
+
 bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in)
 {
     return sqlite3_value_type(in) == SQLITE_TEXT &&

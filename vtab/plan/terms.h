@@ -83,4 +83,7 @@ BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
 BASE_MUST int vtabi_check_comparisons(const struct vtabi_table *table,
                                       const struct vtabi_plan *plan, struct base_err *err);
 
+/* Returns true if the statement, the table or the connection permits a scan of any length. */
+bool vtabi_may_scan(const struct vtabi_table *table, const struct vtabi_plan *plan);
+
 #endif

@@ -135,10 +135,11 @@ static int set_operands(const struct vtabi_table *table, struct vtabi_filter *fi
     return filter->ignored ? BASE_OK : set_single_operand(table, filter, column, in, err);
 }
 
-/* Completes a filter that has its column and operator, given the operand `in`. */
+/* Completes a filter that has its column and operator, given the operand `in`. `needs_index` is
+ * true if the plan may run only as an index lookup. */
 static int bind_filter(const struct vtabi_table *table, const struct vtabi_binding *binding,
                        struct vtabi_filter *filter, sqlite3_value *in, bool is_literal,
-                       struct base_err *err)
+                       bool needs_index, struct base_err *err)
 {
     const struct model_column *column = binding->columns[filter->column];
     filter->matches_null = filter->op == VTABI_OP_IS && sqlite3_value_type(in) == SQLITE_NULL;
@@ -155,7 +156,7 @@ static int bind_filter(const struct vtabi_table *table, const struct vtabi_bindi
 
     const int rc = set_operands(table, filter, column, in, is_literal, err);
     if (rc != BASE_E_INVALID || !model_type_is_textual(column->type) ||
-        vtabi_find_index(table, binding, column, VTABI_OP_EQ))
+        (needs_index && vtabi_find_index(table, binding, column, VTABI_OP_EQ)))
         return rc;
 
     /* SQLite tests a term on text again, so only an index lookup depends on its operand. */
@@ -169,6 +170,7 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
                         struct vtabi_filter **filters, struct base_err *err)
 {
     const size_t count = plan->filter_count;
+    const bool needs_index = plan->kind == VTABI_PLAN_SCAN && !vtabi_may_scan(table, plan);
     *filters = sqlite3_malloc64((count + 1) * sizeof **filters);
     if (!*filters)
         return base_err_no_memory(err, NULL);
@@ -181,7 +183,7 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
         filter->column = plan->filters[i].column;
         filter->op = plan->filters[i].op;
         BASE_TRY(bind_filter(table, binding, filter, argv[first + i],
-                             vtabi_plan_is_literal(plan, first + i), err));
+                             vtabi_plan_is_literal(plan, first + i), needs_index, err));
     }
     return BASE_OK;
 }

@@ -269,9 +269,10 @@ static int fetch_group(struct cursor *c, struct base_err *err)
         opened++;
     node_read_group_end(c->link->session);
 
-    /* The reads after a failed one are dropped, because each might wait for its own timeout. */
+    /* The reads after a failed one are dropped, because each might wait for its own timeout. So are
+     * those for which no memory is left. */
     size_t len = 1;
-    for (l->count = 0; l->count < opened && len; size_bytes += len)
+    for (l->count = 0; l->count < opened && len && size_bytes < MEMORY_MAX; size_bytes += len)
         len = node_read_await(l->group[l->count++].read);
     for (size_t i = l->count; i < opened; i++)
         vtabi_link_release_read(c->link, l->group[i].read);
