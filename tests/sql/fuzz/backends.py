@@ -149,6 +149,10 @@ class Stale(Http):
 
     node_options = LONG_TIMEOUTS + STAY_STALE
 
+    def __init__(self, options, scratch):
+        super().__init__(options, scratch)
+        self.node = "http://" + ",".join(f"{host}:{PORT}" for host in self.hosts)  # A connection may open during an outage.
+
     def set_outage(self, index):
         for node in self.cluster.nodes:
             if not node.process:
