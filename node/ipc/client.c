@@ -1,7 +1,8 @@
 /* Session backend for a process that does not own the data directory. It forwards reads, writes and
  * schema changes to the owner. While no owner is reachable, a process that only reads sends its
  * requests to a secondary instance, a private read-only node on the directory's files
- * (secondary.c). */
+ * (secondary.c). The file is not split, because its static functions fill one struct node_backend
+ * and share the calls to the owner. */
 #include "node/client.h"
 #include "base/checksum.h"
 #include "base/consistency.h"

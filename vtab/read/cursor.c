@@ -1,6 +1,7 @@
 /* The virtual table cursor. It reads a list of partitions, a list of rows or the whole table, and
  * applies the plan's filters. Each partition or row of the list is called a part. So is each value
- * of an IN on a column whose index serves only equalities.
+ * of an IN on a column whose index serves only equalities. The file is not split, because xFilter
+ * and xNext advance the same queue of open parts.
  *
  * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
  * table's columns to one snapshot of the CQL schema. ringlet_key is the hidden column that holds a
