@@ -36,9 +36,9 @@ dist_doc_DATA = \
 	docs/operations.md \
 	docs/history.md \
 	docs/ordinary-tables.md \
-	docs/path.svg \
 	docs/performance.md \
 	docs/performance.svg \
+	docs/production.md \
 	docs/push.md \
 	docs/queries.md \
 	docs/quirks.md \
@@ -53,7 +53,8 @@ dist_doc_DATA = \
 	docs/troubleshooting.md \
 	docs/tutorial.md \
 	docs/upgrade.md \
-	docs/vectors.md
+	docs/vectors.md \
+	docs/which-table.md
 docreferencedir = $(docdir)/reference
 dist_docreference_DATA = \
 	docs/reference/commands.md \

@@ -30,6 +30,7 @@ PARTS = {
         "examples/namesakes/README",
     ],
     "Write an application": [
+        "docs/which-table",
         "docs/sql",
         "docs/queries",
         "docs/joins",
@@ -49,6 +50,7 @@ PARTS = {
         "docs/cql-queries",
     ],
     "Run a cluster": [
+        "docs/production",
         "docs/operations",
         "docs/cluster",
         "docs/upgrade",

@@ -43,6 +43,7 @@ script_tests += \
 	tests/proc/permissions_test \
 	tests/proc/push_batch_test \
 	tests/proc/read_only_test \
+	tests/proc/readme_test \
 	tests/proc/redaction_test \
 	tests/proc/reopen_test \
 	tests/proc/restrictions_test \
