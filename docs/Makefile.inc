@@ -57,6 +57,13 @@ dist_doc_DATA = \
 	docs/which-table.md
 docreferencedir = $(docdir)/reference
 dist_docreference_DATA = \
+	docs/reference/cdc.md \
+	docs/reference/connections.md \
+	docs/reference/ordinary-tables.md \
+	docs/reference/push.md \
+	docs/reference/python.md \
+	docs/reference/sql.md \
+	docs/reference/transactions.md \
 	docs/reference/commands.md \
 	docs/reference/cql-functions.md \
 	docs/reference/metrics.md \

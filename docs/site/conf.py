@@ -71,6 +71,13 @@ PARTS = {
     "Reference": [
         "docs/guarantees",
         "docs/quirks",
+        "docs/reference/sql",
+        "docs/reference/transactions",
+        "docs/reference/ordinary-tables",
+        "docs/reference/connections",
+        "docs/reference/python",
+        "docs/reference/push",
+        "docs/reference/cdc",
         "docs/reference/commands",
         "docs/reference/cql-functions",
         "docs/reference/metrics",

@@ -1,4 +1,4 @@
-"""A consumer that rebuilds a table from its change feed alone, by the rules of docs/cdc.md, "Rebuilding a table".
+"""A consumer that rebuilds a table from its change feed alone, by the rules of docs/reference/cdc.md, "Rebuilding a table".
 
     mirror = Mirror()
     mirror.follow(db, "ks.t")  # or mirror.apply(parse(line)) for each line of `ringlet --json cdc tail`

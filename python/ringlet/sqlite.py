@@ -176,7 +176,7 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
 
 #: Extended result codes. docs/guarantees.md says what each promises.
 BUSY, BUSY_SNAPSHOT, UNAVAILABLE, UNKNOWN_OUTCOME = 5, 517, 25601, 25857
-#: Those of a replicated database. docs/ordinary-tables.md describes them.
+#: Those of a replicated database. docs/reference/ordinary-tables.md describes them.
 IOERR_UNAVAILABLE, IOERR_UNKNOWN_OUTCOME, IOERR_TURN_LOST, IOERR_SNAPSHOT_TOO_OLD = 25610, 25866, 26122, 26378
 IOERR_REPLACED, IOERR_PARTIAL_COMMIT, IOERR_NAME_COLLISION = 26634, 26890, 27146
 

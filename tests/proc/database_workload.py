@@ -23,7 +23,7 @@ import zlib
 
 from fixture import CQL_PORT, PORT, TIMEOUT, connect, rows, shift_clock, wait_until
 
-# The extended result codes of docs/ordinary-tables.md.
+# The extended result codes of docs/reference/ordinary-tables.md.
 UNAVAILABLE, UNKNOWN, TURN_LOST, TOO_OLD, REPLACED = (sqlite3.SQLITE_IOERR | n << 8 for n in range(100, 105))
 KEYS = 100
 LAST = "SELECT position, id, total FROM commits ORDER BY position DESC LIMIT 1"

@@ -1,6 +1,6 @@
 """CQL types as SQL sees them: sample values, conversion on write, and sort order.
 
-Everything here is written from docs/sql.md and shares no code with Ringlet. The reference database calls
+Everything here is written from docs/reference/sql.md and shares no code with Ringlet. The reference database calls
 `Type.convert` wherever Ringlet converts a written value, and sorts by `Type.sort_key` wherever Ringlet declares a
 collation.
 """
