@@ -51,7 +51,10 @@ PKG_CHECK_MODULES([PCRE2], [libpcre2-8 >= 10.32])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([EDIT], [libedit])
 PKG_CHECK_MODULES([EXPAT], [expat])
-PKG_CHECK_MODULES([CHECK], [check >= 0.15])
+dnl Only the tests need Check. If it is missing now, make looks for it again when it builds a test.
+PKG_CHECK_MODULES([CHECK], [check >= 0.15], [], [
+    CHECK_CFLAGS='$(shell $(PKG_CONFIG) --cflags "check >= 0.15")'
+    CHECK_LIBS='$(shell $(PKG_CONFIG) --libs "check >= 0.15")'])
 AC_CHECK_HEADERS([gmp.h nettle/nettle-meta.h snappy-c.h sys/epoll.h zlib.h], [], [AC_MSG_ERROR([a required header is missing: run ./quickstart or see docs/dependencies.md])])
 AC_CHECK_PROGS([RE2C], [re2c])
 AC_CHECK_PROGS([LEMON], [lemon])

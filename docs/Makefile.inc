@@ -88,7 +88,6 @@ EXTRA_DIST += \
 	docs/data/weather.csv \
 	docs/data/zipcodes.csv \
 	docs/decisions \
-	docs/examples/weather.sql \
 	docs/formats \
 	docs/reference/generate
 # Builds the documentation as a static site in site/ of the build directory. Open site/index.html, or serve the directory.

@@ -1,9 +1,9 @@
 # python/: the Python package. packaging/Makefile.inc builds its wheel.
 EXTRA_DIST += \
+	pyproject.toml \
 	python/README.md \
 	python/build \
 	python/native_hook.py \
-	python/pyproject.toml \
 	python/ringlet/__init__.py \
 	python/ringlet/__main__.py \
 	python/ringlet/capi.py \

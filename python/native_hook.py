@@ -1,6 +1,11 @@
-"""Adds the program and the extension to the wheel. `make wheel` builds them and passes their location."""
+"""Adds the program and the extension to the wheel.
+
+`make wheel` passes the directory of its portable binaries in $RINGLET_NATIVE. Otherwise, as in `pip install .`, the hook
+brings build/ up to date and takes its binaries, which use this machine's libraries.
+"""
 
 import os
+import subprocess
 from pathlib import Path
 from sysconfig import get_platform
 
@@ -9,10 +14,19 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 class NativeHook(BuildHookInterface):
     def initialize(self, version, build_data):
+        if version == "editable":
+            raise SystemExit("Ringlet does not support editable installs. Run `pip install .` again after each change.")
+
         root = Path(self.root)
-        native = Path(os.environ.get("RINGLET_NATIVE", root / "../build/packages/native"))
-        if not (native / "ringlet.so").exists():
-            raise SystemExit(f"{native}/ringlet.so does not exist: run `make wheel` in the build directory")
+        if "RINGLET_NATIVE" in os.environ:
+            native = Path(os.environ["RINGLET_NATIVE"])
+            build_data["force_include"][str(native / "licenses")] = "ringlet/native/licenses"
+        else:
+            native = root / "build"
+            status = subprocess.call(["bash", "-c", ". .ci/setup.sh && build_without_installing build"], cwd=root)
+            if status != 0:
+                raise SystemExit(status)
+
         # The files work with every Python 3. auditwheel replaces "linux" with the manylinux tag of the glibc version.
         build_data["pure_python"] = False
         build_data["tag"] = "py3-none-" + get_platform().replace("-", "_").replace(".", "_")
@@ -21,7 +35,6 @@ class NativeHook(BuildHookInterface):
                 str(native / "ringlet"): "ringlet/native/bin/ringlet",
                 str(native / "ringlet.so"): "ringlet/native/lib/ringlet/ringlet.so",
                 str(native / "ringlet-run.so"): "ringlet/native/lib/ringlet/ringlet-run.so",
-                str(native / "licenses"): "ringlet/native/licenses",
-                str(root / "../LICENSE"): "ringlet/native/licenses/ringlet/LICENSE",
+                str(root / "LICENSE"): "ringlet/native/licenses/ringlet/LICENSE",
             }
         )

@@ -5,8 +5,8 @@
 
 A line that begins with $ is a command. The lines that follow it must occur in the command's output, in the same
 order. An ellipsis (…) matches any text, and in a task block a number matches any number. A command may fail only if
-the block shows it with an Error. A block that has a file name (```python report.py) is first written to that
-file."""
+the block shows it with an Error or a line that begins with "ringlet: ". A block that has a file name
+(```python report.py) is first written to that file."""
 import re
 import subprocess
 import sys
@@ -48,7 +48,7 @@ def run(command, expected, hidden='', **options):
     for line, pattern in expected:
         if not any(pattern.search(found) for found in lines):
             return f'$ {command}\ndoes not say: {line}\nbut:\n{said}'
-    failed = done.returncode and not any('Error' in line for line, _ in expected)
+    failed = done.returncode and not any('Error' in line or line.startswith('ringlet: ') for line, _ in expected)
     return f'$ {command}\nends with {done.returncode}:\n{said}' if failed else ''
 
 

@@ -12,6 +12,7 @@ EXTRA_DIST += \
 	tests/packages/monitoring \
 	tests/packages/npm \
 	tests/packages/npm_test.js \
+	tests/packages/pip_install \
 	tests/packages/python \
 	tests/packages/python_tests/test_cluster.py \
 	tests/packages/python_tests/test_hosts.py \
