@@ -2,7 +2,7 @@
  *
  * An option is implemented, rejected by name, or stored with a client warning that it has no
  * effect, so that nothing a user relies on is silently ignored. The last kind is listed in
- * option_warnings.c. docs/cql.md, "Table options", gives the effect of each option. */
+ * option_warnings.c. docs/reference/cql.md, "Table options", gives the effect of each option. */
 #include <stdio.h>
 
 #include "base/arena.h"

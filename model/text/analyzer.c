@@ -2,7 +2,7 @@
  *
  * Indexes store the analyzed text as their terms, so the results of these functions are a stored
  * format: after a change, existing indexes would miss rows until they are rebuilt. "Text analysis"
- * in docs/cql-queries.md lists the differences from Cassandra. */
+ * in docs/reference/cql.md lists the differences from Cassandra. */
 #include "model/text/analyzer.h"
 
 #include <utf8proc.h>

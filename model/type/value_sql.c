@@ -1,4 +1,4 @@
-/* Conversion between SQL values and serialized bytes (docs/sql.md), and of comparison operands.
+/* Converts between SQL values and serialized bytes (docs/reference/sql.md), also for comparisons.
  *
  * A value assigned to a column must be in the type's domain, or the statement fails. A comparison
  * operand need not be: `tiny < 1000` is true for every tinyint. An operand is therefore located in

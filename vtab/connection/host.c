@@ -426,8 +426,8 @@ int vtabi_host_retry_while_busy(struct vtabi_host *host,
  *
  * SQLite enforces its read-only modes only for statements that it knows to write, and only for the
  * database that holds the table. Functions, and tables in `temp` or in an in-memory schema, reach a
- * store without that check, so every route uses the checks below (docs/transactions.md, "Read-only
- * connections"):
+ * store without that check, so every route uses the checks below (docs/reference/transactions.md,
+ * "Read-only connections"):
  *  1. The store beside an open database file, FILE-ringlet, is read-only if that file is.
  *  2. Every other store and every cluster is read-only if the main database is.
  *  3. PRAGMA query_only makes all of them read-only.

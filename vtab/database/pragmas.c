@@ -1,5 +1,5 @@
-/* The pragmas of a replicated database (docs/ordinary-tables.md). SQLite offers each pragma to the
- * file when it prepares the statement. A handler returns NOTFOUND to leave it to SQLite. */
+/* The pragmas of a replicated database (docs/reference/ordinary-tables.md). SQLite offers each one
+ * to the file when it prepares the statement. A handler returns NOTFOUND to leave it to SQLite. */
 #include "vtab/database/database_private.h"
 #include "vtab/sqlite/peek.h"
 

@@ -9,8 +9,8 @@
 #include "database/store.h"
 #include "vtab/sqlite/value.h"
 
-/* Extended result codes (docs/ordinary-tables.md). SQLite discards the pages of a failed commit
- * only after SQLITE_IOERR or SQLITE_FULL. */
+/* Extended result codes (docs/reference/ordinary-tables.md). SQLite discards the pages of a failed
+ * commit only after SQLITE_IOERR or SQLITE_FULL. */
 enum {
     VTABI_IOERR_UNAVAILABLE = SQLITE_IOERR | 100 << 8,
     VTABI_IOERR_UNKNOWN_OUTCOME = SQLITE_IOERR | 101 << 8,

@@ -1,5 +1,5 @@
 /* The timestamp rule for read-modify-write operations: lightweight transactions, transactions and
- * writes to transactional tables (docs/cql.md, "Write timestamps").
+ * writes to transactional tables (docs/reference/cql.md, "Write timestamps").
  *
  * Each cell, row marker and tombstone of a mutation is raised just above the stored data that it
  * overwrites or that would shadow it, and above nothing else. The work has two steps, so that they
