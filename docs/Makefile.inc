@@ -57,18 +57,24 @@ dist_doc_DATA = \
 	docs/which-table.md
 docreferencedir = $(docdir)/reference
 dist_docreference_DATA = \
+	docs/reference/access.md \
+	docs/reference/backups.md \
 	docs/reference/cdc.md \
+	docs/reference/cluster.md \
+	docs/reference/commands.md \
 	docs/reference/connections.md \
+	docs/reference/cql-functions.md \
+	docs/reference/cql.md \
+	docs/reference/metrics.md \
+	docs/reference/node.md \
+	docs/reference/options.md \
 	docs/reference/ordinary-tables.md \
 	docs/reference/push.md \
 	docs/reference/python.md \
+	docs/reference/sql-functions.md \
 	docs/reference/sql.md \
-	docs/reference/transactions.md \
-	docs/reference/commands.md \
-	docs/reference/cql-functions.md \
-	docs/reference/metrics.md \
-	docs/reference/options.md \
-	docs/reference/sql-functions.md
+	docs/reference/tools.md \
+	docs/reference/transactions.md
 docexamplesdir = $(docdir)/examples
 dist_docexamples_SCRIPTS = \
 	docs/examples/add-node \

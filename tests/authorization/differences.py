@@ -1,4 +1,4 @@
-"""Where Ringlet differs from the recordings on purpose. The section "Permissions" of docs/access.md lists those that matter
+"""Where Ringlet differs from the recordings on purpose. The section "Permissions" of docs/reference/access.md lists those that matter
 to applications."""
 import re
 

@@ -1,4 +1,4 @@
-"""Random CQL transactions and conditional batches, and a model of their effect (docs/cql-queries.md, "Transactions").
+"""Random CQL transactions and conditional batches, and a model of their effect (docs/reference/cql.md, "Transactions").
 
 The model stores a row as a dictionary from (column, path) to a value. The key of a row is (p, c), and c is None for the
 static row. transaction_model_test checks Ringlet against it, and bench/compare_transactions also Apache Cassandra."""

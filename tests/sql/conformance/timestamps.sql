@@ -1,4 +1,4 @@
--- Write timestamps (docs/cql.md). 4102444800000000 is in the year 2100.
+-- Write timestamps (docs/reference/cql.md). 4102444800000000 is in the year 2100.
 SELECT ringlet_cql('CREATE TABLE conformance.t (k int, c int, s int STATIC, a int, b int, m map<int, int>, PRIMARY KEY (k, c))');
 SELECT ringlet_cql('CREATE TABLE conformance.x (k int, c int, s int STATIC, a int, b int, m map<int, int>, PRIMARY KEY (k, c)) WITH transactional_mode = ''full''');
 SELECT ringlet_cql('CREATE TABLE conformance.y (k int, c int, s int STATIC, a int, b int, m map<int, int>, PRIMARY KEY (k, c))');
