@@ -167,7 +167,8 @@ static void apply_term(struct estimate *e, int i, const struct model_column *col
 
 /* A join of a type such as UUID with text or blobs compares by type only if it looks up the typed
  * column. The table of the right operand can recognize such a join, because the unusable term i
- * then has the collation of the left one. */
+ * then has the collation of the left one. A full scan always yields to that lookup. Any other plan
+ * competes with it by size, which is recorded for vtabi_check_joined_operand(). */
 static void note_mixed_types(struct estimate *e, int i, const struct model_column *column)
 {
     const struct vtabi_table *table = e->access->table;
@@ -175,11 +176,16 @@ static void note_mixed_types(struct estimate *e, int i, const struct model_colum
     if (!is_equality(e, i))
         return;
 
+    const bool has_lookup = column->kind == MODEL_COLUMN_PARTITION_KEY ||
+                            vtabi_find_index(table, e->access->binding, column, VTABI_OP_EQ);
+    struct vtabi_plan_history *first = vtabi_plan_find_first_history(table->host, e->plan);
+    if (first && !(has_lookup && e->plan->is_full_scan))
+        first->reversible_joins |= (uint64_t)1 << column->id % 64;
+
     if (!sql_has_collation(vtabi_get_sql_type(e->access->binding, column)))
         e->belongs_outside |= sqlite3_strglob("ringlet_*", collation) == 0;
     else if (sqlite3_stricmp(collation, "BINARY") == 0)
-        e->belongs_inside |= column->kind == MODEL_COLUMN_PARTITION_KEY ||
-                             vtabi_find_index(table, e->access->binding, column, VTABI_OP_EQ);
+        e->belongs_inside |= has_lookup;
 }
 
 static void apply_terms(struct estimate *e)
@@ -189,10 +195,11 @@ static void apply_terms(struct estimate *e)
         sqlite3_value *literal;
         if (!e->info->aConstraint[i].usable) {
             e->unusable_count += column || is_equality(e, i);
+            if (column)
+                note_mixed_types(e, i, column);
             if (!column || e->plan->unique)
                 continue;
             e->missed_forms += vtabi_has_several_forms(e->access->table, column);
-            note_mixed_types(e, i, column);
             e->missed_keys += e->plan->kind == VTABI_PLAN_PARTITION &&
                               column->kind == MODEL_COLUMN_CLUSTERING &&
                               column->position == e->plan->prefix_count;

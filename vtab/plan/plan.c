@@ -56,6 +56,13 @@ struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
     return history;
 }
 
+struct vtabi_plan_history *vtabi_plan_find_first_history(struct vtabi_host *host,
+                                                         const struct vtabi_plan *plan)
+{
+    struct vtabi_plan_history *history = &host->histories[plan->first_id % HISTORY_COUNT];
+    return history->plan_id == plan->first_id ? history : NULL;
+}
+
 /* The state of one xBestIndex call. */
 struct planner {
     struct vtabi_table *table;
@@ -1238,6 +1245,19 @@ static int bind_for_planning(struct planner *p)
     return rc == BASE_E_INTERRUPTED ? vtabi_report_status(&table->base, rc, &err) : SQLITE_OK;
 }
 
+/* Sets the plan's IDs. SQLite first offers a table all terms, and then subsets of them. */
+static void assign_ids(struct planner *p)
+{
+    bool is_first = true;
+    for (int i = 0; i < p->info->nConstraint; i++)
+        is_first &= p->info->aConstraint[i].usable;
+
+    p->plan.id = ++p->table->host->plan_count;
+    if (is_first)
+        p->table->first_plan_id = vtabi_plan_get_history(p->table->host, &p->plan)->plan_id;
+    p->plan.first_id = p->table->first_plan_id;
+}
+
 int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
@@ -1254,7 +1274,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 
     base_buf_init(&p.text, VTABI_BUF_MAX);
     base_buf_init(&p.retested, VTABI_BUF_MAX);
-    p.plan.id = ++table->host->plan_count;
+    assign_ids(&p);
     p.plan.statement_number = table->host->filter_count;
     p.plan.key_layout = p.binding ? p.binding->key_layout : 0;
 

@@ -117,6 +117,9 @@ struct vtabi_plan_search {
 
 struct vtabi_plan {
     uint64_t id; /* unique on the connection, and never 0 */
+    /* The ID of the first candidate for this table of the statement, in which all terms were
+     * usable. */
+    uint64_t first_id;
     enum vtabi_plan_kind kind;
     bool reversed; /* rows are returned in reverse clustering order */
     bool hex_key;  /* a KEY plan receives ringlet_key_hex instead of ringlet_key */
@@ -180,9 +183,12 @@ struct vtabi_plan {
     struct vtabi_plan_search search;
 };
 
-/* What the executions of a plan have found out. It only saves time, so it may be forgotten. */
+/* What the executions of a plan have found out. No result depends on it, so it may be forgotten. */
 struct vtabi_plan_history {
     uint64_t plan_id;
+    /* In a first candidate: the columns whose join a rival plan leaves to SQLite, as the bits
+     * (column ID % 64). */
+    uint64_t reversible_joins;
     bool is_text_searched;
     unsigned constructs; /* if so, the result of vtabi_find_constructs() */
     /* SQLite stops after the first row for min() and max(), but hides that from the planner. The
@@ -201,6 +207,10 @@ struct vtabi_plan_history {
     enum { VTABI_TEXT_UNEXAMINED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
     uint64_t quiet_until_ns; /* see vtabi_usage_end() */
 };
+
+/* Returns the history of the plan's first candidate, or NULL if that has been forgotten. */
+struct vtabi_plan_history *vtabi_plan_find_first_history(struct vtabi_host *host,
+                                                         const struct vtabi_plan *plan);
 
 /* Sets `may_be_minimum` and the order of a finished plan if it is a scan in which exactly one
  * indexed column varies. SQLite presents min(column) like any other read. */

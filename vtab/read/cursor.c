@@ -383,7 +383,7 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
             continue;
 
         sqlite3_value *operand = filter->op == VTABI_OP_IN ? NULL : argv[first + i];
-        const int rc = vtabi_request_check_collation(&c->request, column, operand, first + i, err);
+        const int rc = vtabi_request_check_operand(&c->request, column, operand, first + i, err);
         /* SQLite tests these terms on text again, under the collation that it has not reported. */
         if (rc == BASE_E_INVALID && filter->op != VTABI_OP_EQ &&
             model_type_is_textual(column->type)) {

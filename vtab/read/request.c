@@ -160,15 +160,19 @@ static int find_constructs(const struct vtabi_request *request, unsigned constru
     return BASE_OK;
 }
 
-int vtabi_request_check_collation(const struct vtabi_request *request,
-                                  const struct model_column *column, sqlite3_value *in,
-                                  size_t argument, struct base_err *err)
+int vtabi_request_check_operand(const struct vtabi_request *request,
+                                const struct model_column *column, sqlite3_value *in,
+                                size_t argument, struct base_err *err)
 {
     unsigned constructs = 0;
     bool is_hidden = false;
 
-    if (vtabi_plan_is_literal(request->plan, argument) ||
-        !(model_type_is_textual(column->type) ||
+    if (vtabi_plan_is_literal(request->plan, argument))
+        return BASE_OK;
+    if (in)
+        BASE_TRY(
+            vtabi_check_joined_operand(request->table, request->plan, column, in, argument, err));
+    if (!(model_type_is_textual(column->type) ||
           sql_has_collation(vtabi_get_sql_type(request->table->binding, column))))
         return BASE_OK;
 
@@ -217,7 +221,7 @@ static int fill_value_list(struct vtabi_request *request, const struct model_tab
     *list = (struct vtabi_value_list){.first = request->span_count};
     int sqlite_rc = request->plan->in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
     const bool is_list = sqlite_rc == SQLITE_OK || sqlite_rc == SQLITE_DONE;
-    BASE_TRY(vtabi_request_check_collation(request, column, is_list ? NULL : in, index, err));
+    BASE_TRY(vtabi_request_check_operand(request, column, is_list ? NULL : in, index, err));
 
     if (!is_list)
         return add_operand(request, list, column, in, vtabi_plan_is_literal(request->plan, index),
