@@ -593,7 +593,7 @@ static int source_gather(struct model_source *base, struct model_entries *list,
             prefetch_item(((struct lsmi_mt_partition *)(void *)items[i + DISTANCE / 2])->rows.root);
 
         struct lsmi_mt_partition *part = (void *)items[i];
-        if ((int64_t)(base_get_be64(part->key) ^ UINT64_C(1) << 63) > src->cmd->token_upto ||
+        if (model_token_get(part->key) > src->cmd->token_upto ||
             !gather_partition(part, src->seq[src->shard], list))
             break;
         src->part = part;

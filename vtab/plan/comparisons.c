@@ -751,7 +751,7 @@ int vtabi_check_comparisons(const struct vtabi_table *table, const struct vtabi_
     bool is_affected = false;
     for (int i = 0, bit = table->first_user_column; !is_affected && i < table->column_count;
          i++, bit++)
-        is_affected = (plan->columns_used >> (bit < 63 ? bit : 63) & 1) && get_column(&r, i).column;
+        is_affected = vtabi_is_column_used(plan->columns_used, bit) && get_column(&r, i).column;
 
     /* Listing the views and triggers costs a query, so they are read only if no statement names the
      * table itself. */

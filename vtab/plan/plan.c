@@ -709,11 +709,6 @@ static const struct model_column *get_ranked_column(const struct planner *p, int
     return has_collation_of_type(p, column) ? column : NULL;
 }
 
-static bool is_column_used(uint64_t columns_used, int column)
-{
-    return columns_used >> (column < 63 ? column : 63) & 1;
-}
-
 /* Returns true if the statement reads this column, and otherwise only those of its terms. */
 static bool selects_only(const struct planner *p, int selected)
 {
@@ -722,13 +717,13 @@ static bool selects_only(const struct planner *p, int selected)
         const struct model_column *stored = get_user_column(p, column);
         /* Newer versions of SQLite report the declared primary key as used in every query. */
         bool is_other = stored && !vtabi_can_be_sql_key(p->binding->table, stored) &&
-                        column != selected && is_column_used(info->colUsed, column);
+                        column != selected && vtabi_is_column_used(info->colUsed, column);
         for (int i = 0; is_other && i < info->nConstraint; i++)
             is_other = constrained_column(p, i) != stored;
         if (is_other)
             return false;
     }
-    return is_column_used(info->colUsed, selected);
+    return vtabi_is_column_used(info->colUsed, selected);
 }
 
 /* Returns the value of vtabi_plan.shape, which is the same for all join orders. */
@@ -906,7 +901,8 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
         return;
 
     for (int column = 0; column < table->first_user_column + table->column_count; column++) {
-        if (!is_column_used(plan->columns_used, column) || has_equality_filter(plan, column) ||
+        if (!vtabi_is_column_used(plan->columns_used, column) ||
+            has_equality_filter(plan, column) ||
             !model_index_find_ordered(binding->table, get_user_column(&p, column)))
             continue;
         if (found >= 0 || !get_ranked_column(&p, column))
@@ -1004,7 +1000,7 @@ static bool is_hidden_column_used(const struct planner *p, enum vtabi_hidden_col
     bool used = false;
     for (int i = 0; i < VTABI_HIDDEN_NAMES; i++) {
         int column = p->table->hidden[kind][i];
-        used |= column >= 0 && p->info->colUsed >> (column < 63 ? column : 63) & 1;
+        used |= column >= 0 && vtabi_is_column_used(p->info->colUsed, column);
     }
     return used;
 }
@@ -1107,7 +1103,7 @@ static void plan_query_options(struct planner *p)
 {
     const int tested_count = p->argc;
     const int image = p->table->row_image_column;
-    p->plan.times = p->info->colUsed >> (image < 63 ? image : 63) & 1 ||
+    p->plan.times = vtabi_is_column_used(p->info->colUsed, image) ||
                     is_hidden_column_used(p, VTABI_TTL) ||
                     is_hidden_column_used(p, VTABI_WRITETIME);
     p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);

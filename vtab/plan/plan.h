@@ -183,6 +183,12 @@ struct vtabi_plan {
     struct vtabi_plan_search search;
 };
 
+/* Returns true if a colUsed may include the column. Its last bit stands for all further ones. */
+static inline bool vtabi_is_column_used(uint64_t columns_used, int column)
+{
+    return columns_used >> (column < 63 ? column : 63) & 1;
+}
+
 /* What the executions of a plan have found out. No result depends on it, so it may be forgotten. */
 struct vtabi_plan_history {
     uint64_t plan_id;

@@ -10,7 +10,7 @@
 
 static bool is_used(const sqlite3_index_info *info, int column)
 {
-    return column >= 0 && info->colUsed >> (column < 63 ? column : 63) & 1;
+    return column >= 0 && vtabi_is_column_used(info->colUsed, column);
 }
 
 static bool is_hidden(const struct vtabi_table *table, int column, enum vtabi_hidden_column kind)

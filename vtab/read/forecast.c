@@ -193,7 +193,7 @@ static uint32_t match_columns(struct source *s, const struct cursor *c)
 
     for (int column = table->first_user_column + table->column_count;
          column-- > table->first_user_column;) {
-        if (!(o->plan.columns_used >> (column < 63 ? column : 63) & 1))
+        if (!vtabi_is_column_used(o->plan.columns_used, column))
             continue;
         base_buf_reset(&f->previous);
         add_column(s, &o->row, column);

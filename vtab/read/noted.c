@@ -17,7 +17,7 @@ static int note_nulls(struct cursor *c, const struct model_live_row *row,
     for (int i = 0; i < c->binding->cell_count; i++) {
         const int column = c->binding->cells[i];
         const struct model_column *stored = c->binding->columns[column];
-        if (stored->kind == kind && c->plan.columns_used >> (column < 63 ? column : 63) & 1)
+        if (stored->kind == kind && vtabi_is_column_used(c->plan.columns_used, column))
             BASE_TRY(node_txn_note_values(c->link->session, c->binding->table, row, stored, err));
     }
     return BASE_OK;

@@ -483,7 +483,7 @@ void vtabi_row_set_projection(struct vtabi_row *row, uint64_t columns_used)
         .columns_used = columns_used, .ids = p->ids, .supports_batches = true};
     for (uint32_t id = 0; id < binding->id_count; id++) {
         const int column = binding->declared_by_id[id];
-        if (column < 0 || !(columns_used >> (column < 63 ? column : 63) & 1))
+        if (column < 0 || !vtabi_is_column_used(columns_used, column))
             continue;
         p->ids[p->count++] = id;
         p->supports_batches &= model_vectors_supports(binding->columns[column]);
