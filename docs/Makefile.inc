@@ -74,7 +74,8 @@ dist_docreference_DATA = \
 	docs/reference/sql-functions.md \
 	docs/reference/sql.md \
 	docs/reference/tools.md \
-	docs/reference/transactions.md
+	docs/reference/transactions.md \
+	docs/reference/upgrade.md
 docexamplesdir = $(docdir)/examples
 dist_docexamples_SCRIPTS = \
 	docs/examples/add-node \

@@ -84,6 +84,7 @@ PARTS = {
         "docs/reference/backups",
         "docs/reference/access",
         "docs/reference/tools",
+        "docs/reference/upgrade",
         "docs/reference/commands",
         "docs/reference/cql-functions",
         "docs/reference/metrics",

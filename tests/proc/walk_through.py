@@ -18,7 +18,7 @@ TIMEOUT = 300  # seconds; only a failing test waits this long
 def read_steps(document, title, subnet):
     """Returns (commands, kind of the expected output, expected output) for each ```sh block."""
     with open(f"{SOURCE}/{document}", encoding="utf-8") as file:
-        section = re.search(rf"^## {title}\n(.*?)^## ", file.read(), re.M | re.S)[1]
+        section = re.search(rf"^## {title}\n(.*?)(?:^## |\Z)", file.read(), re.M | re.S)[1]
     block = r"((?:(?!```).*\n)*)```\n"
     return re.findall(rf"^```sh\n{block}(?:```(text|error)\n{block})?", section.replace("127.0.0.", subnet + "."), re.M)
 

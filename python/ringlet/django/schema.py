@@ -26,7 +26,7 @@ _COPY_AND_SWITCH = "copy and switch to a new model (docs/migrations.md), and del
 
 
 def _refusal(model, problem):
-    return NotSupportedError(f"The partitioned model {model._meta.label} cannot {problem} (see docs/django.md)")
+    return NotSupportedError(f"The partitioned model {model._meta.label} cannot {problem} (see docs/reference/python.md)")
 
 
 class _DeferredSQL(list):
