@@ -190,12 +190,9 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
     static const struct node_option salvage = {"commitlog_salvage", "true"};
     struct node_config config = {.dir = dir, .features = &server_features};
     struct node *node;
-    char store[PATH_MAX];
 
     base_buf_init(json, RESPONSE_SIZE_MAX);
-    snprintf(store, sizeof store, "%s/store", dir);
-    if (access(store, F_OK) != 0) /* node_open would create it */
-        return base_err_errno(err, "open data directory", store);
+    BASE_TRY(cli_check_data_directory(dir, err));
 
     int rc = node_open(&config, &node, err);
     /* Salvaging a corrupt commit log fences every table, that is, marks it as possibly missing

@@ -1,6 +1,5 @@
 /* `ringlet sstable` and `ringlet inspect`, the offline tools that read files without a node. */
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "admin/admin.h"
 #include "cli/command_table.h"
@@ -11,18 +10,6 @@ static int print(void *ctx, struct base_slice text)
     return fwrite(text.data, 1, text.len, stdout) == text.len ? BASE_OK : BASE_E_IO;
 }
 
-/* Returns INVALID for a SQLite database, which the tools would report as corrupt. An empty file
- * passes, because it may be a truncated file of a data directory. */
-static int refuse_database(const char *path, struct base_err *err)
-{
-    struct stat st;
-    if (stat(path, &st) != 0 || st.st_size == 0 || !cli_is_database_file(path))
-        return BASE_OK;
-    return base_err_set(err, BASE_E_INVALID,
-                        "%s is a SQLite database; name its data directory, by default %s-ringlet",
-                        path, path);
-}
-
 int cli_sstable(const struct cli_options *options, const struct cli_command *command, int argc,
                 char **argv)
 {
@@ -31,7 +18,7 @@ int cli_sstable(const struct cli_options *options, const struct cli_command *com
                       strcmp(argv[0], "verify") != 0))
         return cli_usage(command,
                          "expected dump, metadata or verify, followed by a directory or file");
-    int rc = refuse_database(argv[1], &err);
+    int rc = cli_refuse_database(argv[1], &err);
     if (rc == BASE_OK)
         rc = admin_sstable_command(argv[0], argv[1], options->json, print, NULL, &err);
     if (rc == BASE_OK && fflush(stdout) != 0)
@@ -50,7 +37,7 @@ int cli_inspect(const struct cli_options *options, const struct cli_command *com
             return cli_unknown_option(command, argv[i]);
     for (int i = strcmp(argv[0], "--") == 0; i < argc; i++) {
         struct base_err err = {0};
-        if (refuse_database(argv[i], &err) != BASE_OK ||
+        if (cli_refuse_database(argv[i], &err) != BASE_OK ||
             admin_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK)
             code = cli_fail(&err);
     }

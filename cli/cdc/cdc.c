@@ -34,10 +34,7 @@ struct job {
 static int open_directory(struct job *job, struct base_err *err)
 {
     struct node_config config = {.dir = job->dir};
-    char store[PATH_MAX];
-    snprintf(store, sizeof store, "%s/store", job->dir);
-    if (access(store, F_OK) != 0) /* node_open would create it */
-        return base_err_errno(err, "open data directory", store);
+    BASE_TRY(cli_check_data_directory(job->dir, err));
     return cli_open_session(job->options, &config, cli_is_interrupted, &job->session, err);
 }
 

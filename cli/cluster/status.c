@@ -150,11 +150,12 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
     struct base_slice pid = base_json_member(base_buf_view(&response_body), "process_id");
     if (rc == BASE_OK && pid.len &&
         base_json_get_string(base_buf_view(&response_body), "data_directory", &dir) == BASE_OK)
-        rc = base_err_set(err, BASE_E_BUSY,
-                          "%s:%u is in use by the ringlet node of %.*s (process %.*s); stop it, or "
-                          "use another port (ringlet --port 7100 cluster create)",
-                          node->address, cluster->port, BASE_SLICE_ARG(base_buf_view(&dir)),
-                          BASE_SLICE_ARG(pid));
+        rc = base_err_set(
+            err, BASE_E_BUSY,
+            "%s:%u is in use by the ringlet node of %.*s (process %.*s); stop it with "
+            "`ringlet cluster stop --dir DIR` if it is part of a local cluster, or "
+            "use another port (ringlet --port 7100 cluster create)",
+            node->address, cluster->port, BASE_SLICE_ARG(base_buf_view(&dir)), BASE_SLICE_ARG(pid));
     else
         rc = base_err_set(err, BASE_E_BUSY,
                           "%s:%u is in use by another program; find it with ss -ltnp 'sport = :%u' "

@@ -118,6 +118,11 @@ const char *cli_get_client_secret_file(const struct cli_options *options);
 /* Returns true if `path` is a SQLite database file, or if it does not exist and ends as the name of
  * one does, in .db, .sqlite or .sqlite3. */
 bool cli_is_database_file(const char *path);
+/* Returns INVALID, and names its data directory, if `path` is a SQLite database. An empty file
+ * passes, because it may be a truncated file of a data directory. */
+BASE_MUST int cli_refuse_database(const char *path, struct base_err *err);
+/* Returns an error unless `dir` has a store, which node_open() would otherwise create. */
+BASE_MUST int cli_check_data_directory(const char *dir, struct base_err *err);
 /* Checks a path that is to be used as a directory. Returns INVALID, with the ways to export and
  * import, if it is a file, or if it does not exist and is "-" or has the extension of a data file
  * or an archive. A final slash avoids the test of the extension. */

@@ -1,6 +1,8 @@
 /* The files that commands read: per-user state, databases and passwords (cli/core/command.h). */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -63,6 +65,25 @@ bool cli_is_database_file(const char *path)
     if (file)
         fclose(file);
     return has_magic;
+}
+
+int cli_refuse_database(const char *path, struct base_err *err)
+{
+    struct stat st;
+    if (stat(path, &st) != 0 || st.st_size == 0 || !cli_is_database_file(path))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s is a SQLite database; name its data directory, by default %s-ringlet",
+                        path, path);
+}
+
+int cli_check_data_directory(const char *dir, struct base_err *err)
+{
+    char store[PATH_MAX];
+    BASE_TRY(cli_refuse_database(dir, err));
+
+    snprintf(store, sizeof store, "%s/store", dir);
+    return access(store, F_OK) == 0 ? BASE_OK : base_err_errno(err, "open data directory", store);
 }
 
 int cli_check_not_file(const char *path, struct base_err *err)
