@@ -621,7 +621,7 @@ static const struct {
           {"duration=TIME", "Run for this long, such as 30s or 5m"},
           {"cl=LEVEL", "Use this consistency level (default LOCAL_ONE)"},
           {"serial-cl=LEVEL", "Use SERIAL or LOCAL_SERIAL for LWTs (default SERIAL)"},
-          {"warmup=N", "Warm up with N operations (default n/4, at most 50k)"},
+          {"warmup=N", "Warm-up operations (default 1/4 of the run, at most 50k)"},
           {"no-warmup", "Skip the warm-up"},
           {"truncate=never|once|always", "Truncate the table before the run (default never)"},
           {"check=true|false", "Verify the values read (default true; false for user)"},

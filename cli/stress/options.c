@@ -418,12 +418,12 @@ static int finalize_options(struct cli_stress_options *o, const struct cli_comma
         o->loops = o->connections;
     _Static_assert(CLI_STRESS_IN_FLIGHT_MAX <= INT16_MAX, "each request needs a stream id");
 
-    if (o->no_warmup)
+    if (o->no_warmup) {
         o->warmup = 0;
-    else if (!o->warmup && o->count)
-        o->warmup = o->count / 4 < 50000 ? o->count / 4 : 50000;
-    else if (!o->warmup)
-        o->warmup = 50000;
+    } else if (!o->warmup) {
+        o->warmup = o->count && o->count / 4 < 50000 ? o->count / 4 : 50000;
+        o->warmup_s = o->duration_s / 4;
+    }
     return CLI_OK;
 }
 

@@ -309,7 +309,7 @@ static int run_phases(struct cli_stress_run *r, struct cli_stress_worker **worke
     const struct cli_stress_options *o = r->options;
     if (o->warmup) {
         show_progress_header(o, "Warming up");
-        r->phase = (struct cli_stress_phase){.count = o->warmup};
+        r->phase = (struct cli_stress_phase){.count = o->warmup, .duration_s = o->warmup_s};
         BASE_TRY(run_phase(r, workers, result, err));
         memset(&result->total, 0, sizeof result->total);
     }

@@ -46,6 +46,7 @@ struct cli_stress_options {
     int consistency, serial_consistency;
     bool no_warmup;
     uint64_t warmup; /* number of unmeasured operations before the run */
+    double warmup_s; /* time after which the warm-up ends early, or 0 for no limit */
     bool truncate;   /* truncate the table before the run */
     bool check;      /* verify the rows that are read */
     /* Options of -rate. As in cassandra-stress, `threads` is the number of requests in flight.

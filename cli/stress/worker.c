@@ -251,11 +251,19 @@ static int send_operation(struct cli_stress_worker *w, struct cli_stress_connect
     return BASE_OK;
 }
 
+/* Returns whether the phase has been stopped, or has used up its time or its operations. */
+static bool is_phase_over(struct cli_stress_run *run, uint64_t now_ns)
+{
+    return atomic_load_explicit(&run->stop, memory_order_relaxed) ||
+           (run->end_ns && now_ns >= run->end_ns) ||
+           (run->phase.count &&
+            atomic_load_explicit(&run->next, memory_order_relaxed) >= run->phase.count);
+}
+
 /* Takes the next operation number. Returns false if the phase is over. */
 static bool take_operation(struct cli_stress_run *run, uint64_t now_ns, uint64_t *number)
 {
-    if (atomic_load_explicit(&run->stop, memory_order_relaxed) ||
-        (run->end_ns && now_ns >= run->end_ns))
+    if (is_phase_over(run, now_ns))
         return false;
     *number = atomic_fetch_add_explicit(&run->next, 1, memory_order_relaxed);
     return !run->phase.count || *number < run->phase.count;
@@ -281,8 +289,7 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
                            rate * 1e9);
             if (due_ns > now_ns) {
                 *wait_ns = due_ns - now_ns < *wait_ns ? due_ns - now_ns : *wait_ns;
-                return !(run->end_ns && now_ns >= run->end_ns) &&
-                       !atomic_load_explicit(&run->stop, memory_order_relaxed);
+                break;
             }
         }
 
@@ -291,7 +298,7 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
         w->scheduled++;
         w->rc = send_operation(w, c, number, due_ns, now_ns);
     }
-    return !atomic_load_explicit(&run->stop, memory_order_relaxed);
+    return !is_phase_over(run, now_ns);
 }
 
 /* Handling responses. */
