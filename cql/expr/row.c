@@ -175,6 +175,21 @@ static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot,
     return BASE_OK;
 }
 
+/* Reserves scratch space for the column that begins with `cell`, if the row is large. A buffer that
+ * grew in steps would leave another copy of the value in its arena. */
+static int reserve_for_column(struct cqli_row *row, struct model_cells it, struct model_cell cell)
+{
+    enum { LARGE_ROW_BYTES = 1 << 20 };
+    const uint32_t column = cell.column;
+    size_t bytes = 0;
+    if (BASE_LIKELY(base_reader_left(&it.reader) < LARGE_ROW_BYTES))
+        return BASE_OK;
+
+    for (int more = 1; more > 0 && cell.column == column; more = model_cells_next(&it, &cell))
+        bytes += cell.path.len + cell.value.len + 2 * sizeof(int32_t);
+    return base_buf_reserve(&row->scratch, bytes);
+}
+
 /* Assembles the cells of a multi-cell column, starting at *cell, into one value. Leaves *cell at
  * the first cell of the next column. */
 static int load_multicell_column(struct cqli_row *row, const struct model_column *column,
@@ -184,6 +199,7 @@ static int load_multicell_column(struct cqli_row *row, const struct model_column
     struct cqli_row_slot *slot = &row->slots[column - row->fetch->table->columns];
     struct model_cell_assembler im;
     bool is_null;
+    BASE_TRY(base_err_explain(err, reserve_for_column(row, *it, *cell), "read a collection"));
     BASE_TRY(model_cell_assembler_begin(&im, column->type, &row->scratch, err));
     for (; *more > 0 && cell->column == column->id; *more = model_cells_next(it, cell))
         BASE_TRY(model_cell_assembler_add(&im, cell, err));

@@ -243,14 +243,18 @@ static int build_not_applied_result(struct cqli_run *run, const struct model_liv
     struct result_builder s = {.run = run, .table = run->mutations.first->table};
     bool any = false;
     s.sees_masks = s.table->has_masks && cqli_sees_masks(run->exec, s.table);
-    base_buf_init_in_arena(&s.scratch, run->exec->arena, CQLI_WRITE_LEN_MAX);
     BASE_TRY(choose_columns(&s));
-    BASE_TRY(put_current_rows(&s, base_buf_view(&run->write.current), &any));
-    if (!any && ((first && first->ckey.len) || has_statics(&s))) {
+
+    base_buf_init(&s.scratch, CQLI_WRITE_LEN_MAX);
+    int rc = put_current_rows(&s, base_buf_view(&run->write.current), &any);
+    if (rc == BASE_OK && !any && ((first && first->ckey.len) || has_statics(&s))) {
         any = true;
-        BASE_TRY(put_row(&s, first ? first->ckey : (struct base_slice){0},
-                         first ? first->row : (struct base_slice){0}));
+        rc = put_row(&s, first ? first->ckey : (struct base_slice){0},
+                     first ? first->row : (struct base_slice){0});
     }
+    base_buf_fini(&s.scratch);
+
+    BASE_TRY(rc);
     return set_column_metadata(&s, any ? s.count : 0);
 }
 

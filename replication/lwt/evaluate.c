@@ -14,6 +14,7 @@
  *     the same data. */
 #include "replication/lwt/evaluate.h"
 
+#include "base/arena.h"
 #include "model/row/condition.h"
 #include "model/row/merge.h"
 #include "model/row/mutation.h"
@@ -107,6 +108,7 @@ struct rows {
     struct repli_evaluation *evaluation;
     struct model_condition_rows stored, live; /* `stored` excludes the static row */
     struct model_row_stats stats;
+    struct base_arena arena;
 };
 
 /* Copies the row to *stored and appends it to r->stored. Appends its live part, if any, to
@@ -122,19 +124,21 @@ static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row
     struct base_slice key;
     bool is_live, is_changed;
 
-    BASE_TRY(base_arena_copy(&r->evaluation->arena, ckey, &key));
-    BASE_TRY(base_arena_copy(&r->evaluation->arena, row, stored));
+    BASE_TRY(base_arena_copy(&r->arena, ckey, &key));
+    BASE_TRY(base_arena_copy(&r->arena, row, stored));
     if (!model_row_stats(row, &r->stats))
         return BASE_E_CORRUPT;
 
-    base_buf_init_in_arena(&live, &r->evaluation->arena, SIZE_MAX / 4);
+    /* A buffer that grew in steps would leave another copy of the row in the arena. */
+    base_buf_init_in_arena(&live, &r->arena, SIZE_MAX / 4);
+    BASE_TRY(base_buf_reserve(&live, row.len));
     BASE_TRY(model_row_purge(*stored, &purge, &live, &is_changed, &is_live));
     if (is_live && (live.len || !is_changed))
-        BASE_TRY(model_condition_rows_append(&r->live, &r->evaluation->arena, key,
+        BASE_TRY(model_condition_rows_append(&r->live, &r->arena, key,
                                              is_changed ? base_buf_view(&live) : *stored));
 
     if (key.len)
-        BASE_TRY(model_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored));
+        BASE_TRY(model_condition_rows_append(&r->stored, &r->arena, key, *stored));
     return BASE_OK;
 }
 
@@ -178,7 +182,7 @@ int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct model_source 
     struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
     evaluation->holds = evaluation->is_stored = false;
     base_buf_reset(&evaluation->current);
-    base_arena_reset(&evaluation->arena);
+    base_arena_init(&r.arena);
     evaluation->newest_us = MODEL_TS_NONE;
     int rc = collect_rows(&r, source, &partition, err);
     if (r.stats.ts_max > evaluation->newest_us)
@@ -189,5 +193,7 @@ int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct model_source 
     if (rc == BASE_OK && !evaluation->holds)
         evaluation->is_stored =
             contains_mutation(evaluation, &partition, r.stored.items, r.stored.count);
+
+    base_arena_fini(&r.arena);
     return rc;
 }

@@ -3,14 +3,14 @@
 #ifndef REPLICATION_LWT_EVALUATE_H
 #define REPLICATION_LWT_EVALUATE_H
 
-#include "base/arena.h"
+#include "base/bytes.h"
 
 struct base_err;
 struct model_mutation;
 struct model_source;
 struct model_table;
 
-/* The input and result of an evaluation. The caller initializes and frees `arena` and `current`. */
+/* The input and result of an evaluation. The caller initializes and frees `current`. */
 struct repli_evaluation {
     struct base_slice conditions, mutation; /* already validated */
     const struct model_table *table;
@@ -22,7 +22,6 @@ struct repli_evaluation {
     bool is_stored;
     int64_t newest_us;       /* greatest timestamp in the data read, or MODEL_TS_NONE */
     struct base_buf current; /* the values that the conditions saw (model/row/condition.h) */
-    struct base_arena arena;
 };
 /* Evaluates the conditions and sets `holds`, `is_stored`, `newest_us` and `current`. `source` must
  * yield the rows selected by model_conditions_compute_slices(), including tombstones. May block, so

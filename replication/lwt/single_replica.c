@@ -203,7 +203,6 @@ static void free_request(struct request *request)
 {
     model_schema_release(request->schema);
     base_buf_fini(&request->evaluation.current);
-    base_arena_fini(&request->evaluation.arena);
     base_arena_fini(&request->arena);
     free(request);
 }
@@ -458,7 +457,6 @@ static int new_request(struct repl *repl, struct repl_inbound *in, struct base_s
     request->evaluation.conditions = conditions;
     request->mutation = mutation;
     base_arena_init(&request->arena);
-    base_arena_init(&request->evaluation.arena);
     base_buf_init(&request->evaluation.current, SIZE_MAX / 2);
     const int rc = prepare_request(repl, request, err);
     if (rc != BASE_OK)

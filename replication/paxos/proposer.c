@@ -129,6 +129,11 @@ static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
 {
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
+
+    /* The client's result makes further copies of the rows. */
+    for (size_t i = 0; i < p->round.vote_count; i++)
+        base_buf_fini(&p->round.votes[i].response);
+
     respond_to_client(repl, p, rc);
     if (p->is_recovery)
         repli_instance_on_recovery_done(repl, &p->round.table_id, p->round.pkey);
@@ -421,7 +426,6 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     struct model_mutation m;
     const bool is_empty = model_mutation_decode(&in, &m) && model_mutation_is_empty(&m);
 
-    base_arena_init(&evaluation.arena);
     base_buf_init(&evaluation.current, SIZE_MAX / 2);
     int rc = repli_round_merge_rows(&p->round, &p->arena, 0, &options, &source, &err);
     if (rc == BASE_OK) {
@@ -456,7 +460,6 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         respond_with_result(repl, p, evaluation.holds, base_buf_view(&evaluation.current));
     }
 
-    base_arena_fini(&evaluation.arena);
     base_buf_fini(&evaluation.current);
     return waits;
 }

@@ -21,13 +21,17 @@ int repli_round_merge_rows(const struct repli_round *r, struct base_arena *arena
                            struct base_err *err)
 {
     struct model_source **pages = base_arena_alloc(arena, r->vote_count * sizeof *pages);
-    struct base_slice page;
+    struct base_slice page, previous = {0};
     size_t n = 0;
     int rc = pages ? BASE_OK : base_err_no_memory(err, "condition");
     for (size_t i = 0; rc == BASE_OK && i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
         if (!repli_vote_has_rows(vote) || !find_page(&vote->promise, read, &page))
             continue;
+        if (base_slice_equal(page, previous)) /* merging it would only copy the rows */
+            continue;
+
+        previous = page;
         rc = model_page_open_source(page, false, NULL, &pages[n], err);
         n += rc == BASE_OK;
     }
