@@ -153,7 +153,7 @@ uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head)
     pthread_mutex_lock(&turn->mutex);
     turn->withdrawn = dbi_max(turn->withdrawn, ticket.serial);
     if (renews && turn->phase == DBI_HOLDING && turn->serial == ticket.serial)
-        turn->deadline_ns = now_ns + RENEWAL_NS;
+        turn->deadline_ns = dbi_max(turn->deadline_ns, now_ns + RENEWAL_NS);
     pthread_mutex_unlock(&turn->mutex);
     return TICK_NS;
 }
@@ -190,6 +190,7 @@ static void pass_turn(const struct db_connection *db, struct dbi_state *next)
 int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct base_err *err)
 {
     struct dbi_head *head = &db->head;
+    uint64_t races_lost = 0;
     for (struct dbi_retry retry = {0};;) {
         struct dbi_state next;
         BASE_TRY(dbi_check_turn(db, err));
@@ -204,10 +205,18 @@ int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct
             return BASE_OK;
 
         int rc = dbi_swap(head, DB_SLOT_STATE, &next, change->commit, err);
+        const bool was_overtaken = rc == BASE_E_CONDITION;
         change->may_have_applied |= rc != BASE_OK && base_err_outcome(rc) == BASE_OUTCOME_MAYBE;
         if (!dbi_should_retry(head, &retry, &rc, err))
             return rc;
+
+        const uint64_t renewed_ms = head->state.renewed_ms;
         BASE_TRY(dbi_read_registers(head, err));
+
+        /* On a slow cluster the renewals follow each other without a gap, and would win every race.
+         * Each one that wins therefore delays the next for longer. */
+        if (was_overtaken && head->state.renewed_ms != renewed_ms)
+            dbi_enter_phase(db, DBI_HOLDING, ++races_lost * RENEWAL_NS);
     }
 }
 

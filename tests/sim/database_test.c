@@ -427,6 +427,34 @@ TEST(waiters_keep_their_tickets_on_a_slow_network)
         ck_assert_uint_le(clients[i].connection->arrival_end_ns, arrived_ns);
 }
 
+/* Once a renewal takes as long as its period, the state changes between any read and swap. */
+TEST(commit_is_not_starved_by_its_own_renewals)
+{
+    for (uint64_t delay_ms = 25; delay_ms <= 400; delay_ms += 25) {
+        store->delay_min_ns = delay_ms * CLUSTER_MS;
+        alice->connection->limits.log_commits = delay_ms % 2 ? DB_LOG_COMMITS_MAX : 0;
+        ck_ok(lock(alice), err);
+        put(alice, 0, delay_ms);
+        dbs_sleep(&w, 3 * CLUSTER_S);
+        ck_ok(db_commit(alice->db, &err), err);
+    }
+}
+
+TEST_LOOP(writer_that_delays_its_renewals_keeps_its_turn, 1, 9)
+{
+    struct dbs_coroutine *threads[CLIENTS];
+    disable_log(alice);
+    form_queue(threads);
+    store->delay_min_ns = (uint64_t)_i * 25 * CLUSTER_MS;
+    dbs_sleep(&w, 3 * CLUSTER_S);
+
+    put(alice, 0, 9);
+    ck_ok(db_commit(alice->db, &err), err);
+    store->delay_min_ns = 0;
+    dbs_sleep(&w, 10 * CLUSTER_S);
+    expect_order(threads, 912345);
+}
+
 TEST(writer_that_died_long_ago_does_not_cause_busy)
 {
     /* Bob watches Alice renew her turn, up to the last renewal before her death. */
