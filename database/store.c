@@ -82,6 +82,12 @@ static int end_call(struct store *s, int rc, struct base_err *err)
     if (is_outdated && node_refresh_schema(s->session, true, NULL) == BASE_E_NOMEM)
         base_err_no_memory(err, NULL);
 
+    /* A server that cannot read the role's permissions denies access. Only the message, which is
+     * Apache Cassandra's too, distinguishes this outage from a missing grant. */
+    const char *message = rc == BASE_E_UNAUTHORIZED ? base_err_message(err, rc) : "";
+    if (strstr(message, "Unable to perform auth"))
+        rc = base_err_set(err, BASE_E_UNAVAILABLE, "%s", message);
+
     /* Apache Cassandra can refuse to commit a value that Paxos has already chosen. */
     const bool is_refusal =
         rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED || rc == BASE_E_NOMEM;
