@@ -249,16 +249,19 @@ uint64_t lsmi_manifest_flushed_upto(const struct lsmi_manifest *m, struct base_u
     return 0;
 }
 
-/* Reserves capacity for `more` changes, so that applying an edit cannot fail halfway. */
-static int reserve_changes(struct lsmi_manifest *m, size_t more)
+/* Reserves capacity for the changes of an encoded edit, so that applying it cannot fail halfway. */
+static int reserve_changes(struct lsmi_manifest *m, struct base_slice bytes)
 {
+    struct base_reader in = base_reader(bytes);
+    size_t more = 1; /* so that no array is NULL */
+    for (struct lsm_edit edit; lsm_edit_next(&in, &edit);)
+        more++;
+
     BASE_TRY(base_array_reserve((void **)&m->sstables, &m->sstable_cap, m->sstable_count + more,
                                 sizeof *m->sstables));
     BASE_TRY(base_array_reserve((void **)&m->tables, &m->table_cap, m->table_count + more,
                                 sizeof *m->tables));
-    /* Callers compute `more` as the edit's size divided by 2, the size of the smallest change. A
-     * fence takes over 32 bytes, so there are at most `more` / 16 of them. */
-    return base_array_reserve((void **)&m->fences, &m->fence_cap, m->fence_count + more / 16 + 1,
+    return base_array_reserve((void **)&m->fences, &m->fence_cap, m->fence_count + more,
                               sizeof *m->fences);
 }
 
@@ -556,7 +559,7 @@ static int open_for_writing(struct lsmi_manifest *m, struct base_err *err)
 int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct base_err *err)
 {
     BASE_ASSERT(edit.len > 0);
-    int rc = reserve_changes(m, edit.len / 2);
+    int rc = reserve_changes(m, edit);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "manifest: out of memory");
 
@@ -602,9 +605,8 @@ int lsmi_manifest_create(struct base_fs *fs, struct base_random *random, const c
                          struct base_slice edit, struct lsmi_manifest *m, struct base_err *err)
 {
     *m = (struct lsmi_manifest){.fs = fs, .random = random, .next_id = 1, .dir = strdup(dir)};
-    int rc = m->dir && reserve_changes(m, edit.len / 2) == BASE_OK
-                 ? BASE_OK
-                 : base_err_no_memory(err, "manifest");
+    int rc = m->dir && reserve_changes(m, edit) == BASE_OK ? BASE_OK
+                                                           : base_err_no_memory(err, "manifest");
     if (rc == BASE_OK && edit.len && !apply_edit(m, edit))
         rc = base_err_set(err, BASE_E_INVALID, "create a manifest in %s: invalid edit", dir);
     if (rc == BASE_OK)
@@ -740,7 +742,7 @@ static int load_edits(struct lsmi_manifest *m, const char *path, struct base_sli
             /* The first edit was synced before CURRENT named the file. */
             if (offset > FIRST_RECORD_OFFSET)
                 edits_end = offset + size;
-            int rc = reserve_changes(m, record.payload.len / 2 + 1);
+            int rc = reserve_changes(m, record.payload);
             if (rc != BASE_OK)
                 return base_err_set(err, rc, "%s: out of memory", path);
             if (!apply_edit(m, record.payload))

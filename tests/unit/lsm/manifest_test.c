@@ -73,6 +73,30 @@ static uint64_t edits_in(const struct lsmi_manifest *m)
 
 TEST_GROUP(.timeout_s = 120);
 
+TEST(memory_depends_on_the_number_of_changes_and_not_on_their_size)
+{
+    enum { RANGES = 1000 };
+    struct base_err err;
+    struct lsmi_manifest m;
+    struct sim_fs *fs = fs_new(1);
+    ck_ok(open_manifest(fs, &m, &err), err);
+    ck_ok(commit(&m, 0, &err), err);
+
+    struct lsm_token_range ranges[RANGES];
+    for (int64_t i = 0; i < RANGES; i++)
+        ranges[i] = (struct lsm_token_range){.after = 2 * i, .upto = 2 * i + 1};
+
+    struct base_buf edit;
+    base_buf_init(&edit, 1 << 20);
+    lsmi_edit_repaired(&edit, 1, 1, ranges, RANGES);
+    ck_ok(lsmi_manifest_commit(&m, base_buf_view(&edit), &err), err);
+    ck_assert_uint_lt(m.sstable_cap + m.table_cap + m.fence_cap, RANGES);
+
+    base_buf_fini(&edit);
+    lsmi_manifest_close(&m);
+    sim_fs_free(fs);
+}
+
 TEST(test_edits)
 {
     struct base_err err;
