@@ -756,7 +756,7 @@ static void reads_close(struct repl *repl)
             reject_page(read, BASE_E_CLOSED, "this node is shutting down");
     }
     repli_replica_reads_close(repl);
-    repli_fetches_free(repl);
+    repli_read_pools_free(repl);
     free(reads);
     repl->reads = NULL;
 }

@@ -1,9 +1,13 @@
-/* Free lists of fetches and contacts. Idle objects keep their buffers for the next read. */
+/* Free lists of fetches and contacts. Idle objects keep their buffers for the next read.
+ *
+ * A burst lengthens the lists, and each buffer grows to the largest page that it has held. The lists
+ * are therefore emptied periodically, or their memory would rise for as long as the node runs. */
 #include "replication/gossip/gossip.h"
 #include "replication/read/read_private.h"
 #include "ring/members.h"
 
 #define KEEP_BYTES_MAX ((size_t)64 << 10)
+#define KEEP_NS (UINT64_C(60) * 1000000000)
 
 /* Empties the buffer, and frees its memory if that is too large to keep in the free list. */
 static void reset_idle_buf(struct base_buf *buf)
@@ -121,6 +125,7 @@ void repli_fetch_release(struct repli_fetch *f)
     reset_idle_buf(&f->merged);
     reset_idle_buf(&f->horizon);
     reset_idle_buf(&f->row_keys);
+    repli_read_pools_free_later(f->repl);
 
     if (f->is_stepping)
         return; /* fetch_step() adds it to the free list before returning */
@@ -128,9 +133,18 @@ void repli_fetch_release(struct repli_fetch *f)
     f->repl->reads->fetches = f;
 }
 
-void repli_fetches_free(struct repl *repl)
+void repli_read_pools_free(struct repl *repl)
 {
     struct repli_reads *reads = repl->reads;
+    repli_timer_disarm(repl, &reads->pools_timer);
+
+    while (reads->replica_reads) {
+        struct repli_replica_read *r = reads->replica_reads;
+        reads->replica_reads = r->next;
+        base_arena_fini(&r->arena);
+        base_buf_fini(&r->page);
+        free(r);
+    }
 
     while (reads->fetches) {
         struct repli_fetch *f = reads->fetches;
@@ -154,4 +168,16 @@ void repli_fetches_free(struct repl *repl)
         base_buf_fini(&c->repair);
         free(c);
     }
+}
+
+static void on_pools_timer(struct repl *repl, struct repli_timer *timer)
+{
+    (void)timer;
+    repli_read_pools_free(repl);
+}
+
+void repli_read_pools_free_later(struct repl *repl)
+{
+    if (!repli_timer_is_armed(&repl->reads->pools_timer))
+        repli_timer_start(repl, &repl->reads->pools_timer, on_pools_timer, KEEP_NS);
 }

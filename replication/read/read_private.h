@@ -92,7 +92,7 @@ void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
 void repli_replica_read_cancel(struct repli_replica_read *r);
 /* Handles a READ, COPY or SALVAGE request from a peer. */
 void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in);
-/* Drops the deferred COPY requests and frees the free list. */
+/* Drops the deferred COPY requests. */
 void repli_replica_reads_close(struct repl *repl);
 
 /* A fetch reads one page from one set of replicas (fetch.c). A contact is its state for one
@@ -264,7 +264,10 @@ void repli_fetch_release(struct repli_fetch *fetch);
 /* Starts a fetch whose parameters and candidates are set. Unless it is cancelled, `done` is called
  * once with the result. */
 void repli_fetch_start(struct repli_fetch *fetch);
-void repli_fetches_free(struct repl *repl); /* frees the free lists */
+/* Frees the idle fetches, contacts and replica reads. The second function does so within a minute,
+ * and must be called whenever one becomes idle. */
+void repli_read_pools_free(struct repl *repl);
+void repli_read_pools_free_later(struct repl *repl);
 /* Returns whether the range's replicas answer the read without waiting for the outcome of Paxos
  * values that they have accepted. That holds at ONE and LOCAL_ONE, and at LOCAL_QUORUM if the
  * outcome may depend on another data centre (docs/decisions/0101). */
@@ -451,6 +454,7 @@ struct repli_reads {
     struct repli_fetch *fetches;    /* free lists */
     struct repli_contact *contacts;
     struct repli_replica_read *replica_reads;
+    struct repli_timer pools_timer; /* empties the free lists */
     /* COPY requests waiting for older writes or for the throttle. */
     struct repl_inbound *deferred_copies;
     uint64_t throttle_until_ns; /* throttle: no COPY is served before this time */

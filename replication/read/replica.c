@@ -65,6 +65,7 @@ void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
         base_buf_fini(&r->page);
     r->next = repl->reads->replica_reads;
     repl->reads->replica_reads = r;
+    repli_read_pools_free_later(repl);
 }
 
 void repli_replica_read_cancel(struct repli_replica_read *r)
@@ -80,13 +81,6 @@ void repli_replica_reads_close(struct repl *repl)
     for (struct repl_inbound *in; (in = repl->reads->deferred_copies) != NULL;) {
         repl->reads->deferred_copies = in->next;
         repli_drop(repl, in);
-    }
-    while (repl->reads->replica_reads) {
-        struct repli_replica_read *r = repl->reads->replica_reads;
-        repl->reads->replica_reads = r->next;
-        base_arena_fini(&r->arena);
-        base_buf_fini(&r->page);
-        free(r);
     }
 }
 

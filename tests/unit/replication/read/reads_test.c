@@ -45,6 +45,26 @@ TEST(a_digest_match_is_one_page_and_a_digest)
     rw_fini(&world);
 }
 
+TEST(idle_objects_are_freed_after_a_while)
+{
+    rw_init(&world, &three, 1);
+    rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
+    struct model_read cmd = rw_command(&world, 0);
+
+    for (int round = 0; round < 2; round++) {
+        struct rw_result r;
+        rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
+        rw_expect_text(&r, "0/a [] live@3 4=a@3\n");
+        rw_run(&world, NULL);
+
+        for (size_t i = 0; i < three.nodes; i++) {
+            const struct repli_reads *reads = world.nodes[i].repl->reads;
+            ck_assert(!reads->fetches && !reads->contacts && !reads->replica_reads);
+        }
+    }
+    rw_fini(&world);
+}
+
 TEST(a_mismatch_is_merged_and_repaired_before_the_answer)
 {
     struct rw_result r;
