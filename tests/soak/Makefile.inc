@@ -7,6 +7,8 @@ EXTRA_DIST += \
 	tests/soak/faults.py \
 	tests/soak/feature_workloads.py \
 	tests/soak/harness.py \
+	tests/soak/heap.py \
+	tests/soak/ledger.py \
 	tests/soak/levels.py \
 	tests/soak/release.py \
 	tests/soak/release_workloads.py \

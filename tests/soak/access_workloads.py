@@ -93,7 +93,7 @@ class Guardrails(Workload):
     """Statements that exceed a guardrail always fail."""
     think = 2
     STATEMENTS = (f"SELECT * FROM soak.vault WHERE k IN {tuple(range(101))}",
-                  f"UPDATE soak.vault SET secret = '{'x' * 5000}' WHERE k = 1",
+                  f"CREATE TABLE soak.wide (k int PRIMARY KEY, {', '.join(f'c{i} int' for i in range(50))})",
                   "SELECT * FROM soak.vault WHERE secret = 'x' ALLOW FILTERING")
 
     def step(self, thread, rng):

@@ -17,8 +17,9 @@ from workloads import Workload, require
 
 MIB = 1 << 20
 CHECKED_SECONDS_MIN = 1800  # a shorter run does not reach the steady state in its first third
-# The tolerance of each resource: a share of its level, and a constant.
+# The tolerance of each resource: a share of its level, and a constant. Other resources are only printed.
 TOLERANCES = {"memory MiB": (0.1, 2), "descriptors": (0, 20), "threads": (0, 3), "disk MiB": (0.1, 1.5),
+              "heap rest MiB": (0, 1.5),  # allocated outside the caches, so a leak appears here first
               "log MiB": (0, 8),  # the commit log, which fills up and is then released
               "checkpoints": (0, 4)}  # a node that is killed during a backup keeps one for ten minutes
 # A node keeps these files open. Their number varies, so they count only as disk space until they are deleted.
@@ -73,9 +74,9 @@ class Levels(Workload):
     is_periodic = True
     REPORT_SECONDS = 60
 
-    def __init__(self, client, steady, backups, log):
+    def __init__(self, client, steady, heap, backups, log):
         super().__init__(client)
-        self.steady, self.backups, self.log = steady, backups, log
+        self.steady, self.heap, self.backups, self.log = steady, heap, backups, log
         self.samples = collections.defaultdict(list)  # by resource and owner
         self.began = self.sampled = time.monotonic()
         self.reported = self.began, self.measure_all_cpu()
@@ -95,18 +96,23 @@ class Levels(Workload):
         for node in self.client.cluster.nodes:
             with contextlib.suppress(OSError, AttributeError, KeyError):  # the node is down, or exits meanwhile
                 self.record(node.name, measure_node(node))
+        if self.steady:
+            self.record(self.steady.name, self.heap.measure())
         self.record("clients", measure_process("self"))
         self.record("backups", {"disk MiB": measure_directory(self.backups)})
         self.sampled = time.monotonic()
         if self.sampled - self.reported[0] >= self.REPORT_SECONDS:
             (then, before), self.reported = self.reported, (self.sampled, self.measure_all_cpu())
             name = self.client.cluster.nodes[0].name
-            levels = (f"{resource} {self.samples[resource, name][-1]:.4g}" for resource in TOLERANCES)
+            levels = (f"{resource} {values[-1]:.4g}" for (resource, owner), values in self.samples.items() if owner == name)
             self.log(f"{name}: {', '.join(levels)}; the test uses"
                      f" {(self.reported[1] - before) / (self.sampled - then):.2f} cores")
 
     def find_limit(self, resource, owner):
         """Returns the greatest acceptable median of the last third."""
+        if resource not in TOLERANCES:
+            return math.inf
+
         peers = [owner]
         if owner.startswith("node") and resource in RESET_BY_RESTART:
             if not self.steady:
@@ -121,12 +127,13 @@ class Levels(Workload):
 
     def check(self):
         seconds, grown = self.sampled - self.began, []
-        print(f"{f'medians of {seconds / COLUMNS:.0f} s each':{20 + 7 * COLUMNS}} | middle   last  limit")
+        print(f"{f'medians of {seconds / COLUMNS:.0f} s each':{22 + 7 * COLUMNS}} | middle   last  limit per hour")
         for (resource, owner), values in sorted(self.samples.items()):
             (_, middle, last), limit = find_medians(values, 3), self.find_limit(resource, owner)
             grown += [f"{resource} of {owner}"] * (last > limit)
-            print(f"{resource:12}{owner:8}" + "".join(f"{median:7.1f}" for median in find_medians(values, COLUMNS)) +
-                  f" |{middle:7.1f}{last:7.1f}{limit:7.1f}" + " grows" * (last > limit))
+            print(f"{resource:14}{owner:8}" + "".join(f"{median:7.1f}" for median in find_medians(values, COLUMNS)) +
+                  f" |{middle:7.1f}{last:7.1f}{limit:7.1f}{(last - middle) * 3 * 3600 / seconds:+9.1f}" +
+                  " grows" * (last > limit))
         if seconds < CHECKED_SECONDS_MIN:
             self.log(f"growth is not checked in runs of less than {CHECKED_SECONDS_MIN} s")
         else:

@@ -8,6 +8,8 @@ from application_workloads import Devices, Members, Wallets
 from faults import PowerFaults, ThreeNodeFaults
 from feature_workloads import Arrow, Masks, Searches, Stock
 from harness import Client, Soak
+from heap import HeapProbe
+from ledger import Ledger, dump_database
 from levels import Levels
 from release_workloads import Backups, Feed, Pairs, Series
 from secure import PASSWORDS, SecureCluster, SqlClient
@@ -25,12 +27,13 @@ class ReleaseSoak(Soak):
     THINK = 0.15
     CALM = 12
     # The tables of these workloads are checked in the backups too.
-    WORKLOADS = (*WORKLOADS, Series, Pairs, Grants, Stock, Masks, Searches, Members, Wallets, Devices)
+    WORKLOADS = (*WORKLOADS, Series, Pairs, Grants, Stock, Masks, Searches, Members, Wallets, Devices, Ledger)
 
     def __init__(self, arguments):
         super().__init__(arguments, SecureCluster, PowerFaults if arguments.power_cuts else ThreeNodeFaults)
         self.faults.pause_unsynced_workloads = self.pause_unsynced_workloads
         self.models, self.backups = [], None
+        self.heap = self.faults.steady and HeapProbe(self.faults.steady)
 
     def create_schema(self):
         super().create_schema()
@@ -43,7 +46,7 @@ class ReleaseSoak(Soak):
         self.backups = Backups(client, self.models)
         pairs = self.models[self.WORKLOADS.index(Pairs)]
         return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups,
-                Levels(client, self.faults.steady, self.backups.directory, self.log)]
+                Levels(client, self.faults.steady, self.heap, self.backups.directory, self.log)]
 
     def inject_faults(self):
         super().inject_faults()
@@ -105,7 +108,8 @@ class ReleaseSoak(Soak):
             tables = self.list_tables(self.cluster)
             require(self.list_tables(target) == tables, f"the restored tables are {self.list_tables(target)}, not {tables}")
             counts = {}
-            queries = {table: f"SELECT * FROM {table}" for table in tables} | {
+            # A restore rewrites the tables of pages, so the replicated database is compared in SQL.
+            queries = {table: f"SELECT * FROM {table}" for table in tables if ".ringlet_db_" not in table} | {
                 "roles": "SELECT role, can_login, is_superuser, member_of, salted_hash FROM system_auth.roles",
                 "permissions": "LIST ALL PERMISSIONS"}
             for table, query in queries.items():
@@ -114,6 +118,10 @@ class ReleaseSoak(Soak):
                 require(after <= restored <= before, f"the restored {table} lacks {sorted(after - restored)[:5]}"
                                                      f" and has {sorted(restored - before)[:5]} in excess")
                 counts[table] = len(restored)
+
+            source, restored = (wait_until("a dump", lambda: dump_database(cluster)) for cluster in (self.cluster, target))
+            require(source == restored, f"the restored ordinary tables differ in {str(source ^ restored)[:1000]}")
+            counts["ordinary tables"] = sum(statement.startswith("INSERT") for statement in restored)
             self.log(f"the final backup equals the source and the models; rows: {counts}")
 
     def check_backup_under_load(self):

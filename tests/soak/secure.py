@@ -26,7 +26,8 @@ OPTIONS = {
     "audit_logging_options.max_log_size": f"{AUDIT_LOG_MIB}MiB",
     "allow_filtering_enabled": "false",
     "collection_size_fail_threshold": "64KiB",
-    "column_value_size_fail_threshold": "4KiB",
+    "column_value_size_fail_threshold": "4MiB",  # above the objects of a replicated database
+    "columns_per_table_fail_threshold": "50",
     "data_disk_usage_percentage_fail_threshold": "99",
     "page_size_fail_threshold": "100000",
     "partition_keys_in_select_fail_threshold": "100",
@@ -92,15 +93,24 @@ class SecureCluster(Cluster):
     def url(self):
         return "https://" + ",".join(f"{node.host}:{PORT}" for node in self.nodes)
 
-    def connect_as(self, role, path=""):
-        """Returns a SQLite connection over cassandra://, or over https:// with the cluster secret if `role` is None.
-        In that case `path` may name a keyspace as the main database."""
+    def locate(self, role, path):
+        """Returns a URL and its options: cassandra:// for a role, or https:// with the cluster secret for None."""
         if role:
             hosts = ",".join(f"{node.host}:{CQL_PORT}" for node in self.nodes)
-            arguments = [f"cassandra://{role}@{hosts}?tls=1&timeout={TIMEOUT * 1000 // 2}",
-                         "cacert=" + self.files["cacert"], f"secret_file={self.directory}/{role}.password"]
-        else:
-            arguments = [self.url() + path, *map("=".join, self.files.items()), "secret_file=" + self.secret_file]
+            return [f"cassandra://{role}@{hosts}{path}?tls=1&timeout={TIMEOUT * 1000 // 2}",
+                    "cacert=" + self.files["cacert"], f"secret_file={self.directory}/{role}.password"]
+        return [self.url() + path, *map("=".join, self.files.items()), "secret_file=" + self.secret_file]
+
+    def open_database_as(self, role):
+        """Returns a connection to the replicated database of the keyspace `soak`."""
+        url, *options = self.locate(role, "/soak")
+        connect(":memory:").close()  # registers the VFS
+        return sqlite3.connect(f"file:{url}{'&' if '?' in url else '?'}vfs=ringlet&{'&'.join(options)}", uri=True,
+                               isolation_level=None)
+
+    def connect_as(self, role, path=""):
+        """Returns a SQLite connection for partitioned tables. `path` may name a keyspace as the main database."""
+        arguments = self.locate(role, path)
         db = connect(":memory:")
         rows(db, f"SELECT ringlet_connect({', '.join('?' * len(arguments))})", *arguments)
         return db
