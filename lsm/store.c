@@ -688,7 +688,7 @@ int lsm_log_copy_replay(const struct lsm_log_copy *copy, struct lsm_store *store
 
 /* Opening a segment counts as much as replaying this many bytes. Each run that writes leaves a
  * segment, so this also limits their number. */
-#define SEGMENT_REPLAY_COST (UINT64_C(128) << 10)
+#define SEGMENT_REPLAY_COST (UINT64_C(32) << 10)
 
 /* Estimates how many bytes of the commit log a restart would replay. */
 static uint64_t estimate_replay_size(struct lsm_store *store)

@@ -39,8 +39,8 @@
 #include "node/serial/conflict/conflict.h"
 #include "ring/members.h"
 
-/* Replaying up to this much at the next start is cheaper than flushing it now. */
-#define CLOSE_FLUSH_OVER_BYTES (4u << 20)
+/* A smaller commit log is not worth a flush. Every later open replays it, even one that only reads. */
+#define CLOSE_FLUSH_OVER_BYTES (1u << 20)
 /* A flush and two compactions may sort index keys at once, in half of the background memory. */
 #define INDEX_BUILD_DIVISOR 6
 
