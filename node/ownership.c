@@ -39,7 +39,7 @@
 #include "node/serial/conflict/conflict.h"
 #include "ring/members.h"
 
-/* A smaller commit log is not worth a flush. Every later open replays it, even one that only reads. */
+/* A smaller commit log is not worth a flush. Every later open replays it, even a reader's. */
 #define CLOSE_FLUSH_OVER_BYTES (1u << 20)
 /* A flush and two compactions may sort index keys at once, in half of the background memory. */
 #define INDEX_BUILD_DIVISOR 6

@@ -1,7 +1,7 @@
 /* Free lists of fetches and contacts. Idle objects keep their buffers for the next read.
  *
- * A burst lengthens the lists, and each buffer grows to the largest page that it has held. The lists
- * are therefore emptied periodically, or their memory would rise for as long as the node runs. */
+ * A burst lengthens the lists, and each buffer grows to the largest page that it has held. The
+ * lists are therefore emptied periodically, or their memory would keep rising. */
 #include "replication/gossip/gossip.h"
 #include "replication/read/read_private.h"
 #include "ring/members.h"
