@@ -165,27 +165,41 @@ static void apply_term(struct estimate *e, int i, const struct model_column *col
     e->has_indexed_equality |= is_equality(e, i);
 }
 
+/* Returns true if a term on the column would narrow the plan's slice of a partition. */
+static bool is_next_key(const struct estimate *e, const struct model_column *column)
+{
+    return e->plan->kind == VTABI_PLAN_PARTITION && column->kind == MODEL_COLUMN_CLUSTERING &&
+           column->position == e->plan->prefix_count;
+}
+
 /* A join of a type such as UUID with text or blobs compares by type only if it looks up the typed
  * column. The table of the right operand can recognize such a join, because the unusable term i
- * then has the collation of the left one. A full scan always yields to that lookup. Any other plan
- * competes with it by size, which is recorded for vtabi_check_joined_operand(). */
+ * then has the collation of the left one.
+ *
+ * A full scan always yields to that lookup. So does a slice of timestamps, whose spellings often
+ * differ. Other plans compete by size, which is recorded for vtabi_depends_on_join_order(). */
 static void note_mixed_types(struct estimate *e, int i, const struct model_column *column)
 {
     const struct vtabi_table *table = e->access->table;
+    const struct model_type *type = vtabi_get_sql_type(e->access->binding, column);
     const char *collation = sqlite3_vtab_collation(e->info, i);
-    if (!is_equality(e, i))
-        return;
+    const bool is_mixed = sql_has_collation(type) && sqlite3_stricmp(collation, "BINARY") == 0;
 
-    const bool has_lookup = column->kind == MODEL_COLUMN_PARTITION_KEY ||
-                            vtabi_find_index(table, e->access->binding, column, VTABI_OP_EQ);
+    bool yields = false;
+    if (is_equality(e, i) && e->plan->kind == VTABI_PLAN_SCAN && !e->access->by_index)
+        yields = column->kind == MODEL_COLUMN_PARTITION_KEY ||
+                 vtabi_find_index(table, e->access->binding, column, VTABI_OP_EQ);
+    else if (is_equality(e, i))
+        yields = is_mixed && type->kind == MODEL_TYPE_TIMESTAMP && is_next_key(e, column);
+
+    e->belongs_inside |= yields && is_mixed;
+    e->belongs_outside |= is_equality(e, i) && !sql_has_collation(type) &&
+                          sqlite3_strglob("ringlet_*", collation) == 0;
+
+    /* SQLite also withholds an IN that is no join. */
     struct vtabi_plan_history *first = vtabi_plan_find_first_history(table->host, e->plan);
-    if (first && !(has_lookup && e->plan->is_full_scan))
+    if (first && !yields && !sqlite3_vtab_in(e->info, i, -1))
         first->reversible_joins |= (uint64_t)1 << column->id % 64;
-
-    if (!sql_has_collation(vtabi_get_sql_type(e->access->binding, column)))
-        e->belongs_outside |= sqlite3_strglob("ringlet_*", collation) == 0;
-    else if (sqlite3_stricmp(collation, "BINARY") == 0)
-        e->belongs_inside |= has_lookup;
 }
 
 static void apply_terms(struct estimate *e)
@@ -200,9 +214,7 @@ static void apply_terms(struct estimate *e)
             if (!column || e->plan->unique)
                 continue;
             e->missed_forms += vtabi_has_several_forms(e->access->table, column);
-            e->missed_keys += e->plan->kind == VTABI_PLAN_PARTITION &&
-                              column->kind == MODEL_COLUMN_CLUSTERING &&
-                              column->position == e->plan->prefix_count;
+            e->missed_keys += is_next_key(e, column);
         } else if (column && !e->plan->unique) {
             e->has_variable |= sqlite3_vtab_rhs_value(e->info, i, &literal) != SQLITE_OK;
             apply_term(e, i, column);
@@ -348,6 +360,8 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
             price_scan(&e, prices) * (needs_keys(access->binding) ? UNVALIDATED_FACTOR : 1);
     else
         info->estimatedCost = e.lookups * lookup + priced_rows * prices->scanned_row;
+    if (plan->kind == VTABI_PLAN_PARTITION && e.belongs_inside)
+        info->estimatedCost *= FULL_HANDICAP * FULL_HANDICAP;
 
     /* Terms rarely exclude all rows, but each must still lower the estimate. */
     const double kept = e.rows * e.selectivity;

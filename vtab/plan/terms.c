@@ -133,19 +133,19 @@ int vtabi_convert_equality_operand(const struct vtabi_table *table,
     return rc;
 }
 
-int vtabi_check_joined_operand(const struct vtabi_table *table, const struct vtabi_plan *plan,
-                               const struct model_column *column, sqlite3_value *in,
-                               size_t argument, struct base_err *err)
+bool vtabi_depends_on_join_order(const struct vtabi_table *table, const struct vtabi_plan *plan,
+                                 const struct model_column *column, sqlite3_value *in,
+                                 size_t argument)
 {
     const struct vtabi_plan_history *first = vtabi_plan_find_first_history(table->host, plan);
     if (!first || !(first->reversible_joins >> column->id % 64 & 1) || sqlite3_value_frombind(in))
-        return BASE_OK;
+        return false;
 
     const int other_class = vtabi_alternative_storage_class(table, column);
     const bool is_binary = argument < 64 && plan->binary_arguments >> argument & 1;
     if (sqlite3_value_type(in) != other_class &&
         !(is_binary && sqlite3_value_type(in) == SQLITE_TEXT))
-        return BASE_OK;
+        return false;
 
     /* Convert the operand as the cursor would, and then back to what the column would return. */
     uint8_t space[2][256];
@@ -156,19 +156,12 @@ int vtabi_check_joined_operand(const struct vtabi_table *table, const struct vta
     if (vtabi_convert_equality_operand(table, column, in, &value, &none, NULL) != BASE_OK || none ||
         model_sql_from_column(vtabi_get_sql_type(table->binding, column), base_buf_view(&value),
                               &shown, &scratch, NULL) != BASE_OK)
-        return BASE_OK;
+        return false;
 
     /* The conversion has applied the column's affinity, which SQLite applies too. */
     const int kind = sqlite3_value_type(in);
-    if (kind != other_class && (kind != SQLITE_TEXT || shown.kind != MODEL_SQL_TEXT ||
-                                base_slice_equal(shown.bytes, vtabi_value_get_text(in))))
-        return BASE_OK;
-
-    return base_err_set(err, BASE_E_INVALID,
-                        "%s.%.*s: the joined column has its values in another form, which match "
-                        "in only one order of the tables; give both columns the same type, or put "
-                        "%s on the right of a CROSS JOIN",
-                        table->name, BASE_SLICE_ARG(column->name), table->name);
+    return kind == other_class || (kind == SQLITE_TEXT && shown.kind == MODEL_SQL_TEXT &&
+                                   !base_slice_equal(shown.bytes, vtabi_value_get_text(in)));
 }
 
 enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op)

@@ -67,12 +67,11 @@ BASE_MUST int vtabi_convert_equality_operand(const struct vtabi_table *table,
                                              const struct model_column *column, sqlite3_value *in,
                                              struct base_buf *out, bool *none,
                                              struct base_err *err);
-/* Returns INVALID if `in`, which is argument number `argument` of the plan, matches a value of the
+/* Returns true if `in`, which is argument number `argument` of the plan, matches a value of the
  * column only by type, and sizes could reverse the join so that SQLite would miss that match. */
-BASE_MUST int vtabi_check_joined_operand(const struct vtabi_table *table,
-                                         const struct vtabi_plan *plan,
-                                         const struct model_column *column, sqlite3_value *in,
-                                         size_t argument, struct base_err *err);
+bool vtabi_depends_on_join_order(const struct vtabi_table *table, const struct vtabi_plan *plan,
+                                 const struct model_column *column, sqlite3_value *in,
+                                 size_t argument);
 /* Returns the kind of comparison that a filter's operator makes. */
 enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op);
 

@@ -122,8 +122,8 @@ BASE_MUST int vtabi_fail_missing_key(const struct vtabi_table *table,
                                      const struct vtabi_binding *binding,
                                      const struct vtabi_plan *plan, struct base_err *err);
 /* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
- * reported, so that the plan could return the wrong rows, or if vtabi_check_joined_operand()
- * does. `in` is NULL for a whole IN list, and `argument` is its index in xFilter's arguments. The
+ * reported, so that the plan could return the wrong rows, or if its matches depend on the join
+ * order. `in` is NULL for a whole IN list, and `argument` is its index in xFilter's arguments. The
  * request must have been built. */
 BASE_MUST int vtabi_request_check_operand(const struct vtabi_request *request,
                                           const struct model_column *column, sqlite3_value *in,

@@ -160,6 +160,29 @@ static int find_constructs(const struct vtabi_request *request, unsigned constru
     return BASE_OK;
 }
 
+/* Returns INVALID if the other order of a join would miss the rows that this operand finds. */
+static int check_joined_operand(const struct vtabi_request *request,
+                                const struct model_column *column, sqlite3_value *in,
+                                size_t argument, struct base_err *err)
+{
+    const struct vtabi_table *table = request->table;
+    if (vtabi_plan_is_literal(request->plan, argument) ||
+        !vtabi_depends_on_join_order(table, request->plan, column, in, argument))
+        return BASE_OK;
+
+    /* The planner cannot tell the columns of a row-value IN from the terms of a join. */
+    bool has_row_value;
+    BASE_TRY(find_constructs(request, VTABI_ROW_VALUE_IN, false, &has_row_value, err));
+    if (has_row_value)
+        return BASE_OK;
+
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s.%.*s: the joined column has its values in another form, which match "
+                        "in only one order of the tables; store them as this column returns them, "
+                        "or put %s on the right of a CROSS JOIN",
+                        table->name, BASE_SLICE_ARG(column->name), table->name);
+}
+
 int vtabi_request_check_operand(const struct vtabi_request *request,
                                 const struct model_column *column, sqlite3_value *in,
                                 size_t argument, struct base_err *err)
@@ -170,8 +193,7 @@ int vtabi_request_check_operand(const struct vtabi_request *request,
     if (vtabi_plan_is_literal(request->plan, argument))
         return BASE_OK;
     if (in)
-        BASE_TRY(
-            vtabi_check_joined_operand(request->table, request->plan, column, in, argument, err));
+        BASE_TRY(check_joined_operand(request, column, in, argument, err));
     if (!(model_type_is_textual(column->type) ||
           sql_has_collation(vtabi_get_sql_type(request->table->binding, column))))
         return BASE_OK;
@@ -349,6 +371,7 @@ static int convert_bound(struct vtabi_request *request, struct bound *bound, boo
                                 vtabi_plan_is_literal(request->plan, argument)))
         return BASE_OK;
 
+    BASE_TRY(check_joined_operand(request, column, argv[argument], argument, err));
     base_buf_reset(value);
     BASE_TRY(vtabi_convert_operand(request->table, column, argv[argument],
                                    is_lower == strict ? VTABI_CUT_AFTER : VTABI_CUT_BEFORE,
