@@ -215,6 +215,7 @@ struct neti_post {
     char message[CURL_ERROR_SIZE]; /* libcurl's error buffer */
     LIST_ENTRY(neti_post) link;    /* in the lane's `in_flight` */
     struct neti_post *next;        /* in the lane's `idle` */
+    uint64_t shrunk_ns;            /* when `body` and `in` were last freed */
 };
 
 /* The outbound state of one connection type of a peer. */

@@ -23,6 +23,9 @@
 
 enum { FRAMES_PER_POST_MAX = 4096 };
 
+/* A POST in use frees its buffers this often, or they would all grow to the largest message. */
+#define SHRINK_PERIOD_NS UINT64_C(1000000000)
+
 #define QUICK_POST_NS UINT64_C(500000000)    /* the longest gap between quick POSTs */
 #define DUPLEX_RETRY_NS UINT64_C(5000000000) /* between attempts to open a duplex exchange */
 
@@ -183,6 +186,11 @@ void neti_post_recycle(struct neti_post *post)
 {
     struct neti_lane *lane = post->lane;
     size_t kept_max = 4 * lane->peer->internode->config.gather_bytes;
+    if (post->started_ns - post->shrunk_ns >= SHRINK_PERIOD_NS) {
+        post->shrunk_ns = post->started_ns;
+        kept_max = 0;
+    }
+
     LIST_REMOVE(post, link);
     lane->in_flight_count--;
     neti_session_release(post->session);

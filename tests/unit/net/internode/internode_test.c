@@ -86,6 +86,20 @@ TEST(big_messages)
     ck_assert_int_eq(peer_send(&a, b.address, 2, 0, 9, (17u << 20), PEER_TIMEOUT_MS), BASE_E_LIMIT);
 }
 
+/* The test times out if the buffer is kept. */
+TEST(buffer_of_a_large_message_is_freed_after_a_while)
+{
+    enum { LARGE = 100000 };
+    const struct neti_post *post = NULL;
+    for (uint64_t id = 1; id <= 3 || !post || post->body.cap >= LARGE; id++) {
+        ck_assert_int_eq(peer_send(&a, b.address, 0, 0, id, id <= 2 ? LARGE : 1, PEER_TIMEOUT_MS),
+                         BASE_OK);
+        ck_assert(peers_run_until(&a.replies, id, PEER_TIMEOUT_MS));
+        peers_run_for(50);
+        post = a.internode->peers->lanes[0].idle;
+    }
+}
+
 TEST(replies_stream_as_they_come)
 {
     b.mode = PEER_HOLD;
