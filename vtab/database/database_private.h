@@ -45,6 +45,7 @@ struct vtabi_file {
     struct db_scratch journal; /* the contents of the open journal */
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
+    unsigned error_count;
 };
 
 /* What SQLite allocates for a replicated database, and for a journal. Both are much smaller than

@@ -100,6 +100,7 @@ int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *er
     if (rc == BASE_OK)
         return SQLITE_OK;
 
+    file->error_count++;
     base_err_set(&file->error, rc, "%s", base_err_message(err, rc));
     memcpy(last_error, file->error.text, sizeof last_error);
     if (rc != BASE_E_BUSY && rc != BASE_E_INTERRUPTED)
@@ -243,12 +244,23 @@ void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check)
     file->check = check;
 }
 
+/* Calls the file's check, if any. That reads through SQLite, which loses the cause of a failure. */
+static int run_check(sqlite3_file *handle, bool is_commit, struct base_err *err)
+{
+    struct vtabi_file *file = get_file(handle);
+    const unsigned error_count = file->error_count;
+    const int rc = file->check ? file->check(*file->db, handle, is_commit, err) : BASE_OK;
+    if (rc == BASE_E_IO && file->error_count != error_count)
+        return base_err_set(err, file->error.code, "%s", file->error.text);
+    return rc;
+}
+
 /* Completes the SHARED lock of a file that has a new snapshot. */
 static int check_snapshot(sqlite3_file *handle, struct base_err *err)
 {
     struct vtabi_file *file = get_file(handle);
     file->lock = SQLITE_LOCK_SHARED;
-    const int rc = file->check ? file->check(*file->db, handle, false, err) : BASE_OK;
+    const int rc = run_check(handle, false, err);
     file->lock = SQLITE_LOCK_NONE;
     return rc;
 }
@@ -423,8 +435,8 @@ static int commit(sqlite3_file *handle, bool truncates)
         return SQLITE_OK;
 
     int rc = finish_file(get_connection(file), truncates, &err);
-    if (rc == BASE_OK && file->check)
-        rc = file->check(*file->db, handle, true, &err);
+    if (rc == BASE_OK)
+        rc = run_check(handle, true, &err);
     if (rc == BASE_OK)
         rc = db_commit(get_connection(file), &err);
     db_unlock(get_connection(file));
