@@ -138,13 +138,17 @@ bool vtabi_depends_on_join_order(const struct vtabi_table *table, const struct v
                                  size_t argument)
 {
     const struct vtabi_plan_history *first = vtabi_plan_find_first_history(table->host, plan);
-    if (!first || !(first->reversible_joins >> column->id % 64 & 1) || sqlite3_value_frombind(in))
+    const bool is_binary = vtabi_plan_is_binary(plan, argument);
+    const bool is_reversible = first && first->reversible_joins >> column->id % 64 & 1;
+
+    /* A parameter has the collation BINARY if it stands for a joined column, as it does in
+     * `a = b AND a = ?`. The planner then sees no join. */
+    const bool is_plain_text = is_binary && sqlite3_value_type(in) == SQLITE_TEXT;
+    if (sqlite3_value_frombind(in) ? !is_plain_text : !is_reversible)
         return false;
 
     const int other_class = vtabi_alternative_storage_class(table, column);
-    const bool is_binary = argument < 64 && plan->binary_arguments >> argument & 1;
-    if (sqlite3_value_type(in) != other_class &&
-        !(is_binary && sqlite3_value_type(in) == SQLITE_TEXT))
+    if (sqlite3_value_type(in) != other_class && !is_plain_text)
         return false;
 
     /* Convert the operand as the cursor would, and then back to what the column would return. */

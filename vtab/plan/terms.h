@@ -34,6 +34,12 @@ static inline bool vtabi_is_number_for_text(const struct model_column *column, s
     return kind == SQLITE_INTEGER || kind == SQLITE_FLOAT;
 }
 
+/* Returns true if the argument is among the plan's `binary_arguments`. */
+static inline bool vtabi_plan_is_binary(const struct vtabi_plan *plan, size_t argument)
+{
+    return argument < 64 && plan->binary_arguments >> argument & 1;
+}
+
 /* Returns the secondary index that serves a filter with the operator `op` on the column, or
  * NULL. */
 const struct model_index *vtabi_find_index(const struct vtabi_table *table,

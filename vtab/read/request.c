@@ -176,25 +176,25 @@ static int check_joined_operand(const struct vtabi_request *request,
     if (has_row_value)
         return BASE_OK;
 
+    const bool needs_collation =
+        sqlite3_value_type(in) == SQLITE_TEXT && vtabi_plan_is_binary(request->plan, argument);
     return base_err_set(err, BASE_E_INVALID,
                         "%s.%.*s: the joined column has its values in another form, which match "
                         "in only one order of the tables; store them as this column returns them, "
-                        "or put %s on the right of a CROSS JOIN",
-                        table->name, BASE_SLICE_ARG(column->name), table->name);
+                        "or put this %s",
+                        table->name, BASE_SLICE_ARG(column->name),
+                        needs_collation ? "column on the left of ="
+                                        : "table on the right of a CROSS JOIN");
 }
 
-int vtabi_request_check_operand(const struct vtabi_request *request,
-                                const struct model_column *column, sqlite3_value *in,
-                                size_t argument, struct base_err *err)
+static int check_collation(const struct vtabi_request *request, const struct model_column *column,
+                           sqlite3_value *in, size_t argument, struct base_err *err)
 {
     unsigned constructs = 0;
     bool is_hidden = false;
 
-    if (vtabi_plan_is_literal(request->plan, argument))
-        return BASE_OK;
-    if (in)
-        BASE_TRY(check_joined_operand(request, column, in, argument, err));
-    if (!(model_type_is_textual(column->type) ||
+    if (vtabi_plan_is_literal(request->plan, argument) ||
+        !(model_type_is_textual(column->type) ||
           sql_has_collation(vtabi_get_sql_type(request->table->binding, column))))
         return BASE_OK;
 
@@ -202,7 +202,7 @@ int vtabi_request_check_operand(const struct vtabi_request *request,
         constructs = VTABI_COLLATED_SUBQUERY;
     else if (!sqlite3_value_frombind(in))
         constructs = VTABI_COLLATED_ROW_VALUE;
-    if (argument < 64 && request->plan->binary_arguments >> argument & 1)
+    if (vtabi_plan_is_binary(request->plan, argument))
         constructs |= VTABI_COLLATED_BINARY;
 
     const int rc =
@@ -216,6 +216,14 @@ int vtabi_request_check_operand(const struct vtabi_request *request,
                         "the comparison so that SQLite evaluates it",
                         request->table->name, BASE_SLICE_ARG(column->name),
                         BASE_SLICE_ARG(column->name));
+}
+
+int vtabi_request_check_operand(const struct vtabi_request *request,
+                                const struct model_column *column, sqlite3_value *in,
+                                size_t argument, struct base_err *err)
+{
+    BASE_TRY(check_collation(request, column, in, argument, err));
+    return in ? check_joined_operand(request, column, in, argument, err) : BASE_OK;
 }
 
 /* Verifies the plan's `assumes_row_value`. Returns INVALID if the statement has no row-value IN,
