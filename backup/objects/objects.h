@@ -79,7 +79,7 @@ bool backupi_write_fully(int fd, struct base_slice bytes);
 BASE_MUST int backup_objects_open_directory(const char *path, bool creates,
                                             struct backup_objects **out, struct base_err *err);
 /* Opens the store at s3://BUCKET or s3://BUCKET/PREFIX, without sending a request. The credentials,
- * the region and the endpoint come from the AWS environment variables that docs/backup.md lists.
+ * the region and the endpoint come from the AWS environment variables in docs/reference/backups.md.
  * Returns CONFIG if the URL or a variable is invalid, or if there are no credentials.
  *
  * `check_cancelled` is called about once a second during a request, by any thread, and its error

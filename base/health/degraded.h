@@ -7,7 +7,7 @@
  * states by gossip.
  *
  * To add a state, append it to the enum, add a row to base/health/degraded.c and to the table in
- * docs/troubleshooting.md, and report it. */
+ * docs/reference/cluster.md, and report it. */
 #ifndef BASE_DEGRADED_H
 #define BASE_DEGRADED_H
 

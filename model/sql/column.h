@@ -1,6 +1,6 @@
 /* The rules that the columns of SQL tables add to the conversions of model/type/type.h. They refuse
- * values that CQL accepts but that would not mean what a SQLite user intends (docs/sql.md). All
- * functions are pure and thread-safe. */
+ * values that CQL accepts but that would not mean what a SQLite user intends
+ * (docs/reference/sql.md). All functions are pure and thread-safe. */
 #ifndef MODEL_SQL_COLUMN_H
 #define MODEL_SQL_COLUMN_H
 

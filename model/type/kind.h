@@ -290,7 +290,7 @@ enum modeli_style {
     MODELI_CQL_LITERAL,
     MODELI_JSON_CASSANDRA, /* like toJson: a space in timestamps, null for NaN and infinities */
     MODELI_JSON_RESULT,    /* the same, but an infinity is 9e999 or -9e999 */
-    MODELI_JSON_SQL,       /* elements look like SQL columns of their type (docs/sql.md) */
+    MODELI_JSON_SQL,       /* elements look like SQL columns (docs/reference/sql.md) */
     MODELI_JSON_LOSSLESS,  /* the same, but NaN and infinities are strings */
 };
 /* Appends a value in the given style. Returns CORRUPT if the value is invalid. */

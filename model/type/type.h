@@ -1,5 +1,5 @@
 /* CQL types and the three representations of their values: serialized bytes (as in the native
- * protocol), SQL values (docs/sql.md) and order-preserving bytes (docs/formats/keys.md).
+ * protocol), SQL values (docs/reference/sql.md) and order-preserving bytes (docs/formats/keys.md).
  *
  * A type is immutable and lives in the arena or static storage in which it was created. Values are
  * serialized exactly as in the native protocol specification (v4/v5, section 6), with 32-bit
@@ -255,7 +255,7 @@ BASE_MUST bool model_elements_next(struct model_elements *it, struct base_slice 
 BASE_MUST int model_element_put(const struct model_type *parent, const struct model_type *type,
                                 struct base_slice element, bool is_null, struct base_buf *out);
 
-/* SQL and text forms (docs/sql.md). */
+/* SQL and text forms (docs/reference/sql.md). */
 
 /* A SQL value. Text and blob bytes are borrowed. JSON is TEXT that holds a JSON document (SQLite
  * subtype 'J'). */
@@ -267,7 +267,7 @@ struct model_sql_value {
 };
 
 /* Converts a user's SQL value (an INSERT value or a key constraint) to serialized bytes and appends
- * them to `out`. Accepts all forms in docs/sql.md: CQL literal text, SQLite's natural forms, JSON
+ * them to `out`. Accepts all forms in docs/reference/sql.md: CQL literals, SQLite's forms, JSON
  * for collections (as TEXT or JSON) and numbers as TEXT for numeric columns. The caller must handle
  * NULL, which is invalid here. Returns INVALID with a message such as "cannot convert TEXT 'abc' to
  * int", to which the caller adds the column name. */

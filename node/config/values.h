@@ -7,7 +7,7 @@
 #include "model/guardrail/guardrail.h"
 #include "node/config/config.h"
 
-/* The values of audit_logging_options. docs/access.md describes each of them. */
+/* The values of audit_logging_options. docs/reference/access.md describes each of them. */
 
 #define NODE_AUDIT_OPTION_PREFIX "audit_logging_options."
 
