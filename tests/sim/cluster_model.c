@@ -282,6 +282,11 @@ static bool must_be_truncated(const struct cm_op *op, const struct cm_read *read
            (!op->if_absent || op->outcome == CM_ACKED);
 }
 
+static bool may_be_visible(const struct cm_op *op, const struct cm_read *read)
+{
+    return op->outcome != CM_REFUSED && !must_be_truncated(op, read);
+}
+
 /* Records the timestamps of conditional writes from a read's result. Each value is written only
  * once, so it identifies its write. */
 static void learn_timestamps(struct cm_table *t, unsigned partition, const struct cm_view *view)
@@ -437,7 +442,10 @@ static bool check_atom(struct cm_model *m, struct atom_checker *j, const struct 
     if (!o->present)
         return may_be_gone(j) ? true : complain(j, complaint, "it is missing", o);
     m->seen_values++;
-    const struct cm_write *found = NULL; /* several writes may match the same liveness */
+
+    /* Several writes may match the same liveness, and the read may have seen any of them. It
+     * therefore proves nothing once a TRUNCATE can have removed the one with the oldest epoch. */
+    const struct cm_write *found = NULL, *oldest = NULL;
     struct effect e = {0};
     bool open = false;
     for (const struct cm_write *w = j->table->partitions[j->partition].writes; w; w = w->next) {
@@ -446,7 +454,9 @@ static bool check_atom(struct cm_model *m, struct atom_checker *j, const struct 
         if (!one.any || one.deletion || one.ts != o->ts || one.value != o->value ||
             one.ttl != o->ttl)
             continue;
-        if (found && found->op->outcome != CM_REFUSED && !must_be_truncated(found->op, j->read))
+        if (may_be_visible(w->op, j->read) && (!oldest || w->op->epoch < oldest->op->epoch))
+            oldest = w;
+        if (found && may_be_visible(found->op, j->read))
             continue;
         found = w;
         e = one;
@@ -468,7 +478,7 @@ static bool check_atom(struct cm_model *m, struct atom_checker *j, const struct 
     if (j->least.any && compare(&e, &j->least) < 0 && !may_be_purged_before(j, found->op))
         return complain(j, complaint, "it is old", o);
     if (!j->read->look && !j->read->given_up && j->read->begin >= m->cut_tick)
-        note_seen(m, j, found);
+        note_seen(m, j, oldest);
     return true;
 }
 

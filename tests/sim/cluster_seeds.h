@@ -123,6 +123,9 @@ static const uint64_t storage_regressions[] = {
     /* A node that stopped during a series of transactions crashed
      * (replication/paxos/transaction.c). */
     281,
+    /* The checker attributed a row to a write after a TRUNCATE, although an earlier write with the
+     * same timestamp had created it. */
+    1870,
 };
 
 #endif
