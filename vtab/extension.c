@@ -137,7 +137,8 @@ int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines
     BASE_TRY(sqlite3_auto_extension((void (*)(void))open_replicated));
     if (has_unresolved_link(db)) {
         *message = sqlite3_mprintf("the database is a link, which was opened before Ringlet was "
-                                   "loaded; open it again, or use `ringlet run`");
+                                   "loaded; open it again (`.open FILE` in the sqlite3 shell), or "
+                                   "use `ringlet run`");
         return SQLITE_ERROR;
     }
 

@@ -115,6 +115,9 @@ static int add_endpoint(struct node_location *out, const struct scheme *scheme,
         return reject_url(out, "it has too many hosts", err);
     while (text.len && text.data[text.len - 1] == '/')
         text.len--;
+    if (contains(text, '/'))
+        return reject_url(out, "a host is followed by a path, such as /KEYSPACE", err);
+
     struct node_endpoint *endpoint = &out->endpoints[out->endpoint_count++];
     endpoint->port = scheme->default_port;
     if (!copy_text(text, address, sizeof address) ||

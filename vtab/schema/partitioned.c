@@ -169,7 +169,8 @@ static int check_commit(const struct vtabi_partitioned *p, sqlite3_file *file, s
     int rc = list_collisions(p, file, &found, err);
     if (rc == BASE_OK && found.len > p->collisions.len)
         rc = base_err_set(err, BASE_E_EXISTS,
-                          "a partitioned table named %s already exists; choose another name",
+                          "a partitioned table named %s already exists, which CREATE TABLE IF NOT "
+                          "EXISTS cannot see; omit the CREATE, or choose another name",
                           (const char *)found.data + p->collisions.len);
     base_buf_fini(&found);
     return rc;

@@ -58,6 +58,7 @@ CREATE VIEW v AS SELECT ringlet_cql('DROP TABLE lab.one');
 SELECT * FROM v;
 SELECT ringlet_open('/nowhere/at/all', 'nonsense');
 SELECT ringlet_connect('http://127.0.0.1:99999');
+SELECT ringlet_connect('http://127.0.0.1/shop,127.0.0.2/shop');
 SELECT ringlet_connect('http://127.0.0.1:7000', 'timeout=5');
 SELECT ringlet_connect('');
 SELECT ringlet_source('/nowhere/at/all');
