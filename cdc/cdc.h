@@ -2,7 +2,7 @@
  * interface of `ringlet_changes` and `ringlet cdc`, and the module's public header. Only
  * the session's thread may use a feed, and the session must outlive it.
  *
- * A table is named KEYSPACE.TABLE, or TABLE in the default keyspace. Each part may be in double
+ * A table is named KEYSPACE.TABLE, or TABLE in the session's keyspace. Each part may be in double
  * quotes. Without them it is tried as written and then in lower case. The functions return NOTFOUND
  * if there is no such table, INVALID if it captures no changes, and the errors of cdc/merge.h. */
 #ifndef CDC_CDC_H

@@ -123,9 +123,10 @@ static struct base_slice normalize_name(struct base_slice name, bool folds,
 }
 
 static const struct model_table *look_up_table(const struct model_schema *schema,
-                                               struct base_slice name)
+                                               const char *used_keyspace, struct base_slice name)
 {
-    struct base_slice keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+    struct base_slice keyspace =
+        base_slice_str(used_keyspace[0] ? used_keyspace : NODE_DEFAULT_KEYSPACE);
     const struct model_table *table = NULL;
     const uint8_t *dot = name.len ? memchr(name.data, '.', name.len) : NULL;
     uint8_t folded[2][MODEL_NAME_LEN_MAX];
@@ -134,7 +135,7 @@ static const struct model_table *look_up_table(const struct model_schema *schema
         name = base_slice(dot + 1, name.len - keyspace.len - 1);
     }
     for (int folds = 0; folds < 2 && !table; folds++)
-        table = model_schema_table(schema, normalize_name(keyspace, folds, folded[0]),
+        table = model_schema_table(schema, normalize_name(keyspace, folds && dot, folded[0]),
                                    normalize_name(name, folds, folded[1]));
     return table;
 }
@@ -162,7 +163,7 @@ static int find_table(struct node_session *session, struct base_slice name,
     /* Another client may have just created the table or enabled its feed. */
     for (int is_forced = 0; is_forced < 2; is_forced++) {
         BASE_TRY(find_schema(session, is_forced, schema, err));
-        *table = look_up_table(*schema, name);
+        *table = look_up_table(*schema, node_session_keyspace(session), name);
         if (*table && ((*table)->options.cdc || is_forced))
             return BASE_OK;
         model_schema_release(*schema);
