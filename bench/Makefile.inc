@@ -15,6 +15,7 @@ EXTRA_DIST += \
 	bench/local_cluster.py \
 	bench/memory \
 	bench/neighbourbench \
+	bench/network_workloads \
 	bench/new_process \
 	bench/ordinary_tables \
 	bench/push \

@@ -157,6 +157,7 @@ EXTRA_DIST += \
 	tests/proc/power_cut_test \
 	tests/proc/power_disk.py \
 	tests/proc/security \
+	tests/proc/slow_network.py \
 	tests/proc/snapshot-0.3.0 \
 	tests/proc/transaction_model.py \
 	tests/proc/walk_through.py

@@ -266,6 +266,7 @@ class Node:
         self.number = number
         self.name = f"node{number}"
         self.host = f"{cluster.subnet}.{number}"
+        self.relayed_host = None  # the address that the node advertises, if it is behind slow_network.py
         self.data = f"{cluster.directory}/{self.name}"
         self.log_path = self.data + ".log"
         self.seeds = None  # a list of hosts; by default the current hosts of the first three nodes
@@ -406,7 +407,7 @@ class Cluster:
 
     def wait_up(self):
         """Waits until every running node is ready and sees every other running node as up and normal."""
-        wanted = {f"{node.host}:{PORT}" for node in self.running()}
+        wanted = {f"{node.relayed_host or node.host}:{PORT}" for node in self.running()}
         for node in self.running():
             node.wait_ready()
             wait_until(f"{node.name} to see the others", lambda: wanted <= {
