@@ -5,7 +5,10 @@
  *    lie between the chunks of two checkpoints, where history.c finds them.
  * 2. An object is listed as garbage exactly once, by the checkpoint that drops it from the map. No
  *    later map refers to it again, even if a block gets the same contents.
- * 3. The memory that it needs is one batch of objects and one bit for each block. */
+ * 3. The memory that it needs is one batch of new objects, one of old objects, and one bit for
+ *    each block.
+ * 4. It fetches three times for every DB_PREFETCH_MAX logged blocks or changed leaves, whatever the
+ *    sizes of the database and the cache. */
 #include "database/protocol/protocol_private.h"
 
 enum { CHUNK_OBJECTS = 64 };
@@ -15,8 +18,9 @@ struct upload {
     struct base_err *err;
 
     uint32_t old_blocks, new_blocks;
-    uint8_t *changed; /* a bitmap of the blocks that are added, replaced or removed */
-    uint32_t announced_to;
+    uint8_t *changed;   /* a bitmap of the blocks that are added, replaced or removed */
+    uint32_t pinned_to; /* the changes before this block need no further fetch */
+    struct dbi_pins pins;
 
     uint64_t first_chunk, last_chunk; /* the last has only the record and the list of garbage */
     uint64_t object_count;            /* in the other chunks */
@@ -190,18 +194,26 @@ static int reserve_chunks(struct upload *upload)
     return BASE_OK;
 }
 
-/* Announces the next blocks that only the log has changed, since they may have to be fetched. */
-static void announce_logged(struct upload *upload, uint32_t block)
+/* Pins the old objects that the next changes from `block` on need: the nodes above them, and the
+ * blocks that only the log has changed. */
+static int pin_next_changes(struct upload *upload, uint32_t block)
 {
-    uint32_t blocks[DB_PREFETCH_MAX];
-    size_t count = 0;
-    for (; block < upload->new_blocks && count < DB_PREFETCH_MAX;
-         block = find_changed(upload, block + 1, upload->new_blocks))
-        if (!db_scratch_has(&upload->db->changes, block))
-            blocks[count++] = block;
+    struct db_connection *db = upload->db;
+    uint32_t mapped[DB_PREFETCH_MAX], logged[DB_PREFETCH_MAX];
+    size_t mapped_count = 0, logged_count = 0;
 
-    db_announce_reads(upload->db, blocks, count);
-    upload->announced_to = block;
+    for (; block != UINT32_MAX && dbi_max(mapped_count, logged_count) < DB_PREFETCH_MAX;
+         block = find_changed(upload, block + 1, UINT32_MAX)) {
+        if (mapped_count == 0 || block / DBI_FANOUT != mapped[mapped_count - 1] / DBI_FANOUT)
+            mapped[mapped_count++] = block;
+        if (block < upload->new_blocks && !db_scratch_has(&db->changes, block))
+            logged[logged_count++] = block;
+    }
+
+    upload->pinned_to = block;
+    dbi_unpin(db, &upload->pins);
+    BASE_TRY(dbi_pin_map(db, mapped, mapped_count, &upload->pins, upload->err));
+    return dbi_pin_blocks(db, logged, logged_count, &upload->pins, upload->err);
 }
 
 static int add_block(struct upload *upload, uint32_t block, struct db_ref *out)
@@ -209,8 +221,6 @@ static int add_block(struct upload *upload, uint32_t block, struct db_ref *out)
     struct db_connection *db = upload->db;
     const uint64_t offset = (uint64_t)block * DB_BLOCK_SIZE;
     uint8_t data[DB_BLOCK_SIZE] = {0};
-    if (block >= upload->announced_to)
-        announce_logged(upload, block);
 
     BASE_TRY(db_read(db, offset, data, dbi_clip_to_block(offset, db->size - offset), upload->err));
     return add_object(upload, DBI_BLOCK, block, data, sizeof data, out);
@@ -221,9 +231,12 @@ static int add_block(struct upload *upload, uint32_t block, struct db_ref *out)
 static int update_map(struct upload *upload, unsigned level, uint32_t first, struct db_ref *out)
 {
     const uint32_t end = (uint32_t)dbi_min(first + dbi_get_span(level), count_bits(upload));
+    const uint32_t changed = find_changed(upload, first, end);
+    if (changed != UINT32_MAX && changed >= upload->pinned_to)
+        BASE_TRY(pin_next_changes(upload, changed));
     if (first < upload->old_blocks)
         BASE_TRY(dbi_find_ref(upload->db, level, first, out, upload->err));
-    if (find_changed(upload, first, end) == UINT32_MAX)
+    if (changed == UINT32_MAX)
         return BASE_OK;
 
     if (first < upload->old_blocks)
@@ -335,6 +348,7 @@ int dbi_upload_checkpoint(struct db_connection *db, struct dbi_link *link,
         dbi_cache_discard(db->config.cache, *record);
 
     *garbage_parts = upload->garbage_parts;
+    dbi_unpin(db, &upload->pins);
     release_batch(upload);
     free(upload->changed);
     free(upload);

@@ -1,5 +1,6 @@
 /* Write transactions. The changed blocks are private until one swap of the state commits them,
  * either as a row of the log or as a checkpoint that has been uploaded before. */
+#include "base/scoped.h"
 #include "database/protocol/protocol_private.h"
 
 enum {
@@ -95,14 +96,23 @@ static int add_commit(struct db_connection *db, struct base_buf *out, struct bas
     base_buf_add(out, &header, sizeof header);
 
     uint32_t blocks[LOGGED_BLOCKS_MAX];
-    const size_t count = db->changes.in_memory.count;
+    size_t count = db->changes.in_memory.count;
     db_scratch_list_in_memory(&db->changes, blocks);
     qsort(blocks, count, sizeof *blocks, compare_blocks);
-    db_announce_reads(db, blocks, dbi_min(count, DB_PREFETCH_MAX));
+    while (count > 0 && blocks[count - 1] >= dbi_count_blocks(db->size))
+        count--;
 
-    for (size_t i = 0; i < count && blocks[i] < dbi_count_blocks(db->size) && !out->failure; i++)
-        BASE_TRY(add_patch(db, blocks[i], out, err));
-    return BASE_OK;
+    BASE_SCOPED(struct dbi_pins, pins, 1, err);
+    int rc = BASE_OK;
+    pins->count = 0;
+    for (size_t i = 0; rc == BASE_OK && i < count && !out->failure;) {
+        const size_t end = dbi_min(count, i + DB_PREFETCH_MAX);
+        rc = dbi_pin_blocks(db, blocks + i, end - i, pins, err);
+        while (rc == BASE_OK && i < end && !out->failure)
+            rc = add_patch(db, blocks[i++], out, err);
+        dbi_unpin(db, pins);
+    }
+    return rc;
 }
 
 /* Sets *out to a commit that is ready to be appended, or to NULL if a checkpoint is needed. */

@@ -34,7 +34,7 @@ static uint64_t get_delay_ns(const struct dbi_head *head, uint64_t now_ms)
 /* Deletes the objects in the first part of next->garbage, and moves on to the next part. */
 static int delete_garbage(struct dbi_head *head, struct dbi_history *next)
 {
-    struct dbi_wanted wanted = {next->garbage, dbi_position(DBI_GARBAGE, 0)};
+    struct dbi_wanted wanted = {next->garbage, dbi_position(DBI_GARBAGE, 0), NULL};
     struct dbi_entry *part;
     BASE_SCOPED(struct db_ref, refs, 1 + DB_BATCH_MAX, NULL);
     BASE_TRY(dbi_load(head, next->horizon, &wanted, 1, &part, NULL));
@@ -253,7 +253,7 @@ static int survey_checkpoint(struct dbi_head *head, struct dbi_link *link, struc
     survey->commits += commits;
 
     /* The lists include the archive. */
-    struct dbi_wanted wanted = {record.garbage, dbi_position(DBI_GARBAGE, 0)};
+    struct dbi_wanted wanted = {record.garbage, dbi_position(DBI_GARBAGE, 0), NULL};
     for (size_t skipped = 1 + (commits > 0); wanted.ref.chunk; skipped = 1) {
         BASE_TRY(dbi_load(head, link->sequence, &wanted, 1, &entry, err));
         const size_t count = entry->len / sizeof wanted.ref;
@@ -262,7 +262,7 @@ static int survey_checkpoint(struct dbi_head *head, struct dbi_link *link, struc
         dbi_cache_discard(head->config->cache, entry);
     }
 
-    wanted = (struct dbi_wanted){record.archive, dbi_position(DBI_ARCHIVE, 0)};
+    wanted = (struct dbi_wanted){record.archive, dbi_position(DBI_ARCHIVE, 0), NULL};
     if (commits > 0 && survey->sampled_bytes < SAMPLE_BYTES) {
         BASE_TRY(dbi_load(head, link->sequence, &wanted, 1, &entry, err));
         survey->sampled_commits += commits;

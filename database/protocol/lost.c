@@ -66,7 +66,7 @@ static int mark(struct window *window, unsigned level, uint32_t index, struct db
 
     struct dbi_entry *node;
     BASE_TRY(dbi_load(head, head->history.horizon,
-                      &(struct dbi_wanted){ref, dbi_position(level, index)}, 1, &node, NULL));
+                      &(struct dbi_wanted){ref, dbi_position(level, index), NULL}, 1, &node, NULL));
     const struct db_ref *children = (const void *)node->data;
     int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < node->len / sizeof *children; i++)

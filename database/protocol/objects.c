@@ -69,8 +69,10 @@ static void receive_object(void *ctx, const struct db_object *object)
     fetch->has_arrived[wanted - fetch->wanted] = true;
     dbi_cache_insert(head->config->cache,
                      dbi_make_key(head, wanted->position, wanted->ref.checksum), entry);
-    if (memcmp(wanted, &fetch->required, sizeof *wanted) == 0)
+    if (memcmp(wanted, &fetch->required, offsetof(struct dbi_wanted, pin)) == 0)
         fetch->result = entry;
+    else if (wanted->pin)
+        *wanted->pin = entry;
     else
         dbi_cache_release(head->config->cache, entry);
 }
@@ -168,7 +170,7 @@ const struct dbi_checkpoint *dbi_get_record(const struct dbi_entry *entry)
 int dbi_load_checkpoint(struct dbi_head *head, struct dbi_link link, struct dbi_entry **out,
                         struct base_err *err)
 {
-    struct dbi_wanted wanted = {link.record, dbi_position(DBI_CHECKPOINT, 0)};
+    struct dbi_wanted wanted = {link.record, dbi_position(DBI_CHECKPOINT, 0), NULL};
     BASE_TRY(dbi_load(head, link.sequence, &wanted, 1, out, err));
     if (dbi_checkpoint_decode((*out)->data, (*out)->len, link))
         return BASE_OK;

@@ -151,7 +151,7 @@ static int rewind_snapshot(struct db_connection *db, struct db_point point, stru
     if (!record.archive.chunk)
         return dbi_replay(db, record.earlier[0], BASE_SLICE_LIT(""), point, err);
 
-    struct dbi_wanted wanted = {record.archive, dbi_position(DBI_ARCHIVE, 0)};
+    struct dbi_wanted wanted = {record.archive, dbi_position(DBI_ARCHIVE, 0), NULL};
     struct dbi_entry *log;
     BASE_TRY(dbi_load(&db->head, record.earlier[0].sequence, &wanted, 1, &log, err));
     const int rc = dbi_replay(db, record.earlier[0], base_slice(log->data, log->len), point, err);

@@ -82,6 +82,10 @@ struct dbi_read_pattern {
         uint32_t count;         /* the misses since the whole leaf was fetched */
         uint32_t run;           /* how many in a row were close to their predecessor */
     } leaves[256];
+
+    uint32_t hot[DB_PREFETCH_MAX / 2]; /* the blocks that writers will probably need */
+    size_t hot_count;
+    uint64_t warmed_sequence; /* of the checkpoint for which dbi_warm_up() has fetched them */
 };
 
 enum dbi_phase {
@@ -180,6 +184,7 @@ BASE_MUST int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value,
 struct dbi_wanted {
     struct db_ref ref;
     uint64_t position;
+    struct dbi_entry **pin; /* if not NULL, dbi_load() may store a reference to a companion here */
 };
 int dbi_compare_refs(const void *a, const void *b);
 uint64_t dbi_compute_checksum(const struct dbi_head *head, uint64_t position, const void *data,
@@ -250,6 +255,27 @@ BASE_MUST int dbi_find_ref(struct db_connection *db, unsigned level, uint32_t bl
 /* Sets *out to a reference to a block of the snapshot. */
 BASE_MUST int dbi_get_block(struct db_connection *db, uint32_t block, struct dbi_entry **out,
                             struct base_err *err);
+
+/* References that keep prefetched objects in a cache of any size. `count` starts at 0. There is
+ * room for one call of each of the next two functions, and dbi_unpin() must follow in any case. */
+struct dbi_pins {
+    size_t count;
+    struct dbi_entry *entries[5 * DB_PREFETCH_MAX];
+};
+/* Pins the nodes of the map above up to DB_PREFETCH_MAX blocks, with one fetch for each level. */
+BASE_MUST int dbi_pin_map(struct db_connection *db, const uint32_t *blocks, size_t count,
+                          struct dbi_pins *pins, struct base_err *err);
+/* Pins all that dbi_get_block() needs for those blocks, and ignores any beyond the snapshot. */
+BASE_MUST int dbi_pin_blocks(struct db_connection *db, const uint32_t *blocks, size_t count,
+                             struct dbi_pins *pins, struct base_err *err);
+void dbi_unpin(struct db_connection *db, struct dbi_pins *pins);
+
+/* Remembers the blocks that the snapshot's log has changed most, unless that log is empty. */
+void dbi_note_hot_blocks(struct db_connection *db);
+/* Spares a waiting writer the fetches during its turn. It moves the snapshot as db_begin_again()
+ * does, and fetches the hot blocks once for each checkpoint. It may read all registers again. It
+ * ignores errors, so db_begin_again() must follow before the snapshot is used. */
+void dbi_warm_up(struct db_connection *db);
 
 /* turn.c */
 

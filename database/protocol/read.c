@@ -22,7 +22,7 @@ static int load_node(struct db_connection *db, unsigned level, uint32_t index,
     for (uint32_t i = 0; i < group; i++)
         if ((own ^ i) < count)
             wanted[wanted_count++] =
-                (struct dbi_wanted){refs[own ^ i], dbi_position(level, index ^ i)};
+                (struct dbi_wanted){refs[own ^ i], dbi_position(level, index ^ i), NULL};
 
     dbi_cache_release(db->config.cache, *node);
     return dbi_load(&db->head, db->snapshot.tip.base.sequence, wanted, wanted_count, node, err);
@@ -64,28 +64,163 @@ static struct dbi_entry *find_cached(struct db_connection *db, uint32_t block, u
                           dbi_make_key(&db->head, dbi_position(DBI_BLOCK, block), checksum));
 }
 
-static int find_recipe(struct db_connection *db, uint32_t block, struct recipe *recipe,
-                       struct base_err *err)
+/* Begins a recipe. Returns true if it is complete without the checkpoint's version of the block. */
+static bool search_log(struct db_connection *db, uint32_t block, struct recipe *recipe)
 {
     const struct dbi_patch *all = db->snapshot.patches;
+    recipe->cached = NULL;
     recipe->needs_fetch = false;
     recipe->patch_count = 0;
 
     for (const struct dbi_patch *patch = dbi_find_patch(&db->snapshot, block); patch;
          patch = patch->previous ? &all[patch->previous - 1] : NULL) {
         if ((recipe->cached = find_cached(db, block, patch->checksum)))
-            return BASE_OK;
+            return true;
 
         recipe->patches[recipe->patch_count++] = (uint16_t)(patch - all);
         if (patch->is_whole)
-            return BASE_OK;
+            return true;
     }
+    return false;
+}
 
-    recipe->stored.position = dbi_position(DBI_BLOCK, block);
+static int find_recipe(struct db_connection *db, uint32_t block, struct recipe *recipe,
+                       struct base_err *err)
+{
+    if (search_log(db, block, recipe))
+        return BASE_OK;
+
+    recipe->stored = (struct dbi_wanted){.position = dbi_position(DBI_BLOCK, block)};
     BASE_TRY(dbi_find_ref(db, DBI_BLOCK, block, &recipe->stored.ref, err));
     recipe->cached = find_cached(db, block, recipe->stored.ref.checksum);
     recipe->needs_fetch = !recipe->cached;
     return BASE_OK;
+}
+
+/* Fetching in batches. */
+
+/* Pins the checkpoint's objects on `level` that cover the blocks. */
+static int pin_level(struct db_connection *db, unsigned level, const uint32_t *blocks, size_t count,
+                     struct dbi_pins *pins, struct base_err *err)
+{
+    const uint32_t end = dbi_count_blocks(dbi_get_record(db->snapshot.record)->size);
+    const uint32_t span = dbi_get_span(level);
+    struct dbi_entry **entries = &pins->entries[pins->count];
+    if (count == 0)
+        return BASE_OK;
+
+    BASE_SCOPED(struct dbi_wanted, wanted, count, err);
+    BASE_ASSERT(pins->count + count <= BASE_COUNT(pins->entries));
+    for (size_t i = 0; i < count; i++)
+        pins->entries[pins->count++] = NULL;
+
+    /* A further round is needed only if a replica lacks some of the objects. */
+    for (;;) {
+        size_t missing = 0;
+        for (size_t i = 0; i < count; i++) {
+            const uint32_t index = blocks[i] / span;
+            if (entries[i] || index * span >= end || (i > 0 && index == blocks[i - 1] / span))
+                continue;
+
+            struct dbi_wanted *next = &wanted[missing];
+            *next = (struct dbi_wanted){.position = dbi_position(level, index), .pin = &entries[i]};
+            BASE_TRY(dbi_find_ref(db, level, index * span, &next->ref, err));
+            entries[i] = dbi_cache_find(
+                db->config.cache, dbi_make_key(&db->head, next->position, next->ref.checksum));
+            missing += !entries[i];
+        }
+        if (missing == 0)
+            return BASE_OK;
+
+        BASE_TRY(
+            dbi_load(&db->head, db->snapshot.tip.base.sequence, wanted, missing, wanted->pin, err));
+    }
+}
+
+int dbi_pin_map(struct db_connection *db, const uint32_t *blocks, size_t count,
+                struct dbi_pins *pins, struct base_err *err)
+{
+    BASE_TRY(pin_level(db, DBI_BRANCH, blocks, count, pins, err));
+    return pin_level(db, DBI_LEAF, blocks, count, pins, err);
+}
+
+int dbi_pin_blocks(struct db_connection *db, const uint32_t *blocks, size_t count,
+                   struct dbi_pins *pins, struct base_err *err)
+{
+    uint32_t stored[DB_PREFETCH_MAX];
+    size_t stored_count = 0;
+    BASE_ASSERT(count <= DB_PREFETCH_MAX);
+
+    for (size_t i = 0; i < count; i++) {
+        struct recipe recipe;
+        if (blocks[i] >= dbi_count_blocks(db->snapshot.size))
+            continue;
+
+        if (search_log(db, blocks[i], &recipe))
+            pins->entries[pins->count++] = recipe.cached;
+        else
+            stored[stored_count++] = blocks[i];
+    }
+
+    BASE_TRY(dbi_pin_map(db, stored, stored_count, pins, err));
+    return pin_level(db, DBI_BLOCK, stored, stored_count, pins, err);
+}
+
+void dbi_unpin(struct db_connection *db, struct dbi_pins *pins)
+{
+    while (pins->count > 0)
+        dbi_cache_release(db->config.cache, pins->entries[--pins->count]);
+}
+
+/* Warming up. */
+
+void dbi_note_hot_blocks(struct db_connection *db)
+{
+    struct dbi_read_pattern *pattern = &db->pattern;
+    if (db->snapshot.patch_count > 0)
+        pattern->hot_count = 0;
+
+    /* The blocks with several patches precede the others, and recent ones precede older ones. */
+    for (int pass = 0; pass < 2; pass++) {
+        for (size_t i = db->snapshot.patch_count; i-- > 0;) {
+            const struct dbi_patch *patch = &db->snapshot.patches[i];
+            if (pattern->hot_count < BASE_COUNT(pattern->hot) && (patch->previous == 0) == pass &&
+                dbi_find_patch(&db->snapshot, patch->block) == patch)
+                pattern->hot[pattern->hot_count++] = patch->block;
+        }
+    }
+}
+
+/* Returns how many blocks the cache can keep until they are read. */
+static size_t get_prefetch_limit(const struct db_connection *db)
+{
+    return dbi_max(1, db_cache_get_limit(db->config.cache) / DB_BLOCK_SIZE / 4);
+}
+
+static int fetch_hot_blocks(struct db_connection *db)
+{
+    struct dbi_read_pattern *pattern = &db->pattern;
+    BASE_TRY(db_begin_again(db, NULL));
+    if (pattern->warmed_sequence == db->snapshot.tip.base.sequence)
+        return BASE_OK;
+
+    pattern->warmed_sequence = db->snapshot.tip.base.sequence;
+    if (pattern->hot_count == 0)
+        dbi_note_hot_blocks(db);
+
+    BASE_SCOPED(struct dbi_pins, pins, 1, NULL);
+    pins->count = 0;
+    const int rc = dbi_pin_blocks(db, pattern->hot,
+                                  dbi_min(pattern->hot_count, get_prefetch_limit(db)), pins, NULL);
+    dbi_unpin(db, pins);
+    return rc;
+}
+
+void dbi_warm_up(struct db_connection *db)
+{
+    db->head.retries = false;
+    (void)fetch_hot_blocks(db);
+    db->head.retries = true;
 }
 
 /* Prefetching. */
@@ -136,7 +271,7 @@ static size_t choose_companions(struct db_connection *db, uint32_t block,
 {
     const struct dbi_read_pattern *pattern = &db->pattern;
     const size_t cache_bytes = db_cache_get_limit(db->config.cache);
-    const size_t count_max = dbi_max(1, cache_bytes / DB_BLOCK_SIZE / 4);
+    const size_t count_max = get_prefetch_limit(db);
     size_t count = 0;
 
     for (size_t i = 0; i < pattern->announced_count && count < count_max; i++)
@@ -157,8 +292,12 @@ static int fetch_block(struct db_connection *db, uint32_t block, struct recipe *
 {
     uint32_t companions[DB_PREFETCH_MAX];
     BASE_SCOPED(struct dbi_wanted, wanted, DB_PREFETCH_MAX, err);
-    const size_t companion_count = choose_companions(db, block, companions);
-    size_t count = 0;
+    BASE_SCOPED(struct dbi_pins, pins, 1, err);
+    size_t companion_count = choose_companions(db, block, companions), count = 0;
+
+    pins->count = 0;
+    if (dbi_pin_map(db, companions, companion_count, pins, NULL) != BASE_OK)
+        companion_count = 0;
 
     wanted[count++] = recipe->stored;
     for (size_t i = 0; i < companion_count; i++) {
@@ -173,6 +312,7 @@ static int fetch_block(struct db_connection *db, uint32_t block, struct recipe *
             wanted[count++] = other.stored;
     }
 
+    dbi_unpin(db, pins);
     return dbi_load(&db->head, db->snapshot.tip.base.sequence, wanted, count, &recipe->cached, err);
 }
 

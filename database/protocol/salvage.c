@@ -38,7 +38,8 @@ static int read_history(struct db_connection *db, struct base_err *err)
     for (struct dbi_link link = db->snapshot.tip.base; link.sequence >= db_get_oldest(db);) {
         struct dbi_entry *entry;
         BASE_TRY(dbi_load_checkpoint(&db->head, link, &entry, err));
-        struct dbi_wanted archive = {dbi_get_record(entry)->archive, dbi_position(DBI_ARCHIVE, 0)};
+        struct dbi_wanted archive = {dbi_get_record(entry)->archive, dbi_position(DBI_ARCHIVE, 0),
+                                     NULL};
         link = dbi_get_record(entry)->earlier[0];
         dbi_cache_release(db->config.cache, entry);
 

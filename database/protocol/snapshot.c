@@ -10,6 +10,8 @@ void dbi_reset_snapshot(struct db_connection *db, struct dbi_link link, struct d
     struct dbi_snapshot *snapshot = &db->snapshot;
     struct db_cache *cache = db->config.cache;
 
+    dbi_note_hot_blocks(db);
+
     /* New connections will need the log only until a checkpoint has replaced it. */
     for (unsigned i = 0; i < dbi_count_logged(&snapshot->tip); i++) {
         if (record)

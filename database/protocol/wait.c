@@ -21,7 +21,8 @@ struct dbi_waiter {
     uint64_t poll_due_ns;
     struct dbi_retry retry;
     bool expects_commits; /* so a commit of another writer is no reason to call on_busy */
-    int rc;               /* of db_wait() */
+    bool precedes_snapshot;
+    int rc; /* of db_wait() */
     struct base_err *err;
 };
 
@@ -109,6 +110,8 @@ static int poll_queue(struct db_connection *db, struct base_err *err)
         BASE_TRY(dbi_sleep(&db->config, get_stagger_ns(before), err));
         BASE_TRY(dbi_read_registers(&db->head, err));
     }
+    if (db->turn.waiter->precedes_snapshot && dbi_find_ticket(&db->head, db->turn.ticket) > 0)
+        dbi_warm_up(db);
     assess_queue(db);
     return BASE_OK;
 }
@@ -236,6 +239,7 @@ static int reserve_turn(struct db_connection *db, bool precedes_snapshot,
     struct dbi_waiter waiter = {.position = -1, .expects_commits = precedes_snapshot, .err = err};
     BASE_ASSERT(!turn->is_locked);
 
+    waiter.precedes_snapshot = precedes_snapshot;
     turn->waiter = &waiter;
     int rc = dbi_take_ticket(db, err);
     if (rc == BASE_OK)

@@ -307,6 +307,91 @@ TEST(file_grows_and_shrinks_across_all_levels_of_the_map)
     expect_cold_read(0, 0, 16 << 10);
 }
 
+/* Fills a file of `leaves` leaves, and logs a change of `per_leaf` blocks below each of them. */
+static void log_scattered_changes(uint64_t leaves, uint64_t per_leaf)
+{
+    commit_size(alice, leaves * DBI_FANOUT * BLOCK);
+    for (uint64_t n = 0; n < per_leaf; n++) {
+        ck_ok(lock(alice), err);
+        for (uint64_t leaf = 0; leaf < leaves; leaf++)
+            put(alice, leaf * DBI_FANOUT + n, leaf + 1);
+        ck_ok(db_commit(alice->db, &err), err);
+    }
+}
+
+/* The cases are a large cache and none, each for a logged commit, a checkpoint and a truncation. */
+TEST_LOOP(commit_fetches_the_map_and_its_blocks_in_batches, 0, 6)
+{
+    enum { LEAVES = 260 };
+    log_scattered_changes(LEAVES, 2);
+    db_cache_set_limit(bob->process.cache, _i % 2 ? 0 : 64 << 20);
+    ck_ok(lock(bob), err);
+
+    if (_i / 2 == 0) {
+        static const uint8_t block[DB_BLOCK_SIZE] = {1};
+        for (uint64_t leaf = 0; leaf < LEAVES; leaf++)
+            ck_ok(db_write(bob->db, (leaf * DBI_FANOUT + 9) * BLOCK, block, BLOCK, &err), err);
+    } else {
+        disable_log(bob);
+        ck_ok(db_truncate(bob->db, _i / 2 == 1 ? db_get_size(bob->db) + 1 : BLOCK, &err), err);
+    }
+
+    take_counts(bob);
+    ck_ok(db_commit(bob->db, &err), err);
+    const struct dbs_counts counts = take_counts(bob);
+    ck_assert_uint_eq(counts.puts, _i / 2 > 0);
+    ck_assert_uint_le(counts.fetches, 12);
+    ck_assert_uint_eq(get(bob, 0), 1);
+}
+
+TEST(announced_blocks_share_the_fetches_of_their_leaves)
+{
+    uint32_t blocks[40];
+    log_scattered_changes(BASE_COUNT(blocks), 1);
+    for (uint32_t i = 0; i < BASE_COUNT(blocks); i++)
+        blocks[i] = i * DBI_FANOUT;
+
+    ck_ok(db_begin(bob->db, &err), err);
+    take_counts(bob);
+    db_announce_reads(bob->db, blocks, BASE_COUNT(blocks));
+    for (uint32_t i = 0; i < BASE_COUNT(blocks); i++)
+        ck_assert_uint_eq(get(bob, blocks[i]), i + 1);
+    ck_assert_uint_le(take_counts(bob).fetches, 5);
+}
+
+static void begin_in_turn(void *ctx)
+{
+    struct client *c = ctx;
+    c->rc = db_begin_in_turn(c->db, keep_waiting, c->db, &err);
+}
+
+/* In the first case the waiter is new. In the second, a checkpoint replaces the log that it knows
+ * while another writer is still ahead of it. */
+TEST_LOOP(waiting_writer_fetches_the_hot_blocks_before_its_turn, 0, 2)
+{
+    enum { LEAVES = 20 };
+    struct client *const carol = &clients[2];
+    log_scattered_changes(LEAVES, 2);
+    if (_i == 1) {
+        ck_ok(db_begin(bob->db, &err), err);
+        disable_log(alice);
+        commit_value(alice, 2, 1);
+    }
+
+    ck_ok(lock(carol), err);
+    struct dbs_coroutine *thread = dbs_spawn(&w, begin_in_turn, bob);
+    dbs_sleep(&w, CLUSTER_S);
+    ck_assert_uint_le(take_counts(bob).fetches, 6);
+
+    db_unlock(carol->db);
+    dbs_join(thread);
+    ck_ok(bob->rc, err);
+    ck_ok(db_lock(bob->db, NULL, NULL, &err), err);
+    for (uint64_t leaf = 0; leaf < LEAVES; leaf++)
+        ck_assert_uint_eq(get(bob, leaf * DBI_FANOUT), leaf + 1);
+    ck_assert_uint_eq(take_counts(bob).fetches, 0);
+}
+
 TEST(writes_need_the_lock_and_have_a_limit)
 {
     ck_ok(db_begin(alice->db, &err), err);
