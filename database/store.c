@@ -6,7 +6,9 @@
  *  3. No timestamp that matters comes from this machine's clock. Objects and their deletions carry
  *     the servers' time, and a conditional write is dated above the data that it replaces.
  *  4. A call soon gives up on a silent node, because the protocol repeats it. The timeout follows
- *     the duration of the previous call of its kind, so a slow cluster still makes progress. */
+ *     the duration of the previous call of its kind, so a slow cluster still makes progress.
+ *  5. The objects in flight occupy the link for about WINDOW_MS, unless a single one is larger. The
+ *     renewals of the turn, which may queue behind them, thus arrive in time. */
 #include "database/store.h"
 
 #include <stdlib.h>
@@ -29,15 +31,19 @@ enum {
     TIMEOUT_MS_MAX = 10000,
     LISTED_SLOTS_MAX = 64, /* as many rows as one SELECT lists over cassandra:// */
     READS_MAX = 256,       /* in flight */
-    /* The limits of store.window_bytes, and what each row counts besides its data. */
-    WINDOW_MIN = 64 << 10,
-    WINDOW_MAX = 4 << 20,
-    ROW_COST = 4096,
+    /* The windows. The first size takes 0.4 s to reach three replicas at 1 Mbit/s. */
+    WINDOW_MS = 250,
+    WINDOW_MIN = 8 << 10,
+    WINDOW_FIRST = 16 << 10,
+    WINDOW_MAX = 2 << 20,
+    WINDOW_GROWTH_MAX = 8,
+    ROW_BYTES_MIN = 4096, /* what a row counts at least */
     UPLOAD_TIME_AGE_MS = 10000,
     KEY_LEN_MAX = 32,
 };
 
 enum call { CALL_READ_HEAD, CALL_SWAP, CALL_FETCH, CALL_WRITE, CALL_OTHER, CALL_COUNT };
+enum traffic { TRAFFIC_UPLOAD, TRAFFIC_DOWNLOAD, TRAFFIC_DELETION, TRAFFIC_COUNT };
 
 struct store {
     struct db_store port;
@@ -49,21 +55,37 @@ struct store {
 
     enum call call; /* the call in progress */
     uint64_t began_ms, durations_ms[CALL_COUNT];
-    struct base_arena arena; /* reset after each call */
+    uint64_t latencies_ms[CALL_COUNT]; /* the shorter of the last two durations */
+    struct base_arena arena;           /* reset after each call */
     struct node_read *reads[READS_MAX];
-    size_t window_bytes; /* objects are sent when they reach this size */
+    size_t windows[TRAFFIC_COUNT]; /* the bytes of the rows that are transferred at once */
 
     int64_t server_us;       /* the latest reading of the servers' clock, or 0 */
     uint64_t server_read_ms; /* when it was taken, on the monotonic clock */
 };
 
+static size_t get_min(uint64_t a, uint64_t b)
+{
+    return (size_t)(a < b ? a : b);
+}
+
+static size_t get_max(size_t a, size_t b)
+{
+    return a > b ? a : b;
+}
+
 /* Calls. */
+
+static uint64_t get_now_ms(void)
+{
+    return node_get_monotonic_ns(true) / 1000000;
+}
 
 static struct store *begin_call(struct db_store *port, enum call call)
 {
     struct store *s = BASE_CONTAINER(port, struct store, port);
     s->call = call;
-    s->began_ms = node_get_monotonic_ns(true) / 1000000;
+    s->began_ms = get_now_ms();
 
     uint64_t timeout_ms = (call == CALL_WRITE ? 2000 : TIMEOUT_MS_MIN) + 2 * s->durations_ms[call];
     const uint64_t deadline_ms = port->deadline_ns / 1000000;
@@ -79,7 +101,9 @@ static struct store *begin_call(struct db_store *port, enum call call)
 /* Translates the node's result into one of the port. */
 static int end_call(struct store *s, int rc, struct base_err *err)
 {
-    s->durations_ms[s->call] = node_get_monotonic_ns(true) / 1000000 - s->began_ms;
+    const uint64_t duration_ms = get_now_ms() - s->began_ms;
+    s->latencies_ms[s->call] = get_min(duration_ms, s->durations_ms[s->call]);
+    s->durations_ms[s->call] = duration_ms;
     base_arena_reset(&s->arena);
 
     if (rc == BASE_E_NOSPACE)
@@ -103,6 +127,49 @@ static int end_call(struct store *s, int rc, struct base_err *err)
 
     return base_err_set(err, s->call == CALL_SWAP ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE, "%s",
                         base_err_message(err, rc));
+}
+
+/* Windows. */
+
+static void set_window(struct store *s, enum traffic traffic, uint64_t bytes)
+{
+    s->windows[traffic] = get_min(get_max(bytes, WINDOW_MIN), WINDOW_MAX);
+
+    /* A swap delays the renewals once, whereas windows delay each of a renewal's three requests. */
+    s->port.log_bytes_max = 3 * s->windows[TRAFFIC_UPLOAD];
+}
+
+/* Adapts a window to a transfer of `bytes` that has just ended with `rc`. The time that a small
+ * request takes is not counted, because a smaller window would not save it. */
+static void adapt_window(struct store *s, enum traffic traffic, size_t bytes, uint64_t began_ms,
+                         int rc)
+{
+    const uint64_t elapsed_ms = get_now_ms() - began_ms + 1;
+    const uint64_t target_ms =
+        WINDOW_MS + s->latencies_ms[traffic == TRAFFIC_DOWNLOAD ? CALL_READ_HEAD : CALL_SWAP];
+    const uint64_t fitting = get_min(bytes * target_ms / elapsed_ms, bytes * WINDOW_GROWTH_MAX);
+
+    if (rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN)
+        set_window(s, traffic, get_min(fitting, s->windows[traffic]) / 4);
+    else if (rc == BASE_OK && (elapsed_ms > target_ms || fitting > s->windows[traffic]))
+        set_window(s, traffic, fitting);
+}
+
+/* Sends a write of `bytes`. One that exceeds the window gets more time in proportion. */
+static int send_write(struct store *s, enum traffic traffic, const struct model_table *table,
+                      const struct model_write *write, size_t bytes, struct base_err *err)
+{
+    struct node_request_policy *policy = node_session_policy(s->session);
+    const unsigned extra_ms = (unsigned)(2 * WINDOW_MS * (bytes / s->windows[traffic]));
+    const uint64_t began_ms = get_now_ms();
+
+    policy->timeout_ms += extra_ms;
+    const int rc = node_write(s->session, table, write, NULL, err);
+    policy->timeout_ms -= extra_ms;
+
+    if (bytes >= WINDOW_MIN)
+        adapt_window(s, traffic, bytes, began_ms, rc);
+    return rc;
 }
 
 /* Tables. */
@@ -336,22 +403,25 @@ static int read_head(struct db_store *port, const struct db_head_read *read, str
     return s->is_replaced ? report_replaced(s, BASE_E_CLOSED, err) : BASE_OK;
 }
 
-/* Reads as many chunks from fetch->refs[*at] on as may be in flight, and advances *at. */
+/* Reads as many objects from fetch->refs[*at] on as may be in flight, and advances *at. */
 static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at,
                        struct base_err *err)
 {
     const int consistency = fetch->replica == DB_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
     const size_t count_max =
         node_is_cql_only(s->config.node) ? node_max_concurrent_reads(s->session) : READS_MAX;
+    const size_t first = *at, window = s->windows[TRAFFIC_DOWNLOAD];
+    const size_t end = get_min(fetch->count, first + window / ROW_BYTES_MIN);
+    const uint64_t began_ms = get_now_ms();
     uint64_t chunks[READS_MAX];
     size_t count = 0;
     int rc = BASE_OK;
 
     node_read_group_begin(s->session);
-    while (rc == BASE_OK && count < count_max && *at < fetch->count) {
+    while (rc == BASE_OK && count < count_max && *at < end) {
         const size_t from = *at;
         chunks[count] = fetch->refs[from].chunk;
-        while (*at < fetch->count && fetch->refs[*at].chunk == chunks[count])
+        while (*at < end && fetch->refs[*at].chunk == chunks[count])
             ++*at;
         rc = open_read(s, s->tables.objects, fetch->refs + from, fetch->is_whole ? 0 : *at - from,
                        false, consistency, &s->reads[count++], err);
@@ -378,6 +448,11 @@ static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at
             s->reads[i] = NULL;
         }
     }
+
+    /* A single object that was late shows a stall rather than the speed of the link. */
+    const size_t bytes = (*at - first) * ROW_BYTES_MIN;
+    if (bytes >= WINDOW_MIN)
+        adapt_window(s, TRAFFIC_DOWNLOAD, bytes, began_ms, rc);
     return rc;
 }
 
@@ -388,8 +463,14 @@ static int fetch_objects(struct db_store *port, const struct db_fetch *fetch, st
 
     if (fetch->replica != DB_FETCH_QUORUM)
         node_session_policy(s->session)->replica = fetch->replica;
-    for (size_t at = 0; rc == BASE_OK && s->tables.head && at < fetch->count;)
-        rc = fetch_group(s, fetch, &at, err);
+
+    /* A node that is known to be down costs no time, and does not affect the other chunks. */
+    bool continues = rc == BASE_OK && s->tables.head;
+    for (size_t at = 0; continues && at < fetch->count;) {
+        const int group_rc = fetch_group(s, fetch, &at, err);
+        rc = group_rc != BASE_OK ? group_rc : rc;
+        continues = rc == BASE_OK || (rc == BASE_E_UNAVAILABLE && !node_is_foreign(s->config.node));
+    }
     return end_call(s, rc, err);
 }
 
@@ -472,7 +553,7 @@ static int write_register(struct store *s, const struct db_swap *swap, struct ba
                                       .mutation_count = 1,
                                       .condition = base_buf_view(&condition),
                                       .consistency = BASE_CL_QUORUM};
-    return node_write(s->session, head, &write, NULL, err);
+    return send_write(s, TRAFFIC_UPLOAD, head, &write, swap->log_data.len, err);
 }
 
 static int swap_register(struct db_store *port, const struct db_swap *swap, struct base_err *err)
@@ -501,6 +582,7 @@ enum action { PUT_OBJECTS, DELETE_OBJECTS, DELETE_CHUNKS };
 static int write_objects(struct store *s, enum action action, const struct db_object *objects,
                          size_t count, int64_t ts_us, struct base_err *err)
 {
+    const enum traffic traffic = action == PUT_OBJECTS ? TRAFFIC_UPLOAD : TRAFFIC_DELETION;
     int rc = BASE_OK;
     for (size_t at = 0; rc == BASE_OK && at < count; base_arena_reset(&s->arena)) {
         /* CQL addresses a table by name, so only the client can tell that it has been replaced. */
@@ -510,12 +592,12 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
         struct base_buf mutations;
         base_buf_init(&mutations, SIZE_MAX / 2);
         struct model_write write = {.consistency = BASE_CL_QUORUM};
-        const size_t from = at;
-        for (size_t size = 0; at < count && size < s->window_bytes; write.mutation_count++) {
+        const size_t from = at, window = s->windows[traffic];
+        size_t size = 0;
+        for (; at < count && size < window; write.mutation_count++) {
             const struct db_object *first = &objects[at];
-            while (at < count && size < s->window_bytes &&
-                   objects[at].ref.chunk == first->ref.chunk)
-                size += ROW_COST + objects[at++].data.len;
+            for (; at < count && size < window && objects[at].ref.chunk == first->ref.chunk; at++)
+                size += get_max(ROW_BYTES_MIN, objects[at].data.len);
 
             const size_t row_count = action == DELETE_CHUNKS ? 0 : (size_t)(objects + at - first);
             base_buf_record(&mutations, put_mutation(s, s->tables.objects, first, row_count, ts_us,
@@ -525,14 +607,11 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
         rc = base_err_explain(err, base_buf_end(&mutations), "write the database");
         write.mutations = base_buf_view(&mutations);
         if (rc == BASE_OK)
-            rc = node_write(s->session, s->tables.objects, &write, NULL, err);
+            rc = send_write(s, traffic, s->tables.objects, &write, size, err);
         base_buf_fini(&mutations);
 
         /* A slow server might never complete a large window within its own timeout. */
-        if (rc == BASE_OK && s->window_bytes < WINDOW_MAX) {
-            s->window_bytes += s->window_bytes / 16;
-        } else if ((rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN) && s->window_bytes > WINDOW_MIN) {
-            s->window_bytes /= 4;
+        if (rc != BASE_OK && s->windows[traffic] < window) {
             at = from;
             rc = BASE_OK;
         }
@@ -629,7 +708,9 @@ int db_store_open(const struct db_store_config *config, struct db_store **out, s
 
     s->port.ops = &store_ops;
     s->config = *config;
-    s->window_bytes = WINDOW_MAX;
+    set_window(s, TRAFFIC_UPLOAD, WINDOW_FIRST);
+    set_window(s, TRAFFIC_DOWNLOAD, 2 * WINDOW_FIRST);
+    set_window(s, TRAFFIC_DELETION, WINDOW_MAX);
     base_arena_init(&s->arena);
     *out = &s->port;
     return BASE_OK;

@@ -127,8 +127,12 @@ static int encode_commit(struct db_connection *db, struct dbi_entry **out, struc
 
     /* A logged commit is stored twice, so a large one must be much smaller than its blocks. */
     const size_t worthwhile = db->changes.in_memory.count * DB_BLOCK_SIZE / 3;
+    size_t bytes_max = dbi_min(dbi_max(worthwhile, SMALL_COMMIT_BYTES), DBI_COMMIT_BYTES_MAX);
+    if (db->head.store->log_bytes_max)
+        bytes_max = dbi_min(bytes_max, db->head.store->log_bytes_max);
+
     struct base_buf bytes;
-    base_buf_init(&bytes, dbi_min(dbi_max(worthwhile, SMALL_COMMIT_BYTES), DBI_COMMIT_BYTES_MAX));
+    base_buf_init(&bytes, bytes_max);
     const int rc = add_commit(db, &bytes, err);
     if (base_buf_end(&bytes) == BASE_OK && rc == BASE_OK)
         *out = dbi_entry_new(bytes.data, bytes.len);

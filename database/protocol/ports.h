@@ -87,6 +87,9 @@ struct db_store {
     /* The protocol sets this while it uploads a commit that frees space. A full disk then does not
      * refuse `put` at once. */
     bool is_urgent;
+    /* If not 0, a swap with a larger row of the log might take so long that the writer loses its
+     * turn. The store adjusts this to the speed of its link. */
+    size_t log_bytes_max;
 };
 struct db_store_ops {
     /* Creates the keyspace and the tables if they are missing. Returns CONFIG if writes would not

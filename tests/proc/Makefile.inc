@@ -22,6 +22,7 @@ script_tests += \
 	tests/proc/database_past_test \
 	tests/proc/database_space_test \
 	tests/proc/database_mixed_test \
+	tests/proc/database_network_test \
 	tests/proc/degraded_test \
 	tests/proc/deleted_test \
 	tests/proc/drop_dc_test \
