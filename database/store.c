@@ -88,6 +88,9 @@ static struct store *begin_call(struct db_store *port, enum call call)
     s->began_ms = get_now_ms();
 
     uint64_t timeout_ms = (call == CALL_WRITE ? 2000 : TIMEOUT_MS_MIN) + 2 * s->durations_ms[call];
+    if (call == CALL_SWAP) /* one that is given up goes on competing with its own repetition */
+        timeout_ms += get_min(16 * s->latencies_ms[CALL_READ_HEAD], 800);
+
     const uint64_t deadline_ms = port->deadline_ns / 1000000;
     if (deadline_ms && s->began_ms + timeout_ms > deadline_ms + TIMEOUT_MS_MIN)
         timeout_ms = TIMEOUT_MS_MIN + (deadline_ms > s->began_ms ? deadline_ms - s->began_ms : 0);

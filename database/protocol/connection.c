@@ -55,7 +55,7 @@ uint64_t db_run_task(struct db_connection *db, enum db_task task, struct db_stor
 
     head->config = &db->config;
     head->store = store;
-    return task == DB_TASK_KEEP_TURN ? dbi_keep_turn(&db->turn, head) : dbi_collect(head);
+    return task == DB_TASK_KEEP_TURN ? dbi_keep_turn(&db->turn, head, true) : dbi_collect(head);
 }
 
 uint64_t db_get_sequence(const struct db_connection *db)

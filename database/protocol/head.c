@@ -191,6 +191,8 @@ int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_e
         return dbi_report_damage("the head of the database", err);
 
     head->read_ns = response->found.read_ns;
+    head->latency_ns = dbi_min(dbi_now_ns(head->config) - head->read_ns,
+                               head->latency_ns ? head->latency_ns * 5 / 4 + 1 : DB_NEVER);
     head->state = response->found.state;
     head->is_complete = read.register_count == DB_SLOT_LOG;
     if (head->is_complete) {

@@ -33,7 +33,9 @@ struct dbi_head {
     /* It accepts registers that disagree, and ignores the horizon. */
     bool is_salvaging;
     uint64_t read_ns; /* when that read began */
-    uint64_t new_id;  /* if not 0, the database's ID from this connection's next commit on */
+    /* The duration of a read, which paces the waiters. It falls at once and rises slowly. */
+    uint64_t latency_ns;
+    uint64_t new_id; /* if not 0, the database's ID from this connection's next commit on */
     struct dbi_state state;
     struct dbi_arrivals arrivals;
     struct dbi_history history;
@@ -114,7 +116,17 @@ struct dbi_turn {
 
     /* What the polls have shown of the holder. */
     uint64_t progress, watched_ns, stalled_ns;
+    uint64_t swap_count; /* the sum of the versions of the state and the arrivals */
+    unsigned reprieves;  /* how often contention has excused its present silence */
+    bool has_probed;     /* a probe during that silence has found no contention */
     bool has_seen_progress;
+
+    /* A writer outside the queue sends no swap before `due_ns`. This outlasts BUSY. */
+    struct dbi_backoff {
+        uint64_t window_ns, due_ns; /* the delay was drawn from the window */
+        /* When the writer last judged the load, and the head's counters at that time. */
+        uint64_t checked_ns, arrivals, sequence;
+    } backoff;
 };
 
 struct db_connection {
@@ -294,8 +306,9 @@ BASE_MUST int dbi_take_ticket(struct db_connection *db, struct base_err *err);
 void dbi_enter_phase(struct db_connection *db, enum dbi_phase phase, uint64_t ns);
 /* Enters DBI_NO_TICKET. The task withdraws the ticket unless it has left the queue already. */
 void dbi_abandon_ticket(struct db_connection *db, bool has_left);
-/* Performs one step of DB_TASK_KEEP_TURN. Returns 0 if it has lost a race. */
-uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head);
+/* Performs one step of DB_TASK_KEEP_TURN. Returns 0 if it has lost a race. Without `may_wait`, it
+ * withdraws abandoned tickets at once, wherever they are in the queue. */
+uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head, bool may_wait);
 
 /* A change of the state by the holder of the turn. */
 struct dbi_change {

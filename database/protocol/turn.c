@@ -11,6 +11,7 @@
 #define TICK_NS (10 * DBI_MS) /* the task polls the phase, which is cheaper than waking it */
 #define LINGER_MIN_NS (10 * DBI_MS)
 #define LINGER_MAX_NS (40 * DBI_MS)
+#define SHORT_QUEUE 8u
 
 /* The queue. */
 
@@ -125,9 +126,25 @@ void dbi_abandon_ticket(struct db_connection *db, bool has_left)
 
 /* The task. */
 
+/* Returns how long the withdrawal that leads to `next` should wait, or 0. Many writers can give up
+ * at once, and their swaps would starve the holder. In a long queue, a connection therefore leaves
+ * one ticket until that is near the front. */
+static uint64_t get_withdrawal_delay_ns(const struct dbi_head *head, const struct dbi_state *next,
+                                        struct dbi_ticket ticket)
+{
+    if (next->queue.count < SHORT_QUEUE || next->queue.count + 1 != dbi_count_writers(head))
+        return 0;
+
+    size_t ahead = 0;
+    while (dbi_get_writer(head, ahead)->connection != ticket.connection)
+        ahead++;
+    return ahead > 1 ? dbi_min(ahead * dbi_max(head->latency_ns, DBI_MS), 2 * RENEWAL_NS) : 0;
+}
+
 /* Withdraws the tickets before `ticket`. If `renews` is set and that is the holder, also shows the
- * waiters that it is alive. */
-static int update_queue(struct dbi_head *head, struct dbi_ticket ticket, bool renews)
+ * waiters that it is alive. Unless `delay_ns` is NULL, it may instead set that and return BUSY. */
+static int update_queue(struct dbi_head *head, struct dbi_ticket ticket, bool renews,
+                        uint64_t *delay_ns)
 {
     BASE_SCOPED(struct dbi_state, next, 1, NULL);
     BASE_TRY(dbi_read_registers(head, NULL));
@@ -138,11 +155,13 @@ static int update_queue(struct dbi_head *head, struct dbi_ticket ticket, bool re
         next->renewed_ms = now_ms + (now_ms == next->renewed_ms);
     } else if (next->queue.count == dbi_count_writers(head)) {
         return BASE_OK;
+    } else if (delay_ns && (*delay_ns = get_withdrawal_delay_ns(head, next, ticket))) {
+        return BASE_E_BUSY;
     }
     return dbi_swap(head, DB_SLOT_STATE, next, BASE_SLICE_LIT(""), NULL);
 }
 
-uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head)
+uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head, bool may_wait)
 {
     const uint64_t now_ns = dbi_now_ns(head->config);
     const struct dbi_ticket ticket = lock_turn(turn, now_ns);
@@ -153,11 +172,12 @@ uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head)
     if (!renews && !withdraws)
         return has_ticket ? TICK_NS : DB_NEVER;
 
-    const int rc = update_queue(head, ticket, renews);
+    uint64_t delay_ns = 0;
+    const int rc = update_queue(head, ticket, renews, may_wait ? &delay_ns : NULL);
     if (rc == BASE_E_CONDITION)
         return 0;
     if (rc != BASE_OK)
-        return renews ? 5 * TICK_NS : RENEWAL_NS;
+        return renews ? 5 * TICK_NS : delay_ns ? delay_ns : RENEWAL_NS;
 
     pthread_mutex_lock(&turn->mutex);
     turn->withdrawn = dbi_max(turn->withdrawn, ticket.serial);
@@ -184,7 +204,7 @@ int db_confirm_turn(struct db_connection *db, struct base_err *err)
 }
 
 /* Takes the holder off the front of the queue. In a series it goes to the end, unless the turn was
- * so long that it might overtake writers whose arrival it has not seen. */
+ * so long that it might overtake writers whose arrival it has not seen, or who wait for a place. */
 static void pass_turn(const struct db_connection *db, struct dbi_state *next)
 {
     const struct dbi_turn *turn = &db->turn;
@@ -192,7 +212,8 @@ static void pass_turn(const struct db_connection *db, struct dbi_state *next)
 
     next->renewed_ms = 0;
     memmove(queue->tickets, queue->tickets + 1, --queue->count * sizeof *queue->tickets);
-    if (turn->is_in_series && dbi_now_ns(&db->config) - turn->began_ns < get_linger_ns(turn))
+    if (turn->is_in_series && dbi_now_ns(&db->config) - turn->began_ns < get_linger_ns(turn) &&
+        queue->count < DBI_QUEUE_MAX - 1)
         queue->tickets[queue->count++] = turn->ticket;
 }
 
@@ -201,6 +222,10 @@ int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct
     struct dbi_head *head = &db->head;
     uint64_t races_lost = 0;
     BASE_SCOPED(struct dbi_state, next, 1, err);
+
+    /* A renewal would only compete with the swap that ends the turn. */
+    if (change->ends_turn)
+        dbi_enter_phase(db, DBI_HOLDING, RENEWAL_NS);
 
     for (struct dbi_retry retry = {0};;) {
         BASE_TRY(dbi_check_turn(db, err));
@@ -256,7 +281,7 @@ static void withdraw(struct db_connection *db)
     dbi_abandon_ticket(db, false);
 
     db->head.retries = false;
-    for (int i = 0; i < RACES_MAX && dbi_keep_turn(&db->turn, &db->head) == 0; i++)
+    for (int i = 0; i < RACES_MAX && dbi_keep_turn(&db->turn, &db->head, false) == 0; i++)
         ;
     db->head.retries = true;
 }

@@ -1017,3 +1017,204 @@ TEST_LOOP(salvage_works_after_garbage_collection, 0, 2)
     ck_assert_uint_eq(loss.latest, 18);
     salvage(&loss);
 }
+
+/* Crowds, on a store whose swaps contend as those of Apache Cassandra do. */
+
+enum { CROWD_MAX = 400 };
+
+/* What a crowd does. Each writer commits once, and then again and again until `end_ns`. */
+static struct plan {
+    uint64_t end_ns;
+    uint64_t timeout_ns; /* of each transaction; 0 for none */
+} plan;
+
+static struct writer {
+    struct client client;
+    struct dbs_coroutine *thread;
+    uint64_t busy_ns;
+    unsigned commits;
+} crowd[CROWD_MAX];
+
+struct outcome {
+    uint64_t elapsed_ns, commits, fewest_commits, head_reads;
+};
+
+static bool refuse_to_wait(void *ctx)
+{
+    (void)ctx;
+    return false;
+}
+
+static bool wait_until_timeout(void *ctx)
+{
+    struct writer *writer = ctx;
+    return w.now_ns < writer->busy_ns && keep_waiting(writer->client.db);
+}
+
+/* Makes the calls of BEGIN IMMEDIATE. */
+static int begin_immediate(struct writer *writer, struct base_err *failure)
+{
+    struct db_connection *db = writer->client.db;
+    BASE_TRY(db_has_ticket(db) ? db_begin_in_turn(db, refuse_to_wait, NULL, failure)
+                               : db_begin(db, failure));
+
+    int rc = db_lock(db, refuse_to_wait, NULL, failure);
+    while (rc == BASE_E_BUSY || rc == BASE_E_CONFLICT) {
+        if (w.now_ns >= writer->busy_ns)
+            return BASE_E_BUSY;
+        BASE_TRY(db_begin_in_turn(db, wait_until_timeout, writer, failure));
+        rc = db_lock(db, wait_until_timeout, writer, failure);
+    }
+    return rc;
+}
+
+static void write_in_crowd(void *ctx)
+{
+    struct writer *writer = ctx;
+    struct base_err failure;
+    do {
+        writer->busy_ns = plan.timeout_ns ? w.now_ns + plan.timeout_ns : DB_NEVER;
+        const int rc = begin_immediate(writer, &failure);
+        if (rc != BASE_E_BUSY) {
+            ck_ok(rc, failure);
+            put(&writer->client, 0, get(&writer->client, 0) + 1);
+            ck_ok(db_commit(writer->client.db, &failure), failure);
+            writer->commits++;
+        }
+    } while (w.now_ns < plan.end_ns);
+}
+
+static void set_network(uint64_t round_trip_ms)
+{
+    store->has_duels = true;
+    store->delay_min_ns = round_trip_ms * CLUSTER_MS / 2;
+    store->delay_max_ns = store->delay_min_ns / 10;
+}
+
+/* Starts `count` writers at the same instant, and waits for them. Any error but BUSY fails. */
+static struct outcome run_crowd(size_t count, uint64_t duration_ns)
+{
+    const uint64_t start_ns = w.now_ns;
+    plan.end_ns = start_ns + duration_ns;
+    for (struct writer *writer = crowd; writer < crowd + count; writer++) {
+        *writer = (struct writer){0};
+        start(&writer->client);
+        writer->thread = dbs_spawn(&w, write_in_crowd, writer);
+    }
+    for (size_t i = 0; i < count; i++)
+        dbs_join(crowd[i].thread);
+
+    struct outcome sum = {.elapsed_ns = w.now_ns - start_ns, .fewest_commits = UINT64_MAX};
+    for (struct writer *writer = crowd; writer < crowd + count; writer++) {
+        const struct dbs_connection *connection = writer->client.connection;
+        const struct dbs_counts own = connection->port.counts,
+                                task = connection->tasks[DB_TASK_KEEP_TURN].port.counts;
+        sum.commits += writer->commits;
+        sum.fewest_commits = dbi_min(sum.fewest_commits, writer->commits);
+        sum.head_reads += own.head_reads + task.head_reads;
+        stop(&writer->client);
+    }
+    plan = (struct plan){0};
+    return sum;
+}
+
+TEST_GROUP(.name = "crowds", .setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+static void expect_half_of(struct outcome alone, struct outcome together)
+{
+    ck_assert_uint_ge(2 * together.commits * alone.elapsed_ns, alone.commits * together.elapsed_ns);
+}
+
+TEST_LOOP(crowd_on_a_slow_network_commits_at_half_the_rate_of_one_writer, 0, 3)
+{
+    static const size_t counts[] = {8, 32, 200};
+    commit_value(alice, 0, 0);
+    set_network(20);
+    const struct outcome alone = run_crowd(1, 10 * CLUSTER_S);
+    const struct outcome together = run_crowd(counts[_i], 30 * CLUSTER_S);
+
+    expect_half_of(alone, together);
+    ck_assert_uint_le(together.head_reads, 400 * together.elapsed_ns / CLUSTER_S);
+    ck_ok(db_begin(alice->db, &err), err);
+    ck_assert_uint_eq(get(alice, 0), alone.commits + together.commits);
+}
+
+/* A writer that was kept outside would commit only once, after the others have finished. */
+TEST(more_writers_than_the_queue_holds_all_get_turns)
+{
+    commit_value(alice, 0, 0);
+    store->delay_min_ns = CLUSTER_MS;
+    ck_assert_uint_ge(run_crowd(DBI_QUEUE_MAX + 44, 15 * CLUSTER_S).fewest_commits, 2);
+}
+
+static void commit_later(void *ctx)
+{
+    dbs_sleep(&w, 30 * CLUSTER_S);
+    commit_in_background(ctx);
+}
+
+/* The crowd arrives during a transaction, behind which others wait already, and then gives up. */
+TEST_LOOP(crowd_does_not_cost_the_holder_its_turn, 0, 4)
+{
+    struct dbs_coroutine *threads[CLIENTS];
+    w.rng = rng_seeded((uint64_t)_i);
+    form_queue(threads);
+    put(alice, 0, 9);
+    set_network(_i % 2 ? 20 : 2);
+
+    struct dbs_coroutine *holder = dbs_spawn(&w, commit_later, alice);
+    plan.timeout_ns = 20 * CLUSTER_S;
+    ck_assert_uint_eq(run_crowd(200, 0).commits, 0);
+    dbs_join(holder);
+    ck_assert_int_eq(alice->rc, BASE_OK);
+
+    dbs_sleep(&w, 30 * CLUSTER_S);
+    expect_order(threads, 912345);
+}
+
+/* Kills the holder, and expects the next commit within four seconds. */
+static void die_later(void *ctx)
+{
+    struct client *c = ctx;
+    dbs_sleep(&w, 20 * CLUSTER_S);
+    c->process.is_dead = true;
+
+    const uint64_t end_ns = w.now_ns + 4 * CLUSTER_S;
+    do {
+        ck_assert_uint_lt(w.now_ns, end_ns);
+        ck_ok(db_begin(bob->db, &err), err);
+    } while (get(bob, 0) == 0);
+}
+
+TEST_LOOP(crowd_evicts_a_dead_holder, 0, 2)
+{
+    commit_value(alice, 0, 0);
+    ck_ok(lock(alice), err);
+    set_network(_i ? 20 : 2);
+
+    struct dbs_coroutine *holder = dbs_spawn(&w, die_later, alice);
+    ck_assert_uint_eq(run_crowd(100, 0).commits, 100);
+    dbs_join(holder);
+}
+
+static int time_out(struct db_store *port, const struct db_swap *swap, struct base_err *failure)
+{
+    (void)port;
+    (void)swap;
+    dbs_sleep(&w, CLUSTER_S);
+    return base_err_set(failure, BASE_E_UNKNOWN, "timed out");
+}
+
+TEST_LOOP(swaps_that_fail_for_everyone_are_an_outage, 0, 2)
+{
+    static struct db_store_ops ops;
+    commit_value(alice, 0, 0);
+    set_network(_i ? 20 : 2);
+    ops = *store->cluster.store.ops;
+    ops.swap = time_out;
+    store->cluster.store.ops = &ops;
+
+    const uint64_t start_ns = w.now_ns;
+    ck_fails(lock(bob), BASE_E_UNAVAILABLE, err);
+    ck_assert_uint_le(w.now_ns - start_ns, 25 * CLUSTER_S);
+}

@@ -219,10 +219,39 @@ static int respond(struct dbs_store *store, int rc, struct base_err *err)
     return base_err_explain(err, rc, "simulated store");
 }
 
+/* Takes the time of the coordinator's requests to the replicas. */
+static void ask_replicas(struct dbs_store *store, unsigned round_trips)
+{
+    for (unsigned i = 0; store->has_duels && i < 2 * round_trips; i++)
+        travel(store);
+}
+
+/* Models the default Paxos of Apache Cassandra. A swap prepares, reads and proposes. If another has
+ * prepared meanwhile, it sleeps for up to 100 ms and starts again, for at most a second. */
+static int win_duel(struct dbs_store *store)
+{
+    for (const uint64_t end_ns = store->w->now_ns + CLUSTER_S; store->w->now_ns < end_ns;) {
+        const uint64_t ballot = ++store->ballot;
+        ask_replicas(store, 2);
+        const bool is_preempted = ballot != store->ballot;
+        ask_replicas(store, 1);
+        if (!is_preempted)
+            return BASE_OK;
+        dbs_sleep(store->w, rng_below(&store->w->rng, 100 * CLUSTER_MS));
+    }
+    return BASE_E_UNKNOWN;
+}
+
 /* Performs and frees a write. One of unknown outcome is applied now, later or never. */
 static int submit(struct dbs_store *store, struct dbs_write *write, struct base_err *err)
 {
     int rc = deliver(store);
+    if (rc == BASE_OK && write->kind == SWAP && store->has_duels &&
+        (rc = win_duel(store)) != BASE_OK && !draw_permille(store, 20)) {
+        free_write(write); /* few of the losers have had a proposal accepted */
+        return respond(store, rc, err);
+    }
+
     const bool needs_space =
         write->kind == PUT || (write->swap.log_data.len && !write->swap.fills_log);
     if (rc == BASE_OK && needs_space && store->w->now_ns < store->full_until_ns) {
@@ -234,6 +263,7 @@ static int submit(struct dbs_store *store, struct dbs_write *write, struct base_
         if (write->kind == SWAP)
             complete_some_swaps(store);
         rc = apply(store, write, false);
+        ask_replicas(store, write->kind != SWAP || rc == BASE_OK);
         free_write(write);
     } else if (base_err_outcome(rc) != BASE_OUTCOME_MAYBE || draw_permille(store, 250)) {
         free_write(write);
@@ -316,6 +346,10 @@ static int read_head(struct db_store *port, const struct db_head_read *read, str
 {
     struct dbs_store *store = get_store(port);
     int rc = deliver(store);
+    if (rc == BASE_OK && read->is_serial && store->has_duels)
+        rc = win_duel(store);
+    else
+        ask_replicas(store, 1);
     if (read->is_serial)
         complete_some_swaps(store);
 

@@ -43,6 +43,7 @@ struct dbs_store {
     struct dbs_tables tables;
     struct base_slice previous_state;
     struct dbs_write *late_writes;
+    uint64_t ballot; /* the latest, if it has duels */
 
     /* A test may change the remaining members at any time. */
     uint64_t delay_min_ns;     /* of a request, and again of its response */
@@ -55,6 +56,8 @@ struct dbs_store {
     unsigned damage_permille; /* of the rows and objects that any replica returns */
     uint64_t full_until_ns;   /* the disks refuse uploads and commits to the log */
     uint64_t ahead_until_ns;  /* the servers' clock is DBS_CLOCK_JUMP_MS ahead */
+    /* Requests take the round trips of Apache Cassandra, and swaps preempt each other. */
+    bool has_duels;
     enum dbs_canary canary;
 };
 
