@@ -11,10 +11,10 @@
 #include "base/scoped.h"
 #include "database/protocol/protocol_private.h"
 
-#define FIRST_RENEWAL_NS (50 * DBI_MS)
-#define RESERVATION_NS (200 * DBI_MS) /* for which a writer keeps a turn that it has not used */
-#define RETURN_NS (20 * DBI_MS)       /* for which it keeps its place after BUSY */
-#define FRESH_NS (10 * DBI_MS)        /* the age up to which a read of the queue is used */
+#define FIRST_RENEWAL_NS (50 * DBI_MS) /* plus a few requests, lest it race with the commit */
+#define RESERVATION_NS (200 * DBI_MS)  /* for which a writer keeps a turn that it has not used */
+#define RETURN_NS (20 * DBI_MS)        /* for which it keeps its place after BUSY */
+#define FRESH_NS (10 * DBI_MS)         /* the age up to which a read of the queue is used */
 #define SUSPICION_NS (1000 * DBI_MS)
 #define EVICTION_NS (2000 * DBI_MS)
 #define POLL_MIN_NS (DBI_MS / 10)
@@ -246,7 +246,7 @@ static int change_queue(struct db_connection *db, enum db_slot slot, void *value
     else if (!was_overtaken && (previous_ns || dbi_count_writers(&db->head)))
         window_ns = dbi_max(window_ns, crowd_ns);
 
-    draw_backoff(db, start_ns, dbi_min(window_ns, 4 * crowd_ns));
+    draw_backoff(db, was_overtaken ? start_ns : db->head.read_ns, dbi_min(window_ns, 4 * crowd_ns));
     assess_queue(db);
     return BASE_OK;
 }
@@ -383,7 +383,8 @@ static int reserve_turn(struct db_connection *db, bool precedes_snapshot,
     const uint64_t catch_up_ns =
         dbi_min(8 * (turn->began_ns - db->head.read_ns), EVICTION_NS - 2 * RESERVATION_NS);
     if (rc == BASE_OK && !precedes_snapshot)
-        dbi_enter_phase(db, DBI_HOLDING, FIRST_RENEWAL_NS);
+        dbi_enter_phase(db, DBI_HOLDING,
+                        FIRST_RENEWAL_NS + dbi_min(8 * db->head.latency_ns, 300 * DBI_MS));
     else
         dbi_enter_phase(db, DBI_IDLE,
                         (rc == BASE_E_BUSY ? RETURN_NS : RESERVATION_NS) + catch_up_ns);

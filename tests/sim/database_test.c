@@ -1139,6 +1139,19 @@ TEST_LOOP(crowd_on_a_slow_network_commits_at_half_the_rate_of_one_writer, 0, 3)
     ck_assert_uint_eq(get(alice, 0), alone.commits + together.commits);
 }
 
+TEST(short_turn_on_a_slow_network_is_not_renewed)
+{
+    commit_value(alice, 0, 0);
+    set_network(20);
+    ck_ok(lock(bob), err);
+    put(bob, 0, 1);
+    dbs_sleep(&w, 100 * CLUSTER_MS);
+    ck_ok(db_commit(bob->db, &err), err);
+
+    dbs_sleep(&w, CLUSTER_S);
+    ck_assert_uint_eq(bob->connection->tasks[DB_TASK_KEEP_TURN].port.counts.swaps, 0);
+}
+
 /* A writer that was kept outside would commit only once, after the others have finished. */
 TEST(more_writers_than_the_queue_holds_all_get_turns)
 {
