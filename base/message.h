@@ -59,6 +59,8 @@ struct base_message {
     /* For an outgoing message, the shared bytes that contain `body`, so that they can be retained.
      * If NULL, the body is copied instead. */
     struct base_shared *shared;
+    /* The reply to this outgoing request may be held back, which must delay no other message. */
+    bool is_held;
 };
 
 #endif

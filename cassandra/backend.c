@@ -118,4 +118,5 @@ const struct node_backend cassi_relayed_backend = {
     .transact = node_relay_transact,
     .read = node_relay_read,
     .relay = cassi_relay,
+    .call_keeper = node_relay_call_keeper,
 };

@@ -21,9 +21,11 @@ libdbprotocol_la_SOURCES = \
 	database/protocol/format.h \
 	database/protocol/head.c \
 	database/protocol/history.c \
+	database/protocol/keeper.c \
 	database/protocol/lost.c \
 	database/protocol/objects.c \
 	database/protocol/past.c \
+	database/protocol/poll.c \
 	database/protocol/ports.h \
 	database/protocol/protocol.h \
 	database/protocol/protocol_private.h \

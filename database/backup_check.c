@@ -93,8 +93,9 @@ static int check_database(struct backup_restore *files, const struct model_table
     base_arena_init(&store.arena);
 
     /* A shared cache would supply the pages of another backup. */
-    const struct db_config config = {&store.port, &store.host, db_cache_new(DB_CACHE_BYTES_DEFAULT),
-                                     0, &db_default_limits};
+    const struct db_config config = {
+        &store.port, &store.host,        db_cache_new(DB_CACHE_BYTES_DEFAULT),
+        0,           &db_default_limits, NULL};
     struct db_connection *db = config.cache ? db_connection_new(&config) : NULL;
     const int rc = db ? db_check(db, false, err) : base_err_no_memory(err, NULL);
 

@@ -133,7 +133,8 @@ static void free_worker(struct worker *worker)
 
 static int start_worker(struct db_client *client, enum db_task task, struct base_err *err)
 {
-    static const char *const names[DB_TASK_COUNT] = {"ringlet-turn", "ringlet-collect"};
+    static const char *const names[DB_TASK_COUNT] = {"ringlet-turn", "ringlet-collect",
+                                                     "ringlet-lease"};
     struct worker *worker = &client->workers[task];
     *worker = (struct worker){client, task, .due_ns = DB_NEVER, .stop_ns = DB_NEVER};
     BASE_TRY(db_store_open(&client->config, &worker->store, err));
@@ -220,7 +221,8 @@ static int open_connection(struct db_client *client, struct base_err *err)
         .cache = db_get_process_cache(),
         .cache_scope =
             base_checksum_seeded(keyspace, strlen(keyspace), base_checksum(url, strlen(url))),
-        .limits = &db_default_limits};
+        .limits = &db_default_limits,
+        .lease_clock = client->config.declines_leases ? NULL : node_uptime_clock()};
     client->connection = config.cache ? db_connection_new(&config) : NULL;
     return client->connection ? BASE_OK : base_err_no_memory(err, NULL);
 }
@@ -256,6 +258,7 @@ void db_client_close(struct db_client *client)
         struct db_connection *connection = db_client_get_connection(client);
         stop_worker(&client->workers[DB_TASK_KEEP_TURN]);
         db_leave(connection);
+        stop_worker(&client->workers[DB_TASK_KEEP_LEASE]);
         stop_worker(&client->workers[DB_TASK_COLLECT]);
         db_connection_free(connection);
     }

@@ -1,6 +1,6 @@
 /* A connection to a replicated database in a real process. It joins the protocol to a cluster's
- * store, the process's cache, and a thread for each background task. The threads start when the
- * connection first writes. One thread at a time may use a client. */
+ * store, the process's cache, and a thread for each background task. A thread starts when its
+ * task first has work. One thread at a time may use a client. */
 #ifndef DATABASE_CLIENT_H
 #define DATABASE_CLIENT_H
 

@@ -21,7 +21,6 @@
 #include "model/row/read.h"
 #include "model/schema/database.h"
 #include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
 #include "node/session/sync.h"
@@ -39,7 +38,8 @@ enum {
     WINDOW_GROWTH_MAX = 8,
     ROW_BYTES_MIN = 4096, /* what a row counts at least */
     UPLOAD_TIME_AGE_MS = 10000,
-    KEY_LEN_MAX = 32,
+    DECLINED_MS = 250, /* for which reads bypass a keeper that has declined one */
+    AVOIDED_MS = 10000,
 };
 
 enum call { CALL_READ_HEAD, CALL_SWAP, CALL_FETCH, CALL_WRITE, CALL_OTHER, CALL_COUNT };
@@ -52,6 +52,7 @@ struct store {
     struct db_tables tables;
     uint64_t identity; /* db_tables_identify() at the first read of the head */
     bool is_replaced;
+    uint64_t prepared_epoch; /* of the schema with which prepare_write() has last succeeded */
 
     enum call call; /* the call in progress */
     uint64_t began_ms, durations_ms[CALL_COUNT];
@@ -59,6 +60,11 @@ struct store {
     struct base_arena arena;           /* reset after each call */
     struct node_read *reads[READS_MAX];
     size_t windows[TRAFFIC_COUNT]; /* the bytes of the rows that are transferred at once */
+
+    /* The replica of the head that is asked for the keeper, and one that has failed, from 0. */
+    unsigned keeper, avoided;
+    unsigned messenger; /* as in the latest reply */
+    uint64_t avoided_until_ms, declined_until_ms;
 
     int64_t server_us;       /* the latest reading of the servers' clock, or 0 */
     uint64_t server_read_ms; /* when it was taken, on the monotonic clock */
@@ -158,12 +164,17 @@ static void adapt_window(struct store *s, enum traffic traffic, size_t bytes, ui
         set_window(s, traffic, fitting);
 }
 
-/* Sends a write of `bytes`. One that exceeds the window gets more time in proportion. */
+/* A write that exceeds the window gets more time in proportion. */
+static unsigned get_extra_ms(const struct store *s, enum traffic traffic, size_t bytes)
+{
+    return (unsigned)(2 * WINDOW_MS * (bytes / s->windows[traffic]));
+}
+
 static int send_write(struct store *s, enum traffic traffic, const struct model_table *table,
                       const struct model_write *write, size_t bytes, struct base_err *err)
 {
     struct node_request_policy *policy = node_session_policy(s->session);
-    const unsigned extra_ms = (unsigned)(2 * WINDOW_MS * (bytes / s->windows[traffic]));
+    const unsigned extra_ms = get_extra_ms(s, traffic, bytes);
     const uint64_t began_ms = get_now_ms();
 
     policy->timeout_ms += extra_ms;
@@ -210,12 +221,20 @@ static int find_same_tables(struct store *s, struct base_err *err)
 
 static int prepare_tables(struct store *s, struct base_err *err)
 {
+    /* For Ringlet's nodes, the result depends only on the schema, which the snapshot has checked. */
+    struct node *node = s->config.node;
+    if (node->backend->call_keeper && s->prepared_epoch &&
+        s->prepared_epoch == node_schema_epoch(node))
+        return BASE_OK;
+
     BASE_TRY(node_wait_ready(s->session, err));
     BASE_TRY(find_tables(s, err));
     if (!s->config.skips_durability_check)
         BASE_TRY(node_check_durability(s->session, s->config.keyspace, err));
-    if (s->tables.head)
+    if (s->tables.head) {
+        s->prepared_epoch = s->tables.schema->epoch;
         return BASE_OK;
+    }
 
     /* If two nodes of Apache Cassandra 5 create a table at once, they give it different IDs, and
      * the writes to one of the two are lost. All clients therefore ask the same node. */
@@ -247,36 +266,6 @@ static unsigned count_replicas(struct db_store *port)
     return count ? count : 1;
 }
 
-/* Keys. In each table, both key columns have the same integer type. */
-
-struct key {
-    uint8_t bytes[KEY_LEN_MAX];
-};
-
-/* Encodes a clustering key that ends with `position`, or a partition key if that is 0. The result
- * points into *key. */
-static struct base_slice encode_key(const struct model_table *table, uint64_t number,
-                                    enum model_key_byte position, struct key *key)
-{
-    const struct model_type *type = table->columns[DB_COLUMN_ROW].type;
-    const size_t len = type->kind == MODEL_TYPE_INT ? 4 : 8;
-    uint8_t bytes[8];
-    base_put_be64(bytes, number);
-    const struct base_slice value = base_slice(bytes + sizeof bytes - len, len);
-
-    struct base_buf out = base_buf_fixed(key->bytes, sizeof key->bytes);
-    if (position) {
-        base_buf_record(&out, model_ckey_put(type, false, value, &out, &(bool){true}, NULL));
-        base_buf_add_u8(&out, (uint8_t)position);
-    } else {
-        base_buf_record(&out, model_pkey_put(value, &out));
-    }
-
-    const int rc = base_buf_end(&out);
-    BASE_ASSERT(rc == BASE_OK);
-    return base_buf_view(&out);
-}
-
 /* Reads. A row of the head is treated as an object of chunk 0 whose checksum is its slot. */
 
 struct model_read *db_build_read(const struct model_table *table, const struct db_ref *refs,
@@ -284,22 +273,23 @@ struct model_read *db_build_read(const struct model_table *table, const struct d
 {
     struct model_read *cmd = base_arena_alloc(arena, sizeof *cmd);
     struct model_range *ranges = base_arena_alloc(arena, (count + 1) * sizeof *ranges);
-    struct key *keys = base_arena_alloc(arena, (count + 2) * sizeof *keys);
+    struct model_db_key *keys = base_arena_alloc(arena, (count + 2) * sizeof *keys);
     if (!cmd || !ranges || !keys)
         return NULL;
 
     if (is_range) {
-        ranges->lo = encode_key(table, refs[0].checksum, MODEL_KEY_BEFORE, keys++);
-        ranges->hi = encode_key(table, refs[count - 1].checksum, MODEL_KEY_AFTER, keys++);
+        ranges->lo = model_db_encode_key(table, refs[0].checksum, MODEL_KEY_BEFORE, keys++);
+        ranges->hi = model_db_encode_key(table, refs[count - 1].checksum, MODEL_KEY_AFTER, keys++);
     } else {
         for (size_t i = 0; i < count; i++)
-            ranges[i].lo = ranges[i].hi = encode_key(table, refs[i].checksum, MODEL_KEY_AT, keys++);
+            ranges[i].lo = ranges[i].hi =
+                model_db_encode_key(table, refs[i].checksum, MODEL_KEY_AT, keys++);
         qsort(ranges, count, sizeof *ranges, model_compare_ranges);
     }
 
     *cmd = MODEL_READ_INIT;
     cmd->table_id = table->id;
-    cmd->pkey = encode_key(table, refs->chunk, 0, keys);
+    cmd->pkey = model_db_encode_key(table, refs->chunk, 0, keys);
     cmd->slices = count ? (struct model_slices){ranges, is_range ? 1 : count} : model_slices_all;
     return cmd;
 }
@@ -321,17 +311,10 @@ static int open_read(struct store *s, const struct model_table *table, const str
 int db_deliver_row(const struct model_table *table, uint64_t chunk, struct base_slice ckey,
                    struct base_slice bytes, const struct db_fetch *sink, struct base_err *err)
 {
-    struct model_row row;
-    int64_t key;
-    if (!model_ckey_first_integer(table->columns[DB_COLUMN_ROW].type, false, ckey, &key) ||
-        !model_row_decode(bytes, &row))
+    struct db_object object = {.ref.chunk = chunk};
+    if (!model_db_decode_row(table, ckey, bytes, &object.ref.checksum, &object.data))
         return base_err_set(err, BASE_E_CORRUPT, "a server has sent a malformed row");
 
-    struct db_object object = {.ref = {chunk, (uint64_t)key}};
-    struct model_cell cell;
-    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
-        if (cell.column == table->columns[DB_COLUMN_DATA].id)
-            object.data = cell.value;
     sink->on_object(sink->ctx, &object);
     return BASE_OK;
 }
@@ -363,6 +346,21 @@ void db_deliver_slot(void *ctx, const struct db_object *row)
         read->on_row(read->ctx, (unsigned)slot, row->data);
 }
 
+/* Completes a read of the head of the tables that had `identity` before it. */
+static int bind_to_tables(struct store *s, uint64_t identity, struct base_err *err)
+{
+    /* The response may have revealed a schema change. */
+    BASE_TRY(db_tables_find(s->session, s->config.keyspace, &s->tables, err));
+    if (identity != db_tables_identify(&s->tables))
+        return base_err_set(err, BASE_E_UNAVAILABLE, "the database was replaced during a read");
+
+    if (!s->identity)
+        s->port.restored_us = db_tables_get_restore_time(&s->tables);
+    s->port.is_unchecked = model_is_database_unchecked(s->tables.head->options.comment);
+    s->identity = identity;
+    return BASE_OK;
+}
+
 static int read_slots(struct store *s, struct db_head_read read, struct base_err *err)
 {
     BASE_TRY(find_tables(s, err));
@@ -386,17 +384,7 @@ static int read_slots(struct store *s, struct db_head_read read, struct base_err
     const int rc = deliver_rows(head, s->reads[0], 0, &sink, err);
     node_read_close(s->reads[0]);
     BASE_TRY(rc);
-
-    /* The response may have revealed a schema change. */
-    BASE_TRY(db_tables_find(s->session, s->config.keyspace, &s->tables, err));
-    if (identity != db_tables_identify(&s->tables))
-        return base_err_set(err, BASE_E_UNAVAILABLE, "the database was replaced during a read");
-
-    if (!s->identity)
-        s->port.restored_us = db_tables_get_restore_time(&s->tables);
-    s->port.is_unchecked = model_is_database_unchecked(s->tables.head->options.comment);
-    s->identity = identity;
-    return BASE_OK;
+    return bind_to_tables(s, identity, err);
 }
 
 static int read_head(struct db_store *port, const struct db_head_read *read, struct base_err *err)
@@ -494,7 +482,7 @@ static int put_mutation(struct store *s, const struct model_table *table,
     const struct model_deletion deletion = {ts_us, s->server_us / 1000000};
     struct model_mutation_row_part *parts =
         base_arena_alloc(&s->arena, (count + 1) * sizeof *parts);
-    struct key *keys = base_arena_alloc(&s->arena, (count + 1) * sizeof *keys);
+    struct model_db_key *keys = base_arena_alloc(&s->arena, (count + 1) * sizeof *keys);
     if (!parts || !keys)
         return BASE_E_NOMEM;
 
@@ -510,7 +498,7 @@ static int put_mutation(struct store *s, const struct model_table *table,
             BASE_TRY(model_row_put_deletion(&builder, deletion));
         model_row_end(&builder);
 
-        parts[i].ckey = encode_key(table, rows[i].ref.checksum, MODEL_KEY_AT, keys++);
+        parts[i].ckey = model_db_encode_key(table, rows[i].ref.checksum, MODEL_KEY_AT, keys++);
         parts[i].row = base_buf_view(&row);
     }
 
@@ -521,7 +509,7 @@ static int put_mutation(struct store *s, const struct model_table *table,
         if (i == 0 || compare_parts(&parts[i], &parts[distinct - 1]) != 0)
             parts[distinct++] = parts[i];
 
-    return model_mutation_put(out, table->id, encode_key(table, rows->ref.chunk, 0, keys),
+    return model_mutation_put(out, table->id, model_db_encode_key(table, rows->ref.chunk, 0, keys),
                               count ? MODEL_DELETION_NONE : deletion, (struct base_slice){0}, NULL,
                               0, parts, distinct);
 }
@@ -539,17 +527,17 @@ static int write_register(struct store *s, const struct db_swap *swap, struct ba
     for (unsigned i = 0; i < log_count; i++)
         rows[1 + i] = (struct db_object){{0, log_slot + i}, swap->log_data};
 
-    struct key key;
+    struct model_db_key key;
     struct base_buf mutation, condition;
     base_buf_init_in_arena(&mutation, &s->arena, SIZE_MAX / 2);
     base_buf_init_in_arena(&condition, &s->arena, SIZE_MAX / 2);
     if (put_mutation(s, head, rows, 1 + log_count, node_cluster_timestamp(s->config.node),
                      &mutation) != BASE_OK ||
         base_buf_put_varint(&condition, 1) != BASE_OK ||
-        model_condition_put_column(&condition, encode_key(head, swap->slot, MODEL_KEY_AT, &key),
-                                   head->columns[DB_COLUMN_DATA].id, MODEL_CONDITION_EQ,
-                                   MODEL_CONDITION_WHOLE, (struct base_slice){0}, 0, &expected,
-                                   1) != BASE_OK)
+        model_condition_put_column(
+            &condition, model_db_encode_key(head, swap->slot, MODEL_KEY_AT, &key),
+            head->columns[DB_COLUMN_DATA].id, MODEL_CONDITION_EQ, MODEL_CONDITION_WHOLE,
+            (struct base_slice){0}, 0, &expected, 1) != BASE_OK)
         return base_err_no_memory(err, "write the database");
 
     const struct model_write write = {.mutations = base_buf_view(&mutation),
@@ -683,11 +671,86 @@ static int delete_chunks(struct db_store *port, uint64_t first, size_t count, st
     return end_call(s, write_deletions(s, NULL, first, count, err), err);
 }
 
+/* The keeper. */
+
+/* Goes to the keeper that has answered next time, or else to the next replica. */
+static void choose_keeper(struct store *s, int rc, const struct model_db_reply *reply)
+{
+    const unsigned keeper = (unsigned)reply->replica - 1;
+    if (reply->replica && (keeper != s->avoided || s->began_ms >= s->avoided_until_ms)) {
+        s->keeper = keeper % count_replicas(&s->port);
+    } else if (rc == BASE_E_UNAVAILABLE || base_err_outcome(rc) == BASE_OUTCOME_MAYBE) {
+        s->avoided = s->keeper;
+        s->avoided_until_ms = s->began_ms + AVOIDED_MS;
+        s->keeper = (s->keeper + 1) % count_replicas(&s->port);
+    }
+}
+
+static int ask_keeper(struct store *s, const struct model_db_request *request,
+                      struct base_buf *reply, struct base_err *err)
+{
+    struct base_buf bytes;
+    struct model_db_key key;
+    BASE_TRY(node_begin_request(s->session, err));
+    base_buf_init_in_arena(&bytes, &s->arena, SIZE_MAX / 2);
+    BASE_TRY(base_err_explain(err, model_db_request_encode(request, &bytes), "request"));
+
+    struct node_request_policy *policy = node_session_policy(s->session);
+    const uint64_t wait_ns = request->kind == MODEL_DB_SWAP ? 0 : request->wait_ns;
+    policy->timeout_ms +=
+        (unsigned)(wait_ns / 1000000) + get_extra_ms(s, TRAFFIC_UPLOAD, bytes.len);
+    const bool uses_messenger = request->kind == MODEL_DB_AWAIT && s->messenger;
+    policy->replica = uses_messenger ? s->messenger : s->keeper + 1;
+    const struct node_keeper_call call = {.head = s->tables.head,
+                                          .pkey = model_db_encode_key(s->tables.head, 0, 0, &key),
+                                          .epoch = s->tables.schema->epoch,
+                                          .request = base_buf_view(&bytes),
+                                          .is_background = request->kind == MODEL_DB_WATCH,
+                                          .reply = reply};
+    const int rc = s->config.node->backend->call_keeper(s->session, &call, err);
+
+    struct model_db_reply head = {.held_ns = wait_ns};
+    if (rc == BASE_OK && reply->len >= sizeof head)
+        memcpy(&head, reply->data, sizeof head);
+    s->messenger = (uint8_t)head.messenger;
+    if (rc == BASE_OK || !uses_messenger)
+        choose_keeper(s, rc, &head);
+
+    /* The time for which the keeper has held the request says nothing about the network. */
+    s->began_ms += get_min(head.held_ns / 1000000, get_now_ms() - s->began_ms);
+    return rc;
+}
+
+static int call_keeper(struct db_store *port, const struct model_db_request *request,
+                       struct base_buf *reply, struct base_err *err)
+{
+    struct store *s = begin_call(port, request->kind == MODEL_DB_SWAP ? CALL_SWAP : CALL_READ_HEAD);
+
+    /* Whatever is wrong with the tables, the plain requests report it. */
+    if (!s->config.node->backend->call_keeper ||
+        (request->kind == MODEL_DB_READ && s->began_ms < s->declined_until_ms) ||
+        db_tables_find(s->session, s->config.keyspace, &s->tables, NULL) != BASE_OK ||
+        !s->tables.head || (s->identity && s->identity != db_tables_identify(&s->tables)))
+        return BASE_E_BUSY;
+
+    const uint64_t identity = db_tables_identify(&s->tables);
+    int rc = ask_keeper(s, request, reply, err);
+    if (rc == BASE_E_BUSY || rc == BASE_E_VERSION) {
+        s->declined_until_ms = s->began_ms + DECLINED_MS;
+        base_arena_reset(&s->arena);
+        return BASE_E_BUSY;
+    }
+
+    if (rc == BASE_OK && bind_to_tables(s, identity, err) != BASE_OK)
+        rc = BASE_E_STALE;
+    return end_call(s, rc, err);
+}
+
 /* Opening and closing. */
 
-static const struct db_store_ops store_ops = {prepare_write,  read_head,     swap_register,
-                                              count_replicas, fetch_objects, put_objects,
-                                              delete_objects, delete_chunks, get_time};
+static const struct db_store_ops store_ops = {
+    prepare_write, read_head,      swap_register, count_replicas, fetch_objects,
+    put_objects,   delete_objects, delete_chunks, get_time,       call_keeper};
 
 int db_store_open(const struct db_store_config *config, struct db_store **out, struct base_err *err)
 {

@@ -15,6 +15,7 @@ struct db_store_config {
     /* The user accepts servers whose commit log is not known to be synced
      * (durability=unchecked). */
     bool skips_durability_check;
+    bool declines_leases; /* leases=off */
 };
 
 /* Creates a store with a session of its own, which holds a reference to the node. Sends no request.

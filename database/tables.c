@@ -36,23 +36,11 @@ static const struct definition {
               MODEL_TYPE_INT},
 };
 
-static bool has_shape(const struct model_table *table, const struct definition *definition)
-{
-    const struct model_column *columns = table->columns;
-    return table->column_count == DB_COLUMN_COUNT && table->partition_key_count == 1 &&
-           table->clustering_count == 1 && !table->static_count && !table->view &&
-           !table->has_masks && !table->options.transactional &&
-           columns[DB_COLUMN_PARTITION].type->kind == definition->key_kind &&
-           columns[DB_COLUMN_ROW].type->kind == definition->key_kind &&
-           !columns[DB_COLUMN_ROW].descending &&
-           columns[DB_COLUMN_DATA].type->kind == MODEL_TYPE_BLOB;
-}
-
 /* Returns CONFIG, with a message that does not name the table, if the table is unusable. */
 static int check_table(const struct model_table *table, const struct definition *definition,
                        struct base_err *err)
 {
-    if (!has_shape(table, definition))
+    if (!model_db_has_shape(table, definition->key_kind))
         return base_err_set(err, BASE_E_CONFIG,
                             "the replicated database needs a plain table (%s) of this name; undo "
                             "the changes to the table, or use another keyspace",

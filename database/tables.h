@@ -6,13 +6,11 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "model/database/rows.h"
 
 struct model_schema;
 struct model_table;
 struct node_session;
-
-/* Each table has exactly these columns, in this order. */
-enum { DB_COLUMN_PARTITION, DB_COLUMN_ROW, DB_COLUMN_DATA, DB_COLUMN_COUNT };
 
 struct db_tables {
     struct model_schema *schema; /* a reference, or NULL before the first lookup */

@@ -21,6 +21,12 @@ libmodel_la_SOURCES = \
 	model/columnar/strings_build.c \
 	model/columnar/vectors.c \
 	model/columnar/vectors.h \
+	model/database/head.c \
+	model/database/head.h \
+	model/database/messages.c \
+	model/database/messages.h \
+	model/database/rows.c \
+	model/database/rows.h \
 	model/guardrail/guardrail.c \
 	model/guardrail/guardrail.h \
 	model/guardrail/size_watch.c \

@@ -51,6 +51,13 @@ libreplication_la_SOURCES = \
 	replication/gossip/info.c \
 	replication/gossip/pick.c \
 	replication/gossip/snitch.c \
+	replication/keeper/calls.c \
+	replication/keeper/keeper.c \
+	replication/keeper/keeper.h \
+	replication/keeper/keeper_private.h \
+	replication/keeper/leases.c \
+	replication/keeper/queue.c \
+	replication/keeper/rows.c \
 	replication/lwt/evaluate.c \
 	replication/lwt/evaluate.h \
 	replication/lwt/lwt.h \
@@ -95,6 +102,8 @@ libreplication_la_SOURCES = \
 	replication/paxos/resolution.c \
 	replication/paxos/round.c \
 	replication/paxos/rows.c \
+	replication/paxos/standing.c \
+	replication/paxos/standing.h \
 	replication/paxos/state_table.c \
 	replication/paxos/transaction.c \
 	replication/paxos/transaction_private.h \
@@ -174,6 +183,7 @@ EXTRA_DIST += \
 	replication/core/README.md \
 	replication/counter/README.md \
 	replication/gossip/README.md \
+	replication/keeper/README.md \
 	replication/lwt/README.md \
 	replication/metadata/README.md \
 	replication/paxos/README.md \

@@ -11,6 +11,7 @@
 #include "replication/core/sync.h"
 #include "replication/counter/counter.h"
 #include "replication/gossip/gossip.h"
+#include "replication/keeper/keeper.h"
 #include "replication/lwt/lwt.h"
 #include "replication/metadata/metadata.h"
 #include "replication/paxos/paxos.h"
@@ -141,6 +142,10 @@ static const struct verb {
     [REPL_VERB_SYNC] = {&repli_sync_subsystem, false},
     [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_subsystem, true},
     [REPL_VERB_PAXOS_ACCEPT] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_PAXOS_CHAIN] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_PAXOS_RENEW] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_PAXOS_RELEASE] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_KEEPER] = {&repli_keepers_subsystem, true},
     [REPL_VERB_PAXOS_RECORDS] = {&repli_paxos_subsystem, true},
     [REPL_VERB_PAXOS_STATUS] = {&repli_paxos_subsystem, false},
     [REPL_VERB_PAXOS_DONE] = {&repli_paxos_subsystem, false},
@@ -190,7 +195,7 @@ static bool must_wait(struct repl *repl, const struct repl_inbound *in)
         return repli_freshness_await_schema(repl, repli_now(repl), false, &ignored_ns);
     }
     if (verb == REPL_VERB_ECHO)
-        return repli_now(repl) < repli_lease_get_outdated_end(repl);
+        return repli_has_outdated_leases(repl);
     return (verb == REPL_VERB_WRITE || verb == REPL_VERB_WRITE_BATCH) &&
            !repli_gossip_allows_writes(repl);
 }
@@ -374,6 +379,7 @@ static const struct repli_subsystem *const subsystems[] = {
     &repli_reads_subsystem,
     &repli_cdc_subsystem,
     &repli_paxos_subsystem,
+    &repli_keepers_subsystem,
     &repli_streaming_subsystem,
     &repli_old_copy_subsystem,
     &repli_repairs_subsystem,

@@ -265,6 +265,9 @@ void repl_change_start(struct repl *repl, struct repl_change *change);
  * a release without change feeds. */
 void repl_log_call_start(struct repl *repl, struct repl_log_call *call);
 
+/* Passes a request to the keeper of a replicated database, which this node may become. */
+void repl_keeper_call_start(struct repl *repl, struct repl_keeper_call *call);
+
 /* Registers a trace observer. The caller must keep it valid until repl_trace_observer_end(), after
  * which it receives no more calls. */
 void repl_trace_observer_begin(struct repl *repl, struct repl_trace_observer *observer);

@@ -162,9 +162,9 @@ static bool wait_for_lock(void *db)
 {
     static unsigned count;
     char name[DB_NAME_SIZE];
-    if (++count == 20 && db_get_writer_name(db, 0))
+    if (++count == 20 && db_get_holder_name(db))
         cli_backup_print_notice("%s holds the lock; `ringlet db unlock` can end its turn",
-                                sanitize_name(db_get_writer_name(db, 0), name));
+                                sanitize_name(db_get_holder_name(db), name));
     db_wait(db, 100000000);
     return true;
 }
@@ -238,18 +238,20 @@ static int run_history(struct job *job, struct base_err *err)
 static int show_writers(struct job *job, struct base_err *err)
 {
     char name[DB_NAME_SIZE];
-    const char *writer;
-    BASE_TRY(db_get_retention(job->db, &(uint32_t){0}, err));
-    if (!db_get_writer_name(job->db, 0))
+    struct base_buf names;
+    base_buf_init(&names, SIZE_MAX / 2);
+    const int rc = db_list_writers(job->db, &names, err);
+    if (rc == BASE_OK && !names.len)
         print(job, "No writer holds the lock.\n");
 
     base_json_open_array(&job->output.json, "writers");
-    for (size_t i = 0; (writer = db_get_writer_name(job->db, i)); i++) {
-        base_json_str(&job->output.json, NULL, sanitize_name(writer, name));
-        print(job, "%s %s the lock.\n", name, i ? "waits for" : "holds");
+    for (size_t at = 0; at < names.len; at += DB_NAME_SIZE) {
+        base_json_str(&job->output.json, NULL, sanitize_name((char *)names.data + at, name));
+        print(job, "%s %s the lock.\n", name, at ? "waits for" : "holds");
     }
     base_json_close_array(&job->output.json);
-    return BASE_OK;
+    base_buf_fini(&names);
+    return rc;
 }
 
 static int run_status(struct job *job, struct base_err *err)
@@ -500,7 +502,7 @@ static int run_purge(struct job *job, struct base_err *err)
 static int run_unlock(struct job *job, struct base_err *err)
 {
     BASE_TRY(show_writers(job, err));
-    if (!db_get_writer_name(job->db, 0))
+    if (!db_get_holder_name(job->db))
         return BASE_OK;
 
     print(job, "The holder will lose its turn and its uncommitted changes.\n");

@@ -39,7 +39,8 @@ static void receive_commit(void *ctx, unsigned slot, struct base_slice data)
 {
     struct log_read *read = ctx;
     struct db_connection *db = read->db;
-    if (data.len < sizeof(struct dbi_commit) || data.len > DBI_COMMIT_BYTES_MAX)
+    if (slot >= MODEL_DB_SLOT_NAMES || data.len < sizeof(struct dbi_commit) ||
+        data.len > DBI_COMMIT_BYTES_MAX)
         return;
 
     const uint64_t sequence = base_get_le64(data.data + offsetof(struct dbi_commit, sequence));
@@ -74,6 +75,15 @@ int dbi_poll(struct db_connection *db, unsigned register_count, unsigned commit_
     const uint64_t known = dbi_max(db->snapshot.tip.sequence, db->incoming.sequence);
     return read_log(db, (struct db_head_read){.register_count = register_count},
                     dbi_max(known, base) - base, commit_count, err);
+}
+
+int dbi_poll_keeper(struct db_connection *db, struct model_db_request request, struct base_err *err)
+{
+    /* A new connection probably finds the log in the process's cache. Missing rows are read later. */
+    struct log_read read = {db, false};
+    request.after = dbi_max(db->snapshot.tip.sequence, db->incoming.sequence);
+    return dbi_call_keeper(&db->head, &request,
+                           &(struct db_head_read){.on_row = receive_commit, .ctx = &read}, err);
 }
 
 /* Returns the index of the first commit in the tip's log that the snapshot lacks. */
@@ -225,9 +235,19 @@ int db_begin_again(struct db_connection *db, struct base_err *err)
 
 int db_begin(struct db_connection *db, struct base_err *err)
 {
-    const unsigned register_count = db->expects_write ? DB_SLOT_LOG : 1;
-    db->expects_write = false;
+    const unsigned register_count = db->has_written ? DB_SLOT_LOG : 1;
+    db->has_written = db->has_given_up = false;
+    if ((db->is_vouched_for = dbi_use_lease(db, true)))
+        return BASE_OK;
 
-    BASE_TRY(dbi_poll(db, register_count, db->incoming.expected, err));
-    return db_begin_again(db, err);
+    /* If the keeper fails, the replicas may still be able to answer. */
+    const struct model_db_request request = {.kind = MODEL_DB_READ};
+    db->is_vouched_for = db->config.lease_clock && dbi_poll_keeper(db, request, NULL) == BASE_OK;
+    if (!db->is_vouched_for)
+        BASE_TRY(dbi_poll(db, register_count, db->incoming.expected, err));
+
+    const int rc = db_begin_again(db, err);
+    if (rc != BASE_OK || !dbi_use_lease(db, true))
+        dbi_release_lease(&db->head, 0);
+    return rc;
 }

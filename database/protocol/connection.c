@@ -9,11 +9,15 @@ const struct db_limits db_default_limits = {.log_commits = DB_LOG_COMMITS_MAX,
                                             .batch_objects = DB_BATCH_MAX,
                                             .retry_ns = 15000 * DBI_MS};
 
-static void init_turn(struct db_connection *db)
+static void init_turn_and_lease(struct db_connection *db)
 {
     db->turn = (struct dbi_turn){.connection_id = base_random_u64(db->config.host->random),
                                  .typical_ns = DBI_MS};
     pthread_mutex_init(&db->turn.mutex, NULL);
+    db->head.ticket = (struct dbi_ticket){0};
+
+    db->lease = (struct dbi_lease){.id = base_random_u64(db->config.host->random) / 2 + 1};
+    pthread_mutex_init(&db->lease.mutex, NULL);
 }
 
 struct db_connection *db_connection_new(const struct db_config *config)
@@ -28,7 +32,8 @@ struct db_connection *db_connection_new(const struct db_config *config)
     db->head.retries = true;
     db->changes.host = config->host;
     db->changes.memory_blocks = config->limits->memory_blocks;
-    init_turn(db);
+    db->head.lease = &db->lease;
+    init_turn_and_lease(db);
     return db;
 }
 
@@ -38,13 +43,14 @@ void db_connection_free(struct db_connection *db)
     dbi_drop_incoming(db);
     dbi_reset_snapshot(db, (struct dbi_link){0}, NULL);
     pthread_mutex_destroy(&db->turn.mutex);
+    pthread_mutex_destroy(&db->lease.mutex);
     free(db);
 }
 
 void db_reset_in_child(struct db_connection *db)
 {
     db_scratch_clear(&db->changes);
-    init_turn(db);
+    init_turn_and_lease(db);
 }
 
 uint64_t db_run_task(struct db_connection *db, enum db_task task, struct db_store *store)
@@ -55,7 +61,15 @@ uint64_t db_run_task(struct db_connection *db, enum db_task task, struct db_stor
 
     head->config = &db->config;
     head->store = store;
+    head->lease = &db->lease;
+    if (task == DB_TASK_KEEP_LEASE)
+        return dbi_keep_lease(head);
     return task == DB_TASK_KEEP_TURN ? dbi_keep_turn(&db->turn, head, true) : dbi_collect(head);
+}
+
+bool db_is_vouched_for(const struct db_connection *db)
+{
+    return db->is_vouched_for;
 }
 
 uint64_t db_get_sequence(const struct db_connection *db)

@@ -9,12 +9,9 @@
 #include "database/protocol/protocol.h"
 
 enum {
-    DBI_FORMAT_VERSION = 1,
-    DBI_QUEUE_MAX = 256,
     DBI_SKIP_LEVELS = 16,
 
     /* The limits of the log. A commit that would exceed one is a checkpoint. */
-    DBI_COMMIT_BYTES_MAX = 512 << 10,
     DBI_LOG_BYTES_MAX = 2 << 20,
     DBI_LOG_PATCHES_MAX = 16384,
     DBI_LOG_BLOCKS_MAX = 2048,
@@ -53,12 +50,6 @@ static inline uint32_t dbi_count_blocks(uint64_t size)
 {
     return (uint32_t)((size + DB_BLOCK_SIZE - 1) / DB_BLOCK_SIZE);
 }
-
-/* Names a checkpoint. Zeros stand for the empty database that precedes the first commit. */
-struct dbi_link {
-    uint64_t sequence;
-    struct db_ref record;
-};
 
 /* The times of commits increase within an era. A commit that finds the servers' clock set back
  * begins a new one. It is a checkpoint whose number is raised to a multiple of this, so that no
@@ -107,66 +98,5 @@ bool dbi_patch_apply(const struct dbi_patch *patch, uint8_t block[DB_BLOCK_SIZE]
 /* Returns the record in the aligned bytes, or NULL unless it is a valid one for `link`. */
 const struct dbi_checkpoint *dbi_checkpoint_decode(const void *data, size_t len,
                                                    struct dbi_link link);
-
-/* Registers. Each begins with a version that every swap increments. One that does not exist reads
- * as zeros. */
-
-/* A writer's place in the queue. */
-struct dbi_ticket {
-    uint64_t connection; /* random */
-    uint64_t serial;     /* counts the tickets of that connection */
-    char client[DB_NAME_SIZE];
-};
-
-/* Only the tickets in use are stored. */
-struct dbi_queue {
-    uint64_t count;
-    struct dbi_ticket tickets[DBI_QUEUE_MAX];
-};
-
-/* Names a commit. The commits after `base` are in the log, from its first slot on. */
-struct dbi_tip {
-    uint64_t sequence, commit_id;
-    struct dbi_link base;
-};
-
-struct dbi_state {
-    uint64_t version;
-    uint64_t database_id; /* random, and not 0 */
-    struct dbi_tip tip;
-    uint64_t last_chunk; /* the greatest that has been reserved */
-    uint64_t renewed_ms; /* the holder's clock at its latest renewal, or 0 before the first */
-    uint64_t admitted;   /* the number of arrivals that have ever entered `queue` */
-    struct dbi_queue queue;
-};
-
-/* The writers are those of the state's queue, followed by the arrivals that it has not admitted.
- * The first of them holds the turn. */
-struct dbi_arrivals {
-    uint64_t version; /* also the number of arrivals ever, of which `queue` has the latest */
-    struct dbi_queue queue;
-};
-
-struct dbi_history {
-    uint64_t version;
-    uint64_t retention_s;
-    uint64_t seen_sequence, seen_ms; /* a checkpoint, and a time of the servers after it */
-    uint64_t horizon;                /* the checkpoint before which snapshots have expired */
-    uint64_t due_ms;                 /* when the horizon can next advance, or 0 if unknown */
-    /* What remains to be deleted before the horizon: a list of objects, and a range of chunks. If
-     * the list is lost, anything in the chunks before garbage.chunk may be garbage (lost.c). */
-    struct db_ref garbage;
-    uint64_t sweep_from, sweep_to;
-    uint64_t purged; /* a checkpoint up to which the horizon advances without delay */
-};
-
-enum { DBI_REGISTER_BYTES_MAX = sizeof(struct dbi_state) + 2 * sizeof(uint64_t) };
-
-/* Encodes `value`, which is the struct of the slot, into `out`. The encoding is canonical, and it
- * is empty for version 0. */
-struct base_slice dbi_register_encode(enum db_slot slot, const void *value,
-                                      uint8_t out[DBI_REGISTER_BYTES_MAX]);
-/* Returns CORRUPT or VERSION, after which *value is undefined. */
-BASE_MUST int dbi_register_decode(enum db_slot slot, struct base_slice in, void *value);
 
 #endif

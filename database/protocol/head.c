@@ -114,7 +114,7 @@ static void receive_row(void *ctx, unsigned slot, struct base_slice data)
     const struct db_head_read *read = response->read;
 
     if (slot < read->register_count && response->rc == BASE_OK)
-        response->rc = dbi_register_decode(slot, data, get_register(&response->found, slot));
+        response->rc = model_db_register_decode(slot, data, get_register(&response->found, slot));
     else if (slot >= read->log_slot && slot - read->log_slot < read->log_count)
         read->on_row(read->ctx, slot, data);
 }
@@ -136,8 +136,7 @@ static int check_response(const struct dbi_head *head, const struct response *re
         return BASE_E_CORRUPT;
 
     if (response->read->register_count == DB_SLOT_LOG &&
-        (arrivals->version - state->admitted > arrivals->queue.count ||
-         dbi_count_writers(&response->found) > DBI_QUEUE_MAX ||
+        (!model_db_queues_agree(state, arrivals) ||
          response->found.history.horizon > state->tip.base.sequence ||
          response->found.history.purged > state->tip.base.sequence ||
          response->found.history.sweep_to > state->tip.base.record.chunk))
@@ -145,21 +144,41 @@ static int check_response(const struct dbi_head *head, const struct response *re
     return BASE_OK;
 }
 
-static int request_rows(struct dbi_head *head, const struct db_head_read *read,
-                        struct response *response, struct base_err *err)
+/* Returns a read that passes its rows to a new response. */
+static struct db_head_read begin_response(const struct dbi_head *head,
+                                          const struct db_head_read *read,
+                                          struct response *response)
 {
     struct db_head_read request = *read;
     request.on_row = receive_row;
     request.ctx = response;
 
+    memset(response, 0, sizeof *response);
+    response->read = read;
+    response->found.read_ns = dbi_now_ns(head->config);
+    response->found.history.retention_s = DB_RETENTION_DEFAULT_S;
+    return request;
+}
+
+static void adopt_response(struct dbi_head *head, const struct response *response)
+{
+    head->read_ns = response->found.read_ns;
+    head->state = response->found.state;
+    head->is_complete = response->read->register_count == DB_SLOT_LOG;
+    if (head->is_complete) {
+        head->arrivals = response->found.arrivals;
+        head->history = response->found.history;
+    }
+}
+
+static int request_rows(struct dbi_head *head, const struct db_head_read *read,
+                        struct response *response, struct base_err *err)
+{
     const uint64_t outer_deadline_ns = head->store->deadline_ns;
     struct dbi_retry retry = {0};
     int rc;
     do {
-        memset(response, 0, sizeof *response);
-        response->read = read;
-        response->found.read_ns = dbi_now_ns(head->config);
-        response->found.history.retention_s = DB_RETENTION_DEFAULT_S;
+        const struct db_head_read request = begin_response(head, read, response);
         rc = head->store->ops->read_head(head->store, &request, err);
         if (rc != BASE_OK)
             dbi_note_failed_read(head);
@@ -190,15 +209,31 @@ int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_e
     if (rc != BASE_OK)
         return dbi_report_damage("the head of the database", err);
 
-    head->read_ns = response->found.read_ns;
+    adopt_response(head, response);
     head->latency_ns = dbi_min(dbi_now_ns(head->config) - head->read_ns,
                                head->latency_ns ? head->latency_ns * 5 / 4 + 1 : DB_NEVER);
-    head->state = response->found.state;
-    head->is_complete = read.register_count == DB_SLOT_LOG;
-    if (head->is_complete) {
-        head->arrivals = response->found.arrivals;
-        head->history = response->found.history;
+    return BASE_OK;
+}
+
+int dbi_take_rows(struct dbi_head *head, struct base_reader in, const struct db_head_read *rows)
+{
+    BASE_SCOPED(struct response, response, 1, NULL);
+    struct db_head_read read = rows ? *rows : (struct db_head_read){0};
+    read.register_count = read.log_slot = DB_SLOT_LOG;
+    read.log_count = rows ? DB_LOG_COMMITS_MAX + 1 : 0;
+
+    (void)begin_response(head, &read, response);
+    while (base_reader_left(&in) > 0) {
+        uint64_t slot;
+        struct base_slice data;
+        if (!base_get_varint(&in, &slot) || !base_get_bytes(&in, &data) ||
+            slot > MODEL_DB_SLOT_NAMES)
+            return BASE_E_CORRUPT;
+        receive_row(response, (unsigned)slot, data);
     }
+
+    BASE_TRY(check_response(head, response));
+    adopt_response(head, response);
     return BASE_OK;
 }
 
@@ -220,11 +255,23 @@ int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value, struct base_
 
     base_put_le64(value, base_get_le64(current) + 1);
     const struct db_swap swap = {.slot = slot,
-                                 .expected = dbi_register_encode(slot, current, expected),
-                                 .data = dbi_register_encode(slot, value, data),
+                                 .expected = model_db_register_encode(slot, current, expected),
+                                 .data = model_db_register_encode(slot, value, data),
                                  .log_slot = DB_SLOT_LOG + dbi_count_logged(&head->state.tip),
                                  .log_data = commit,
                                  .fills_log = base_slice_equal(commit, DBI_ERASED)};
+    struct model_db_request request = {
+        .kind = MODEL_DB_SWAP,
+        .slot = slot,
+        .wait_ns =
+            head->keeps_ticket ? MODEL_DB_LEASE_NS + dbi_min(head->swap_ns, 1000 * DBI_MS) : 0,
+        .expected = swap.expected,
+        .data = swap.data,
+        .commit = commit};
+    const int rc = swap.fills_log ? BASE_E_BUSY : dbi_call_keeper(head, &request, NULL, err);
+    if (rc != BASE_E_BUSY)
+        return rc;
+
     BASE_TRY(head->store->ops->swap(head->store, &swap, err));
 
     memcpy(current, value, sizes[slot]);

@@ -252,6 +252,7 @@ int db_begin_at(struct db_connection *db, struct db_point point, struct base_err
 
     const struct dbi_tip latest = snapshot->tip;
     const uint64_t latest_us = snapshot->time_us;
+    db->is_vouched_for = false;
     int rc = dbi_read_registers(&db->head, err);
     if (rc == BASE_OK && is_after(snapshot->tip.sequence, snapshot->time_us, point))
         rc = rewind_snapshot(db, point, err);

@@ -8,21 +8,9 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/fs.h"
+#include "model/database/messages.h"
 
-/* The rows of the head. Three registers precede the log. */
-enum db_slot { DB_SLOT_STATE, DB_SLOT_ARRIVALS, DB_SLOT_HISTORY, DB_SLOT_LOG };
-
-enum {
-    DB_LOG_COMMITS_MAX = 1024, /* the number of slots from DB_SLOT_LOG on */
-    DB_BATCH_MAX = 1024,       /* the most objects or chunks in one call of a store */
-    DB_NAME_SIZE = 48,         /* of a client's name, with its NUL */
-};
-
-/* The key of an immutable object. Chunks are numbered from 1, and are below 2^63. */
-struct db_ref {
-    uint64_t chunk; /* the partition; 0 in a reference to nothing */
-    uint64_t checksum;
-};
+enum { DB_BATCH_MAX = 1024 }; /* the most objects or chunks in one call of a store */
 
 struct db_object {
     struct db_ref ref;
@@ -114,10 +102,16 @@ struct db_store_ops {
     /* Reads the servers' clock during the call, in milliseconds since 1970. The result does not
      * depend on any clock of the client. */
     int (*get_time)(struct db_store *store, uint64_t *now_ms, struct base_err *err);
+
+    /* Sends a request to the database's keeper, and appends the reply. Returns BUSY, without any
+     * effect, if there is no keeper or it declines; the protocol then uses `read_head` and `swap`.
+     * Otherwise it fails as they do. NULL if the store never has a keeper. */
+    int (*call_keeper)(struct db_store *store, const struct model_db_request *request,
+                       struct base_buf *reply, struct base_err *err);
 };
 
 /* The background tasks of a connection. Each has a thread and a store of its own. */
-enum db_task { DB_TASK_KEEP_TURN, DB_TASK_COLLECT, DB_TASK_COUNT };
+enum db_task { DB_TASK_KEEP_TURN, DB_TASK_COLLECT, DB_TASK_KEEP_LEASE, DB_TASK_COUNT };
 #define DB_NEVER UINT64_MAX
 
 /* The process in which a connection runs. The tasks use only the clock and the generator. */

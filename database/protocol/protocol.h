@@ -52,6 +52,9 @@ struct db_config {
     struct db_cache *cache;
     uint64_t cache_scope; /* connections share cached objects only if this is equal */
     const struct db_limits *limits;
+    /* Times the connection's leases. Its monotonic time must also advance while the machine is
+     * suspended. If it is NULL, nothing that the connection reads depends on any clock. */
+    struct base_clock *lease_clock;
 };
 
 struct db_connection;
@@ -59,9 +62,10 @@ struct db_connection;
 struct db_connection *db_connection_new(const struct db_config *config);
 /* Frees a connection without any request. No task may be running. Call db_leave() first. */
 void db_connection_free(struct db_connection *db);
-/* Discards uncommitted writes, and makes one attempt to leave the queue of writers. */
+/* Discards uncommitted writes, and makes one attempt to leave the queue of writers and to give up
+ * the lease. */
 void db_leave(struct db_connection *db);
-/* Makes the copy of a connection in a forked child independent of its parent's turn. A write
+/* Makes the copy of a connection in a forked child independent of its parent's turn and lease. A write
  * transaction that was open can then only fail. */
 void db_reset_in_child(struct db_connection *db);
 
@@ -72,11 +76,14 @@ uint64_t db_run_task(struct db_connection *db, enum db_task task, struct db_stor
 /* Reading. */
 
 /* Takes a snapshot that has every commit acknowledged before the call. A database that does not
- * exist is empty. After a failure there is no snapshot. The connection must not be locked. */
+ * exist is empty. It sends no request while the connection has a lease. After a failure there is no snapshot. The connection must not be locked. */
 BASE_MUST int db_begin(struct db_connection *db, struct base_err *err);
 /* Works like db_begin() for a transaction whose db_lock() has just returned CONFLICT. The snapshot
  * is from an instant during that call or later, so it usually needs no request. */
 BASE_MUST int db_begin_again(struct db_connection *db, struct base_err *err);
+/* Returns true if the snapshot rests on a reply or a lease of the keeper. The keeper has then also
+ * found the store's schema current. */
+bool db_is_vouched_for(const struct db_connection *db);
 /* Returns the number of commits in the snapshot. */
 uint64_t db_get_sequence(const struct db_connection *db);
 
@@ -94,7 +101,7 @@ void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t 
 /* Waits for the connection's turn to write, in the order of arrival.
  *
  * `on_busy` is called when another writer is first found to be at work, and again for as long as a
- * long transaction has the turn. It should sleep, preferably in db_wait(). If it returns false or
+ * long transaction has the turn or a long queue is moving. It should sleep, preferably in db_wait(). If it returns false or
  * is NULL, the result is BUSY. An idle writer never causes BUSY, and a dead one does so only for
  * a second or two after its last renewal. With `on_busy`, the connection keeps its place in the
  * queue for 20 ms or more after BUSY.
@@ -104,13 +111,14 @@ void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t 
 BASE_MUST int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
                       struct base_err *err);
 /* Works like db_begin(), but first waits for the turn and reserves it, so that a db_lock() that
- * follows at once usually succeeds. Only a long transaction causes calls of `on_busy`, which must
+ * follows at once usually succeeds. Only a long transaction or a long queue causes calls of `on_busy`, which must
  * not be NULL. If that returns false, the snapshot is taken without the turn. */
 BASE_MUST int db_begin_in_turn(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
                                struct base_err *err);
-/* Returns true if the connection has kept a place in the queue, as during a series of writes. */
-bool db_has_ticket(struct db_connection *db);
-/* Sleeps for `ns`, or until the turn has come. Only `on_busy` may call it. */
+/* Returns true if the previous transaction has written, or has kept a place in the queue. */
+bool db_expects_write(struct db_connection *db);
+/* Sleeps for `ns`, or until the turn has come. Only `on_busy` may call it. Time that the call has
+ * spent waiting otherwise counts towards the sleep, so the sleeps add up to its duration. */
 void db_wait(struct db_connection *db, uint64_t ns);
 /* Returns true between a successful db_lock() and db_commit() or db_unlock(). */
 bool db_is_locked(const struct db_connection *db);
@@ -193,9 +201,13 @@ BASE_MUST int db_compare_block(struct db_connection *db, struct db_connection *o
  * snapshots become STALE. After an error the commit may exist, and any part of the history. */
 BASE_MUST int db_purge(struct db_connection *db, struct base_err *err);
 
-/* Returns the name of a writer as of an immediately preceding db_get_retention(), or NULL beyond
- * the last. The writer at position 0 holds the turn. The name is valid until the next request. */
-const char *db_get_writer_name(const struct db_connection *db, size_t position);
+/* Appends the untrusted names of the writers, of DB_NAME_SIZE bytes each, in their order. The first
+ * holds the turn. */
+BASE_MUST int db_list_writers(struct db_connection *db, struct base_buf *names,
+                              struct base_err *err);
+/* Returns the name of the holder as of the latest read of the queue, or NULL. It is valid until the
+ * next request. */
+const char *db_get_holder_name(const struct db_connection *db);
 /* Ends the turn of that holder, which must exist. Returns CONFLICT if the turn is over already.
  * After a success, its transaction has not committed and never will. */
 BASE_MUST int db_end_turn(struct db_connection *db, struct base_err *err);

@@ -23,6 +23,15 @@ static inline uint64_t dbi_max(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+/* The keeper's promise that a commit stays the latest. The connection shares it with its tasks. Its
+ * times are from db_config.lease_clock. */
+struct dbi_lease {
+    pthread_mutex_t mutex;
+    uint64_t id; /* of the current or next lease */
+    uint64_t commit_id, until_ns, used_ns;
+    bool is_watched; /* DB_TASK_KEEP_LEASE renews it and answers a recall */
+};
+
 /* One thread's access to the cluster, and the registers as it has last read or written them. */
 struct dbi_head {
     const struct db_config *config;
@@ -39,6 +48,15 @@ struct dbi_head {
     struct dbi_state state;
     struct dbi_arrivals arrivals;
     struct dbi_history history;
+
+    /* For requests to the keeper. */
+    struct dbi_lease *lease;
+    struct dbi_ticket ticket; /* of the latest db_lock(), or of the task's step */
+    bool keeps_ticket;        /* the next state has that ticket only for the next transaction */
+    bool is_kept;             /* the keeper has served the latest of them, with this reply */
+    struct model_db_reply reply;
+    bool is_unclaimed; /* the keeper regards the ticket as kept for the next transaction */
+    uint64_t swap_ns;  /* the duration of the latest SWAP */
 };
 
 /* A salvage that has found no state creates one with this ID. Real IDs are odd. */
@@ -88,6 +106,7 @@ struct dbi_read_pattern {
     uint32_t hot[DB_PREFETCH_MAX / 2]; /* the blocks that writers will probably need */
     size_t hot_count;
     uint64_t warmed_sequence; /* of the checkpoint for which dbi_warm_up() has fetched them */
+    bool has_read_clock;      /* it has read the servers' clock too */
 };
 
 enum dbi_phase {
@@ -95,6 +114,33 @@ enum dbi_phase {
     DBI_WAITING, /* inside db_lock() */
     DBI_HOLDING, /* in a write transaction; the deadline is that of the next renewal */
     DBI_IDLE,    /* the ticket is kept for the next db_lock(), until the deadline */
+};
+
+/* The state of a loop that repeats a request. It starts zeroed. */
+struct dbi_retry {
+    unsigned count;
+    uint64_t deadline_ns;
+};
+
+/* A holder that has been silent for this long may be dead, and is then evicted. */
+#define DBI_SUSPICION_NS (1000 * DBI_MS)
+#define DBI_EVICTION_NS (2000 * DBI_MS)
+
+/* A call that waits for the turn. */
+struct dbi_waiter {
+    int position; /* as from dbi_find_ticket(), or else `place` */
+    int place;    /* the position that the keeper has reported, or -1 */
+    bool polls;   /* there is no keeper */
+    uint64_t poll_due_ns;
+    struct dbi_retry retry;
+    bool precedes_snapshot;
+    bool expects_commits; /* so a commit of another writer is no reason to call on_busy */
+
+    /* For db_wait(). */
+    bool has_slept;          /* the latest call of on_busy has called it */
+    uint64_t slept_until_ns; /* the start of the wait, plus its sleeps */
+    int rc;
+    struct base_err *err;
 };
 
 /* The connection's part in the queue of writers. */
@@ -108,10 +154,10 @@ struct dbi_turn {
     uint64_t serial;    /* of the current or next ticket; the earlier ones are abandoned */
     uint64_t withdrawn; /* the tickets below this serial have left the queue */
 
-    struct dbi_ticket ticket; /* of the latest db_lock() */
     bool is_locked;
-    bool is_in_series;                       /* that call came soon after the previous turn */
+    bool is_in_series;                       /* db_lock() came soon after the previous turn */
     uint64_t began_ns, ended_ns, typical_ns; /* of the connection's turns */
+    uint64_t arrived_ns;                     /* when the ticket began to wait, or 0 */
     struct dbi_waiter *waiter;               /* inside db_lock() */
 
     /* What the polls have shown of the holder. */
@@ -136,8 +182,11 @@ struct db_connection {
     struct dbi_incoming incoming;
     struct dbi_read_pattern pattern;
     struct dbi_turn turn;
+    struct dbi_lease lease;
     void (*on_upload)(uint64_t offset, uint64_t size); /* may be NULL */
-    bool expects_write; /* the previous transaction has called db_lock() */
+    bool is_vouched_for;                               /* see db_is_vouched_for() */
+    bool has_given_up; /* db_begin_in_turn() has taken the snapshot without the turn */
+    bool has_written;  /* the previous transaction has had the turn */
 
     /* The write transaction. Every block between the snapshot's size and `size` is in `changes`. */
     struct db_scratch changes;
@@ -159,11 +208,6 @@ static inline uint64_t dbi_get_wall_ms(const struct db_config *config)
 
 /* head.c */
 
-/* The state of a loop that repeats a request. It starts zeroed. */
-struct dbi_retry {
-    unsigned count;
-    uint64_t deadline_ns;
-};
 /* Returns true, after a delay, if a request that has returned *rc should be repeated. Otherwise it
  * leaves the final result in *rc. A swap that has lost a race counts as a transient failure. */
 bool dbi_should_retry(struct dbi_head *head, struct dbi_retry *retry, int *rc,
@@ -184,12 +228,33 @@ BASE_MUST int dbi_get_server_time(struct dbi_head *head, uint64_t *now_ms, struc
  * callback. */
 BASE_MUST int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err);
 BASE_MUST int dbi_read_registers(struct dbi_head *head, struct base_err *err);
+/* Does the same with the rows of a keeper's reply. `rows` receives those after the registers, and
+ * may be NULL. Returns an error without a message, and keeps the registers, if they are invalid. */
+BASE_MUST int dbi_take_rows(struct dbi_head *head, struct base_reader in,
+                            const struct db_head_read *rows);
 /* The checkpoint of a purge writes this to every row of the log. */
 #define DBI_ERASED BASE_SLICE_LIT("-")
 /* Makes one attempt to replace a register with `value`, whose version it sets. `commit` is empty,
- * or is the newest commit of a new state, or DBI_ERASED. Returns the store's result. */
+ * or is the newest commit of a new state, or DBI_ERASED. Returns the store's result. A keeper may
+ * change the queue of the new state. */
 BASE_MUST int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value,
                        struct base_slice commit, struct base_err *err);
+
+/* keeper.c */
+
+/* Makes one attempt at a request, whose ticket and leases it sets, and updates the head from the
+ * reply. `rows` receives the rows after the registers, and may be NULL. Returns BUSY, without a
+ * message, if the caller must use the head itself. */
+BASE_MUST int dbi_call_keeper(struct dbi_head *head, struct model_db_request *request,
+                              const struct db_head_read *rows, struct base_err *err);
+/* Does so with a LEAVE, which also shows that the present ticket is in use. */
+int dbi_report_to_keeper(struct dbi_head *head);
+/* Returns true if a lease shows that the snapshot and the head have the latest commit. */
+bool dbi_use_lease(struct db_connection *db, bool needs_watch);
+/* Gives up the lease, unless `id` is neither 0 nor its ID. */
+void dbi_release_lease(struct dbi_head *head, uint64_t id);
+/* Performs one step of DB_TASK_KEEP_LEASE. */
+uint64_t dbi_keep_lease(struct dbi_head *head);
 
 /* objects.c */
 
@@ -220,10 +285,6 @@ const struct dbi_checkpoint *dbi_get_record(const struct dbi_entry *entry);
 
 /* snapshot.c */
 
-static inline unsigned dbi_count_logged(const struct dbi_tip *tip)
-{
-    return (unsigned)(tip->sequence - tip->base.sequence);
-}
 /* Moves the snapshot to a checkpoint, and takes the reference to its record. */
 void dbi_reset_snapshot(struct db_connection *db, struct dbi_link link, struct dbi_entry *record);
 /* Checks that a commit can follow the snapshot, and reserves the memory to append it. Returns
@@ -255,6 +316,9 @@ BASE_MUST int dbi_replay_commit(struct db_connection *db, struct base_slice byte
 /* Reads the first `register_count` registers, and the next `commit_count` slots of the log. */
 BASE_MUST int dbi_poll(struct db_connection *db, unsigned register_count, unsigned commit_count,
                        struct base_err *err);
+/* Works like dbi_call_keeper(), and also receives the commits that the connection lacks. */
+BASE_MUST int dbi_poll_keeper(struct db_connection *db, struct model_db_request request,
+                              struct base_err *err);
 void dbi_drop_incoming(struct db_connection *db);
 /* Looks up the ID of the commit after the snapshot. The head must have shown that there is one. */
 BASE_MUST int dbi_find_successor(struct db_connection *db, uint64_t *id, struct base_err *err);
@@ -300,6 +364,8 @@ int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket);
  * connection of `ticket` had before it. */
 void dbi_draft_state(const struct dbi_head *head, struct dbi_ticket ticket, struct dbi_state *next);
 
+/* Wakes DB_TASK_KEEP_TURN, which sleeps during DBI_WAITING. Only the first call can fail. */
+int dbi_schedule_turn_task(struct db_connection *db, struct base_err *err);
 /* Enters DBI_WAITING, with the kept ticket or a new one. */
 BASE_MUST int dbi_take_ticket(struct db_connection *db, struct base_err *err);
 /* Enters DBI_HOLDING or DBI_IDLE, with a deadline in `ns`. */
@@ -326,6 +392,24 @@ BASE_MUST int dbi_change_state(struct db_connection *db, struct dbi_change *chan
                                struct base_err *err);
 /* Unlocks the connection after an attempt to end its turn. */
 void dbi_finish_turn(struct db_connection *db, bool has_succeeded);
+
+/* wait.c and poll.c. These need db->turn.waiter. */
+
+/* Updates the waiter's position from the head, and measures for how long the holder has shown no
+ * sign of life. */
+void dbi_watch_holder(struct db_connection *db);
+/* Returns for how long the holder must be silent before this waiter evicts it. */
+uint64_t dbi_get_patience_ns(const struct db_connection *db);
+/* Returns true, and sets *next, if the waiter must remove its own abandoned ticket from the front of
+ * the queue. With `may_evict` it also does so to create the state or to evict a dead holder. */
+bool dbi_draft_unblocking(const struct db_connection *db, bool may_evict, struct dbi_state *next);
+
+BASE_MUST int dbi_begin_polling(struct db_connection *db, bool needs_read, struct base_err *err);
+/* Makes the next request that brings the turn closer, or sleeps until `deadline_ns`. */
+BASE_MUST int dbi_poll_for_turn(struct db_connection *db, uint64_t deadline_ns,
+                                struct base_err *err);
+/* Returns true if that request would be the waiter's arrival. */
+bool dbi_can_arrive(const struct db_connection *db);
 
 /* checkpoint.c */
 

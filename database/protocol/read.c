@@ -220,6 +220,8 @@ void dbi_warm_up(struct db_connection *db)
 {
     db->head.retries = false;
     (void)fetch_hot_blocks(db);
+    if (!db->pattern.has_read_clock) /* the first stamp needs a request */
+        db->pattern.has_read_clock = dbi_make_stamp(db, &(struct db_stamp){0}, NULL) == BASE_OK;
     db->head.retries = true;
 }
 

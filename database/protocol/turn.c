@@ -12,6 +12,7 @@
 #define LINGER_MIN_NS (10 * DBI_MS)
 #define LINGER_MAX_NS (40 * DBI_MS)
 #define SHORT_QUEUE 8u
+#define QUICK_COMMIT_BYTES 8192u
 
 /* The queue. */
 
@@ -31,29 +32,18 @@ const struct dbi_ticket *dbi_get_writer(const struct dbi_head *head, size_t posi
 
 int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket)
 {
-    for (size_t i = 0; i < dbi_count_writers(head); i++) {
-        const struct dbi_ticket other = *dbi_get_writer(head, i);
-        if (other.connection == ticket.connection && other.serial == ticket.serial)
+    for (size_t i = 0; i < dbi_count_writers(head); i++)
+        if (model_db_is_same_ticket(dbi_get_writer(head, i), &ticket))
             return (int)i;
-    }
     return -1;
 }
 
 void dbi_draft_state(const struct dbi_head *head, struct dbi_ticket ticket, struct dbi_state *next)
 {
-    *next = head->state;
-    next->admitted = head->arrivals.version;
+    BASE_ASSERT(head->is_complete);
+    model_db_draft_state(&head->state, &head->arrivals, ticket, next);
     if (!next->database_id)
         next->database_id = base_random_u64(head->config->host->random) | 1;
-
-    next->queue.count = 0;
-    for (size_t i = 0; i < dbi_count_writers(head); i++) {
-        const struct dbi_ticket other = *dbi_get_writer(head, i);
-        if (other.connection != ticket.connection || other.serial >= ticket.serial)
-            next->queue.tickets[next->queue.count++] = other;
-        else if (i == 0)
-            next->renewed_ms = 0;
-    }
 }
 
 /* The phases of a connection. */
@@ -81,12 +71,17 @@ static struct dbi_ticket lock_turn(struct dbi_turn *turn, uint64_t now_ns)
     return (struct dbi_ticket){turn->connection_id, turn->serial, ""};
 }
 
-bool db_has_ticket(struct db_connection *db)
+bool db_expects_write(struct db_connection *db)
 {
     lock_turn(&db->turn, dbi_now_ns(&db->config));
     const bool has_ticket = db->turn.phase != DBI_NO_TICKET;
     pthread_mutex_unlock(&db->turn.mutex);
-    return has_ticket;
+    return has_ticket || db->has_written;
+}
+
+int dbi_schedule_turn_task(struct db_connection *db, struct base_err *err)
+{
+    return db->config.host->ops->schedule(db->config.host, DB_TASK_KEEP_TURN, TICK_NS, err);
 }
 
 int dbi_take_ticket(struct db_connection *db, struct base_err *err)
@@ -95,14 +90,16 @@ int dbi_take_ticket(struct db_connection *db, struct base_err *err)
     struct db_host *host = db->config.host;
     const uint64_t now_ns = dbi_now_ns(&db->config);
 
-    turn->ticket = lock_turn(turn, now_ns);
+    db->head.ticket = lock_turn(turn, now_ns);
     const bool is_new = turn->phase == DBI_NO_TICKET;
     turn->phase = DBI_WAITING;
     pthread_mutex_unlock(&turn->mutex);
 
-    memcpy(turn->ticket.client, host->name, DB_NAME_SIZE);
+    memcpy(db->head.ticket.client, host->name, DB_NAME_SIZE);
+    if (is_new || !turn->arrived_ns)
+        turn->arrived_ns = now_ns;
     turn->is_in_series = turn->ended_ns && now_ns - turn->ended_ns < get_linger_ns(turn);
-    return is_new ? host->ops->schedule(host, DB_TASK_KEEP_TURN, TICK_NS, err) : BASE_OK;
+    return is_new ? dbi_schedule_turn_task(db, err) : BASE_OK;
 }
 
 void dbi_enter_phase(struct db_connection *db, enum dbi_phase phase, uint64_t ns)
@@ -147,7 +144,13 @@ static int update_queue(struct dbi_head *head, struct dbi_ticket ticket, bool re
                         uint64_t *delay_ns)
 {
     BASE_SCOPED(struct dbi_state, next, 1, NULL);
-    BASE_TRY(dbi_read_registers(head, NULL));
+    head->ticket = ticket;
+    const int rc = dbi_report_to_keeper(head);
+    if (rc != BASE_E_BUSY && (rc != BASE_OK || !renews))
+        return rc;
+
+    if (rc == BASE_E_BUSY)
+        BASE_TRY(dbi_read_registers(head, NULL));
     dbi_draft_state(head, ticket, next);
 
     if (renews && dbi_find_ticket(head, ticket) == 0) {
@@ -165,12 +168,12 @@ uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head, bool may_wa
 {
     const uint64_t now_ns = dbi_now_ns(head->config);
     const struct dbi_ticket ticket = lock_turn(turn, now_ns);
-    const bool has_ticket = turn->phase != DBI_NO_TICKET;
+    const bool has_deadline = turn->phase == DBI_HOLDING || turn->phase == DBI_IDLE;
     const bool renews = turn->phase == DBI_HOLDING && now_ns >= turn->deadline_ns;
     const bool withdraws = turn->withdrawn < turn->serial;
     pthread_mutex_unlock(&turn->mutex);
     if (!renews && !withdraws)
-        return has_ticket ? TICK_NS : DB_NEVER;
+        return has_deadline ? TICK_NS : DB_NEVER;
 
     uint64_t delay_ns = 0;
     const int rc = update_queue(head, ticket, renews, may_wait ? &delay_ns : NULL);
@@ -191,7 +194,7 @@ uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head, bool may_wa
 
 int dbi_check_turn(const struct db_connection *db, struct base_err *err)
 {
-    if (dbi_find_ticket(&db->head, db->turn.ticket) == 0 &&
+    if (dbi_find_ticket(&db->head, db->head.ticket) == 0 &&
         memcmp(&db->head.state.tip, &db->snapshot.tip, sizeof db->snapshot.tip) == 0)
         return BASE_OK;
     return dbi_report_lost_turn(err);
@@ -204,17 +207,21 @@ int db_confirm_turn(struct db_connection *db, struct base_err *err)
 }
 
 /* Takes the holder off the front of the queue. In a series it goes to the end, unless the turn was
- * so long that it might overtake writers whose arrival it has not seen, or who wait for a place. */
-static void pass_turn(const struct db_connection *db, struct dbi_state *next)
+ * so long that it might overtake writers whose arrival it has not seen, or who wait for a place.
+ * Returns true if it stays. */
+static bool pass_turn(const struct db_connection *db, struct dbi_state *next)
 {
     const struct dbi_turn *turn = &db->turn;
     struct dbi_queue *queue = &next->queue;
 
     next->renewed_ms = 0;
     memmove(queue->tickets, queue->tickets + 1, --queue->count * sizeof *queue->tickets);
-    if (turn->is_in_series && dbi_now_ns(&db->config) - turn->began_ns < get_linger_ns(turn) &&
-        queue->count < DBI_QUEUE_MAX - 1)
-        queue->tickets[queue->count++] = turn->ticket;
+    if (!turn->is_in_series || dbi_now_ns(&db->config) - turn->began_ns >= get_linger_ns(turn) ||
+        queue->count >= DBI_QUEUE_MAX - 1)
+        return false;
+
+    queue->tickets[queue->count++] = db->head.ticket;
+    return true;
 }
 
 int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct base_err *err)
@@ -223,6 +230,10 @@ int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct
     uint64_t races_lost = 0;
     BASE_SCOPED(struct dbi_state, next, 1, err);
 
+    /* On a slow link, a large commit could arrive after the keeper has given up on a kept turn. */
+    if (head->is_unclaimed && change->commit.len > QUICK_COMMIT_BYTES)
+        (void)dbi_report_to_keeper(head);
+
     /* A renewal would only compete with the swap that ends the turn. */
     if (change->ends_turn)
         dbi_enter_phase(db, DBI_HOLDING, RENEWAL_NS);
@@ -230,18 +241,21 @@ int dbi_change_state(struct db_connection *db, struct dbi_change *change, struct
     for (struct dbi_retry retry = {0};;) {
         BASE_TRY(dbi_check_turn(db, err));
 
-        dbi_draft_state(head, db->turn.ticket, next);
+        dbi_draft_state(head, db->head.ticket, next);
         next->last_chunk += change->chunk_count;
         if (change->tip)
             next->tip = *change->tip;
         if (change->tip && head->new_id)
             next->database_id = head->new_id;
-        if (change->ends_turn)
-            pass_turn(db, next);
-        if (memcmp(next, &head->state, sizeof *next) == 0)
+
+        /* A keeper must learn that the turn is over, because only it knows who is waiting. */
+        const bool keeps_ticket = change->ends_turn && pass_turn(db, next);
+        if (memcmp(next, &head->state, sizeof *next) == 0 && !head->is_kept)
             return BASE_OK;
 
+        head->keeps_ticket = keeps_ticket;
         int rc = dbi_swap(head, DB_SLOT_STATE, next, change->commit, err);
+        head->keeps_ticket = false;
         const bool was_overtaken = rc == BASE_E_CONDITION;
         change->may_have_applied |= rc != BASE_OK && base_err_outcome(rc) == BASE_OUTCOME_MAYBE;
         if (!dbi_should_retry(head, &retry, &rc, err))
@@ -262,13 +276,14 @@ void dbi_finish_turn(struct db_connection *db, bool has_succeeded)
     struct dbi_turn *turn = &db->turn;
     db_scratch_clear(&db->changes);
     turn->is_locked = db->head.store->is_urgent = false;
+    turn->arrived_ns = 0;
 
     /* This moving average gives an occasional long turn little weight. */
     turn->ended_ns = dbi_now_ns(&db->config);
     const uint64_t turn_ns = dbi_min(turn->ended_ns - turn->began_ns, turn->typical_ns + DBI_MS);
     turn->typical_ns = (3 * turn->typical_ns + turn_ns) / 4;
 
-    if (has_succeeded && dbi_find_ticket(&db->head, turn->ticket) >= 0)
+    if (has_succeeded && dbi_find_ticket(&db->head, db->head.ticket) >= 0)
         dbi_enter_phase(db, DBI_IDLE, get_linger_ns(turn));
     else
         dbi_abandon_ticket(db, has_succeeded);
@@ -306,14 +321,14 @@ void db_leave(struct db_connection *db)
     if (db->turn.is_locked)
         dbi_finish_turn(db, false);
     withdraw(db);
+    dbi_release_lease(&db->head, 0);
 }
 
 /* The operator. */
 
-const char *db_get_writer_name(const struct db_connection *db, size_t position)
+const char *db_get_holder_name(const struct db_connection *db)
 {
-    const struct dbi_head *head = &db->head;
-    return position < dbi_count_writers(head) ? dbi_get_writer(head, position)->client : NULL;
+    return dbi_count_writers(&db->head) ? dbi_get_writer(&db->head, 0)->client : NULL;
 }
 
 int db_end_turn(struct db_connection *db, struct base_err *err)

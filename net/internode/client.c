@@ -278,7 +278,8 @@ static int start_handshake(struct neti_peer *peer, struct base_err *err)
 static uint64_t get_batch_delay_ns(const struct neti_lane *lane, uint64_t now_ns)
 {
     const struct net_internode_config *config = &lane->peer->internode->config;
-    if (LIST_EMPTY(&lane->in_flight) || lane->queue_bytes >= config->gather_bytes)
+    if (LIST_EMPTY(&lane->in_flight) || LIST_FIRST(&lane->in_flight)->is_held ||
+        lane->queue_bytes >= config->gather_bytes)
         return 0;
     uint64_t age_ns = now_ns - LIST_FIRST(&lane->in_flight)->started_ns; /* of the newest POST */
     return age_ns < BATCH_DELAY_NS ? BATCH_DELAY_NS - age_ns : 0;
@@ -290,7 +291,7 @@ static bool flush_lane(struct neti_lane *lane, uint64_t now_ns, uint64_t *wait_n
 {
     const struct net_internode_config *config = &lane->peer->internode->config;
     bool sent = false;
-    while (lane->queue.first && lane->in_flight_count < config->posts_max) {
+    while (lane->queue.first && lane->in_flight_count - lane->held_count < config->posts_max) {
         uint64_t wait = get_batch_delay_ns(lane, now_ns);
         if (wait == 0 && neti_post_send(lane, now_ns)) {
             sent = true;

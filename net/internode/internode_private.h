@@ -200,6 +200,7 @@ struct neti_post {
     struct base_buf body;
     struct neti_session *session;
     uint64_t sequence, started_ns, deadline_ns;
+    bool is_held;   /* it has a held request, and does not count against posts_max */
     bool is_resent; /* it was first sent on a duplex exchange, which broke */
     /* The exchange outlives each use of the struct. It opens after `quick_uses` have followed each
      * other quickly, but not before `duplex_retry_ns`. */
@@ -225,10 +226,10 @@ struct neti_lane {
     struct neti_queue queue;
     size_t queue_bytes;
     uint64_t queue_count;
-    LIST_HEAD(, neti_post) in_flight; /* POSTs in flight, newest first */
-    struct neti_post *idle;           /* pooled POSTs, linked by `next` */
-    unsigned in_flight_count;
-    uint64_t completed, dropped; /* replies received, and requests dropped, in total */
+    LIST_HEAD(, neti_post) in_flight;     /* POSTs in flight, newest first */
+    struct neti_post *idle;               /* pooled POSTs, linked by `next` */
+    unsigned in_flight_count, held_count; /* the second counts those with `is_held` */
+    uint64_t completed, dropped;          /* replies received, and requests dropped, in total */
 };
 
 /* The outbound state for one remote address. */

@@ -21,7 +21,7 @@
 #include "base/log.h"
 #include "net/internode/internode_private.h"
 
-enum { FRAMES_PER_POST_MAX = 4096 };
+enum { FRAMES_PER_POST_MAX = 4096, HELD_POSTS_MAX = 512 };
 
 /* A POST in use frees its buffers this often, or they would all grow to the largest message. */
 #define SHRINK_PERIOD_NS UINT64_C(1000000000)
@@ -193,6 +193,7 @@ void neti_post_recycle(struct neti_post *post)
 
     LIST_REMOVE(post, link);
     lane->in_flight_count--;
+    lane->held_count -= post->is_held;
     neti_session_release(post->session);
     post->session = NULL;
     reset_and_shrink(&post->body, kept_max);
@@ -366,6 +367,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns)
     base_buf_reset(&post->body);
     post->pending_replies = 0;
     post->deadline_ns = 0;
+    post->is_held = false;
     int rc = base_buf_put(&post->body, header_space, sizeof header_space);
 
     for (; rc == BASE_OK && left > 0 && lane->queue.first && count < FRAMES_PER_POST_MAX; left--) {
@@ -402,6 +404,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns)
 
         if (q->deadline_ns > post->deadline_ns)
             post->deadline_ns = q->deadline_ns;
+        post->is_held |= q->message.is_held && lane->held_count < HELD_POSTS_MAX;
         neti_queue_append(&post->frames, q);
         post->pending_replies += !(q->message.flags & BASE_MESSAGE_ONE_WAY);
         count++;
@@ -474,6 +477,7 @@ bool neti_post_send(struct neti_lane *lane, uint64_t now_ns)
     post->started_ns = now_ns;
     LIST_INSERT_HEAD(&lane->in_flight, post, link);
     lane->in_flight_count++;
+    lane->held_count += post->is_held;
     internode->stats.posts_sent++;
     internode->stats.bytes_sent += post->body.len;
     return true;

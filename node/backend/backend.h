@@ -91,6 +91,17 @@ struct node_log_call {
     uint64_t epoch;
 };
 
+/* A request to the keeper of a replicated database (model/database/messages.h), for
+ * node_backend.call_keeper. The session's policy gives the timeout and the replica to ask. */
+struct node_keeper_call {
+    const struct model_table *head;
+    struct base_slice pkey; /* of the head */
+    uint64_t epoch;         /* of the schema that `head` is from */
+    struct base_slice request;
+    bool is_background;     /* no statement waits for it */
+    struct base_buf *reply; /* must be empty */
+};
+
 /* If one of these functions returns CLOSED and node->backend has changed, the store has a new owner
  * and the request had no effect. Repeat it with the new backend. */
 struct node_backend {
@@ -202,6 +213,10 @@ struct node_backend {
     /* Reads the median of the members' clocks, in microseconds since 1970. Over cassandra:// at
      * most three are asked, and the earlier of two counts. */
     int (*read_time)(struct node_session *session, int64_t *now_us, struct base_err *err);
+    /* Fails with the codes of repl_keeper_call.result, and cannot be interrupted. NULL if the
+     * servers have no keepers. */
+    int (*call_keeper)(struct node_session *session, const struct node_keeper_call *call,
+                       struct base_err *err);
 };
 
 /* Helpers for writes. */

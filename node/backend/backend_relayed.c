@@ -445,3 +445,26 @@ int node_relay_check_available(struct node_session *session, const struct model_
     base_buf_fini(&response);
     return rc;
 }
+
+/* Keepers. */
+
+int node_relay_call_keeper(struct node_session *session, const struct node_keeper_call *call,
+                           struct base_err *err)
+{
+    uint8_t head[sizeof call->head->id + 1 + sizeof(uint64_t)];
+    memcpy(head, &call->head->id, sizeof call->head->id);
+    head[sizeof call->head->id] = (uint8_t)(session->policy.replica - 1);
+    base_put_le64(head + sizeof call->head->id + 1, session->policy.timeout_ms * UINT64_C(1000000));
+
+    const struct base_slice parts[] = {{head, sizeof head}, call->request};
+    struct node_relay_call relayed = {.kind = NODE_RELAY_KEEPER,
+                                      .epoch = call->epoch,
+                                      .parts = parts,
+                                      .part_count = BASE_COUNT(parts),
+                                      .keyspace = call->head->keyspace,
+                                      .pkey = call->pkey,
+                                      .consistency = BASE_CL_QUORUM,
+                                      .effect = NODE_RELAY_IDEMPOTENT,
+                                      .response = call->reply};
+    return session->node->backend->relay(session, &relayed, err);
+}

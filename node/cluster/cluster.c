@@ -466,8 +466,14 @@ void nodei_call_on_loop(struct node_cluster *cluster, struct nodei_loop_call *ca
 {
     call->cluster = cluster;
     sem_init(&call->done, 0, 0);
-    net_loop_post_awaited(cluster->loop, &call->task);
-    net_loop_await(cluster->loop, &call->done, UINT64_MAX);
+    if (call->is_background) {
+        net_loop_post(cluster->loop, &call->task);
+        while (sem_wait(&call->done) != 0)
+            continue;
+    } else {
+        net_loop_post_awaited(cluster->loop, &call->task);
+        net_loop_await(cluster->loop, &call->done, UINT64_MAX);
+    }
     sem_destroy(&call->done);
 }
 
@@ -756,6 +762,7 @@ static struct repl_ports make_repl_ports(struct node_cluster *cluster)
     return (struct repl_ports){
         .clock = &cluster->iteration_clock,
         .precise_clock = node_real_clock(),
+        .uptime_clock = node_uptime_clock(),
         .random = node->random,
         .log = node->log,
         .alarm = &cluster->alarm,

@@ -44,6 +44,7 @@ bool nodei_client_addresses_find(const struct node_cluster *cluster, struct base
 struct nodei_loop_call {
     struct net_task task;
     struct node_cluster *cluster; /* set by nodei_call_on_loop() */
+    bool is_background; /* the caller must not compete with statements for a loan of the loop */
     sem_t done;
 };
 /* Runs call->task on the loop and waits for call->done. The wait cannot be interrupted, so the

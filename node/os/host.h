@@ -25,6 +25,8 @@ struct base_fs *node_read_only_fs(void);
 
 /* Returns the clock that reads CLOCK_MONOTONIC and CLOCK_REALTIME. */
 struct base_clock *node_real_clock(void);
+/* Returns the same with CLOCK_BOOTTIME, which also advances while the machine is suspended. */
+struct base_clock *node_uptime_clock(void);
 /* Returns the kernel's cryptographic random number generator, getrandom(2). */
 struct base_random *node_real_random(void);
 

@@ -38,6 +38,19 @@ struct base_clock *node_real_clock(void)
     return &clock;
 }
 
+static struct base_mono_ns read_uptime(struct base_clock *clock)
+{
+    (void)clock;
+    return (struct base_mono_ns){(uint64_t)node_get_uptime_us() * 1000};
+}
+
+struct base_clock *node_uptime_clock(void)
+{
+    static const struct base_clock_ops ops = {.mono = read_uptime, .wall = real_wall};
+    static struct base_clock clock = {.ops = &ops}; /* never modified */
+    return &clock;
+}
+
 int64_t node_wall_us(void)
 {
     return real_wall(NULL).us;

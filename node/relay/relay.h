@@ -9,16 +9,19 @@ struct node;
 
 /* What a request is executed with. All of it must outlive the execution. */
 struct node_relay_context {
-    /* Only the requests for the schema, for availability and for schema changes use `node`. The
-     * first two must be executed on the loop's thread. */
+    /* Only the requests for the schema, for availability, for keepers and for schema changes use
+     * `node`. The first three must be executed on the loop's thread. */
     struct node *node;
     const struct model_schema *schema;
     size_t size_max; /* the largest write that the client's connection can send, in bytes */
+    uint64_t client; /* a hash of the role's name */
 };
 
 /* Returns true if the untrusted request was built from a later schema than `schema`. It must then
  * not be prepared. */
 bool node_relay_is_ahead(struct base_slice request, const struct model_schema *schema);
+/* Returns true if the request must be executed on the loop's thread even if it is long. */
+bool node_relay_needs_loop(struct base_slice request);
 /* Returns true if the request may have mutations. Only such a request may exceed the usual limit on
  * a message, and it needs NODE_RELAY_MEMORY_FACTOR bytes of memory for each of its own. */
 bool node_relay_is_write(struct base_slice request);

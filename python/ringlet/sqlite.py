@@ -158,7 +158,7 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
 
     A URL such as `http://10.0.0.1:7000,10.0.0.2:7000/shop?secret_file=PATH` or `cassandra://USER@HOST/shop` opens the
     replicated database of that keyspace instead, together with its partitioned tables. The query may also have `password`,
-    `admin`, `cacert`, `cert`, `key`, `durability`, `mode=ro`, and the options of any cluster's URL.
+    `admin`, `cacert`, `cert`, `key`, `durability`, `leases`, `mode=ro`, and the options of any cluster's URL.
 
     The path of a link opens the database that the link names. `connect("file:app.db?admin=1", uri=True)` adds an option.
 

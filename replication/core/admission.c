@@ -88,7 +88,8 @@ static void finish_store_op(struct repl *repl, struct repl_store_op *op)
     repl->writes_before_views -= op->kind == REPL_STORE_WRITE && op->epoch < repl->views_epoch;
     op->done = op->submitter_done;
     repli_release_reservation(repl, &op->memory);
-    if (BASE_UNLIKELY(repl->undecided) && op->kind == REPL_STORE_WRITE && op->rc == BASE_OK)
+    if (BASE_UNLIKELY(repl->undecided || repl->standing_count) && op->kind == REPL_STORE_WRITE &&
+        op->rc == BASE_OK)
         repl->paxos_hooks->written(repl, op->group);
 }
 

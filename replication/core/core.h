@@ -38,6 +38,9 @@ struct repli_timer {
 uint64_t repli_now(const struct repl *repl);
 /* Returns repli_now() plus the time for which the thread has worked or stalled since then. */
 uint64_t repli_precise_now(const struct repl *repl);
+/* Returns the present time on a monotonic clock that also runs while the machine is suspended. The
+ * holder of a lease must use this one. */
+uint64_t repli_uptime(const struct repl *repl);
 /* These return trusted time: the system clock while it agrees with the cluster time (the median of
  * the members' clocks), and the cluster time otherwise (base/timestamp/trusted_time.h). Only the
  * code that measures clock skew may read the wall clock of the port directly. */
@@ -81,6 +84,7 @@ struct repli_call {
     /* The shared buffer that holds the body (base/bytes.h). If NULL, the transport copies the
      * body. */
     struct base_shared *bytes;
+    bool is_held;        /* see struct base_message */
     struct base_uuid to; /* the peer's host ID; zero for a seed whose ID is not known yet */
     uint64_t id, sent_ns, timeout_ns;
     enum repl_lane lane;
@@ -252,12 +256,15 @@ struct repli_paxos_hooks {
     /* Returns false if the read might overlook a chosen value because this node has lost Paxos
      * state. Called only while repl->is_abstaining. */
     bool (*may_read)(struct repl *repl, const struct model_read *cmd);
-    /* Reports that the store has applied these mutations. Called only while `repl->undecided` is
-     * nonzero. */
+    /* Reports that the store has applied these mutations. Called only while `repl->undecided` or
+     * `repl->standing_count` is nonzero. */
     void (*written)(struct repl *repl, struct base_slice group);
     /* Returns whether the mutation, of which `encoded` holds the bytes, is an accepted value. */
     bool (*has_accepted)(struct repl *repl, const struct model_mutation *m,
                          struct base_slice encoded);
+    /* Returns the monotonic time, possibly past, until which a keeper may vouch for an earlier
+     * epoch. It moves back when the keeper releases its lease. */
+    uint64_t (*get_outdated_lease_end)(const struct repl *repl);
     /* Drops every accepted proposal without applying it. Call it again until it returns true. */
     bool (*drop_accepted)(struct repl *repl);
     /* Appends to `group` the mutations that store those `records` of a PAXOS_RECORDS reply that
@@ -381,6 +388,7 @@ struct repl {
     enum repl_progress (*views_submit)(struct repl *repl, struct repl_store_op *op);
     const struct repli_paxos_hooks *paxos_hooks; /* the entry points of Paxos */
     size_t undecided; /* partitions with a possibly chosen write that is not applied here yet */
+    size_t standing_count; /* partitions with a struct repli_standing */
     /* This node has lost Paxos state, and abstains from voting because it might break a promise
      * that it has forgotten (replication/paxos/recovery.c). */
     bool is_abstaining;
@@ -416,6 +424,7 @@ struct repl {
     struct repli_heal *heal;
     struct repli_old_copy *old_copy;
     struct repli_paxos *paxos;
+    struct repli_keepers *keepers;
     struct repli_syncs *syncs;
     struct repli_coordinator_only *coordinator_only;
     struct repli_client_reports *client_reports;
@@ -429,8 +438,8 @@ struct repl {
 
 /* Records that a coordinator-only node may rely on the current epoch for schema_lease_ns. */
 void repli_lease_grant(struct repl *repl);
-/* Returns the time, possibly past, at which the last lease for an outdated epoch expires. */
-uint64_t repli_lease_get_outdated_end(const struct repl *repl);
+/* Returns true while a coordinator-only node or a keeper may rely on an earlier epoch. */
+bool repli_has_outdated_leases(const struct repl *repl);
 
 static inline bool repli_is_coordinator_only(const struct repl *repl)
 {

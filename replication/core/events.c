@@ -41,6 +41,12 @@ uint64_t repli_precise_now(const struct repl *repl)
     return clock ? base_clock_mono(clock).ns : repl->now_ns;
 }
 
+uint64_t repli_uptime(const struct repl *repl)
+{
+    struct base_clock *clock = repl->ports.uptime_clock;
+    return clock ? base_clock_mono(clock).ns : repl->now_ns;
+}
+
 int64_t repli_now_us(const struct repl *repl)
 {
     const int64_t wall_us = base_clock_wall(repl->ports.clock).us;

@@ -300,6 +300,7 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
+    REPL_FEATURE_KEEPER,    /* replication/keeper/ */
     REPL_FEATURE_RELAY,     /* node/backend/relay.h */
     REPL_FEATURE_TEST_ONLY, /* for tests */
     REPL_FEATURE_COUNT,
@@ -408,6 +409,7 @@ struct repl_ports {
     struct base_clock *clock;
     /* The exact time, if `clock` advances in steps. It has the same origin. May be NULL. */
     struct base_clock *precise_clock;
+    struct base_clock *uptime_clock; /* for repli_uptime(); NULL if `clock` serves for that too */
     struct base_random *random;
     struct base_log *log; /* may be NULL */
     struct repl_alarm *alarm;
@@ -719,6 +721,23 @@ struct repl_log_call {
     int rc;
     struct base_err err;
     uint64_t epoch; /* the member's metadata epoch when it responded, or 0 */
+    void *ctx;
+};
+
+/* A request to the keeper of a replicated database. The caller must keep the struct and the memory
+ * it points to valid until `done`, which may be called before repl_keeper_call_start() returns. */
+struct repl_keeper_call {
+    struct base_uuid table_id; /* of the head */
+    uint64_t epoch;            /* of the client's schema */
+    uint64_t client;           /* identifies the role, or is 0 for this node itself */
+    unsigned replica;          /* the first to ask, from 0 and modulo their number */
+    uint64_t timeout_ns;
+    struct base_slice request; /* model/database/messages.h */
+    struct base_buf *reply;    /* is appended to */
+    void (*done)(struct repl_keeper_call *call);
+    /* Its code is BUSY if the keeper declines, CONDITION, STALE if the table has been replaced, or
+     * one of the other outcomes of a write. */
+    struct base_err result;
     void *ctx;
 };
 

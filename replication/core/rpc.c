@@ -126,6 +126,7 @@ static void send_for_call(struct repl *repl, struct repli_call *call, struct bas
                           struct base_message *message, int rc)
 {
     message->timeout_ms = timeout_ms(call->timeout_ns);
+    message->is_held = call->is_held;
     if (rc == BASE_OK)
         rc = send_message(repl, (struct repli_peer){call->to, address}, call->lane, message);
     repl->stats.messages_sent++;

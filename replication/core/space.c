@@ -1,6 +1,7 @@
 /* The writes that a replica accepts when its disk is full (space.h). */
 #include "replication/core/space.h"
 
+#include "model/database/head.h"
 #include "model/row/mutation.h"
 #include "model/row/row.h"
 #include "model/schema/database.h"
@@ -34,10 +35,10 @@ static enum right classify(struct repl *repl, const struct model_mutation *m,
         (table && repl->paxos_hooks && repl->paxos_hooks->has_accepted(repl, m, encoded)))
         return ALL_SPACE;
 
-    /* Of the writes to the head of a database, only a commit to its log has exactly two rows. */
+    /* In the head of a database, only commits to the log and purges write several rows. */
     const struct base_slice name = table ? table->name : BASE_SLICE_LIT("");
     if (base_slice_equal(name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
-        return m->row_count == 2 ? FREE_SPACE : ALL_SPACE;
+        return m->row_count >= 2 && m->row_count <= DB_LOG_COMMITS_MAX ? FREE_SPACE : ALL_SPACE;
 
     if (model_is_database_table(name) && frees_space(*m, false))
         return ALL_SPACE;
@@ -50,6 +51,11 @@ static enum right classify(struct repl *repl, const struct model_mutation *m,
 static bool has_space(struct repl_store *store, size_t bytes, bool may_use_reserve)
 {
     return !store->ops->has_space || store->ops->has_space(store, bytes, may_use_reserve);
+}
+
+bool repli_has_space(struct repl *repl, size_t bytes)
+{
+    return has_space(repl->ports.store, bytes, false);
 }
 
 static int refuse(struct repl_store *store, size_t bytes, struct base_err *err)

@@ -13,5 +13,7 @@ BASE_MUST int repli_check_space(struct repl *repl, struct base_slice group, bool
 /* Applies that check to an operation of the store, and sets op->err. Streamed blocks count as
  * ordinary writes. */
 BASE_MUST int repli_check_op_space(struct repl *repl, struct repl_store_op *op);
+/* Returns true if any write of this size is accepted. */
+bool repli_has_space(struct repl *repl, size_t bytes);
 
 #endif

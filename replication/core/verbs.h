@@ -66,7 +66,13 @@ enum repl_verb {
     REPL_VERB_PAXOS_ACCEPT = 61,  /* ballot, mutation → accepted or rejected */
     REPL_VERB_PAXOS_DONE = 62,    /* one-way: these rounds are complete */
     REPL_VERB_PAXOS_RECORDS = 63, /* token range → a page of the records of completed rounds */
+    /* For a standing ballot. Each has the body of an ACCEPT. */
+    REPL_VERB_PAXOS_CHAIN = 64,   /* as ACCEPT, and promises the next ballot with a lease */
+    REPL_VERB_PAXOS_RENEW = 65,   /* confirms the ballot and renews its lease */
+    REPL_VERB_PAXOS_RELEASE = 66, /* ends the lease */
     REPL_VERB_PAXOS_STATUS = 82, /* empty → abstains u8, highest ballot, age of the oldest value */
+    /* replication/keeper/calls.c */
+    REPL_VERB_KEEPER = 67, /* table, epoch, client, hops, a request of a database → its reply */
     /* replication/read/refetch.c. A fence is a key range in which a replica may have lost data. */
     REPL_VERB_FENCES =
         80, /* table id, key → whether it is fenced or lost, and how far that holds */

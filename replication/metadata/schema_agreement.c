@@ -18,6 +18,7 @@
 #include "ring/members.h"
 
 #define WAIT_NS UINT64_C(1000000000)
+#define LEASE_POLL_NS UINT64_C(1000000)
 
 /* The ECHO to one member, and its result. */
 struct probe {
@@ -177,11 +178,12 @@ static void on_echo_response(struct repl *repl, struct repli_call *call, int rc,
         agreement_end(agreement);
 }
 
-static void leases_expired(struct repl *repl, struct repli_timer *timer)
+static void poll_leases(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_agreement *agreement = BASE_CONTAINER(timer, struct repli_agreement, lease_timer);
-    (void)repl;
-    if (--agreement->pending == 0)
+    if (repli_has_outdated_leases(repl) && repli_now(repl) < agreement->deadline_ns)
+        repli_timer_arm_after(repl, timer, LEASE_POLL_NS);
+    else if (--agreement->pending == 0)
         agreement_end(agreement);
 }
 
@@ -201,8 +203,7 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
     size_t count = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
         count += needs_probe(repl, i);
-    const uint64_t lease_end_ns = repli_lease_get_outdated_end(repl);
-    const bool has_leases = repli_now(repl) < lease_end_ns;
+    const bool has_leases = repli_has_outdated_leases(repl);
     struct repli_agreement *agreement =
         count || has_leases ? calloc(1, sizeof *agreement + count * sizeof agreement->probes[0])
                             : NULL;
@@ -222,10 +223,10 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
     agreement->change = change;
     agreement->count = count;
     agreement->pending = count + has_leases;
-    agreement->lease_timer.fired = leases_expired;
+    agreement->lease_timer.fired = poll_leases;
 
     if (has_leases)
-        repli_timer_arm(repl, &agreement->lease_timer, lease_end_ns);
+        repli_timer_arm_after(repl, &agreement->lease_timer, LEASE_POLL_NS);
     LIST_INSERT_HEAD(&repl->metadata->agreements, agreement, link);
     repl->client_requests++;
 

@@ -26,9 +26,13 @@
  *  7. A promise reports a value as written only if that write is durable, because the proposer then
  *     replaces the value with its own.
  *  8. A full disk refuses a value at its PREPARE if that names it, and otherwise at its ACCEPT. It
- *     never refuses a round that only completes earlier values, or the write of an accepted one. */
+ *     never refuses a round that only completes earlier values, or the write of an accepted one.
+ *  9. Nothing is promised during the lease of a standing ballot (standing.h), or while such a lease
+ *     may exist unknown to this acceptor. The lease is not renewed while a PREPARE waits, or
+ *     for an earlier epoch. */
 #include <stdlib.h>
 
+#include "model/database/messages.h"
 #include "model/page/command.h"
 #include "model/page/page.h"
 #include "model/row/condition.h"
@@ -67,6 +71,7 @@ struct repli_paxos_request {
     struct repl_inbound *in;         /* a peer's request; a local one uses `vote` */
     struct repli_vote *vote;         /* receives a local request's response; NULL once cancelled */
     struct base_shared *shared;
+    enum repl_verb verb; /* all but PREPARE have the body of an ACCEPT */
     struct base_slice body;
     /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
     uint64_t ballot, previous_ballot, epoch;
@@ -503,7 +508,7 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
     return i->lease_until_ns > repli_now(repl) && i->lease_rank == REPLI_RANK_RESOLVER;
 }
 
-/* Returns whether this PREPARE must wait for a claim or for an undecided value. A deep PREPARE is
+/* Returns whether this PREPARE must wait for a claim, a keeper or an undecided value. A deep PREPARE is
  * sent to complete such a value, so it normally does not wait. It does wait for a recent part of
  * another coordinator's transaction, which is probably still running and would be aborted. A
  * coordinator that resolves its own transaction never waits: it knows whether the transaction
@@ -513,7 +518,8 @@ static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_
 {
     const bool is_fresh = repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
                           i->accepted != request->previous_ballot && !request->is_own_transaction;
-    return i->is_claimed || (is_undecided(repl, i) && (!request->deep || is_fresh));
+    return i->is_claimed || repli_instance_get_kept_until(repl, i) > repli_now(repl) ||
+           (is_undecided(repl, i) && (!request->deep || is_fresh));
 }
 
 /* Returns whether a PREPARE waits if the lease is taken. Otherwise it takes the lease over, or
@@ -566,6 +572,9 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     struct repli_instance *i = request->instance;
     const uint64_t promised_ballot =
         i->promised > subsystem->floor ? i->promised : subsystem->floor;
+
+    if (request->ballot > promised_ballot && (request->in || request->vote))
+        repli_standing_interrupt(repl, i, REPLI_BY_PREPARE);
 
     if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
         fail_request(repl, request, BASE_E_TIMEOUT, "");       /* expired or cancelled */
@@ -696,23 +705,66 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* ACCEPT. */
 
+/* Promises a standing ballot, which a majority has promised or is about to, and grants its lease. */
+static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, uint64_t ballot)
+{
+    struct repli_instance *i = request->instance;
+    i->promised = i->kept_ballot = ballot;
+    i->keeper = request->in ? request->in->message.sender : repl->config.host_id;
+    i->lease_until_ns = 0;
+    if (request->in)
+        repli_standing_interrupt(repl, i, REPLI_BY_KEEPER);
+
+    request->promise.is_leased = !i->waiting_prepares && request->epoch == repl_epoch(repl);
+    if (request->promise.is_leased) {
+        i->kept_epoch = request->epoch;
+        i->kept_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
+    }
+    repli_instance_arm_timer(repl, i);
+}
+
+/* Ends the lease, unless a later ballot has renewed it. */
+static void handle_release(struct repl *repl, struct repli_paxos_request *request)
+{
+    struct repli_instance *i = request->instance;
+    if (i->kept_ballot <= request->ballot)
+        i->kept_until_ns = 0;
+    repli_instance_grant_next_lease(repl, i, false);
+    reject_ballot(repl, request, 0);
+}
+
 /* Handles an ACCEPT: rejects a superseded ballot, or stores the value and responds once it is
- * synced. */
+ * synced. A CHAIN also promises the next ballot, and a RENEW stores nothing. */
 static void handle_accept(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
+    const bool is_standing = request->verb != REPL_VERB_PAXOS_ACCEPT;
+    request->promise = (struct repli_promise){.agreed = true, .newest_us = MODEL_TS_NONE};
+
     /* The DONE notification for this ballot arrived before the ACCEPT, so a majority has already
      * written the value. The ACCEPT is acknowledged but not stored: storing it would make reads
      * wait for a round that has ended. */
-    if (request->ballot == i->done) {
-        request->promise = (struct repli_promise){.agreed = true, .newest_us = MODEL_TS_NONE};
+    if (request->ballot == i->done && !is_standing) {
         send_promise(repl, request);
         return;
     }
 
-    if (request->ballot < i->promised || request->ballot <= repl->paxos->floor) {
+    if (request->ballot < i->promised || request->ballot <= repl->paxos->floor ||
+        (is_standing && request->ballot <= i->done)) {
         reject_ballot(repl, request,
                       i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor);
+        return;
+    }
+
+    const uint64_t next_ballot = request->ballot + REPLI_BALLOT_NODE_SLOTS;
+    if (is_standing && next_ballot > repl->paxos->reserved) { /* invariant 2 */
+        reserve_ballots(repl, next_ballot);
+        fail_request(repl, request, BASE_E_BUSY, "the ballot has not been reserved yet");
+        return;
+    }
+    if (request->verb == REPL_VERB_PAXOS_RENEW) {
+        keep_ballot(repl, request, request->ballot);
+        send_promise(repl, request);
         return;
     }
 
@@ -721,6 +773,10 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     if (rc == BASE_OK && !repli_instance_accept(repl, i, request->ballot, request->shared,
                                                 request->value_bytes, &request->value))
         rc = BASE_E_NOMEM;
+    if (is_standing)
+        keep_ballot(repl, request, next_ballot);
+    else
+        repli_standing_interrupt(repl, i, REPLI_BY_ACCEPT);
 
     request->store_op.rc = rc;
     request->store_op.accepted_epoch = request->epoch;
@@ -738,7 +794,10 @@ static void continue_request(struct repl_store_op *op)
         fail_request(repl, request, op->rc, op->err.text);
     } else if (request->accept) {
         repli_paxos_record_accept_latency(repl, repli_now(repl) - request->accepted_ns);
-        request->promise = (struct repli_promise){.agreed = true, .newest_us = MODEL_TS_NONE};
+        if (request->verb == REPL_VERB_PAXOS_CHAIN) {
+            request->instance->chained = request->ballot;
+            repl->paxos->on_chained(repl);
+        }
         send_promise(repl, request);
     } else {
         continue_prepare(repl, request);
@@ -802,7 +861,7 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
                             "range ownership changed after the request was planned");
     if (!request->accept && repli_check_purge_horizon(repl, request->epoch, err) != BASE_OK)
         return BASE_E_STALE;
-    if (!request->accept && request->epoch < table->truncated_epoch)
+    if (request->verb != REPL_VERB_PAXOS_ACCEPT && request->epoch < table->truncated_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "the table was truncated after the request was planned");
     if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
@@ -872,7 +931,8 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
     if (rc == BASE_OK)
         rc = decode_request(repl, request, &err);
     if (rc == BASE_OK && BASE_UNLIKELY(repl->is_abstaining) &&
-        !repli_paxos_may_vote(repl, request->instance, request->accept || request->deep))
+        !repli_paxos_may_vote(repl, request->instance,
+                              request->verb == REPL_VERB_PAXOS_ACCEPT || request->deep))
         rc =
             base_err_set(&err, BASE_E_BUSY, "this node has lost Paxos state and does not vote yet");
 
@@ -882,6 +942,8 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
 
     if (rc != BASE_OK)
         fail_request(repl, request, rc, err.text);
+    else if (request->verb == REPL_VERB_PAXOS_RELEASE)
+        handle_release(repl, request);
     else if (request->accept)
         handle_accept(repl, request);
     else
@@ -893,7 +955,8 @@ static struct repli_paxos_request *request_new(unsigned verb)
     struct repli_paxos_request *request = calloc(1, sizeof *request);
     if (!request)
         return NULL;
-    request->accept = verb == REPL_VERB_PAXOS_ACCEPT;
+    request->verb = verb;
+    request->accept = verb != REPL_VERB_PAXOS_PREPARE;
     base_buf_init(&request->page, SIZE_MAX / 2);
     base_buf_init(&request->group, SIZE_MAX);
     base_arena_init(&request->arena);
@@ -946,11 +1009,13 @@ int repli_paxos_claim(struct repl *repl, const struct model_read *cmd)
     struct repli_instance *i =
         repl->paxos->loaded ? repli_instance_find_or_create(repl, &cmd->table_id, cmd->pkey) : NULL;
     if (!i || has_inconclusive_rows(i) || i->waiting_prepares ||
-        i->lease_until_ns > repli_now(repl))
+        i->lease_until_ns > repli_now(repl) ||
+        repli_instance_get_kept_until(repl, i) > repli_now(repl))
         return BASE_E_STALE;
 
     /* A proposer whose lease has expired may have read the rows that are about to change. */
     BASE_ASSERT(!i->is_claimed);
+    repli_standing_interrupt(repl, i, REPLI_BY_WRITE);
     i->promised++;
     i->is_claimed = true;
     i->busy++;
@@ -1019,8 +1084,11 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
             return; /* the store's internal tables use other formats */
 
         struct repli_instance *i = repli_instance_find(repl, &m.table_id, m.pkey);
-        if (!i || i->written ||
-            !repli_paxos_has_accepted(repl, &m, base_slice(start, (size_t)(in.next - start))))
+        const bool is_accepted =
+            i && repli_paxos_has_accepted(repl, &m, base_slice(start, (size_t)(in.next - start)));
+        if (i && i->standing && !is_accepted)
+            repli_standing_note_write(repl, i, &m);
+        if (!is_accepted || i->written)
             continue;
 
         i->written = true;

@@ -10,7 +10,8 @@ enum {
     ROWS_ONLY = 0x08,
     PAGES = 0x10,
     SUMMARY = 0x20,
-    PARTIAL = 0x40
+    PARTIAL = 0x40,
+    LEASED = 0x80
 };
 
 int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
@@ -18,7 +19,7 @@ int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
     base_buf_add_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
                                    (p->written ? WRITTEN : 0) | (p->rows_only ? ROWS_ONLY : 0) |
                                    (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0) |
-                                   (p->is_partial ? PARTIAL : 0)));
+                                   (p->is_partial ? PARTIAL : 0) | (p->is_leased ? LEASED : 0)));
     base_buf_add_le64(out, p->agreed ? p->done : p->ballot);
     if (!p->agreed && !p->rows_only)
         return base_buf_end(out);
@@ -54,8 +55,7 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
     uint8_t flags;
 
     *out = (struct repli_promise){0};
-    if (!base_get_u8(&in, &flags) ||
-        (flags & ~(AGREED | ACCEPTED | WRITTEN | ROWS_ONLY | PAGES | SUMMARY | PARTIAL)))
+    if (!base_get_u8(&in, &flags))
         return false;
 
     out->agreed = flags & AGREED;
@@ -85,6 +85,7 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
 
     out->written = flags & WRITTEN;
     out->is_partial = flags & PARTIAL;
+    out->is_leased = flags & LEASED;
     out->page = base_slice(in.next, base_reader_left(&in));
     return out->page.len == 0 || has_valid_pages(out);
 }

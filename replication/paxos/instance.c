@@ -4,6 +4,7 @@
  * accepted but not yet written to the table here (invariant 6). */
 #include <stdlib.h>
 
+#include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -49,6 +50,9 @@ struct repli_instance *repli_instance_find_or_create(struct repl *repl,
     i = subsystem->instances.count < INSTANCES_MAX ? calloc(1, sizeof *i + pkey.len) : NULL;
     if (!i)
         return NULL;
+
+    const struct model_table *table = model_schema_table_by_id(repl->schema, *table_id);
+    i->is_head = table && base_slice_equal(table->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD));
     i->table_id = *table_id;
     i->pkey_len = pkey.len;
     memcpy(i->pkey, pkey.data, pkey.len);
@@ -80,7 +84,8 @@ void repli_instance_free(struct repl *repl, struct repli_instance *i)
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
     if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering ||
-        i->lease_until_ns > repli_now(repl) || i->done_until_ns > repli_now(repl))
+        i->lease_until_ns > repli_now(repl) || i->done_until_ns > repli_now(repl) ||
+        i->kept_until_ns > repli_now(repl))
         return;
     uint64_t *promise = get_promise_slot(repl, &i->table_id, repli_instance_pkey(i));
     if (*promise < i->promised)
@@ -110,6 +115,12 @@ void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **lis
     }
 }
 
+uint64_t repli_instance_get_kept_until(const struct repl *repl, const struct repli_instance *i)
+{
+    const uint64_t unknown_ns = i->is_head ? repl->paxos->unknown_leases_until_ns : 0;
+    return unknown_ns > i->kept_until_ns ? unknown_ns : i->kept_until_ns;
+}
+
 void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
 {
     uint64_t due = i->accepted && !i->recovering ? i->recover_at_ns : UINT64_MAX;
@@ -120,6 +131,9 @@ void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
         due = i->fresh_until_ns;
     if (i->done_until_ns > repli_now(repl) && i->done_until_ns < due)
         due = i->done_until_ns;
+    const uint64_t kept_until_ns = repli_instance_get_kept_until(repl, i);
+    if (kept_until_ns > repli_now(repl) && kept_until_ns < due)
+        due = kept_until_ns;
     if (due == UINT64_MAX)
         repli_timer_disarm(repl, &i->timer);
     else

@@ -5,8 +5,10 @@
 #include <stdlib.h>
 
 #include "base/health/degraded.h"
+#include "model/database/messages.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
 /* Returns whether the read covers the instance's partition. */
@@ -86,7 +88,21 @@ static bool drop_accepted(struct repl *repl)
     return is_empty;
 }
 
+/* Returns the time at which the last lease of a standing ballot from an earlier epoch ends. */
+static uint64_t get_outdated_lease_end(const struct repl *repl)
+{
+    uint64_t end_ns = 0;
+    if (repli_now(repl) > repl->paxos->epoch_began_ns + MODEL_DB_LEASE_NS)
+        return end_ns;
+
+    BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
+        if (i->kept_epoch < repl_epoch(repl) && i->kept_until_ns > end_ns)
+            end_ns = i->kept_until_ns;
+    return end_ns;
+}
+
 static const struct repli_paxos_hooks paxos_hooks = {
+    .get_outdated_lease_end = get_outdated_lease_end,
     .decode_records = repli_paxos_decode_records,
     .drop_accepted = drop_accepted,
     .has_unresolved_before_move = has_unresolved_before_move,
@@ -131,6 +147,7 @@ static int paxos_open(struct repl *repl, struct base_err *err)
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
     for (size_t i = 0; i < REPLI_PAXOS_QUEUES; i++)
         TAILQ_INIT(&subsystem->queues[i].rounds);
+    subsystem->placement_epoch = repl->ring->placement_epoch;
     subsystem->load_retry_timer.fired = on_load_retry;
     repl->paxos_hooks = &paxos_hooks;
     return BASE_OK;
@@ -143,7 +160,24 @@ static void paxos_start(struct repl *repl)
     /* Reads check for accepted but unwritten values only while this count is nonzero. The extra
      * count makes them wait until those values are loaded from disk. */
     repl->undecided++;
+    repl->paxos->unknown_leases_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
     repli_paxos_load(repl);
+}
+
+/* New replicas do not know the leases of standing ballots, and neither does a head that replaces
+ * another. They therefore wait out any such lease. */
+static void paxos_on_epoch(struct repl *repl)
+{
+    struct repli_paxos *subsystem = repl->paxos;
+    bool is_unknown = subsystem->placement_epoch != repl->ring->placement_epoch;
+    subsystem->placement_epoch = repl->ring->placement_epoch;
+    subsystem->epoch_began_ns = repli_precise_now(repl);
+
+    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
+        is_unknown |= i->kept_until_ns > repli_now(repl) &&
+                      !model_schema_table_by_id(repl->schema, i->table_id);
+    if (is_unknown)
+        subsystem->unknown_leases_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
 }
 
 static bool paxos_idle(const struct repl *repl)
@@ -183,6 +217,7 @@ const struct repli_subsystem repli_paxos_subsystem = {
     .is_idle = paxos_idle,
     .close = paxos_close,
     .handle = handle,
+    .on_epoch = paxos_on_epoch,
     .report_degraded = paxos_report_degraded,
     .on_fences = repli_paxos_on_fences,
 };

@@ -6,6 +6,7 @@
  *   round.c                 sending PREPARE and ACCEPT, and counting the votes
  *   contention_queue.c      the queue of local proposers that compete for a partition
  *   proposer.c              lightweight transactions (LWT)
+ *   standing.c              a standing ballot, for the keeper of a replicated database
  *   transaction.c           multi-partition transactions: their rounds and their commit
  *   execution.c             a client's transaction: its reads, its writes and its pause
  *   resolution.c            completing or aborting an interrupted transaction
@@ -34,10 +35,13 @@
 struct model_mutation;
 struct model_overwrite;
 struct model_transaction_partition;
+struct repli_standing;
 struct repli_vote;
 
 #define REPLI_PAXOS_PROMISE_SLOTS 65536u
 #define REPLI_PAXOS_QUEUES 1024u
+/* A ballot modulo this number identifies the node that uses it. */
+#define REPLI_BALLOT_NODE_SLOTS 16u
 /* The lease is how long other proposers wait for the holder of a promise. The other two are the
  * initial and the maximum base delay after which an acceptor starts a recovery round for a value
  * that it has accepted. */
@@ -155,6 +159,13 @@ struct repli_instance {
     bool is_overdue; /* the value concerns no other partition, and its recovery was attempted */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     struct repli_paxos_waiter *reads;             /* reads that wait for the undecided value */
+    /* For the head of a replicated database: the member that has last used a standing ballot, that
+     * ballot and its epoch, and the monotonic time at which its lease ends. */
+    bool is_head;
+    struct base_uuid keeper;
+    uint64_t kept_ballot, kept_epoch, kept_until_ns;
+    uint64_t chained;                /* the ballot of the latest CHAIN that has been synced */
+    struct repli_standing *standing; /* this node's own, or NULL */
     struct repli_timer timer;
     struct base_uuid table_id;
     size_t pkey_len;
@@ -200,6 +211,11 @@ struct repli_paxos {
      * changed. The records of done rounds are not handed to a new replica until these writes have
      * completed (handover.c). */
     size_t older_prune_writes;
+    /* Until this monotonic time, a keeper may rely on a lease of which this acceptor does not know,
+     * because it has restarted, the replicas have changed, or a head has been replaced. */
+    uint64_t unknown_leases_until_ns;
+    void (*on_chained)(struct repl *repl);    /* see repli_standing_observe() */
+    uint64_t placement_epoch, epoch_began_ns; /* of the present snapshots */
 };
 
 /* The acceptor. */
@@ -244,6 +260,7 @@ struct repli_promise {
     /* The acceptor has lost state and may have forgotten an accepted value. Its promise counts only
      * if all replicas promise. */
     bool is_partial;
+    bool is_leased;    /* the acceptor has granted the lease of a standing ballot */
     uint64_t ballot;   /* if not agreed, the highest promised ballot */
     uint64_t accepted; /* ballot of an accepted value not known to be done, or 0 */
     bool written;      /* the acceptor has written that value to its table, durably */
@@ -321,6 +338,8 @@ static inline bool repli_instance_is_part_of(const struct repli_instance *i, str
  * last changed. A value loaded from disk counts, because its epoch is not stored. */
 bool repli_instance_predates_ring_change(const struct repl *repl,
                                          const struct repli_instance *instance);
+/* Returns the monotonic time until which the lease of a standing ballot forbids any promise. */
+uint64_t repli_instance_get_kept_until(const struct repl *repl, const struct repli_instance *i);
 /* Arms the instance's timer for its next deadline, or disarms it if there is none. */
 void repli_instance_arm_timer(struct repl *repl, struct repli_instance *instance);
 void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer); /* timer callback */
@@ -523,8 +542,8 @@ void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
 BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
                                   struct base_arena *arena, unsigned flags,
                                   struct base_slice read_spec, struct base_slice mutation);
-BASE_MUST int repli_round_accept(struct repl *repl, struct repli_round *round,
-                                 struct base_slice value);
+BASE_MUST int repli_round_send_value(struct repl *repl, struct repli_round *round,
+                                     enum repl_verb verb, struct base_slice value);
 /* Stores a replica's response or failure in its vote, and notifies the initiator of the round
  * unless requests are still being sent. */
 void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body);
@@ -592,6 +611,11 @@ BASE_MUST int repli_round_raise_timestamps(const struct repli_round *round,
 
 /* Starts a lightweight transaction. Calls write->done once, possibly before returning. */
 void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
+/* Does the same for a write whose conditions never hold. If the result is CONDITION, a majority has
+ * promised a ballot and no value is open. It then sets `ballot` and `newest_us` in *standing, which
+ * may otherwise be NULL. */
+void repli_proposal_acquire(struct repl *repl, struct repl_write *write, uint64_t deadline_ns,
+                            struct repli_standing *standing);
 /* Starts a recovery round that determines the outcome of the partition's last proposal and
  * completes it. With `for_local_client` it uses a majority of this data centre, as a proposer at
  * LOCAL_SERIAL does. Returns false if too many proposals are in progress or planning fails. */
@@ -599,6 +623,16 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
                                    struct base_slice pkey, bool for_local_client);
 /* Fails all proposals in progress with CLOSED. */
 void repli_proposals_close(struct repl *repl);
+
+/* Standing ballots (standing.c). */
+
+enum repli_interruption { REPLI_BY_PREPARE, REPLI_BY_ACCEPT, REPLI_BY_WRITE, REPLI_BY_KEEPER };
+/* Reports that someone else is using the partition. Does nothing without `instance->standing`. */
+void repli_standing_interrupt(struct repl *repl, struct repli_instance *instance,
+                              enum repli_interruption cause);
+/* Reports that the store has applied a mutation, which may have bypassed Paxos. */
+void repli_standing_note_write(struct repl *repl, struct repli_instance *instance,
+                               const struct model_mutation *m);
 
 /* Transactions (transaction_private.h). */
 

@@ -34,6 +34,7 @@
 #include "replication/core/sync.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
+#include "replication/paxos/standing.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
@@ -51,9 +52,10 @@ enum phase { PHASE_PREPARE, PHASE_ACCEPT, PHASE_WAITING };
 struct repli_proposal {
     struct repli_round round;
     LIST_ENTRY(repli_proposal) link;
-    struct repl_write *write; /* NULL after the response, and in a recovery round */
-    bool is_recovery;         /* a recovery round for the local acceptor */
-    bool is_for_local_client; /* see repli_paxos_recover_partition() */
+    struct repl_write *write;        /* NULL after the response, and in a recovery round */
+    bool is_recovery;                /* a recovery round for the local acceptor */
+    struct repli_standing *standing; /* see repli_proposal_acquire() */
+    bool is_for_local_client;        /* see repli_paxos_recover_partition() */
     struct base_arena arena;
     struct base_slice conditions, mutation;
     enum phase phase;
@@ -283,7 +285,7 @@ static void propose(struct repl *repl, struct repli_proposal *p, struct base_sli
     p->may_be_accepted |= p->own;
     if (p->own)
         p->last_own_ballot = p->round.ballot;
-    if (repli_round_accept(repl, &p->round, mutation) != BASE_OK) {
+    if (repli_round_send_value(repl, &p->round, REPL_VERB_PAXOS_ACCEPT, mutation) != BASE_OK) {
         release_promises(repl, p);
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
     }
@@ -335,6 +337,22 @@ static int make_value(struct repli_proposal *p, struct base_slice *out, struct b
     BASE_TRY(model_mutations_put_with_epoch(&stamped, *out, p->round.epoch));
     *out = base_buf_view(&stamped);
     return append_id(p, out);
+}
+
+/* Passes on the promised ballot, and the timestamp that the mutation would have been raised to. */
+static int hand_over_ballot(struct repli_proposal *p, struct base_err *err)
+{
+    const struct model_overwrite rule = {.floor_us = MODEL_TS_NONE};
+    struct base_slice raised;
+    struct model_mutation m;
+    BASE_TRY(repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, &raised, err));
+
+    struct base_reader in = base_reader(raised);
+    const bool is_decoded = model_mutation_decode(&in, &m);
+    BASE_ASSERT(is_decoded && !p->holds);
+    p->standing->newest_us = m.deletion.ts;
+    p->standing->ballot = p->round.ballot;
+    return BASE_OK;
 }
 
 /* Returns a hash of the replicas' host ids, which shows whether two rounds had the same replicas.
@@ -439,6 +457,8 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     p->holds = evaluation.holds;
     if (rc == BASE_OK && proposes && majority_promised && !p->may_be_accepted)
         rc = make_value(p, &mutation, &err);
+    if (rc == BASE_OK && p->standing)
+        rc = hand_over_ballot(p, &err);
 
     if (rc != BASE_OK) {
         release_promises(repl, p);
@@ -718,7 +738,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
 
     /* The rows of a majority suffice to report failed conditions, even without its promises. */
     if (p->phase == PHASE_PREPARE && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) &&
-        !p->holds && !p->may_be_accepted &&
+        !p->holds && !p->may_be_accepted && !p->standing &&
         repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&
         !evaluate_conditions(repl, p, false))
         return;
@@ -754,6 +774,12 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
 
 void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
 {
+    repli_proposal_acquire(repl, write, deadline_ns, NULL);
+}
+
+void repli_proposal_acquire(struct repl *repl, struct repl_write *write, uint64_t deadline_ns,
+                            struct repli_standing *standing)
+{
     const size_t cost =
         write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
 
@@ -769,6 +795,8 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t 
 
     p->admitted = cost;
     p->write = write;
+    p->standing = standing;
+    p->waits = standing != NULL;
     p->conditions = write->spec.condition;
     p->mutation = write->spec.mutations;
 

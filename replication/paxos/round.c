@@ -12,9 +12,6 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-/* A ballot modulo this number identifies the node that uses it. */
-#define BALLOT_NODE_SLOTS 16u
-
 /* Cleanup. */
 
 void repli_round_stop(struct repl *repl, struct repli_round *r)
@@ -178,7 +175,7 @@ bool repli_round_has_local_replica(struct repl *repl, const struct repli_round *
     return false;
 }
 
-/* Returns the number that this node's ballots equal modulo BALLOT_NODE_SLOTS. A promise is released
+/* Returns the number that this node's ballots equal modulo REPLI_BALLOT_NODE_SLOTS. A promise is released
  * by naming its ballot. If two nodes picked the same ballot, the one that lost could release the
  * promise that the other holds. Nodes whose numbers coincide cost each other at most one round. */
 static uint64_t get_ballot_node_slot(const struct repl *repl)
@@ -196,7 +193,8 @@ uint64_t repli_paxos_pick_ballot(struct repl *repl, uint64_t rejected)
     if (ballot <= subsystem->last_ballot)
         ballot = subsystem->last_ballot + 1;
 
-    subsystem->last_ballot = ballot + (get_ballot_node_slot(repl) - ballot) % BALLOT_NODE_SLOTS;
+    subsystem->last_ballot =
+        ballot + (get_ballot_node_slot(repl) - ballot) % REPLI_BALLOT_NODE_SLOTS;
     return subsystem->last_ballot;
 }
 
@@ -401,8 +399,10 @@ static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
 {
     struct repli_promise promise;
     const uint64_t sent_ns = call->sent_ns;
-    const bool has_synced = rc == BASE_OK && call->verb == REPL_VERB_PAXOS_ACCEPT &&
-                            repli_promise_get(reply->body, &promise) && promise.agreed;
+    const bool has_synced =
+        rc == BASE_OK &&
+        (call->verb == REPL_VERB_PAXOS_ACCEPT || call->verb == REPL_VERB_PAXOS_CHAIN) &&
+        repli_promise_get(reply->body, &promise) && promise.agreed;
 
     repli_vote_record(repl, BASE_CONTAINER(call, struct repli_vote, call), rc,
                       rc == BASE_OK ? reply->body : (struct base_slice){0});
@@ -478,7 +478,8 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
     return BASE_OK;
 }
 
-int repli_round_accept(struct repl *repl, struct repli_round *r, struct base_slice value)
+int repli_round_send_value(struct repl *repl, struct repli_round *r, enum repl_verb verb,
+                           struct base_slice value)
 {
     struct base_buf body;
     base_buf_init_shared(&body, SIZE_MAX / 2);
@@ -491,6 +492,6 @@ int repli_round_accept(struct repl *repl, struct repli_round *r, struct base_sli
     base_shared_release(r->value);
     r->value = base_buf_share(&body);
     r->value_bytes = base_slice(bytes.data + REPLI_BALLOT_LEN, bytes.len - REPLI_BALLOT_LEN);
-    send_requests(repl, r, REPL_VERB_PAXOS_ACCEPT, bytes, r->value);
+    send_requests(repl, r, verb, bytes, r->value);
     return BASE_OK;
 }

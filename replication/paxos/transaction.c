@@ -495,7 +495,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     part->sent_ns = repli_now(repl);
     part->is_pending = true;
     if (!is_preparing(t) && t->phase != PHASE_CONFIRM)
-        return repli_round_accept(repl, r, part->value);
+        return repli_round_send_value(repl, r, REPL_VERB_PAXOS_ACCEPT, part->value);
 
     const unsigned flags = get_prepare_flags(t, part);
     r->lease_ns = t->lease_ns;

@@ -2,6 +2,8 @@
  * (request.c), which supplies admission, the offload thread, retries and cancellation. */
 #include "node/relay/relay.h"
 
+#include "auth/auth.h"
+#include "base/checksum.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "server/native/native_private.h"
@@ -39,10 +41,11 @@ int serveri_relay_prepare(struct serveri_native_request *r, struct base_err *err
 {
     struct node *node = r->conn->native->node;
     const size_t size_max = r->conn->in.frame_size_max;
+    const char *role = r->client->principal ? r->client->principal->role : "";
 
     r->schema = node_schema(node);
-    const struct node_relay_context context = {node, r->schema,
-                                               size_max - size_max / OVERHEAD_SHARE};
+    const struct node_relay_context context = {
+        node, r->schema, size_max - size_max / OVERHEAD_SHARE, base_checksum(role, strlen(role))};
     return node_relay_prepare(&r->arena, &context, r->relayed, &r->prepared, err);
 }
 

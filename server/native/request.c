@@ -610,7 +610,9 @@ static bool start_exec(struct serveri_native_request *r)
     if (rc == BASE_OK && r->is_push)
         rc = serveri_push_admit(r, &err);
     const bool is_long = (r->is_relayed ? r->relayed.len : r->body.len) >= SERVERI_LONG_REQUEST;
-    if (rc == BASE_OK && (is_long || r->is_push) && !r->client->trace && offload_request(r))
+    const bool needs_loop =
+        r->client->trace || (r->is_relayed && node_relay_needs_loop(r->relayed));
+    if (rc == BASE_OK && (is_long || r->is_push) && !needs_loop && offload_request(r))
         return false;
 
     if (rc == BASE_OK)

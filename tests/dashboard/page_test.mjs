@@ -302,7 +302,7 @@ const tests = {
         assert.equal(await page.getByRole('cell', { name: `ringlet[${holder.pid}]@` }).count(), 5);
 
         const waiter = startSql('shop', `PRAGMA busy_timeout = ${TIMEOUT_MS}; INSERT INTO t VALUES (2)`);
-        await fact('Waiting', `ringlet[${waiter.pid}]@`);
+        await fact('Next in line', `ringlet[${waiter.pid}]@`);
         holder.stdout.resume();
         await until(() => waiter.exitCode === 0);
         purge('shop');

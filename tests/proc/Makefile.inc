@@ -89,6 +89,7 @@ slow_script_tests += \
 	tests/proc/consent_test \
 	tests/proc/copy_and_switch_test \
 	tests/proc/copy_test \
+	tests/proc/database_lease_test \
 	tests/proc/database_operations_test \
 	tests/proc/dc_test \
 	tests/proc/deletion_runs_test \

@@ -1,4 +1,4 @@
-"""A TCP proxy that counts bytes and breaks connections, for tests and benchmarks of clients on bad links.
+"""A TCP proxy that counts bytes, and breaks or freezes connections, for tests and benchmarks of clients on bad links.
 
     with FaultyProxy(node.host, 9042) as proxy:
         proxy.choose_fault = lambda: (CUT, 20000)
@@ -18,15 +18,18 @@ class FaultyProxy:
     """Forwards the connections to `address` ("HOST:PORT") to a server, each in a thread of its own.
 
     `choose_fault` is called for each new connection, and returns None or a fault and its number of bytes. `byte_count`
-    is the TCP payload that has been forwarded, and `fault_count` the number of connections that have been broken."""
+    is the TCP payload that has been forwarded, and `fault_count` the number of connections that have been broken.
+    `request_count` is the number of pieces that clients have sent, which is at least the number of their round trips."""
 
-    def __init__(self, host, port):
+    def __init__(self, host, port, address=("127.0.44.1", 0)):
         self.server = host, port
         self.choose_fault = lambda: None
-        self.byte_count = self.fault_count = self.connection_count = 0
-        self.delayed = []
+        self.byte_count = self.fault_count = self.connection_count = self.request_count = 0
+        self.delayed, self.connections = [], []
+        self.thawed = threading.Event()
+        self.thawed.set()
         self.lock = threading.Lock()
-        self.listener = socket.create_server(("127.0.44.1", 0))
+        self.listener = socket.create_server(address)
         self.address = "%s:%d" % self.listener.getsockname()
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -38,6 +41,17 @@ class FaultyProxy:
         self.listener.close()
         for server, _ in self.delayed:
             server.close()
+
+    def freeze(self, close_clients=False, close_servers=False):
+        """Forwards nothing until thaw(), not even the end of a connection. It can also close either side of each connection."""
+        self.thawed.clear()
+        for client, server in list(self.connections):
+            for each in [client] * close_clients + [server] * close_servers:
+                with contextlib.suppress(OSError):
+                    each.shutdown(socket.SHUT_RDWR)
+
+    def thaw(self):
+        self.thawed.set()
 
     def deliver_delayed(self):
         """Sends the bytes that DELAY has held back, as a slow network would after the client has given up."""
@@ -60,10 +74,12 @@ class FaultyProxy:
         with client, contextlib.suppress(OSError), socket.create_connection(self.server) as server:
             for each in client, server:
                 each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.connections.append((client, server))
 
             while True:
                 source = select.select([client, server], [], [])[0][0]
                 data = source.recv(1 << 16)
+                self.thawed.wait()
                 if not data:
                     return
 
@@ -75,6 +91,7 @@ class FaultyProxy:
                 remaining -= len(data)
                 with self.lock:
                     self.byte_count += len(data)
+                    self.request_count += source is client
                     self.fault_count += is_broken
 
                 (server if source is client else client).sendall(data)

@@ -1055,7 +1055,7 @@ static bool wait_until_timeout(void *ctx)
 static int begin_immediate(struct writer *writer, struct base_err *failure)
 {
     struct db_connection *db = writer->client.db;
-    BASE_TRY(db_has_ticket(db) ? db_begin_in_turn(db, refuse_to_wait, NULL, failure)
+    BASE_TRY(db_expects_write(db) ? db_begin_in_turn(db, refuse_to_wait, NULL, failure)
                                : db_begin(db, failure));
 
     int rc = db_lock(db, refuse_to_wait, NULL, failure);

@@ -10,11 +10,12 @@
 
 enum { BUSY_TIMEOUT_MS = 5000, PAGE_CACHE_KIB = 8192, KEPT_CLIENTS_MAX = 4 };
 
-/* The first parameters are in the order of VTABI_CONNECT_*, and those after `durability` are
+/* The first parameters are in the order of VTABI_CONNECT_*, and those after `leases` are
  * SQLite's. All that are not listed belong to the cluster's URL. */
 static const char *const parameters[] = {
-    "secret_file", "cacert", "cert", "key",   "password", "admin",  "at",        "commit",
-    "durability",  "vfs",    "mode", "cache", "psow",     "nolock", "immutable", "modeof"};
+    "secret_file", "cacert", "cert",       "key",       "password", "admin",
+    "at",          "commit", "durability", "leases",    "vfs",      "mode",
+    "cache",       "psow",   "nolock",     "immutable", "modeof"};
 
 /* The clients of the clusters that were opened last. A web application may close its only
  * connection after each request, and a new client would have to fetch the metadata again. */
@@ -69,6 +70,12 @@ static int parse_uri(const struct vtabi_file_request *request, struct destinatio
     if (durability && strcmp(durability, "unchecked") != 0)
         return base_err_set(err, BASE_E_INVALID, "the option durability can only be 'unchecked'");
     config->skips_durability_check = durability != NULL;
+
+    const char *leases = sqlite3_uri_parameter(name, "leases");
+    if (leases && strcmp(leases, "on") != 0 && strcmp(leases, "off") != 0)
+        return base_err_set(err, BASE_E_INVALID, "the option leases must be 'on' or 'off'");
+    config->declines_leases = leases && strcmp(leases, "off") == 0;
+
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++)
         to->options[i] = sqlite3_uri_parameter(name, parameters[i]);
 

@@ -336,8 +336,8 @@ bool vtabi_file_sleep(int microseconds)
     return file != NULL;
 }
 
-/* Every snapshot comes from a read of the head during this call. A writer that is in the queue
- * already waits for its turn first, because any commit until then would outdate the snapshot. */
+/* Every snapshot comes from a lease or from a read of the head during this call. A likely writer
+ * waits for its turn first, because any commit until then would outdate the snapshot. */
 static int take_snapshot(struct vtabi_file *file, struct base_err *err)
 {
     file->is_retry = file->was_refused;
@@ -351,7 +351,7 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
         return take_past_snapshot(file, err);
 
     struct db_connection *connection = get_connection(file);
-    if (!(file->is_retry || db_has_ticket(connection)) || !has_statement(file, is_write))
+    if (!(file->is_retry || db_expects_write(connection)) || !has_statement(file, is_write))
         return db_begin(connection, err);
 
     file->is_timing = file->is_retry;
@@ -665,6 +665,11 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
     if (file->is_past && sqlite3_stricmp(sqlite3_uri_parameter(name, "cache"), "shared") == 0)
         base_err_set(&file->link_error, BASE_E_INVALID, "a past commit needs cache=private");
     return SQLITE_OK;
+}
+
+bool vtabi_file_has_checked_schema(const struct vtabi_file *file)
+{
+    return file && file->lock && db_is_vouched_for(get_connection(file));
 }
 
 bool vtabi_file_is_past(const struct vtabi_file *file)

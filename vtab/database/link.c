@@ -110,6 +110,8 @@ void vtab_link_split(const struct vtab_link_file *link, struct vtab_link_options
         len = strcspn(at, "&");
         if (base_slice_equal(base_slice(at, len), BASE_SLICE_LIT("durability=unchecked")))
             out->skips_durability_check = true;
+        else if (base_slice_equal(base_slice(at, len), BASE_SLICE_LIT("leases=off")))
+            out->declines_leases = true;
         else if (len > 7 && len < sizeof out->commit && memcmp(at, "commit=", 7) == 0)
             snprintf(out->commit, sizeof out->commit, "%.*s", (int)len - 7, at + 7);
         else

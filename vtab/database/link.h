@@ -27,6 +27,7 @@ struct vtab_link_file {
 struct vtab_link_options {
     char url[VTAB_LINK_URL_SIZE];
     bool skips_durability_check; /* durability=unchecked */
+    bool declines_leases;        /* leases=off */
     char commit[24];             /* the value of commit=, or empty */
 };
 

@@ -121,13 +121,15 @@ static const char *create_name(const char *path, const struct vtab_link_file *li
     while (sqlite3_uri_key(path, count))
         count++;
 
-    const char **pairs = calloc((size_t)count + 2, 2 * sizeof *pairs), **end = pairs;
+    const char **pairs = calloc((size_t)count + 3, 2 * sizeof *pairs), **end = pairs;
     if (!pairs)
         return NULL;
     for (int i = 0; (key = sqlite3_uri_key(path, i)); i++)
         *end++ = key, *end++ = sqlite3_uri_parameter(path, key);
     if (options.skips_durability_check)
         *end++ = "durability", *end++ = "unchecked";
+    if (options.declines_leases)
+        *end++ = "leases", *end++ = "off";
     if (options.commit[0])
         *end++ = "commit", *end++ = options.commit;
 

@@ -70,6 +70,9 @@ void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check);
 bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cookie);
 /* Returns true if the file shows a past commit (docs/history.md). */
 bool vtabi_file_is_past(const struct vtabi_file *file);
+/* Returns true if the file, which may be NULL, is in a transaction whose snapshot has shown the
+ * node's schema to be current. */
+bool vtabi_file_has_checked_schema(const struct vtabi_file *file);
 /* Returns false if the file's URI has durability=unchecked. */
 bool vtabi_file_checks_durability(const struct vtabi_file *file);
 /* Calls db_confirm_turn() for a file in a write transaction. */

@@ -55,12 +55,14 @@ static uint32_t read_field(sqlite3_file *file, int offset)
     return file->pMethods->xRead(file, bytes, 4, offset) == SQLITE_OK ? base_get_be32(bytes) : 0;
 }
 
-/* Updates p->hash. An outage is left for the statement to report. */
-static void follow_keyspace(struct vtabi_partitioned *p)
+/* Updates p->hash, at least to the start of the main database's transaction unless `needs_latest` is
+ * set. An outage is left for the statement to report. */
+static void follow_keyspace(struct vtabi_partitioned *p, bool needs_latest)
 {
     const struct vtabi_link *link = p->host->default_link;
     p->host->is_in_vfs = true;
-    (void)!node_refresh_schema(link->session, false, NULL);
+    if (needs_latest || !vtabi_file_has_checked_schema(vtabi_file_find(p->host->db, "main")))
+        (void)!node_refresh_schema(link->session, false, NULL);
     p->host->is_in_vfs = false;
 
     const uint64_t epoch = node_schema_epoch(link->node);
@@ -138,7 +140,7 @@ static int lock_mirror(sqlite3_file *file, int level)
     if (level != SQLITE_LOCK_SHARED)
         return p->original->xLock(file, level);
 
-    follow_keyspace(p);
+    follow_keyspace(p, false);
     if (p->hash != p->built_hash || read_field(file, VTAB_HEADER_COOKIE_AT) != p->built_cookie) {
         BASE_TRY(rebuild(p, file, p->is_past ? NO_TABLES : KEYSPACE_TABLES));
         p->built_hash = p->hash;
@@ -214,7 +216,7 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     if (is_commit && cookie == p->verified_cookie)
         return BASE_OK;
 
-    follow_keyspace(p);
+    follow_keyspace(p, is_commit);
     if (is_commit)
         return check_commit(p, file, err);
 

@@ -158,7 +158,7 @@ const summarize = ({ commits, oldest, retention, writers }) =>
         ['Retention', duration(retention)],
         ['Oldest commit', `${oldest.sequence}, at ${oldest.time}`],
         ['Lock held by', writers[0] ?? 'no writer'],
-        ['Waiting', writers.slice(1).join(', ') || 'no writer'],
+        ['Next in line', writers[1] ?? (writers.length ? 'see ringlet db status' : 'no writer')],
     ]);
 
 export function open(view, chosen) {

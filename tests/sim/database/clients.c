@@ -282,7 +282,7 @@ static void run_operator(struct dbs_client *c)
     struct db_connection *db = c->connection->db;
     const struct dbs_start start = dbs_history_start(&c->all->history);
     if (!check_result(c, "db_get_retention", db_get_retention(db, &(uint32_t){0}, &c->err)) ||
-        !db_get_writer_name(db, 0) || !check_result(c, "db_end_turn", db_end_turn(db, &c->err)))
+        !db_get_holder_name(db) || !check_result(c, "db_end_turn", db_end_turn(db, &c->err)))
         return;
 
     for (struct dbs_version *v = c->all->history.newest; v; v = v->older)

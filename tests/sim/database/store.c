@@ -515,7 +515,8 @@ void dbs_store_lose_history(struct dbs_store *store, unsigned permille)
 {
     struct dbi_state state;
     struct dbi_checkpoint record;
-    if (dbi_register_decode(DB_SLOT_STATE, store->tables.head[DB_SLOT_STATE], &state) != BASE_OK ||
+    if (model_db_register_decode(DB_SLOT_STATE, store->tables.head[DB_SLOT_STATE], &state) !=
+            BASE_OK ||
         !state.tip.base.sequence)
         return;
 

@@ -1,0 +1,298 @@
+/* The way of a request to the keeper, and the subsystem's life cycle.
+ *
+ * A node that is no replica of the head sends the request to the replica that the client prefers. A
+ * replica serves it, unless its acceptor knows of another keeper, to which it then forwards it. */
+#include <stdlib.h>
+
+#include "model/schema/database.h"
+#include "model/schema/schema.h"
+#include "replication/keeper/keeper.h"
+#include "replication/keeper/keeper_private.h"
+#include "replication/replication.h"
+#include "replication/write/write.h"
+#include "ring/members.h"
+
+enum { HOPS_MAX = 3, REQUEST_OVERHEAD_BYTES = 2048 };
+#define EARLY_REPLY_NS (50 * REPLI_KEEPER_MS)
+#define TIMEOUT_NS_MAX (15000 * REPLI_KEEPER_MS)
+
+const struct model_table *repli_keeper_find_head(const struct repl *repl, struct base_uuid id)
+{
+    const struct model_table *table = model_schema_table_by_id(repl->schema, id);
+    const bool is_head =
+        table && base_slice_equal(table->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD));
+    return is_head && model_db_has_shape(table, MODEL_TYPE_INT) ? table : NULL;
+}
+
+const struct ring_set *repli_keeper_get_replicas(struct repl *repl, const struct model_table *head)
+{
+    struct model_db_key key;
+    const struct ring_placement *placement = repl_placement(repl, head->keyspace);
+    const int64_t token = model_token_get(model_db_encode_key(head, 0, 0, &key).data);
+    return placement ? &ring_placement_find(placement, token)->read : NULL;
+}
+
+/* Responses. */
+
+static void detach(struct repl *repl, struct repli_keeper_request *r)
+{
+    TAILQ_REMOVE(r->keeper ? &r->keeper->requests : &repl->keepers->routed, r, link);
+    r->keeper = NULL;
+}
+
+static void finish_call(struct repl_keeper_call *call, int rc, struct base_slice reply_or_text)
+{
+    base_err_clear(&call->result);
+    if (rc != BASE_OK)
+        base_err_set(&call->result, rc, "%.*s", BASE_SLICE_ARG(reply_or_text));
+    else if (base_buf_put_slice(call->reply, reply_or_text) != BASE_OK)
+        base_err_set(&call->result, BASE_E_UNKNOWN, "out of memory while receiving a reply");
+    call->done(call);
+}
+
+void repli_keeper_respond(struct repl *repl, struct repli_keeper_request *r, int rc,
+                          struct base_slice reply_or_text)
+{
+    detach(repl, r);
+    repli_release_admission(repl, r->call->request.len + REQUEST_OVERHEAD_BYTES);
+    repli_timer_disarm(repl, &r->timer);
+    repli_call_cancel(repl, &r->rpc);
+
+    if (!r->in) {
+        finish_call(r->call, rc, reply_or_text);
+    } else if (rc == BASE_OK) {
+        struct base_buf body;
+        base_buf_init(&body, SIZE_MAX / 2);
+        base_buf_add_le64(&body, r->ballot);
+        base_buf_add_slice(&body, reply_or_text);
+        rc = base_buf_end(&body) == BASE_OK ? BASE_OK : BASE_E_UNKNOWN;
+        repli_respond(repl, r->in, rc, base_buf_view(&body), "out of memory");
+        base_buf_fini(&body);
+    } else {
+        base_err_set(&r->call->result, rc, "%.*s", BASE_SLICE_ARG(reply_or_text));
+        repli_refuse(repl, r->in, rc, r->call->result.text);
+    }
+    base_buf_fini(&r->early_reply);
+    free(r);
+}
+
+/* Forwarding. */
+
+/* Passes on the early replies whose ballots this node's acceptor has made chosen. */
+static void release_early_replies(struct repl *repl)
+{
+    struct repli_keeper_request *r = repl->keepers ? TAILQ_FIRST(&repl->keepers->routed) : NULL;
+    for (struct repli_keeper_request *next; r; r = next) {
+        const struct model_table *head =
+            r->ballot ? repli_keeper_find_head(repl, r->call->table_id) : NULL;
+        struct model_db_key key;
+        next = TAILQ_NEXT(r, link);
+        if (head && repli_standing_has_accepted(repl, head->id,
+                                                model_db_encode_key(head, 0, 0, &key), r->ballot)) {
+            r->ballot = 0;
+            repli_keeper_respond(repl, r, BASE_OK, base_buf_view(&r->early_reply));
+        }
+    }
+}
+
+/* The writer asks again, and the keeper then knows the outcome. */
+static void drop_early_reply(struct repl *repl, struct repli_timer *timer)
+{
+    repli_keeper_respond(repl, BASE_CONTAINER(timer, struct repli_keeper_request, timer),
+                         BASE_E_UNAVAILABLE, BASE_SLICE_LIT("this replica has missed a commit"));
+}
+
+static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
+                         const struct base_message *reply)
+{
+    struct repli_keeper_request *r = BASE_CONTAINER(rpc, struct repli_keeper_request, rpc);
+    struct base_slice detail, text = BASE_SLICE_LIT("the database's keeper did not respond");
+    if (reply && rc != BASE_OK && (rc = repli_failure_get(reply, &detail, &text)) == BASE_E_CORRUPT)
+        rc = BASE_E_UNKNOWN;
+
+    struct base_reader in = base_reader(rc == BASE_OK ? reply->body : text);
+    if (rc == BASE_OK && !base_get_u64le(&in, &r->ballot))
+        rc = BASE_E_UNKNOWN;
+    const struct base_slice rest = base_slice(in.next, base_reader_left(&in));
+    if (!r->ballot) {
+        repli_keeper_respond(repl, r, rc, rest);
+        return;
+    }
+
+    base_buf_init(&r->early_reply, SIZE_MAX / 2);
+    repli_timer_start(repl, &r->timer, drop_early_reply, EARLY_REPLY_NS);
+    if (base_buf_put_slice(&r->early_reply, rest) == BASE_OK)
+        release_early_replies(repl);
+    else
+        r->ballot = 0;
+}
+
+void repli_keeper_forward(struct repl *repl, struct repli_keeper_request *r, size_t member)
+{
+    const struct repl_keeper_call *call = r->call;
+    const uint64_t age_ns = repli_uptime(repl) - r->arrived_ns;
+    struct base_buf body;
+    base_buf_init(&body, SIZE_MAX / 2);
+    base_buf_add(&body, &call->table_id, sizeof call->table_id);
+    base_buf_add_le64(&body, call->epoch);
+    base_buf_add_le64(&body, call->client);
+    base_buf_add_u8(&body, r->hops + 1);
+    base_buf_add_slice(&body, call->request);
+
+    if (base_buf_end(&body) != BASE_OK || r->hops >= HOPS_MAX || age_ns >= call->timeout_ns) {
+        repli_keeper_respond(repl, r, BASE_E_UNAVAILABLE,
+                             BASE_SLICE_LIT("the replicas have not agreed on a keeper yet"));
+    } else {
+        detach(repl, r);
+        TAILQ_INSERT_TAIL(&repl->keepers->routed, r, link);
+        r->rpc = (struct repli_call){.done = on_forwarded, .is_held = true};
+        repli_call_start(repl, &r->rpc, repli_member_peer(repl, member), REPL_LANE_POINT,
+                         REPL_VERB_KEEPER, base_buf_view(&body), call->timeout_ns - age_ns);
+    }
+    base_buf_fini(&body);
+}
+
+/* Arrival. */
+
+/* Passes the request on, or returns the error with which it is refused. */
+static int route(struct repl *repl, struct repli_keeper_request *r, struct base_err *err)
+{
+    const struct repl_keeper_call *call = r->call;
+    const struct model_table *head = repli_keeper_find_head(repl, call->table_id);
+    const struct ring_set *replicas = head ? repli_keeper_get_replicas(repl, head) : NULL;
+    if (!model_db_request_decode(call->request, &r->body))
+        return base_err_set(err, BASE_E_INVALID, "the request to the keeper is malformed");
+    if (!head)
+        return base_err_set(err, BASE_E_STALE, "the database's head no longer exists");
+
+    if (!replicas || !replicas->count || !repl_has_feature(repl, REPL_FEATURE_KEEPER))
+        return base_err_set(err, BASE_E_BUSY, "the database has no keeper");
+    if (repli_write_check_allowed(repl, true, err) != BASE_OK)
+        return base_err_wrap(err, BASE_E_UNAVAILABLE, "keeper");
+
+    r->due_ns = r->arrived_ns + (r->body.kind == MODEL_DB_SWAP ? 0 : r->body.wait_ns);
+    if (ring_set_has(replicas, repli_self_index(repl))) {
+        struct repli_keeper *k = repli_keeper_find(repl, head);
+        if (!k)
+            return base_err_set(err, BASE_E_BUSY, "this node cannot keep another database");
+        detach(repl, r);
+        repli_keeper_serve(k, r);
+        return BASE_OK;
+    }
+
+    /* If all replicas seem to be down, the report of liveness may be outdated. */
+    size_t at = call->replica;
+    for (unsigned i = 0; i < replicas->count; i++, at++)
+        if (repl_is_alive(repl,
+                          repl->ring->members[replicas->members[at % replicas->count]].host_id))
+            break;
+    repli_keeper_forward(repl, r, replicas->members[at % replicas->count]);
+    return BASE_OK;
+}
+
+/* Returns NULL if the node is overloaded. */
+static struct repli_keeper_request *new_request(struct repl *repl, size_t len)
+{
+    struct repli_keeper_request *r = calloc(1, sizeof *r);
+    if (!r || !repli_admit(repl, len + REQUEST_OVERHEAD_BYTES)) {
+        free(r);
+        return NULL;
+    }
+
+    r->arrived_ns = repli_uptime(repl);
+    TAILQ_INSERT_TAIL(&repl->keepers->routed, r, link);
+    return r;
+}
+
+static void start_request(struct repl *repl, struct repli_keeper_request *r)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    if (r->call->timeout_ns > TIMEOUT_NS_MAX)
+        r->call->timeout_ns = TIMEOUT_NS_MAX;
+
+    const int rc = route(repl, r, &err);
+    if (rc != BASE_OK)
+        repli_keeper_respond(repl, r, rc, base_slice_str(err.text));
+}
+
+void repl_keeper_call_start(struct repl *repl, struct repl_keeper_call *call)
+{
+    repli_event_begin(repl);
+    struct repli_keeper_request *r = new_request(repl, call->request.len);
+    if (!call->client)
+        call->client = base_get_le64(repl->config.host_id.bytes);
+
+    if (r) {
+        r->call = call;
+        start_request(repl, r);
+    } else {
+        finish_call(call, BASE_E_OVERLOADED, BASE_SLICE_LIT(REPLI_WRITE_OVERLOADED));
+    }
+    repli_event_end(repl);
+}
+
+static void handle(struct repl *repl, struct repl_inbound *in)
+{
+    struct base_reader body = base_reader(in->message.body);
+    struct repl_keeper_call call = {.timeout_ns = in->deadline_ns - repli_now(repl)};
+    uint8_t hops;
+    if (!base_get_uuid(&body, &call.table_id) || !base_get_u64le(&body, &call.epoch) ||
+        !base_get_u64le(&body, &call.client) || !base_get_u8(&body, &hops)) {
+        repli_refuse(repl, in, BASE_E_INVALID, "malformed message");
+        return;
+    }
+
+    call.request = base_slice(body.next, base_reader_left(&body));
+    struct repli_keeper_request *r = new_request(repl, call.request.len);
+    if (!r) {
+        repli_refuse(repl, in, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
+        return;
+    }
+
+    r->own_call = call;
+    r->call = &r->own_call;
+    r->in = in;
+    r->hops = hops;
+    start_request(repl, r);
+}
+
+/* Life cycle. */
+
+static int open_keepers(struct repl *repl, struct base_err *err)
+{
+    if (!(repl->keepers = calloc(1, sizeof *repl->keepers)))
+        return base_err_no_memory(err, "cluster: keepers");
+    TAILQ_INIT(&repl->keepers->routed);
+    repli_standing_observe(repl, release_early_replies);
+    return BASE_OK;
+}
+
+static void reset_keepers(struct repl *repl)
+{
+    struct repli_keeper *k;
+    LIST_FOREACH (k, &repl->keepers->all, link)
+        repli_keeper_reset(k);
+}
+
+static void close_keepers(struct repl *repl)
+{
+    if (!repl->keepers)
+        return;
+
+    while (!LIST_EMPTY(&repl->keepers->all))
+        repli_keeper_free(LIST_FIRST(&repl->keepers->all));
+    while (!TAILQ_EMPTY(&repl->keepers->routed))
+        repli_keeper_respond(repl, TAILQ_FIRST(&repl->keepers->routed), BASE_E_UNKNOWN,
+                             BASE_SLICE_LIT("this node is shutting down"));
+    free(repl->keepers);
+    repl->keepers = NULL;
+}
+
+const struct repli_subsystem repli_keepers_subsystem = {
+    .open = open_keepers,
+    .drain = reset_keepers,
+    .close = close_keepers,
+    .handle = handle,
+    .on_epoch = reset_keepers,
+};

@@ -1,0 +1,166 @@
+/* The state of a keeper, and the functions that the files of this directory share. README.md has the
+ * invariants. All times are from repli_uptime(). */
+#ifndef REPLICATION_KEEPER_KEEPER_PRIVATE_H
+#define REPLICATION_KEEPER_KEEPER_PRIVATE_H
+
+#include "model/database/messages.h"
+#include "model/database/rows.h"
+#include "replication/paxos/standing.h"
+
+#define REPLI_KEEPER_MS UINT64_C(1000000) /* in nanoseconds */
+/* The most leases, and the most writers, that one keeper knows. */
+enum { REPLI_KEEPER_CLIENTS_MAX = 4096 };
+
+/* A client's request, from its arrival to its reply. A keeper holds it, or it is being forwarded. */
+struct repli_keeper_request {
+    TAILQ_ENTRY(repli_keeper_request) link;
+    struct repli_keeper *keeper; /* NULL while it is in repli_keepers.routed */
+    struct repl_keeper_call *call;
+    struct repl_inbound *in;          /* NULL unless it is from a peer */
+    struct repl_keeper_call own_call; /* what `call` then points to */
+    struct repli_call rpc;
+    /* If not 0, the reply is valid only once the replica that has sent the request has accepted this
+     * ballot. That replica keeps the reply in `early_reply` until then. */
+    uint64_t ballot;
+    struct base_buf early_reply;
+    struct repli_timer timer;
+    uint8_t hops; /* how often it has been sent */
+
+    struct model_db_request body;
+    uint64_t arrived_ns, due_ns; /* an AWAIT or a WATCH is answered when it is due */
+    uint64_t round_count;        /* of the standing ballot, on arrival */
+};
+TAILQ_HEAD(repli_keeper_requests, repli_keeper_request);
+
+/* A connection that has recently asked for the turn or used it. */
+struct repli_writer {
+    struct dbi_ticket ticket; /* its earlier tickets are over */
+    bool waits;               /* the ticket is yet to enter the state's queue */
+    uint64_t since_ns, expires_ns;
+};
+
+struct repli_lease {
+    uint64_t id, client, until_ns;
+    bool is_recalled, has_ended;
+};
+
+/* A row that the keeper has read or written. It is empty if that is unknown or missing. */
+struct repli_keeper_row {
+    struct base_buf data;
+    uint64_t ballot; /* under which it was written, or 0 if it was read */
+    int64_t ts_us;
+};
+
+struct repli_keeper {
+    LIST_ENTRY(repli_keeper) link;
+    struct repl *repl;
+    struct base_uuid table_id;
+    struct base_slice pkey; /* of the head */
+    struct model_db_key pkey_bytes;
+    const struct model_table *table; /* of the present schema; NULL once it is unusable */
+    struct repli_standing *standing;
+    struct repli_timer timer;
+    uint64_t now_ns, wake_ns; /* of the step in progress, and when the next one is due */
+    bool is_stepping, needs_step;
+    uint64_t used_ns; /* when the latest request arrived */
+    struct repli_keeper_requests requests;
+
+    /* The head. These are valid while the keeper has a ballot that is not broken. */
+    struct repli_keeper_row rows[DB_SLOT_LOG + DB_LOG_COMMITS_MAX];
+    struct dbi_state state, next; /* `next` is being drafted or written */
+    struct dbi_arrivals arrivals;
+    uint8_t encoded[DBI_REGISTER_BYTES_MAX];
+    struct repli_keeper_request *swapper; /* whose write is in progress, or NULL */
+    uint64_t
+        idle_until_ns; /* if not 0, the holder is between transactions and can be removed then */
+
+    struct repli_writer *writers; /* by `since_ns` */
+    size_t writer_count, writer_capacity;
+
+    struct repli_lease *leases;
+    size_t lease_count, lease_capacity;
+    uint64_t quiet_until_ns; /* no lease is granted until then, because a commit is expected */
+    uint64_t blocked_ns;     /* since when a write has been waiting for leases, or 0 */
+    /* What clients owe for delaying writes, by their hash. The debt is repaid at `until_ns`. */
+    struct repli_debt {
+        uint64_t until_ns, earlier_ns, blocked_ns;
+    } debts[64];
+};
+
+struct repli_keepers {
+    LIST_HEAD(, repli_keeper) all;
+    size_t count, row_bytes;
+    struct repli_keeper_requests routed; /* those that no keeper of this node holds */
+};
+
+/* Makes the step in progress schedule another one no later than `at_ns`. */
+static inline void repli_keeper_wake_at(struct repli_keeper *k, uint64_t at_ns)
+{
+    k->wake_ns = at_ns < k->wake_ns ? at_ns : k->wake_ns;
+}
+
+/* calls.c */
+
+/* Returns the table if it is a head that a keeper can serve, and otherwise NULL. */
+const struct model_table *repli_keeper_find_head(const struct repl *repl, struct base_uuid id);
+/* Returns the replicas of the head, or NULL if memory is exhausted. */
+const struct ring_set *repli_keeper_get_replicas(struct repl *repl, const struct model_table *head);
+/* These take a request away from its keeper. The first ends it with a reply or with an error. */
+void repli_keeper_respond(struct repl *repl, struct repli_keeper_request *r, int rc,
+                          struct base_slice reply_or_text);
+void repli_keeper_forward(struct repl *repl, struct repli_keeper_request *r, size_t member);
+
+/* keeper.c */
+
+/* Returns this node's keeper for the head, which may be new, or NULL if it cannot have one. */
+struct repli_keeper *repli_keeper_find(struct repl *repl, const struct model_table *head);
+/* Takes a request, and may end it before returning. */
+void repli_keeper_serve(struct repli_keeper *k, struct repli_keeper_request *r);
+/* Breaks the ballot after a change of the schema or the ring, or to shut down. */
+void repli_keeper_reset(struct repli_keeper *k);
+void repli_keeper_free(struct repli_keeper *k);
+
+/* rows.c */
+
+/* Starts to acquire the ballot and to read the registers. */
+void repli_keeper_acquire(struct repli_keeper *k);
+/* Takes the rows of the acquisition. Returns false if they are unusable. */
+bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows);
+/* Starts to write a register, and the next row of the log unless `commit` is empty. */
+void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_slice data,
+                        struct base_slice commit);
+/* Frees the rows from `slot` on, except those that are not durable if `keeps_pending` is set. */
+void repli_keeper_drop_rows(struct repli_keeper *k, unsigned slot, bool keeps_pending);
+/* Adds the registers to a reply, and unless `after` is 0 the commits from there to `tip`. */
+void repli_keeper_put_rows(const struct repli_keeper *k, const struct dbi_tip *tip, uint64_t after,
+                           struct base_buf *out);
+
+/* queue.c */
+
+/* Records what a new request says of its writer. */
+void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_request *r);
+/* Sets k->next to the state that `r` asks for, or that the queue needs if `r` is NULL. Returns
+ * false if the request's state is invalid. */
+bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_request *r);
+/* Replaces k->state by k->next, which has been written for `r`. That may be NULL. */
+void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_request *r);
+bool repli_keeper_is_holder(const struct repli_keeper *k, const struct dbi_ticket *ticket);
+size_t repli_keeper_count_waiters(const struct repli_keeper *k);
+/* Returns model_db_reply.position. */
+uint64_t repli_keeper_get_position(const struct repli_keeper *k, const struct dbi_ticket *ticket);
+/* Adds the row MODEL_DB_SLOT_NAMES to a reply. */
+void repli_keeper_put_names(const struct repli_keeper *k, struct base_buf *out);
+
+/* leases.c */
+
+/* Returns the lease with this ID, or NULL. The pointer is valid until the next of these calls. */
+struct repli_lease *repli_keeper_find_lease(struct repli_keeper *k, uint64_t id);
+/* Grants or extends the lease that `r` asks for, if it may. Returns model_db_reply.lease_ns. */
+uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_request *r);
+void repli_keeper_end_lease(struct repli_keeper *k, uint64_t id);
+void repli_keeper_expire_leases(struct repli_keeper *k);
+/* Recalls all leases, and grants no new ones for a while. Returns true if none is left. Otherwise,
+ * if `blocks` is set, their clients are charged for the time until they end. */
+bool repli_keeper_recall(struct repli_keeper *k, bool blocks);
+
+#endif

@@ -1,0 +1,102 @@
+/* The leases that a keeper grants to readers. Each is a part of the keeper's own lease. */
+#include "replication/keeper/keeper_private.h"
+#include "replication/replication.h"
+
+/* A transaction that lasts longer than this renews its turn, and readers get leases again. */
+#define QUIET_NS (50 * REPLI_KEEPER_MS)
+/* A delay of d costs a client d * d / DEBT_SCALE_NS, which is 20 s for a whole lease. The allowance
+ * covers one such delay, so that the death of one process costs the rest of its role nothing. */
+#define DEBT_SCALE_NS (2 * REPLI_KEEPER_MS)
+#define DEBT_ALLOWED_NS (21000 * REPLI_KEEPER_MS)
+
+struct repli_lease *repli_keeper_find_lease(struct repli_keeper *k, uint64_t id)
+{
+    for (size_t i = 0; id && i < k->lease_count; i++)
+        if (k->leases[i].id == id)
+            return &k->leases[i];
+    return NULL;
+}
+
+static struct repli_debt *get_debt(struct repli_keeper *k, uint64_t client)
+{
+    return &k->debts[client % BASE_COUNT(k->debts)];
+}
+
+uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_request *r)
+{
+    const uint64_t until_ns = k->standing->lease_until_ns, client = r->call->client;
+    const bool is_for_holder = r->body.kind == MODEL_DB_SWAP;
+    if (!r->body.lease || k->standing->is_broken || r->call->epoch < repl_epoch(k->repl) ||
+        until_ns <= k->now_ns ||
+        (is_for_holder ? !k->idle_until_ns : k->now_ns < k->quiet_until_ns) ||
+        get_debt(k, client)->until_ns > k->now_ns + DEBT_ALLOWED_NS)
+        return 0;
+
+    struct repli_lease *lease = repli_keeper_find_lease(k, r->body.lease);
+    if (!lease) {
+        if (r->body.kind == MODEL_DB_WATCH || k->lease_count == REPLI_KEEPER_CLIENTS_MAX ||
+            base_array_reserve((void **)&k->leases, &k->lease_capacity, k->lease_count + 1,
+                               sizeof *k->leases) != BASE_OK)
+            return 0;
+        lease = &k->leases[k->lease_count++];
+        *lease = (struct repli_lease){.id = r->body.lease, .client = client};
+    }
+    if (lease->is_recalled)
+        return 0;
+
+    lease->until_ns = until_ns;
+    return until_ns - r->arrived_ns;
+}
+
+/* A lease that has ended stays until it expires, so that a late request cannot revive it. Leases
+ * that delay the same write cost their client only the longest of these delays. */
+static void end_lease(struct repli_keeper *k, struct repli_lease *lease)
+{
+    struct repli_debt *debt = get_debt(k, lease->client);
+    if (k->blocked_ns && !lease->has_ended) {
+        if (debt->blocked_ns != k->blocked_ns)
+            debt->earlier_ns = debt->until_ns > k->now_ns ? debt->until_ns : k->now_ns;
+        debt->blocked_ns = k->blocked_ns;
+
+        const uint64_t end_ns = lease->until_ns < k->now_ns ? lease->until_ns : k->now_ns;
+        const uint64_t delay_ns = end_ns > k->blocked_ns ? end_ns - k->blocked_ns : 0;
+        debt->until_ns = debt->earlier_ns + delay_ns * delay_ns / DEBT_SCALE_NS;
+    }
+    lease->is_recalled = lease->has_ended = true;
+}
+
+void repli_keeper_end_lease(struct repli_keeper *k, uint64_t id)
+{
+    struct repli_lease *lease = repli_keeper_find_lease(k, id);
+    if (lease)
+        end_lease(k, lease);
+}
+
+void repli_keeper_expire_leases(struct repli_keeper *k)
+{
+    for (size_t i = k->lease_count; i-- > 0;) {
+        if (k->leases[i].until_ns <= k->now_ns) {
+            end_lease(k, &k->leases[i]);
+            k->leases[i] = k->leases[--k->lease_count];
+        }
+    }
+}
+
+bool repli_keeper_recall(struct repli_keeper *k, bool blocks)
+{
+    bool is_clear = true;
+    k->quiet_until_ns = k->now_ns + QUIET_NS;
+    for (struct repli_lease *lease = k->leases; lease < k->leases + k->lease_count; lease++) {
+        lease->is_recalled = true;
+        if (!lease->has_ended) {
+            is_clear = false;
+            repli_keeper_wake_at(k, lease->until_ns);
+        }
+    }
+
+    if (is_clear)
+        k->blocked_ns = 0;
+    else if (blocks && !k->blocked_ns)
+        k->blocked_ns = k->now_ns;
+    return is_clear;
+}

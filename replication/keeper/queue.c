@@ -1,0 +1,208 @@
+/* The writers that wait in a keeper's memory. This queue only schedules. The turn itself is a ticket
+ * at the front of the state's queue, as for any other client, so it outlasts the keeper.
+ *
+ * The keeper adds its first waiter to each state that has none of its writers. The commit of one
+ * writer thus gives the turn to the next, and writers of plain CQL alternate with them. A renewal
+ * names the successor of a long transaction in advance, so that readers of the table can show it. */
+#include "replication/keeper/keeper_private.h"
+
+/* For how long a writer is remembered after its request has become due. This covers the time
+ * between two renewals of a turn. */
+#define ABSENCE_NS (400 * REPLI_KEEPER_MS)
+
+static struct repli_writer *find_writer(const struct repli_keeper *k, uint64_t connection)
+{
+    for (size_t i = 0; i < k->writer_count; i++)
+        if (k->writers[i].ticket.connection == connection)
+            return &k->writers[i];
+    return NULL;
+}
+
+static bool has_ticket(const struct dbi_queue *queue, const struct dbi_ticket *ticket)
+{
+    for (size_t i = 0; i < queue->count; i++)
+        if (model_db_is_same_ticket(&queue->tickets[i], ticket))
+            return true;
+    return false;
+}
+
+bool repli_keeper_is_holder(const struct repli_keeper *k, const struct dbi_ticket *ticket)
+{
+    return k->state.queue.count && model_db_is_same_ticket(k->state.queue.tickets, ticket);
+}
+
+void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_request *r)
+{
+    const struct dbi_ticket *ticket = &r->body.ticket;
+    struct repli_writer *old = find_writer(k, ticket->connection);
+    if (r->body.kind < MODEL_DB_AWAIT || !ticket->connection ||
+        (old && old->ticket.serial > ticket->serial))
+        return;
+
+    const uint64_t waited_ns = r->body.waited_ns < k->now_ns ? r->body.waited_ns : k->now_ns;
+    struct repli_writer writer = {*ticket, .since_ns = k->now_ns - waited_ns};
+    if (old && old->waits && old->ticket.serial == ticket->serial)
+        writer = *old;
+    writer.waits |= r->body.kind == MODEL_DB_AWAIT;
+    writer.expires_ns = r->due_ns + ABSENCE_NS;
+    if (repli_keeper_is_holder(k, ticket))
+        k->idle_until_ns = 0;
+
+    if (old)
+        memmove(old, old + 1, (size_t)(k->writers + --k->writer_count - old) * sizeof *old);
+    if (k->writer_count == REPLI_KEEPER_CLIENTS_MAX ||
+        base_array_reserve((void **)&k->writers, &k->writer_capacity, k->writer_count + 1,
+                           sizeof writer) != BASE_OK)
+        return;
+
+    size_t at = k->writer_count++;
+    for (; at > 0 && k->writers[at - 1].since_ns > writer.since_ns; at--)
+        k->writers[at] = k->writers[at - 1];
+    k->writers[at] = writer;
+}
+
+/* Forgets absent writers, and returns the first that is yet to enter the queue, or NULL. */
+static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
+                                                    const struct dbi_queue *queue)
+{
+    const struct repli_writer *first = NULL;
+    size_t kept = 0;
+    for (size_t i = 0; i < k->writer_count; i++) {
+        struct repli_writer *writer = &k->writers[kept];
+        *writer = k->writers[i];
+        if (writer->expires_ns <= k->now_ns)
+            continue;
+
+        kept++;
+        writer->waits = writer->waits && !has_ticket(&k->state.queue, &writer->ticket);
+        if (writer->waits && !first && !has_ticket(queue, &writer->ticket))
+            first = writer;
+    }
+    k->writer_count = kept;
+    return first;
+}
+
+/* Returns true if a writer that uses this keeper is in the queue, at position `from` or later. */
+static bool has_own_writer(const struct repli_keeper *k, const struct dbi_queue *queue, size_t from)
+{
+    for (size_t i = from; i < queue->count; i++)
+        if (find_writer(k, queue->tickets[i].connection))
+            return true;
+    return false;
+}
+
+/* Returns true if a SWAP asks to keep its ticket for the next transaction. */
+static bool asks_to_stay(const struct repli_keeper_request *r)
+{
+    return r && r->body.kind == MODEL_DB_SWAP && r->body.wait_ns;
+}
+
+bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_request *r)
+{
+    struct dbi_state *next = &k->next;
+    struct dbi_queue *queue = &next->queue;
+    struct dbi_ticket leaver = r ? r->body.ticket : (struct dbi_ticket){0};
+    const bool is_swap = r && r->body.kind == MODEL_DB_SWAP;
+    const bool has_waiters = find_first_waiter(k, &k->state.queue) != NULL;
+
+    /* A holder that has not come back may have exited. */
+    if (!r && has_waiters && k->idle_until_ns > k->now_ns) {
+        repli_keeper_wake_at(k, k->idle_until_ns);
+        *next = k->state;
+        return true;
+    }
+    if (!r && has_waiters && k->idle_until_ns) {
+        leaver = k->state.queue.tickets[0];
+        leaver.serial++;
+    }
+
+    if (!is_swap)
+        model_db_draft_state(&k->state, &k->arrivals, leaver, next);
+    else if (model_db_register_decode(DB_SLOT_STATE, r->body.data, next) != BASE_OK ||
+             next->admitted != k->arrivals.version)
+        return false;
+
+    /* A pause can cost a writer a turn that it has kept, so only a lone writer may keep one. */
+    if (asks_to_stay(r) && queue->count && (k->writer_count > 1 || queue->count > 1))
+        queue->count--;
+
+    const struct repli_writer *first = find_first_waiter(k, queue);
+    const bool adds = first && next->database_id && queue->count < DBI_QUEUE_MAX &&
+                      !has_own_writer(k, queue, is_swap && next->renewed_ms);
+    if (adds)
+        queue->tickets[queue->count++] = first->ticket;
+
+    /* Admitting arrivals is no reason to write, because that would fail the holder's next swap. */
+    const uint64_t writer_count = k->state.queue.count + (k->arrivals.version - k->state.admitted);
+    if (!is_swap && !adds && queue->count == writer_count)
+        *next = k->state;
+    next->version = k->state.version;
+    return true;
+}
+
+void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_request *r)
+{
+    const struct dbi_state *next = &k->next;
+    const bool is_new_turn =
+        next->queue.count && (!repli_keeper_is_holder(k, next->queue.tickets) ||
+                              next->tip.sequence != k->state.tip.sequence);
+    const bool is_checkpoint = next->tip.base.sequence != k->state.tip.base.sequence;
+
+    /* Waiters prepare for a checkpoint, and call their busy handlers during a long transaction. */
+    struct repli_keeper_request *waiting;
+    if (is_checkpoint || (next->renewed_ms && !k->state.renewed_ms))
+        TAILQ_FOREACH (waiting, &k->requests, link)
+            if (waiting->body.kind == MODEL_DB_AWAIT)
+                waiting->due_ns = 0;
+
+    struct repli_writer *holder =
+        k->state.queue.count ? find_writer(k, k->state.queue.tickets[0].connection) : NULL;
+    if (holder && r && r->body.kind == MODEL_DB_SWAP &&
+        repli_keeper_is_holder(k, &r->body.ticket) &&
+        holder->ticket.serial == r->body.ticket.serial &&
+        !has_ticket(&next->queue, &holder->ticket)) {
+        holder->ticket.serial++; /* so that a late AWAIT does not queue the ticket again */
+        holder->waits = false;
+    }
+
+    k->state = *next;
+    k->idle_until_ns = asks_to_stay(r) && repli_keeper_is_holder(k, &r->body.ticket)
+                           ? k->now_ns + r->body.wait_ns
+                           : 0;
+    if (is_checkpoint)
+        repli_keeper_drop_rows(k, DB_SLOT_LOG, true);
+
+    /* The readers give up their leases while the new holder runs its transaction. */
+    if (is_new_turn)
+        (void)repli_keeper_recall(k, false);
+    else if (!next->queue.count)
+        k->quiet_until_ns = 0;
+}
+
+uint64_t repli_keeper_get_position(const struct repli_keeper *k, const struct dbi_ticket *ticket)
+{
+    uint64_t position = k->state.queue.count ? k->state.queue.count : 1;
+    for (const struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++) {
+        if (w->waits && model_db_is_same_ticket(&w->ticket, ticket))
+            return position;
+        position += w->waits;
+    }
+    return 0;
+}
+
+size_t repli_keeper_count_waiters(const struct repli_keeper *k)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < k->writer_count; i++)
+        count += k->writers[i].waits;
+    return count;
+}
+
+void repli_keeper_put_names(const struct repli_keeper *k, struct base_buf *out)
+{
+    base_buf_add_varint(out, MODEL_DB_SLOT_NAMES);
+    base_buf_add_varint(out, repli_keeper_count_waiters(k) * DB_NAME_SIZE);
+    for (size_t i = 0; i < k->writer_count; i++)
+        if (k->writers[i].waits)
+            base_buf_add(out, k->writers[i].ticket.client, DB_NAME_SIZE);
+}

@@ -1,0 +1,167 @@
+/* The keeper's copy of the head: the registers, and the commits that it has written. Each write
+ * repeats the rows that are not yet durable in the table (repli_standing_propose()). */
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/row/row.h"
+#include "replication/keeper/keeper_private.h"
+
+/* Beyond this, the keepers of a node drop the commits that readers can fetch from the table. */
+#define CACHED_BYTES_MAX ((size_t)32 << 20)
+/* Beyond this, it is cheaper to acquire a new ballot than to repeat the rows. */
+#define REPEATED_BYTES_MAX ((size_t)1 << 20)
+
+static int set_row(struct repli_keeper *k, size_t slot, struct base_slice data, uint64_t ballot)
+{
+    struct repli_keeper_row *row = &k->rows[slot];
+    k->repl->keepers->row_bytes -= row->data.len;
+    base_buf_fini(&row->data);
+
+    *row = (struct repli_keeper_row){.ballot = ballot, .ts_us = k->standing->newest_us};
+    base_buf_init(&row->data, SIZE_MAX / 2);
+    const int rc = base_buf_put_slice(&row->data, data);
+    k->repl->keepers->row_bytes += row->data.len;
+    return rc;
+}
+
+void repli_keeper_drop_rows(struct repli_keeper *k, unsigned slot, bool keeps_pending)
+{
+    const uint64_t durable = keeps_pending ? repli_standing_get_durable(k->standing) : UINT64_MAX;
+    for (; slot < BASE_COUNT(k->rows); slot++)
+        if (k->rows[slot].data.len && k->rows[slot].ballot <= durable)
+            (void)set_row(k, slot, (struct base_slice){0}, 0);
+}
+
+/* Reading. */
+
+void repli_keeper_acquire(struct repli_keeper *k)
+{
+    static const struct {
+        enum model_condition_kind kind;
+        enum db_slot slot;
+    } never[] = {{MODEL_CONDITION_EXISTS, DB_SLOT_STATE},
+                 {MODEL_CONDITION_NOT_EXISTS, DB_SLOT_STATE},
+                 {MODEL_CONDITION_FETCH, DB_SLOT_ARRIVALS},
+                 {MODEL_CONDITION_FETCH, DB_SLOT_HISTORY}};
+    uint8_t bytes[BASE_COUNT(never) * 2 * sizeof(struct model_db_key)];
+    struct base_buf conditions = base_buf_fixed(bytes, sizeof bytes);
+    struct model_db_key key;
+
+    base_buf_add_varint(&conditions, BASE_COUNT(never));
+    for (size_t i = 0; i < BASE_COUNT(never); i++) {
+        const struct base_slice ckey =
+            model_db_encode_key(k->table, never[i].slot, MODEL_KEY_AT, &key);
+        base_buf_record(&conditions, model_condition_put_row(&conditions, never[i].kind, ckey));
+    }
+    const int rc = base_buf_end(&conditions);
+    BASE_ASSERT(rc == BASE_OK);
+
+    repli_keeper_drop_rows(k, 0, false);
+    repli_standing_acquire(k->repl, k->standing, base_buf_view(&conditions));
+}
+
+static bool decode_register(const struct repli_keeper *k, enum db_slot slot, void *value,
+                            size_t size)
+{
+    memset(value, 0, size);
+    return !k->rows[slot].data.len ||
+           model_db_register_decode(slot, base_buf_view(&k->rows[slot].data), value) == BASE_OK;
+}
+
+bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows)
+{
+    struct base_reader in = base_reader(rows);
+    struct base_slice ckey, row, data;
+    uint64_t count, slot;
+    if (!k->table || !base_get_varint(&in, &count))
+        return false;
+
+    while (base_get_bytes(&in, &ckey) && base_get_bytes(&in, &row))
+        if (!model_db_decode_row(k->table, ckey, row, &slot, &data) || slot >= DB_SLOT_LOG ||
+            !data.len || data.len > DBI_REGISTER_BYTES_MAX || set_row(k, slot, data, 0) != BASE_OK)
+            return false;
+
+    k->idle_until_ns = 0;
+    return k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
+           decode_register(k, DB_SLOT_STATE, &k->state, sizeof k->state) &&
+           decode_register(k, DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
+           model_db_queues_agree(&k->state, &k->arrivals);
+}
+
+void repli_keeper_put_rows(const struct repli_keeper *k, const struct dbi_tip *tip, uint64_t after,
+                           struct base_buf *out)
+{
+    for (unsigned slot = 0; slot < DB_SLOT_LOG + dbi_count_logged(tip); slot++) {
+        const bool is_wanted =
+            slot < DB_SLOT_LOG || (after && tip->base.sequence + (slot - DB_SLOT_LOG) >= after);
+        if (is_wanted && k->rows[slot].data.len) {
+            base_buf_add_varint(out, slot);
+            base_buf_add_bytes(out, base_buf_view(&k->rows[slot].data));
+        }
+    }
+}
+
+/* Writing. */
+
+/* Appends a mutation of all rows that are not durable. */
+static int put_pending_rows(const struct repli_keeper *k, struct base_arena *arena,
+                            struct base_buf *out)
+{
+    const uint64_t durable = repli_standing_get_durable(k->standing);
+    size_t count = 0;
+    for (size_t slot = 0; slot < BASE_COUNT(k->rows); slot++)
+        count += k->rows[slot].ballot > durable;
+
+    struct model_mutation_row_part *parts = base_arena_alloc(arena, count * sizeof *parts);
+    struct model_db_key *keys = base_arena_alloc(arena, count * sizeof *keys);
+    if (!parts || !keys)
+        return BASE_E_NOMEM;
+
+    for (size_t slot = 0, i = 0; i < count; slot++) {
+        const struct repli_keeper_row *row = &k->rows[slot];
+        struct model_row_builder builder;
+        struct base_buf bytes;
+        if (row->ballot <= durable)
+            continue;
+
+        base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
+        BASE_TRY(model_row_begin(&builder, &bytes, row->ts_us));
+        BASE_TRY(model_row_put_value(&builder, k->table->columns[DB_COLUMN_DATA].id,
+                                     base_buf_view(&row->data)));
+        model_row_end(&builder);
+        parts[i].ckey = model_db_encode_key(k->table, slot, MODEL_KEY_AT, keys++);
+        parts[i++].row = base_buf_view(&bytes);
+    }
+
+    return model_mutation_put(out, k->table_id, k->pkey, MODEL_DELETION_NONE,
+                              (struct base_slice){0}, NULL, 0, parts, count);
+}
+
+void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_slice data,
+                        struct base_slice commit)
+{
+    struct repli_standing *standing = k->standing;
+    const int64_t now_us = repli_now_us(k->repl);
+    standing->newest_us = now_us > standing->newest_us ? now_us : standing->newest_us + 1;
+    if (k->repl->keepers->row_bytes > CACHED_BYTES_MAX)
+        repli_keeper_drop_rows(k, DB_SLOT_LOG, true);
+
+    struct base_arena arena;
+    struct base_buf mutation;
+    base_arena_init(&arena);
+    base_buf_init(&mutation, REPEATED_BYTES_MAX);
+    int rc = set_row(k, slot, data, standing->ballot);
+    if (rc == BASE_OK && commit.len)
+        rc = set_row(k, DB_SLOT_LOG + dbi_count_logged(&k->state.tip), commit, standing->ballot);
+    if (rc == BASE_OK)
+        rc = put_pending_rows(k, &arena, &mutation);
+
+    /* After a failure, the request is tried again under the next ballot. */
+    if (rc == BASE_OK) {
+        repli_standing_propose(k->repl, standing, base_buf_view(&mutation));
+    } else {
+        standing->is_broken = k->needs_step = true;
+        k->swapper = NULL;
+    }
+    base_buf_fini(&mutation);
+    base_arena_fini(&arena);
+}

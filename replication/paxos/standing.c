@@ -1,0 +1,343 @@
+/* The proposer's side of a standing ballot (standing.h). The acceptor's is in acceptor.c.
+ *
+ * Invariants:
+ *  1. A majority has promised `ballot` to this proposer, and no value is open below it except this
+ *     proposer's own. Each ballot carries at most one value, and none after a failure.
+ *  2. The lease counts from before the request was sent, and the acceptors' from its receipt. */
+#include "replication/paxos/standing.h"
+
+#include <stdlib.h>
+
+#include "base/consistency.h"
+#include "model/database/messages.h"
+#include "model/row/mutation.h"
+#include "replication/paxos/paxos_private.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+#define COURTESY_STEP_NS UINT64_C(50000000)
+#define RIVALRY_NS UINT64_C(2000000000)
+#define FULL_NS UINT64_C(10000000000)
+
+struct standing {
+    struct repli_standing public;
+    struct repl *repl;
+    struct repli_instance *instance; /* this node's acceptor, which `busy` keeps allocated */
+    struct base_arena arena;         /* is reset by each acquisition */
+    struct repl_write acquisition;
+    struct repli_round round;
+    struct repli_timer deadline;
+    uint64_t started_ns;
+    struct base_uuid assumed; /* the argument of repli_standing_lacks_only() */
+    unsigned interruptions;   /* of other proposers, since one has last had a value accepted */
+};
+
+static struct standing *get_standing(const struct repli_standing *public)
+{
+    return (struct standing *)(uintptr_t) public;
+}
+
+static void begin_phase(struct standing *s, enum repli_standing_phase phase)
+{
+    s->public.phase = phase;
+    s->public.round_count++;
+    s->repl->client_requests += phase == REPLI_STANDING_WRITING;
+    s->public.began_ns = repli_uptime(s->repl);
+    s->started_ns = repli_now(s->repl);
+    s->round.deadline_ns = s->started_ns + s->repl->config.conditional_timeout_ns;
+}
+
+/* Ends the phase. A failure breaks the ballot, unless there is none yet. */
+static void end_phase(struct standing *s, const struct base_err *result, struct base_slice rows)
+{
+    const enum repli_standing_phase phase = s->public.phase;
+    const bool has_ballot = result->code == BASE_OK || phase != REPLI_STANDING_ACQUIRING;
+    repli_timer_disarm(s->repl, &s->deadline);
+
+    s->public.phase = has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE;
+    s->public.is_broken |= result->code != BASE_OK;
+    if (result->code == BASE_OK)
+        s->public.confirmed = s->public.round_count;
+    if (phase == REPLI_STANDING_WRITING)
+        repli_count_write_result(s->repl, result->code, &s->repl->stats.conditional_latency,
+                                 s->started_ns);
+    s->public.done(s->repl, s->public.ctx, phase, result, rows);
+}
+
+static void fail_phase(struct standing *s, int rc, const char *text)
+{
+    struct base_err err;
+    base_err_set(&err, rc, "%s", text);
+    end_phase(s, &err, (struct base_slice){0});
+}
+
+/* Appends a mutation of the partition that has no rows. */
+static int put_mutation(const struct standing *s, struct model_deletion deletion,
+                        struct base_buf *out)
+{
+    return model_mutation_put(out, s->round.table_id, s->round.pkey, deletion,
+                              (struct base_slice){0}, NULL, 0, NULL, 0);
+}
+
+/* Acquiring. */
+
+static void finish_acquisition(struct repl_write *write)
+{
+    struct standing *s = write->ctx;
+    struct repl_outcome outcome = {0};
+    if (write->outcome.rc != BASE_E_CONDITION) {
+        fail_phase(s, BASE_E_UNAVAILABLE, write->outcome.err.text);
+        return;
+    }
+
+    if (repli_round_plan(s->repl, &s->round, &s->arena, BASE_CL_ONE, false, &outcome) == BASE_OK)
+        end_phase(s, &outcome.err, write->current);
+    else
+        fail_phase(s, BASE_E_UNAVAILABLE, outcome.err.text);
+}
+
+/* The acquisition is a conditional deletion of the partition whose conditions never hold. It thus
+ * writes nothing, but learns the timestamp that would supersede all rows. */
+void repli_standing_acquire(struct repl *repl, struct repli_standing *public,
+                            struct base_slice conditions)
+{
+    struct standing *s = get_standing(public);
+    struct base_buf mutation;
+    BASE_ASSERT(public->phase == REPLI_STANDING_NONE);
+    repli_round_close(repl, &s->round);
+    base_arena_reset(&s->arena);
+    base_buf_init_in_arena(&mutation, &s->arena, SIZE_MAX / 2);
+
+    public->is_broken = false;
+    begin_phase(s, REPLI_STANDING_ACQUIRING);
+    if (base_arena_copy(&s->arena, conditions, &conditions) != BASE_OK ||
+        put_mutation(s, (struct model_deletion){repli_now_us(repl), repli_now_s(repl)},
+                     &mutation) != BASE_OK) {
+        fail_phase(s, BASE_E_NOMEM, "out of memory");
+        return;
+    }
+
+    /* The new ballot must exceed those with which a restarted acceptor has refused the old one. */
+    (void)repli_paxos_pick_ballot(repl, s->round.highest_rejected);
+    s->acquisition = (struct repl_write){.spec = {.mutations = base_buf_view(&mutation),
+                                                  .mutation_count = 1,
+                                                  .condition = conditions,
+                                                  .consistency = BASE_CL_ONE},
+                                         .done = finish_acquisition,
+                                         .ctx = s};
+    repli_proposal_acquire(repl, &s->acquisition, s->round.deadline_ns, public);
+}
+
+/* Proposing. */
+
+static bool has_leased(const struct repli_vote *vote)
+{
+    return repli_vote_agreed(vote) && vote->promise.is_leased;
+}
+
+static bool is_agreed_or_assumed(const struct repli_vote *vote)
+{
+    const struct standing *s = BASE_CONTAINER(vote->of, struct standing, round);
+    return repli_is_self(s->repl, vote->host_id) ? repli_vote_agreed(vote)
+                                                 : base_uuid_equal(vote->host_id, s->assumed);
+}
+
+bool repli_standing_lacks_only(const struct repli_standing *public, struct base_uuid host_id)
+{
+    struct standing *s = get_standing(public);
+    s->assumed = host_id;
+    return public->phase == REPLI_STANDING_WRITING &&
+           repli_round_is_met(s->repl, &s->round, &s->round.serial, is_agreed_or_assumed);
+}
+
+static void find_messenger(struct standing *s)
+{
+    s->public.messenger = (struct base_uuid){0};
+    for (const struct repli_vote *v = s->round.votes; v < s->round.votes + s->round.vote_count; v++)
+        if (repli_vote_agreed(v) && !repli_is_self(s->repl, v->host_id) &&
+            repli_standing_lacks_only(&s->public, v->host_id))
+            s->public.messenger = v->host_id;
+}
+
+static void check_votes(struct repl *repl, struct repli_round *r)
+{
+    struct standing *s = BASE_CONTAINER(r, struct standing, round);
+    struct repli_standing *public = &s->public;
+    if (public->phase != REPLI_STANDING_RENEWING && public->phase != REPLI_STANDING_WRITING)
+        return;
+
+    public->is_broken |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
+    if (repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)) {
+        if (repli_round_is_met(repl, r, &r->serial, has_leased))
+        public->lease_until_ns = public->began_ns + model_db_shorten_lease(MODEL_DB_LEASE_NS);
+        if (public->phase == REPLI_STANDING_WRITING) {
+            find_messenger(s);
+            repli_paxos_commit(repl, r);
+            public->ballot += REPLI_BALLOT_NODE_SLOTS;
+        }
+        struct base_err success;
+        base_err_clear(&success);
+        end_phase(s, &success, (struct base_slice){0});
+    } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
+        if (r->has_full_replica)
+        public->full_until_ns = repli_uptime(repl) + FULL_NS;
+        fail_phase(s, BASE_E_UNKNOWN, "too few replicas have accepted the keeper's ballot");
+    } else if (public->phase == REPLI_STANDING_WRITING &&
+               repli_round_count_votes(r, REPLI_VOTE_AGREED)) {
+        repli_timer_arm_after(repl, public->wake, 0);
+    }
+}
+
+static void on_deadline(struct repl *repl, struct repli_timer *timer)
+{
+    (void)repl;
+    fail_phase(BASE_CONTAINER(timer, struct standing, deadline), BASE_E_TIMEOUT,
+               "timed out waiting for the replicas to agree");
+}
+
+/* Sends a value under the ballot. An empty mutation is replaced by one that names the partition. */
+static int send_value(struct standing *s, enum repl_verb verb, struct base_slice mutation)
+{
+    struct base_buf value;
+    base_buf_init(&value, SIZE_MAX / 2);
+    base_buf_record(&value, mutation.len
+                                ? model_mutations_put_with_epoch(&value, mutation, s->round.epoch)
+                                : put_mutation(s, MODEL_DELETION_NONE, &value));
+    base_buf_add_le64(&value, s->public.ballot);
+
+    int rc = base_buf_end(&value);
+    s->round.ballot = s->public.ballot;
+    s->round.has_full_replica = false;
+    if (rc == BASE_OK)
+        rc = repli_round_send_value(s->repl, &s->round, verb, base_buf_view(&value));
+    base_buf_fini(&value);
+    return rc;
+}
+
+void repli_standing_propose(struct repl *repl, struct repli_standing *public,
+                            struct base_slice mutation)
+{
+    struct standing *s = get_standing(public);
+    BASE_ASSERT(public->phase == REPLI_STANDING_READY || public->phase == REPLI_STANDING_RENEWING);
+    BASE_ASSERT(!public->is_broken); /* invariant 1 */
+
+    begin_phase(s, mutation.len ? REPLI_STANDING_WRITING : REPLI_STANDING_RENEWING);
+    repli_timer_arm(repl, &s->deadline, s->round.deadline_ns);
+    if (send_value(s, mutation.len ? REPL_VERB_PAXOS_CHAIN : REPL_VERB_PAXOS_RENEW, mutation))
+        fail_phase(s, BASE_E_NOMEM, "out of memory");
+}
+
+uint64_t repli_standing_get_durable(const struct repli_standing *public)
+{
+    return get_standing(public)->instance->done;
+}
+
+void repli_standing_release(struct repl *repl, struct repli_standing *public)
+{
+    struct standing *s = get_standing(public);
+    BASE_ASSERT(public->phase == REPLI_STANDING_READY || public->phase == REPLI_STANDING_RENEWING);
+    public->phase = REPLI_STANDING_NONE;
+    public->lease_until_ns = 0;
+    repli_timer_disarm(repl, &s->deadline);
+
+    /* If this fails, the lease expires. */
+    s->round.deadline_ns = repli_now(repl) + MODEL_DB_LEASE_NS;
+    (void)send_value(s, REPL_VERB_PAXOS_RELEASE, (struct base_slice){0});
+}
+
+/* Other proposers. */
+
+void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
+                              enum repli_interruption cause)
+{
+    struct standing *s = get_standing(i->standing);
+    if (!s || (s->public.phase == REPLI_STANDING_ACQUIRING && cause != REPLI_BY_WRITE))
+        return;
+
+    /* A distant proposer needs longer than the lease of its promise, so it is given ever more. */
+    const uint64_t now_ns = repli_uptime(repl);
+    if (cause == REPLI_BY_ACCEPT || now_ns > s->public.rivalry_until_ns)
+        s->public.courtesy_until_ns = s->interruptions = 0;
+    if (cause == REPLI_BY_PREPARE && !s->public.is_broken)
+        s->public.courtesy_until_ns = now_ns + s->interruptions++ % 16 * COURTESY_STEP_NS;
+    if (cause != REPLI_BY_KEEPER)
+        s->public.rivalry_until_ns = now_ns + RIVALRY_NS;
+
+    s->public.is_broken = true;
+    repli_timer_arm_after(repl, s->public.wake, 0);
+}
+
+void repli_standing_note_write(struct repl *repl, struct repli_instance *i,
+                               const struct model_mutation *m)
+{
+    int64_t oldest_us, newest_us;
+    if (!model_mutation_get_timestamp_range(m, &oldest_us, &newest_us) ||
+        newest_us > i->standing->newest_us || m->range_count ||
+        !model_deletion_is_none(m->deletion))
+        repli_standing_interrupt(repl, i, REPLI_BY_WRITE);
+}
+
+bool repli_standing_has_accepted(const struct repl *repl, struct base_uuid table_id,
+                                 struct base_slice pkey, uint64_t ballot)
+{
+    const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
+    return i && i->chained == ballot;
+}
+
+void repli_standing_observe(struct repl *repl, void (*on_accepted)(struct repl *repl))
+{
+    repl->paxos->on_chained = on_accepted;
+}
+
+int repli_standing_find_other(const struct repl *repl, struct base_uuid table_id,
+                              struct base_slice pkey)
+{
+    const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
+    if (!i || i->kept_until_ns <= repli_now(repl) || repli_is_self(repl, i->keeper))
+        return -1;
+    return ring_member_find(repl->ring, i->keeper);
+}
+
+/* Life cycle. */
+
+struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid table_id,
+                                          struct base_slice pkey)
+{
+    struct standing *s = repl->paxos->loaded ? calloc(1, sizeof *s) : NULL;
+    struct repli_instance *i = s ? repli_instance_find_or_create(repl, &table_id, pkey) : NULL;
+    if (!i) {
+        free(s);
+        return NULL;
+    }
+
+    BASE_ASSERT(!i->standing);
+    i->standing = &s->public;
+    i->busy++;
+    repl->standing_count++;
+
+    s->repl = repl;
+    s->instance = i;
+    s->round = (struct repli_round){
+        .table_id = table_id, .pkey = repli_instance_pkey(i), .on_response = check_votes};
+    s->deadline.fired = on_deadline;
+    base_arena_init(&s->arena);
+    return &s->public;
+}
+
+void repli_standing_free(struct repl *repl, struct repli_standing *public)
+{
+    struct standing *s = get_standing(public);
+    BASE_ASSERT(public->phase == REPLI_STANDING_NONE || repl->closing);
+    if (public->phase == REPLI_STANDING_ACQUIRING)
+        repli_proposals_close(repl);
+    repli_round_close(repl, &s->round);
+    repli_timer_disarm(repl, &s->deadline);
+
+    s->instance->standing = NULL;
+    s->instance->busy--;
+    repl->standing_count--;
+    if (!repl->closing)
+        repli_instance_free_if_idle(repl, s->instance);
+    base_arena_fini(&s->arena);
+    free(s);
+}

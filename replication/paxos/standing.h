@@ -1,0 +1,79 @@
+/* A standing ballot, with which one replica writes a partition in a single round trip, and knows its
+ * rows without any (docs/decisions/0147). Only the heads of replicated databases use one.
+ *
+ * An acceptor that accepts such a ballot promises the next one in the same step. It also grants a
+ * lease, during which it promises nothing to anyone else. While a majority has granted the lease,
+ * no other value can be chosen. The safety of a write does not depend on the lease. */
+#ifndef REPLICATION_PAXOS_STANDING_H
+#define REPLICATION_PAXOS_STANDING_H
+
+#include "replication/core/core.h"
+
+enum repli_standing_phase {
+    REPLI_STANDING_NONE,
+    REPLI_STANDING_ACQUIRING,
+    REPLI_STANDING_READY,
+    REPLI_STANDING_RENEWING,
+    REPLI_STANDING_WRITING,
+};
+
+/* The owner sets the first three members and reads the others. Times are from repli_uptime(). */
+struct repli_standing {
+    /* Reports the end of a phase, possibly before the function that began it has returned. After
+     * an acquisition, `rows` has the rows that its conditions name (model/row/condition.h). A write
+     * that has failed may still take effect. */
+    void (*done)(struct repl *repl, void *ctx, enum repli_standing_phase phase,
+                 const struct base_err *result, struct base_slice rows);
+    void *ctx;
+    struct repli_timer *wake; /* is armed by each vote, and when someone else appears */
+
+    enum repli_standing_phase phase;
+    /* The ballot or the rows are outdated, or another proposer waits. The owner must release the
+     * ballot as soon as nobody relies on its lease. */
+    bool is_broken;
+    /* The rounds that have begun, and the number of the latest that has succeeded. That one proves
+     * that the owner's rows were current at some instant after it began. */
+    uint64_t round_count, confirmed;
+    uint64_t began_ns, lease_until_ns; /* the start of the latest round, and the end of the lease */
+    uint64_t ballot;                   /* of the next write */
+    struct base_uuid messenger;        /* the one peer that completed the latest write, or zeros */
+    int64_t newest_us;                 /* no timestamp in the partition exceeds this */
+    uint64_t rivalry_until_ns;         /* another proposer is likely to come back until then */
+    uint64_t courtesy_until_ns;        /* it should be left to finish until then */
+    uint64_t full_until_ns;            /* full disks are likely to refuse writes until then */
+};
+
+/* Returns a struct without a ballot, or NULL if memory or the limit on instances is exhausted. This
+ * node must have no other for the partition. */
+struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid table_id,
+                                          struct base_slice pkey);
+/* The phase must be NONE, unless the module is closing. Does not release a lease. */
+void repli_standing_free(struct repl *repl, struct repli_standing *s);
+
+/* Obtains a ballot and reads rows, after completing any open value. `conditions` must never hold,
+ * and are copied. The phase must be NONE. */
+void repli_standing_acquire(struct repl *repl, struct repli_standing *s,
+                            struct base_slice conditions);
+/* Proposes a mutation, or only confirms the ballot if that is empty. Both renew the lease. The
+ * phase must be READY or RENEWING. The acceptors replace their previous value, so the mutation must
+ * repeat all rows that were written under a ballot above repli_standing_get_durable(). */
+void repli_standing_propose(struct repl *repl, struct repli_standing *s,
+                            struct base_slice mutation);
+uint64_t repli_standing_get_durable(const struct repli_standing *s);
+/* Returns true if the write in progress is chosen as soon as this member has accepted it. */
+bool repli_standing_lacks_only(const struct repli_standing *s, struct base_uuid host_id);
+/* Gives up the ballot and the lease. The phase must be READY or RENEWING. */
+void repli_standing_release(struct repl *repl, struct repli_standing *s);
+
+/* The acceptor's side. */
+
+/* Returns true if this acceptor has durably accepted the standing ballot, and none since. */
+bool repli_standing_has_accepted(const struct repl *repl, struct base_uuid table_id,
+                                 struct base_slice pkey, uint64_t ballot);
+/* Has `on_accepted` called whenever that may have become true. */
+void repli_standing_observe(struct repl *repl, void (*on_accepted)(struct repl *repl));
+/* Returns the other member that has just used a standing ballot for the partition, or -1. */
+int repli_standing_find_other(const struct repl *repl, struct base_uuid table_id,
+                              struct base_slice pkey);
+
+#endif
