@@ -139,6 +139,9 @@ void repli_keeper_put_rows(const struct repli_keeper *k, const struct dbi_tip *t
 
 /* Records what a new request says of its writer. */
 void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_request *r);
+/* Keeps only those writers waiting whose AWAIT the keeper holds. The others may have had their turn
+ * while it had no ballot. */
+void repli_keeper_confirm_waiters(struct repli_keeper *k);
 /* Sets k->next to the state that `r` asks for, or that the queue needs if `r` is NULL. Returns
  * false if the request's state is invalid. */
 bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_request *r);

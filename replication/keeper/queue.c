@@ -61,6 +61,17 @@ void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_
     k->writers[at] = writer;
 }
 
+void repli_keeper_confirm_waiters(struct repli_keeper *k)
+{
+    for (struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++) {
+        const struct repli_keeper_request *r = TAILQ_FIRST(&k->requests);
+        while (r && !(r->body.kind == MODEL_DB_AWAIT &&
+                      model_db_is_same_ticket(&r->body.ticket, &w->ticket)))
+            r = TAILQ_NEXT(r, link);
+        w->waits = w->waits && r;
+    }
+}
+
 /* Forgets absent writers, and returns the first that is yet to enter the queue, or NULL. */
 static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
                                                     const struct dbi_queue *queue)

@@ -81,6 +81,7 @@ bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows)
             return false;
 
     k->idle_until_ns = 0;
+    repli_keeper_confirm_waiters(k);
     return k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
            decode_register(k, DB_SLOT_STATE, &k->state, sizeof k->state) &&
            decode_register(k, DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
