@@ -167,7 +167,9 @@ static int route(struct repl *repl, struct repli_keeper_request *r, struct base_
 
     if (!replicas || !replicas->count || !repl_has_feature(repl, REPL_FEATURE_KEEPER))
         return base_err_set(err, BASE_E_BUSY, "the database has no keeper");
-    if (repli_write_check_allowed(repl, true, err) != BASE_OK)
+
+    /* A replica with a wrong clock serves the clients of other nodes, as it does for any write. */
+    if (repli_write_check_allowed(repl, !r->in || repl->draining, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "keeper");
 
     r->due_ns = r->arrived_ns + (r->body.kind == MODEL_DB_SWAP ? 0 : r->body.wait_ns);
