@@ -32,6 +32,7 @@
  *     for an earlier epoch. */
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "model/database/messages.h"
 #include "model/page/command.h"
 #include "model/page/page.h"
@@ -1088,6 +1089,14 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
             i && repli_paxos_has_accepted(repl, &m, base_slice(start, (size_t)(in.next - start)));
         if (i && i->standing && !is_accepted)
             repli_standing_note_write(repl, i, &m);
+
+        /* A keeper's next value can always arrive before the previous one is written. The reads that
+         * began before its arrival need only the previous one. */
+        if (i && !is_accepted && i->replaced_checksum &&
+            i->replaced_checksum == base_checksum(start, (size_t)(in.next - start))) {
+            i->undecided_ns = i->first_accepted_ns;
+            repli_paxos_resume_reads(repl, &i->reads);
+        }
         if (!is_accepted || i->written)
             continue;
 

@@ -4,6 +4,7 @@
  * accepted but not yet written to the table here (invariant 6). */
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
@@ -179,6 +180,9 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
         i->first_accepted_ns = repli_now(repl);
         i->epoch = repl_epoch(repl);
+        i->replaced_checksum = i->is_head && i->is_in_undecided_list
+                                   ? base_checksum(i->value_bytes.data, i->mutation_len)
+                                   : 0;
     }
 
     const bool is_already_written = i->written && base_slice_equal(i->value_bytes, bytes);

@@ -124,7 +124,9 @@ struct repli_instance {
     /* The instance is in repli_paxos.undecided, because its value is accepted but not yet written
      * here. */
     bool is_in_undecided_list;
-    uint64_t undecided_ns; /* the monotonic time at which it entered that list */
+    uint64_t undecided_ns; /* reads that began before this monotonic time need not wait */
+    /* For a head: the checksum of the unwritten mutation that the value has replaced, or 0. */
+    uint64_t replaced_checksum;
     /* The highest promised ballot, and the monotonic time at which its lease ends. */
     uint64_t promised, lease_until_ns;
     enum repli_rank lease_rank;
