@@ -11,6 +11,7 @@
 
 #include "base/consistency.h"
 #include "model/row/mutation.h"
+#include "model/schema/database.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "tests/lib/make_table.h"
@@ -33,6 +34,17 @@ static void require(bool holds)
         abort();
 }
 
+static const struct model_table *create_table(const char *name, const char *columns)
+{
+    const struct model_table *made = make_table(&arena, "wt", name, columns);
+    cluster_world_change(&w, &(struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                                    .keyspace = made->keyspace,
+                                                    .name = made->name,
+                                                    .table_new = made,
+                                                    .table_id = made->id});
+    return made;
+}
+
 static void begin(void)
 {
     struct cluster_options o;
@@ -48,14 +60,8 @@ static void begin(void)
     struct model_change change = make_create_keyspace(&arena, schema, "wt");
     model_schema_release(schema);
     cluster_world_change(&w, &change);
-    struct model_table *made = make_table(&arena, "wt", "rows", "p k int; c c int; r v text");
-    table = made;
-    change = (struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
-                                   .keyspace = made->keyspace,
-                                   .name = made->name,
-                                   .table_new = made,
-                                   .table_id = made->id};
-    cluster_world_change(&w, &change);
+    table = create_table("rows", "p k int; c c int; r v text");
+    create_table(MODEL_DATABASE_HEAD, "p id int; c slot int; r data blob");
     for (size_t i = 0; i < 2; i++)
         require(cluster_node_start(&w.nodes[i], &err));
     cluster_run(&w, 2 * CLUSTER_S);

@@ -36,6 +36,10 @@ caught no_refetch 1 40
 caught old_copy 1 10 old_copy
 caught unsynced 1 100 power
 caught unsynced_pages 1 100 database
+for canary in unrecalled unkept lease_forgotten slow_clock client_sleep slow_keeper trusted_clock outbid; do
+    caught $canary 1 40 database
+done
+caught unrepeated 1 200 database
 caught no_locate 1 20
 caught old_epoch 1 200
 caught pending 1 40

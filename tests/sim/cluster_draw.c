@@ -368,24 +368,99 @@ static void draw_power_scene(struct run *r, struct rng *rng, const struct settin
     r->load.logged = s->canary ? 0 : 10 + (unsigned)rng_below(rng, 20);
 }
 
-/* Configures the replicated database. Half of the runs have power cuts in the periodic mode, and
- * the others have the usual faults and changes of the topology. */
+/* Configures frequent faults that are about as long as the lease of a keeper. */
+static void draw_short_faults(struct run *r, struct rng *rng, enum cluster_canary canary)
+{
+    struct cluster_options *o = &r->world;
+    o->nodes = 3 + (unsigned)rng_below(rng, 2);
+    o->dcs = 1;
+    o->late = 0;
+    o->config.gossip_interval_ns = 200 * CLUSTER_MS;
+    o->late_max_ns = CLUSTER_S;
+    o->write_loss_permille = rng_one_in(rng, 2) ? (unsigned)rng_below(rng, 300) : 0;
+    r->faults = (struct cf_options){.every_max_ns = (1000 + rng_below(rng, 5000)) * CLUSTER_MS,
+                                    .lasts_max_ns = (500 + rng_below(rng, 3000)) * CLUSTER_MS,
+                                    .down_max = o->nodes,
+                                    .isolates_keepers = true,
+                                    .quick_restarts = rng_one_in(rng, 2)};
+
+    static const enum cf_kind kinds[] = {CF_kill, CF_stop, CF_pause, CF_isolate, CF_one_way};
+    for (size_t i = 0; i < BASE_COUNT(kinds); i++)
+        r->faults.allowed[kinds[i]] = rng_one_in(rng, 2);
+
+    if (canary == CLUSTER_CANARY_SLOW_KEEPER || canary == CLUSTER_CANARY_TRUSTED_CLOCK) {
+        r->faults = (struct cf_options){.allowed[CF_isolate] = true,
+                                        .isolates_keepers = true,
+                                        .every_max_ns = 6 * CLUSTER_S,
+                                        .lasts_max_ns = 8 * CLUSTER_S};
+        o->config.gossip_interval_ns = CLUSTER_S;
+        o->has_slow_uptime = true;
+    } else if (canary == CLUSTER_CANARY_LEASE_FORGOTTEN) {
+        r->faults = (struct cf_options){.allowed[CF_kill] = true,
+                                        .every_max_ns = 3 * CLUSTER_S,
+                                        .lasts_max_ns = 10 * CLUSTER_MS,
+                                        .down_max = 1};
+        o->nodes = 1;
+    } else if (canary == CLUSTER_CANARY_UNREPEATED) {
+        o->write_loss_permille = 500;
+        o->config.hinted_handoff_enabled = false;
+    }
+}
+
+/* Configures a run in which no client of the database may fail, or wait long for its turn. */
+static void draw_calm_database(struct run *r, struct rng *rng)
+{
+    struct cluster_options *o = &r->world;
+    o->nodes = 1 + (unsigned)rng_below(rng, 4);
+    o->dcs = 1;
+    o->late = o->loss_permille = o->repeat_permille = o->late_permille = 0;
+    o->has_slow_uptime = false;
+    o->config.clock_fail_ns = 0;
+    r->faults = (struct cf_options){0};
+}
+
+/* Configures the replicated database. A run has power cuts in the periodic mode, or short faults, or
+ * the usual faults and changes of the topology, or now and then no faults. */
 static void draw_database_scene(struct run *r, struct rng *rng, const struct settings *s)
 {
-    if (s->canary || rng_one_in(rng, 2)) {
+    enum plan { POWER, SHORT, USUAL, CALM };
+    static const enum plan plans[] = {POWER, POWER, SHORT, SHORT, USUAL, USUAL, CALM};
+    enum plan plan = plans[rng_below(rng, BASE_COUNT(plans))];
+    if (s->canary)
+        plan = cluster_is_keeper_canary(s->canary) ? SHORT : POWER;
+
+    /* The clocks of clients have the same error, so two rates differ by up to 2.5 %. */
+    r->world.rate_ppm = rng_one_in(rng, 3) ? 0 : 12000;
+    r->world.suspends = rng_one_in(rng, 2);
+    r->world.has_slow_uptime = !s->canary && rng_one_in(rng, 8);
+
+    if (plan == POWER) {
         draw_power_scene(r, rng, s);
         r->world.nodes = rng_one_in(rng, 5) ? 1 : 3 + (unsigned)rng_below(rng, 2);
         r->world.seeds = 1;
     } else {
-        draw_single_workload(r, rng, WL_DATABASE);
+        if (plan == SHORT)
+            draw_short_faults(r, rng, s->canary);
+        else if (plan == USUAL)
+            draw_single_workload(r, rng, WL_DATABASE);
+        else
+            draw_calm_database(r, rng);
+        r->world.seeds = 1;
+        r->world.coordinator_only_count = rng_one_in(rng, 3);
         r->safety_ns += 10 * CLUSTER_S;
     }
+    r->load.reads += !r->load.reads; /* a coordinator-only node may have to read */
 
     r->workloads = (struct wl_options){.enabled[WL_DATABASE] = true,
+                                       .is_calm = plan == CALM,
                                        .may_lose_plain_writes = r->workloads.may_lose_plain_writes};
     r->load.clients = 1;
     r->load.think_max_ns = CLUSTER_S;
     r->world.lsm.memtable_size_max += 256 << 10;
+
+    /* In smaller pieces, a large commit could never be sent within the timeout. */
+    if (r->world.config.message_size_max == 1024)
+        r->world.config.message_size_max = 16 << 10;
 }
 
 /* Gives a few runs a scenario. */
@@ -512,7 +587,7 @@ static void draw_clocks(struct run *r, const struct settings *s, uint64_t seed)
     if (others && rng_one_in(&rng, 2)) /* the other workloads must meet wrong clocks too */
         o->enabled[WL_ORDERING] = false;
     if (!o->enabled[WL_ORDERING]) {
-        r->faults.quick_restarts = !s->canary && !is_regression(seed) && rng_one_in(&rng, 6);
+        r->faults.quick_restarts |= !s->canary && !is_regression(seed) && rng_one_in(&rng, 6);
         return;
     }
     r->world.skew_max_us = r->world.drift_ppm = 0;

@@ -89,8 +89,9 @@ void cl_put_pkey(const struct cm_table *t, unsigned partition, struct base_buf *
 {
     static uint8_t key[MODEL_KEY_LEN_MAX]; /* zeros, which double in size when encoded */
     if (t->int_keys) {
-        base_put_be32(key, partition);
-        CL_OK(model_pkey_put(base_slice(key, 4), out));
+        const size_t len = t->has_bigint_keys ? 8 : 4;
+        base_put_be64(key, partition);
+        CL_OK(model_pkey_put(base_slice(key + 8 - len, len), out));
         return;
     }
     /* All tables of a keyspace use the same keys, as in a schema with one table per query. */

@@ -115,12 +115,13 @@ struct cm_partition {
 struct cm_table {
     struct cm_table *next;
     struct base_uuid id;
-    char keyspace[16], name[16];
+    char keyspace[16], name[24];
     struct cm_replication replication;
     unsigned partition_count, row_count;
     bool descending;
-    bool int_keys; /* the partition key is the number of the partition, as an int */
-    bool odd_data; /* see struct cl_options */
+    bool int_keys;        /* the partition key is the number of the partition, as an int */
+    bool has_bigint_keys; /* with `int_keys`: the partition key is a bigint instead */
+    bool odd_data;        /* see struct cl_options */
     size_t odd_key_len;
     struct cm_partition partitions[CM_PARTITIONS_MAX];
     struct cm_op *truncations[16]; /* requested; each lands right after its epoch, or never */

@@ -6,7 +6,7 @@
  * discarded, because its connection is gone. The sender may be notified that no response will come
  * if the receiver ended while the request was in transit or in progress, or before the reply was
  * sent. A message on a blocked link is, at random, either lost or delivered much later, like a
- * retransmission. */
+ * retransmission. So is one to a suspended machine. */
 #include <stdio.h>
 
 #include "tests/sim/cluster_world.h"
@@ -200,6 +200,7 @@ static void request_arrives(struct cluster_node *node, struct cluster_message *m
         m->next->prev = &m->next;
     node->inbounds = m;
     node->inbound_count++;
+    cluster_spoil_keeper(node, &m->in);
     if (!is_spoilt(node, &m->in))
         repl_on_request(node->repl, &m->in);
 }
@@ -309,7 +310,7 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
 {
     const struct cluster_options *o = &w->options;
     const struct base_message *message = &m->in.message;
-    bool blocked = is_blocked(w, m->from, m->to);
+    bool blocked = is_blocked(w, m->from, m->to) || (w->options.suspends && w->nodes[m->to].paused);
     const bool is_write =
         !(message->flags & BASE_MESSAGE_REPLY) &&
         (message->verb == REPL_VERB_WRITE || message->verb == REPL_VERB_WRITE_BATCH);

@@ -37,6 +37,7 @@
 static void print_end(const struct cluster_world *w, const struct cl_load *load)
 {
     wl_print_outcomes(load->workloads, stdout);
+    wl_print_database(load->workloads, stdout);
     if (w->options.late)
         printf("  %zu members at the end, epoch of the last move %" PRIu64 "\n",
                load->log.ring->member_count, load->log.ring->placement_epoch);
@@ -81,6 +82,7 @@ static void record_coverage(const struct cl_load *load, const struct cf_faults *
     cb_record_feature(mix, "lost messages", w->net.lost > 0);
     cb_record_feature(mix, "repeated messages", w->net.repeated > 0);
     cf_record_coverage(faults);
+    wl_record_database_coverage(mix);
 }
 
 static enum scene asked_scene;

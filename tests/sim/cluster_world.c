@@ -25,12 +25,14 @@
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",           "early_ack",    "no_promise",    "no_repair",   "hints_dropped",
-    "tombstone",      "batchlog",     "index",         "silence",     "one_partition",
-    "repaired_early", "not_accepted", "purge",         "no_locate",   "void",
-    "reserved_time",  "local_serial", "counted_twice", "view_update", "half_commit",
-    "truncate",       "no_refetch",   "old_copy",      "unsynced",    "unsynced_pages",
-    "old_epoch",      "pending",      "read_early",
+    "none",           "early_ack",     "no_promise",      "no_repair",   "hints_dropped",
+    "tombstone",      "batchlog",      "index",           "silence",     "one_partition",
+    "repaired_early", "not_accepted",  "purge",           "no_locate",   "void",
+    "reserved_time",  "local_serial",  "counted_twice",   "view_update", "half_commit",
+    "truncate",       "no_refetch",    "old_copy",        "unsynced",    "unsynced_pages",
+    "unrecalled",     "unkept",        "lease_forgotten", "slow_clock",  "client_sleep",
+    "slow_keeper",    "trusted_clock", "unrepeated",      "outbid",      "old_epoch",
+    "pending",        "read_early",
 };
 
 void *cluster_must(void *p)
@@ -173,6 +175,8 @@ bool cluster_step(struct cluster_world *w)
     w->events++;
     if (node)
         cluster_node_sync_clock(node);
+    if (node && cluster_node_is_up(node))
+        cluster_spoil_keeper(node, NULL);
     event->fire(w, event);
     return true;
 }
@@ -214,7 +218,15 @@ void cluster_node_sync_clock(struct cluster_node *node)
     if (!delta)
         return;
     node->clock_at_ns = w->now_ns;
+    if (node->paused && w->options.suspends) {
+        node->suspended_ns += delta;
+        sim_clock_jump_wall(&node->clock, (int64_t)(delta / 1000));
+        return;
+    }
+
     /* Odd nodes' clocks are fast, even ones slow, up to the option. */
+    const uint64_t gain = delta / 1000 * w->options.rate_ppm / 1000;
+    node->clock.mono_ns += node->index % 2 ? gain : -gain;
     uint64_t drift = delta / 1000000 * w->options.drift_ppm * (node->index % 4) / 3;
     sim_clock_advance(&node->clock, node->index % 2 ? delta + drift : delta - drift);
 }
@@ -223,6 +235,15 @@ static uint64_t mono_of(struct cluster_node *node)
 {
     return base_clock_mono(&node->clock.base).ns;
 }
+
+static struct base_mono_ns read_uptime(struct base_clock *clock)
+{
+    struct cluster_node *node = BASE_CONTAINER(clock, struct cluster_node, uptime);
+    const uint64_t uptime_ns = mono_of(node) + node->suspended_ns;
+    return (struct base_mono_ns){node->world->options.has_slow_uptime ? uptime_ns / 8 : uptime_ns};
+}
+
+static const struct base_clock_ops uptime_ops = {read_uptime, NULL};
 
 static void alarm_fired(struct cluster_world *w, struct cluster_event *event)
 {
@@ -245,8 +266,9 @@ static void alarm_set(struct repl_alarm *alarm, uint64_t at_ns)
     node->alarm_at_ns = at_ns;
     if (at_ns == UINT64_MAX || node->state != CLUSTER_NODE_UP)
         return;
-    uint64_t mono = mono_of(node),
-             late = rng_one_in(&w->rng, 16) ? cluster_draw_ns(w, 20 * CLUSTER_MS) : 0;
+    uint64_t mono = mono_of(node), late = !w->options.has_exact_timers && rng_one_in(&w->rng, 16)
+                                              ? cluster_draw_ns(w, 20 * CLUSTER_MS)
+                                              : 0;
     cluster_post(w, &node->alarm_event, node, (at_ns > mono ? at_ns - mono : 0) + late,
                  alarm_fired);
 }
@@ -391,6 +413,7 @@ static int open_repl(struct cluster_node *node, const struct repl_initial *initi
     base_log_init(&node->log, BASE_LOG_TRACE, write_log);
     struct repl_ports ports = {
         .clock = &node->clock.base,
+        .uptime_clock = &node->uptime,
         .random = &node->random.base,
         .log = cluster_node_log(node),
         .alarm = &node->alarm,
@@ -562,6 +585,8 @@ void cluster_node_pause(struct cluster_node *node)
 {
     trace_add(&node->world->trace, "pause", node->address, node->world->now_ns, 0,
               (struct base_slice){0});
+    if (node->world->options.suspends)
+        cluster_node_sync_clock(node);
     node->paused = true;
 }
 
@@ -571,6 +596,8 @@ void cluster_node_resume(struct cluster_node *node)
     struct cluster_world *w = node->world;
     struct cluster_event *event = node->held;
     trace_add(&w->trace, "resume", node->address, w->now_ns, 0, (struct base_slice){0});
+    if (w->options.suspends)
+        cluster_node_sync_clock(node);
     node->paused = false;
     node->resumed_ns = w->now_ns;
     node->held = NULL;
@@ -646,6 +673,7 @@ static void machine_init(struct cluster_world *w, size_t index)
     sim_clock_jump_wall(&node->clock, -(int64_t)((mono_of(node) - 1000000000u) / 1000));
     node->held_end = &node->held;
     node->slow_disk = 1;
+    node->uptime.ops = &uptime_ops;
     node->alarm.ops = &alarm_ops;
     node->transport.ops = &cluster_transport_ops;
     node->store_port.ops = &cluster_store_ops;

@@ -8,6 +8,7 @@
  *
  * - cluster_world.c: the queue, machines, processes, clocks and pauses
  * - cluster_ports.c: the store and metadata ports
+ * - cluster_keeper.c: access to the private state of keepers and acceptors
  * - cluster_net.c: message delay, loss and duplication, and links
  *
  * Errors in the simulator abort. Errors in the code under test call cluster_fail(). */
@@ -98,6 +99,16 @@ enum cluster_canary {
     CLUSTER_CANARY_OLD_COPY,       /* an old copy of a node is taken for current */
     CLUSTER_CANARY_UNSYNCED,       /* a store reports a sync without performing it */
     CLUSTER_CANARY_UNSYNCED_PAGES, /* the objects of the replicated database are not synced */
+    /* These concern the keeper of the replicated database (cluster_is_keeper_canary()). */
+    CLUSTER_CANARY_UNRECALLED,      /* a commit does not wait for the leases of readers */
+    CLUSTER_CANARY_UNKEPT,          /* acceptors make promises during the lease of a keeper */
+    CLUSTER_CANARY_LEASE_FORGOTTEN, /* a restarted acceptor does not wait for unknown leases */
+    CLUSTER_CANARY_SLOW_CLOCK,      /* the lease clocks of clients run at half speed */
+    CLUSTER_CANARY_CLIENT_SLEEP,    /* the lease clock of a client stops during a suspension */
+    CLUSTER_CANARY_SLOW_KEEPER,     /* the uptime of nodes runs at an eighth of the speed */
+    CLUSTER_CANARY_TRUSTED_CLOCK,   /* so does that, and clients without leases trust it */
+    CLUSTER_CANARY_UNREPEATED,      /* a CHAIN omits the rows that are not yet durable */
+    CLUSTER_CANARY_OUTBID,          /* a standing ballot stays in use after a higher promise */
     /* These three concern pending ranges and must stay last. */
     CLUSTER_CANARY_OLD_EPOCH,  /* writes planned for the previous replicas are accepted */
     CLUSTER_CANARY_PENDING,    /* a streaming node acknowledges but drops writes */
@@ -105,6 +116,10 @@ enum cluster_canary {
     CLUSTER_CANARY_COUNT,
 };
 extern const char *const cluster_canary_names[CLUSTER_CANARY_COUNT];
+static inline bool cluster_is_keeper_canary(enum cluster_canary canary)
+{
+    return canary >= CLUSTER_CANARY_UNRECALLED && canary <= CLUSTER_CANARY_OUTBID;
+}
 
 struct cluster_options {
     uint64_t seed;
@@ -137,6 +152,10 @@ struct cluster_options {
     /* clocks */
     uint64_t skew_max_us; /* maximum wall clock offset in either direction */
     unsigned drift_ppm;
+    unsigned rate_ppm;         /* the monotonic clocks alone are this much fast or slow, in turn */
+    bool suspends;             /* the monotonic clock of a paused node stops, but not its uptime */
+    bool has_slow_uptime;      /* the uptime of nodes is so slow that leases are unsafe */
+    bool has_exact_timers;     /* no alarm is late */
     bool exact_clocks;         /* timestamps come from the time of the world */
     struct repl_config config; /* timeouts and limits; the simulator sets the identity */
     enum cluster_canary canary;
@@ -177,7 +196,8 @@ struct cluster_node {
     struct mem_catalog *disk_catalog;
     struct sim_clock clock;
     uint64_t clock_at_ns; /* the world's time when the clock was last moved */
-    int64_t drift_rest;
+    struct base_clock uptime;
+    uint64_t suspended_ns;        /* by which the uptime is ahead of the monotonic clock */
     _Atomic int64_t timestamp_us; /* the last timestamp issued */
     struct base_timestamp_limits timestamp_limits;
     uint32_t generation;
@@ -332,6 +352,11 @@ void cluster_inbounds_free(struct cluster_node *node);
 /* Opens a source for `cmd` directly on the node's store, for the checkers. */
 BASE_MUST int cluster_store_read(struct cluster_node *node, const struct model_read *cmd,
                                  struct model_source **out, struct base_err *err);
+/* Returns a running node that has the standing ballot of a keeper, or NULL. */
+struct cluster_node *cluster_find_keeper(struct cluster_world *w);
+/* Applies a canary of the keeper before the running node handles an event, or `in` unless that is
+ * NULL. */
+void cluster_spoil_keeper(struct cluster_node *node, const struct repl_inbound *in);
 /* Returns a hash of the encoded schema and ring. */
 uint64_t cluster_state_digest(const struct model_schema *schema, const struct ring_state *ring);
 /* Returns the retention limits of the metadata log, with the configured number of entries. */

@@ -143,9 +143,15 @@ static void note_start(struct dbs_client *c)
 
 static bool begin(struct dbs_client *c)
 {
+    const struct dbs_counts before = c->connection->port.counts,
+                            *after = &c->connection->port.counts;
     note_start(c);
-    return check_result(c, "db_begin", db_begin(c->connection->db, &c->err)) &&
-           identify_snapshot(c);
+    if (!check_result(c, "db_begin", db_begin(c->connection->db, &c->err)))
+        return false;
+
+    c->all->cluster->leased_reads +=
+        after->head_reads == before.head_reads && after->keeper_calls == before.keeper_calls;
+    return identify_snapshot(c);
 }
 
 /* Compares the size, and up to `len` bytes at `offset`, with the model. */
@@ -204,6 +210,15 @@ static void run_reader(struct dbs_client *c)
         sometimes_linger(c);
         is_ok = read_randomly(c, &c->snapshot->image);
     }
+}
+
+/* Takes snapshots in quick succession, as a reader does that profits from a lease. */
+static void run_burst(struct dbs_client *c)
+{
+    const uint64_t pause_max_ns = (2 + draw_magnitude(get_rng(c), 60)) * CLUSTER_MS;
+    const uint64_t count = rng_below(get_rng(c), c->is_writer ? 20 : 200);
+    for (uint64_t n = count; n > 0 && !c->all->is_stopping && begin(c); n--)
+        dbs_process_sleep(c->process, rng_below(get_rng(c), pause_max_ns));
 }
 
 /* The past. */
@@ -550,6 +565,8 @@ static void run_connection(struct dbs_client *c)
             run_past_reader(c);
         else if (c->all->options.ends_turns && rng_one_in(rng, 5))
             run_operator(c);
+        else if (c->all->options.burst_percent && rng_chance(rng, c->all->options.burst_percent))
+            run_burst(c);
         else
             run_reader(c);
 
@@ -597,7 +614,7 @@ static void inject_fault(struct dbs_clients *all, enum dbs_fault fault)
     struct cluster_world *w = all->w;
     const size_t index = rng_below(&w->rng, all->options.processes);
     struct dbs_process *process = &all->processes[index];
-    const uint64_t duration_ns = cluster_draw_ns(w, 40 * CLUSTER_S);
+    const uint64_t duration_ns = cluster_draw_ns(w, all->options.fault_max_ns);
     trace_add(&w->trace, "fault", faults[fault].name, w->now_ns, index, (struct base_slice){0});
 
     switch (fault) {
@@ -611,7 +628,10 @@ static void inject_fault(struct dbs_clients *all, enum dbs_fault fault)
         process->mono_offset_ns += duration_ns * (rng_one_in(&w->rng, 4) ? 10000 : 1);
         break;
     case DBS_PAUSE:
-        process->paused_until_ns = w->now_ns + duration_ns;
+        if (all->options.tests_leases && rng_one_in(&w->rng, 2))
+            dbs_process_suspend(process, duration_ns);
+        else
+            process->paused_until_ns = w->now_ns + duration_ns;
         break;
     case DBS_PARTITION:
         process->partitioned_until_ns = w->now_ns + duration_ns;
@@ -627,11 +647,11 @@ static void inject_fault(struct dbs_clients *all, enum dbs_fault fault)
     }
 }
 
-/* Faults occur only while a writer is at work, where they can do harm. */
+/* Without leases, faults can do harm only while a writer is at work. */
 static void draw_fault(struct cluster_world *w, struct cluster_event *event)
 {
     struct dbs_clients *all = BASE_CONTAINER(event, struct dbs_clients, next_fault);
-    if (!all->holders) {
+    if (!all->holders && !all->options.tests_leases) {
         cluster_post(w, event, NULL, rng_below(&w->rng, 10 * CLUSTER_MS), draw_fault);
         return;
     }
@@ -659,6 +679,7 @@ struct dbs_options dbs_draw_options(struct rng *rng, unsigned fault_percent)
     o.retention_s = retentions_s[rng_below(rng, BASE_COUNT(retentions_s))];
 
     o.fault_interval_ns = (200 + rng_below(rng, 3000)) * CLUSTER_MS;
+    o.fault_max_ns = 40 * CLUSTER_S;
     for (size_t i = 0; i < DBS_FAULT_COUNT; i++)
         o.faults[i] = rng_chance(rng, fault_percent);
     return o;

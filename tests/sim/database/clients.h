@@ -30,13 +30,16 @@ struct dbs_options {
     unsigned processes, clients, writers; /* the first clients are the writers */
     uint64_t size_max, write_max;         /* in bytes, of the file and of one write */
     uint64_t think_max_ns;
-    unsigned long_percent; /* of transactions, which last for seconds */
-    uint32_t retention_s;  /* the least that a client sets */
-    /* These need the store of store.h. */
-    bool reads_past, purges, ends_turns;
+    unsigned long_percent;  /* of transactions, which last for seconds */
+    uint32_t retention_s;   /* the least that a client sets */
+    unsigned burst_percent; /* of reads, which begin a series of short ones */
+    bool reads_past;        /* this needs the store of store.h */
+    bool purges, ends_turns;
     bool has_clock_jumps; /* of the servers, which expire the history early */
     bool faults[DBS_FAULT_COUNT];
-    uint64_t fault_interval_ns;
+    uint64_t fault_interval_ns, fault_max_ns;
+    /* Faults also strike while nobody writes, and half of the pauses are suspensions. */
+    bool tests_leases;
     /* The errors that the store and the caller's own faults may cause. If no fault may cause any,
      * the timing of turns is checked too. */
     unsigned allowed_errors;

@@ -11,7 +11,20 @@
 static struct base_mono_ns read_mono(struct base_clock *clock)
 {
     const struct dbs_process *process = BASE_CONTAINER(clock, struct dbs_process, clock);
-    return (struct base_mono_ns){process->w->now_ns + process->mono_offset_ns};
+    const uint64_t now_ns = process->w->now_ns, wake_ns = process->suspended_until_ns;
+    return (struct base_mono_ns){(now_ns > wake_ns ? now_ns : wake_ns) - process->suspended_ns +
+                                 process->mono_offset_ns};
+}
+
+static struct base_mono_ns read_lease_clock(struct base_clock *clock)
+{
+    struct dbs_process *process = BASE_CONTAINER(clock, struct dbs_process, lease_clock);
+    if (process->w->options.canary == CLUSTER_CANARY_CLIENT_SLEEP)
+        return read_mono(&process->clock);
+
+    const uint64_t now_ns = process->w->now_ns;
+    const int64_t gain_ns = (int64_t)(now_ns / 1000) * process->lease_rate_ppm / 1000;
+    return (struct base_mono_ns){now_ns + (uint64_t)gain_ns + process->mono_offset_ns};
 }
 
 static struct base_wall_us read_wall(struct base_clock *clock)
@@ -30,12 +43,18 @@ void dbs_process_init(struct dbs_process *process, struct cluster_world *w,
                       struct dbs_cluster *cluster, size_t cache_bytes)
 {
     static const struct base_clock_ops clock_ops = {read_mono, read_wall};
+    static const struct base_clock_ops lease_clock_ops = {read_lease_clock, NULL};
     static const struct base_random_ops random_ops = {fill_random};
     *process = (struct dbs_process){.w = w,
                                     .cluster = cluster,
                                     .clock = {&clock_ops},
+                                    .lease_clock = {&lease_clock_ops},
                                     .random = {&random_ops},
                                     .mono_offset_ns = CLUSTER_S + rng_skewed(&w->rng, IDLE_NS)};
+    if (w->options.canary == CLUSTER_CANARY_SLOW_CLOCK)
+        process->lease_rate_ppm = -500000;
+    else if (w->options.rate_ppm)
+        process->lease_rate_ppm = (rng_one_in(&w->rng, 4) ? 1 : -1) * (int64_t)w->options.rate_ppm;
     while (!process->cache)
         process->cache = db_cache_new(cache_bytes);
 }
@@ -50,6 +69,19 @@ static void wait_while_paused(struct dbs_process *process)
 {
     while (process->w->now_ns < process->paused_until_ns)
         dbs_sleep(process->w, process->paused_until_ns - process->w->now_ns);
+
+    /* The threads resume in any order. */
+    while (process->w->now_ns < process->suspended_until_ns)
+        dbs_sleep(process->w, process->suspended_until_ns - process->w->now_ns +
+                                  rng_below(&process->w->rng, CLUSTER_MS));
+}
+
+void dbs_process_suspend(struct dbs_process *process, uint64_t ns)
+{
+    if (process->w->now_ns < process->suspended_until_ns)
+        return;
+    process->suspended_until_ns = process->w->now_ns + ns;
+    process->suspended_ns += ns;
 }
 
 void dbs_process_sleep(struct dbs_process *process, uint64_t ns)
@@ -165,6 +197,7 @@ static int swap(struct db_store *store, const struct db_swap *request, struct ba
     BASE_TRY(send_request(store, "swap", request->slot, err));
     BASE_TRY(receive(store, target->ops->swap(target, request, err), err));
 
+    connection->process->cluster->plain_commits += request->log_data.len > 0;
     if (request->slot == DB_SLOT_ARRIVALS) {
         connection->arrival_start_ns = start_ns;
         connection->arrival_end_ns = connection->process->w->now_ns;
@@ -238,6 +271,18 @@ static int get_time(struct db_store *store, uint64_t *now_ms, struct base_err *e
     struct db_store *target = get_target(store);
     BASE_TRY(send_request(store, "get_time", 0, err));
     return receive(store, target->ops->get_time(target, now_ms, err), err);
+}
+
+static int call_keeper(struct db_store *store, const struct model_db_request *request,
+                       struct base_buf *reply, struct base_err *err)
+{
+    struct db_store *target = get_target(store);
+    get_port(store)->counts.keeper_calls++;
+    BASE_TRY(send_request(store, "call_keeper", request->kind, err));
+    BASE_TRY(receive(store, target->ops->call_keeper(target, request, reply, err), err));
+
+    get_port(store)->connection->process->cluster->keeper_commits += request->commit.len > 0;
+    return BASE_OK;
 }
 
 static const struct db_store_ops port_ops = {
@@ -375,20 +420,28 @@ struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name
     static const struct db_host_ops host_ops = {
         .sleep = sleep_unless_cancelled, .schedule = schedule, .open_temporary = open_temporary};
     struct dbs_connection *connection = dbs_allocate(sizeof *connection);
-    *connection =
-        (struct dbs_connection){.process = process,
-                                .host = {&host_ops, &process->clock, &process->random, ""},
-                                .limits = *limits,
-                                .port = {.store = {.ops = &port_ops}, .connection = connection}};
+    *connection = (struct dbs_connection){
+        .process = process,
+        .host = {&host_ops, &process->clock, &process->random, ""},
+        .limits = *limits,
+        .ops = port_ops,
+        .port = {.store = {.ops = &connection->ops}, .connection = connection}};
     snprintf(connection->name, sizeof connection->name, "%s", name);
     snprintf(connection->host.name, sizeof connection->host.name, "%s", name);
     for (size_t i = 0; i < DB_TASK_COUNT; i++)
         connection->tasks[i] = (struct dbs_task){.port = connection->port, .due_ns = DB_NEVER};
 
+    const struct dbs_cluster *cluster = process->cluster;
+    const uint64_t kind =
+        cluster->store.ops->call_keeper ? 1 + rng_below(&process->w->rng, 100) : 0;
+    const bool has_leases = kind > cluster->plain_percent + cluster->unleased_percent;
+    connection->ops.call_keeper = kind > cluster->plain_percent ? call_keeper : NULL;
+
     const struct db_config config = {.store = &connection->port.store,
                                      .host = &connection->host,
                                      .cache = process->cache,
-                                     .limits = &connection->limits};
+                                     .limits = &connection->limits,
+                                     .lease_clock = has_leases ? &process->lease_clock : NULL};
     while (!connection->db)
         connection->db = db_connection_new(&config);
     process->connection_count++;

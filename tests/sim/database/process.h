@@ -14,13 +14,19 @@
 struct dbs_cluster {
     struct db_store store; /* shared by all threads, so it must be reentrant */
     unsigned generation;   /* counts how often the tables have been replaced */
+
+    /* If the store has a keeper, each connection is of one of three kinds. It uses only the plain
+     * requests, or the keeper without leases, or leases too. */
+    unsigned plain_percent, unleased_percent;
+    uint64_t leased_reads, keeper_commits, plain_commits; /* the last two count rows of the log */
 };
 
 struct dbs_process {
     struct cluster_world *w;
     struct dbs_cluster *cluster;
     struct db_cache *cache;
-    struct base_clock clock;
+    struct base_clock clock, lease_clock;
+    int64_t lease_rate_ppm; /* by which the lease clock is fast */
     struct base_random random;
     unsigned connection_count;
 
@@ -33,13 +39,14 @@ struct dbs_process {
     uint64_t exhausted_until_ns; /* it has no temporary space, and cannot start threads */
     uint64_t mono_offset_ns;     /* may only grow */
     int64_t wall_offset_us;
+    uint64_t suspended_until_ns, suspended_ns; /* see dbs_process_suspend() */
 };
 
 #define DBS_CLOCK_JUMP_MS (UINT64_C(30) * 86400000)
 
 /* The requests that one thread has made. */
 struct dbs_counts {
-    uint64_t head_reads, swaps, fetches, puts, deletions, bytes_read;
+    uint64_t head_reads, swaps, fetches, puts, deletions, keeper_calls, bytes_read;
 };
 
 /* The store of one thread. */
@@ -64,6 +71,7 @@ struct dbs_connection {
     char name[16];
     struct db_host host;
     struct db_limits limits;
+    struct db_store_ops ops; /* of its ports */
     struct dbs_port port;
     struct dbs_task tasks[DB_TASK_COUNT];
     bool is_closing;
@@ -77,6 +85,8 @@ void dbs_process_init(struct dbs_process *process, struct cluster_world *w,
 void dbs_process_fini(struct dbs_process *process);
 /* Sleeps for `ns`, and then for as long as the process is paused. */
 void dbs_process_sleep(struct dbs_process *process, uint64_t ns);
+/* Pauses the process, and stops its monotonic clock but not its lease clock for that time. */
+void dbs_process_suspend(struct dbs_process *process, uint64_t ns);
 
 /* Opens a connection, whose requests appear in the trace under `name`. */
 struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name,

@@ -1,11 +1,17 @@
 /* The clients of the replicated database (tests/sim/database/clients.h) on the simulated cluster.
  *
  * This file implements the store port with the requests that database/store.c makes of a node:
- * conditional writes for the head, and synced plain writes for objects. Each request goes to a
- * random coordinator. The clients are coroutines, so they need none of the mix's clients. */
+ * calls of the keeper and conditional writes for the head, and synced plain writes for objects. Each
+ * request goes to a random coordinator. The clients are coroutines, so they need none of the mix's
+ * clients. */
+#include <inttypes.h>
+
 #include "base/consistency.h"
+#include "model/database/rows.h"
 #include "model/page/page.h"
 #include "model/row/mutation.h"
+#include "model/schema/database.h"
+#include "tests/sim/cluster_batch.h"
 #include "tests/sim/database/clients.h"
 #include "tests/sim/workload/workload.h"
 
@@ -16,6 +22,9 @@ struct state {
     struct dbs_cluster cluster;
     struct wl_run *run;
     struct dbs_clients *clients;
+    unsigned keeper; /* the replica that a coordinator without one is told to ask */
+    /* Of the calls of the keeper, these are delayed on their way there, and on their way back. */
+    unsigned late_percent;
 };
 
 struct request {
@@ -46,20 +55,39 @@ static struct wl_run *get_run(struct db_store *store)
 
 /* Requests. */
 
+static bool is_cut_off(const struct cluster_node *node)
+{
+    struct cluster_world *w = node->world;
+    size_t blocked = 0;
+    for (size_t other = 0; other < w->node_count; other++)
+        blocked += cluster_link(w, node->index, other)->blocked;
+    return blocked > 1;
+}
+
+/* A keeper with a slow clock can do harm only while it is cut off, and only until it tries to write.
+ * It then gets the requests that concern leases, and no others. */
+static bool pick_node(struct cl_client *client, bool concerns_lease)
+{
+    for (int attempts = client->load->w->options.has_slow_uptime ? 8 : 0; attempts > 0; attempts--)
+        if (cl_pick_node(client) && is_cut_off(client->node) == concerns_lease)
+            return true;
+    return cl_pick_node(client);
+}
+
 /* Chooses a coordinator. After a success, the request must be started and awaited. */
 static int open_request(struct request *r, struct db_store *store, size_t table,
-                        struct base_err *err)
+                        bool concerns_lease, struct base_err *err)
 {
     struct wl_run *run = get_run(store);
     struct cl_client client = {.load = run->load};
     dbs_sleep(run->w, run->w->options.delay_min_ns);
-    if (!cl_pick_node(&client) || !wl_has_tables(run, repl_schema(client.node->repl)))
+    if (!pick_node(&client, concerns_lease) || !wl_has_tables(run, repl_schema(client.node->repl)))
         return base_err_explain(err, BASE_E_UNAVAILABLE, "connect");
 
     *r = (struct request){.run = run,
                           .node = client.node,
                           .schema = model_schema_acquire(repl_schema(client.node->repl)),
-                          .column = wl_column_id(run, table, "v"),
+                          .column = wl_column_id(run, table, "data"),
                           .ts = cluster_node_timestamp(client.node),
                           .waiter = dbs_get_current()};
     r->table = model_schema_table_by_id(r->schema, run->tables[table].id);
@@ -101,32 +129,13 @@ static struct base_buf make_buffer(struct request *r)
     return buffer;
 }
 
-static struct base_slice encode_pkey(struct request *r, uint64_t chunk)
+/* Encodes a clustering key that ends with `position`, or a partition key if that is 0. */
+static struct base_slice encode_key(struct request *r, uint64_t number,
+                                    enum model_key_byte position)
 {
-    struct base_buf key = make_buffer(r);
-    cl_put_pkey(&r->run->tables[OBJECTS], (unsigned)chunk, &key);
-    return base_buf_view(&key);
-}
-
-static struct base_slice encode_ckey(struct request *r, uint64_t number)
-{
-    struct base_buf key = make_buffer(r);
-    uint8_t value[8];
-    bool is_exact = true;
-    base_put_be64(value, number);
-    CL_OK(model_ckey_put(model_type_scalar(MODEL_TYPE_BIGINT), false,
-                         base_slice(value, sizeof value), &key, &is_exact, NULL));
-    CL_OK(model_ckey_end(MODEL_KEY_AT, &key));
-    return base_buf_view(&key);
-}
-
-/* A cell starts with the number of its row, which saves decoding the key. */
-static struct base_slice encode_value(struct request *r, uint64_t number, struct base_slice data)
-{
-    struct base_buf value = make_buffer(r);
-    CL_OK(base_buf_put_le64(&value, number));
-    CL_OK(base_buf_put_slice(&value, data));
-    return base_buf_view(&value);
+    return model_db_encode_key(
+        r->table, number, position,
+        cluster_must(base_arena_alloc(&r->arena, sizeof(struct model_db_key))));
 }
 
 /* Writes. */
@@ -140,8 +149,7 @@ static struct model_deletion get_deletion(const struct request *r)
 static struct model_mutation_row_part encode_row(struct request *r, uint64_t number,
                                                  struct base_slice data)
 {
-    const struct model_cell cell = {
-        .column = r->column, .ts = r->ts, .value = encode_value(r, number, data)};
+    const struct model_cell cell = {.column = r->column, .ts = r->ts, .value = data};
     struct base_buf row = make_buffer(r);
     struct model_row_builder builder;
 
@@ -151,14 +159,15 @@ static struct model_mutation_row_part encode_row(struct request *r, uint64_t num
     else
         CL_OK(model_row_put_deletion(&builder, get_deletion(r)));
     model_row_end(&builder);
-    return (struct model_mutation_row_part){encode_ckey(r, number), base_buf_view(&row)};
+    return (struct model_mutation_row_part){encode_key(r, number, MODEL_KEY_AT),
+                                            base_buf_view(&row)};
 }
 
 /* Adds a mutation of some rows, or a deletion of the partition if there are none. */
 static void add_mutation(struct request *r, uint64_t chunk,
                          const struct model_mutation_row_part *rows, size_t count)
 {
-    CL_OK(model_mutation_put(&r->mutations, r->table->id, encode_pkey(r, chunk),
+    CL_OK(model_mutation_put(&r->mutations, r->table->id, encode_key(r, chunk, 0),
                              count ? MODEL_DELETION_NONE : get_deletion(r), (struct base_slice){0},
                              NULL, 0, rows, count));
     r->write.spec.mutation_count++;
@@ -184,14 +193,17 @@ static int send_write(struct request *r, struct base_err *err)
 static int swap(struct db_store *store, const struct db_swap *change, struct base_err *err)
 {
     struct request r;
-    BASE_TRY(open_request(&r, store, HEAD, err));
-    const struct model_mutation_row_part rows[] = {
-        encode_row(&r, change->slot, change->data),
-        encode_row(&r, change->log_slot, change->log_data)};
-    add_mutation(&r, 0, rows, change->log_data.len ? 2 : 1);
+    BASE_TRY(open_request(&r, store, HEAD, false, err));
+    const unsigned log_count = change->fills_log ? DB_LOG_COMMITS_MAX : change->log_data.len > 0;
+    const unsigned log_slot = change->fills_log ? DB_SLOT_LOG : change->log_slot;
+    struct model_mutation_row_part *rows =
+        cluster_must(base_arena_alloc(&r.arena, (1 + log_count) * sizeof *rows));
+    rows[0] = encode_row(&r, change->slot, change->data);
+    for (unsigned i = 0; i < log_count; i++)
+        rows[1 + i] = encode_row(&r, log_slot + i, change->log_data);
+    add_mutation(&r, 0, rows, 1 + log_count);
 
-    const struct model_condition_operand expected = {
-        .value = encode_value(&r, change->slot, change->expected)};
+    const struct model_condition_operand expected = {.value = change->expected};
     struct base_buf condition = make_buffer(&r);
     CL_OK(base_buf_put_varint(&condition, 1));
     if (change->expected.len)
@@ -214,7 +226,7 @@ static int put(struct db_store *store, const struct db_object *objects, size_t c
                struct base_err *err)
 {
     struct request r;
-    BASE_TRY(open_request(&r, store, OBJECTS, err));
+    BASE_TRY(open_request(&r, store, OBJECTS, false, err));
     for (size_t i = 0; i < count; i++)
         add_object(&r, objects[i].ref, objects[i].data);
     return send_write(&r, err);
@@ -224,7 +236,7 @@ static int delete_objects(struct db_store *store, const struct db_ref *refs, siz
                           struct base_err *err)
 {
     struct request r;
-    BASE_TRY(open_request(&r, store, OBJECTS, err));
+    BASE_TRY(open_request(&r, store, OBJECTS, false, err));
     for (size_t i = 0; i < count; i++)
         add_object(&r, refs[i], (struct base_slice){0});
     return send_write(&r, err);
@@ -233,7 +245,7 @@ static int delete_objects(struct db_store *store, const struct db_ref *refs, siz
 static int delete_chunks(struct db_store *store, uint64_t first, size_t count, struct base_err *err)
 {
     struct request r;
-    BASE_TRY(open_request(&r, store, OBJECTS, err));
+    BASE_TRY(open_request(&r, store, OBJECTS, false, err));
     for (size_t i = 0; i < count; i++)
         add_mutation(&r, first + i, NULL, 0);
     return send_write(&r, err);
@@ -253,13 +265,12 @@ static void deliver_page(struct request *r)
 
     for (;;) {
         struct model_live_row row;
-        struct model_cell cell;
+        struct base_slice data;
+        uint64_t number;
         CL_OK(model_rows_next(&rows, &row, NULL));
-        if (!row.pkey.len || !wl_find_cell(row.row, r->column, &cell))
+        if (!row.pkey.len || !model_db_decode_row(r->table, row.ckey, row.row, &number, &data))
             break;
 
-        const uint64_t number = base_get_le64(cell.value.data);
-        const struct base_slice data = base_slice(cell.value.data + 8, cell.value.len - 8);
         if (r->fetch)
             r->fetch->on_object(r->fetch->ctx, &(struct db_object){{r->chunk, number}, data});
         else
@@ -287,7 +298,7 @@ static int send_read(struct request *r, struct model_slices slices, int consiste
 {
     struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = r->table->id;
-    cmd.pkey = encode_pkey(r, r->chunk);
+    cmd.pkey = encode_key(r, r->chunk, 0);
     cmd.slices = slices;
     cmd.epoch = r->schema->epoch;
     cmd.now_s = base_clock_wall_s(&r->node->clock.base);
@@ -305,12 +316,13 @@ static int send_read(struct request *r, struct model_slices slices, int consiste
 static int read_head(struct db_store *store, const struct db_head_read *read, struct base_err *err)
 {
     struct request r;
-    BASE_TRY(open_request(&r, store, HEAD, err));
+    BASE_TRY(open_request(&r, store, HEAD, false, err));
     r.head_read = read;
 
     const struct model_range ranges[] = {
-        {encode_ckey(&r, 0), encode_ckey(&r, read->register_count - 1)},
-        {encode_ckey(&r, read->log_slot), encode_ckey(&r, read->log_slot + read->log_count - 1)}};
+        {encode_key(&r, 0, MODEL_KEY_AT), encode_key(&r, read->register_count - 1, MODEL_KEY_AT)},
+        {encode_key(&r, read->log_slot, MODEL_KEY_AT),
+         encode_key(&r, read->log_slot + read->log_count - 1, MODEL_KEY_AT)}};
     return send_read(&r, (struct model_slices){ranges, read->log_count ? 2 : 1},
                      read->is_serial ? BASE_CL_SERIAL : BASE_CL_QUORUM, err);
 }
@@ -321,7 +333,7 @@ static int fetch(struct db_store *store, const struct db_fetch *wanted, struct b
     const int consistency = wanted->replica == DB_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
     for (size_t i = 0; i < wanted->count;) {
         struct request r;
-        BASE_TRY(open_request(&r, store, OBJECTS, err));
+        BASE_TRY(open_request(&r, store, OBJECTS, false, err));
         r.fetch = wanted;
         r.chunk = wanted->refs[i].chunk;
 
@@ -332,8 +344,8 @@ static int fetch(struct db_store *store, const struct db_fetch *wanted, struct b
             greatest = key > greatest ? key : greatest;
         }
 
-        const struct model_range range = {encode_ckey(&r, (uint64_t)least),
-                                          encode_ckey(&r, (uint64_t)greatest)};
+        const struct model_range range = {encode_key(&r, (uint64_t)least, MODEL_KEY_AT),
+                                          encode_key(&r, (uint64_t)greatest, MODEL_KEY_AT)};
         BASE_TRY(send_read(&r, (struct model_slices){&range, 1}, consistency, err));
     }
     return BASE_OK;
@@ -352,7 +364,104 @@ static int get_time(struct db_store *store, uint64_t *now_ms, struct base_err *e
     return BASE_OK;
 }
 
+/* The keeper. */
+
+static void finish_call(struct repl_keeper_call *call)
+{
+    finish_request(call->ctx, &(struct repl_outcome){.rc = call->result.code, .err = call->result});
+}
+
+/* Lets the time pass that a message takes between a client and its coordinator. */
+static void cross_link(struct state *state)
+{
+    struct cluster_world *w = state->run->w;
+    const bool is_late = !w->quiet_net && rng_chance(&w->rng, state->late_percent);
+    dbs_sleep(w, cluster_draw_ns(w, is_late ? 2 * CLUSTER_S : w->options.delay_max_ns));
+}
+
+static int call_keeper(struct db_store *store, const struct model_db_request *request,
+                       struct base_buf *reply, struct base_err *err)
+{
+    struct state *state = BASE_CONTAINER(store, struct state, cluster.store);
+    struct cluster_world *w = state->run->w;
+    struct request r;
+    cross_link(state);
+    BASE_TRY(open_request(&r, store, HEAD, request->kind < MODEL_DB_AWAIT, err));
+
+    /* No reply to a client that distrusts clocks may depend on one. */
+    struct model_db_request sent = *request;
+    if (w->options.has_slow_uptime && w->options.canary != CLUSTER_CANARY_SLOW_KEEPER) {
+        sent.lease = 0;
+        sent.distrusts_clock = w->options.canary != CLUSTER_CANARY_TRUSTED_CLOCK;
+    }
+    struct base_buf bytes = make_buffer(&r);
+    CL_OK(model_db_request_encode(&sent, &bytes));
+
+    /* With many roles, few clients lose their leases for the faults of others. */
+    struct repl_keeper_call call = {.table_id = r.table->id,
+                                    .epoch = r.schema->epoch,
+                                    .client = rng_below(&w->rng, 64),
+                                    .replica = state->keeper,
+                                    .timeout_ns = CLUSTER_S + request->wait_ns,
+                                    .request = base_buf_view(&bytes),
+                                    .reply = reply,
+                                    .done = finish_call,
+                                    .ctx = &r};
+    cluster_spoil_keeper(r.node, NULL);
+    repl_keeper_call_start(r.node->repl, &call);
+    int rc = await_request(&r, err);
+
+    if (rc == BASE_OK)
+        state->keeper = reply->data[offsetof(struct model_db_reply, replica)] - 1u;
+    else if (r.outcome.rc == BASE_E_BUSY)
+        rc = base_err_set(err, BASE_E_BUSY, "%s", r.outcome.err.text);
+    else if (rc != BASE_E_CONDITION)
+        state->keeper++;
+
+    /* A machine without power does not close its connections. */
+    if (r.node->power_off)
+        dbs_sleep(w, CLUSTER_S);
+    cross_link(state);
+    return rc;
+}
+
 /* The workload. */
+
+/* Draws the kinds of connection, and the behavior and the faults that put leases to the test. */
+static void draw_lease_options(struct state *state, struct dbs_options *o)
+{
+    static const unsigned percents[] = {0, 0, 15, 40};
+    struct cluster_world *w = state->run->w;
+    struct dbs_cluster *cluster = &state->cluster;
+    const enum cluster_canary canary = w->options.canary;
+    const bool is_hunt = cluster_is_keeper_canary(canary);
+
+    cluster->plain_percent = percents[rng_below(&w->rng, BASE_COUNT(percents))];
+    cluster->unleased_percent = percents[rng_below(&w->rng, BASE_COUNT(percents))];
+    if (canary == CLUSTER_CANARY_UNKEPT || canary == CLUSTER_CANARY_OUTBID)
+        cluster->plain_percent = 40;
+    if (canary == CLUSTER_CANARY_UNREPEATED)
+        cluster->unleased_percent = 70;
+    state->late_percent = is_hunt || rng_one_in(&w->rng, 2) ? (unsigned)rng_below(&w->rng, 15) : 0;
+
+    o->tests_leases = true;
+    o->burst_percent = 20 + (unsigned)rng_below(&w->rng, 80);
+    o->writers = 1 + (unsigned)rng_below(&w->rng, o->clients - 1);
+    o->ends_turns = !is_hunt && rng_one_in(&w->rng, 4);
+    o->purges = !is_hunt && rng_one_in(&w->rng, 10);
+    if (!is_hunt && rng_one_in(&w->rng, 3))
+        return;
+
+    /* The other runs have many small commits, and many short faults. */
+    o->write_max = 1000;
+    o->think_max_ns = (50 + rng_below(&w->rng, 500)) * CLUSTER_MS;
+    o->long_percent = 0;
+    o->processes = DBS_PROCESSES_MAX;
+    o->faults[DBS_PAUSE] = o->faults[DBS_PARTITION] = true;
+    o->faults[DBS_KILL] = rng_one_in(&w->rng, 3);
+    o->fault_interval_ns = (200 + rng_below(&w->rng, 1000)) * CLUSTER_MS;
+    o->fault_max_ns = 3 * CLUSTER_S;
+}
 
 static void set_up(struct wl_run *run)
 {
@@ -365,10 +474,12 @@ static void set_up(struct wl_run *run)
         .delete_objects = delete_objects,
         .delete_chunks = delete_chunks,
         .get_time = get_time,
+        .call_keeper = call_keeper,
     };
     struct state *state = run->state;
     state->cluster.store.ops = &ops;
     state->run = run;
+    run->tables[OBJECTS].has_bigint_keys = true;
 
     /* The stores of a simulated cluster are small. */
     struct dbs_options options = dbs_draw_options(&run->w->rng, 10);
@@ -376,6 +487,12 @@ static void set_up(struct wl_run *run)
     options.think_max_ns += 300 * CLUSTER_MS;
     options.long_percent /= 4;
     options.allowed_errors = DBS_OUTAGE_ERRORS;
+    draw_lease_options(state, &options);
+    if (run->mix->options.is_calm) {
+        memset(options.faults, 0, sizeof options.faults);
+        options.ends_turns = false;
+        options.allowed_errors = state->late_percent = 0;
+    }
     state->clients = dbs_clients_start(run->w, &state->cluster, &options);
 }
 
@@ -384,6 +501,29 @@ void wl_stop_database(struct wl_mix *mix)
     const struct state *state = mix->runs[WL_DATABASE].state;
     if (state)
         dbs_clients_join(state->clients);
+}
+
+void wl_print_database(const struct wl_mix *mix, FILE *out)
+{
+    const struct state *state = mix->runs[WL_DATABASE].state;
+    if (state)
+        fprintf(out,
+                "  database: %" PRIu64 " transactions, %" PRIu64 " under a lease; %" PRIu64
+                " logged commits through a keeper, %" PRIu64 " without\n",
+                state->clients->transactions, state->cluster.leased_reads,
+                state->cluster.keeper_commits, state->cluster.plain_commits);
+}
+
+void wl_record_database_coverage(const struct wl_mix *mix)
+{
+    const struct state *state = mix->runs[WL_DATABASE].state;
+    if (!state)
+        return;
+
+    const struct dbs_cluster *cluster = &state->cluster;
+    cb_record_feature(mix, "leased reads", cluster->leased_reads > 0);
+    cb_record_feature(mix, "keeper commits", cluster->keeper_commits > 0);
+    cb_record_feature(mix, "mixed commits", cluster->keeper_commits && cluster->plain_commits);
 }
 
 static void check(struct wl_run *run)
@@ -407,11 +547,13 @@ static void tear_down(struct wl_run *run)
 
 const struct wl_workload wl_database = {
     .name = "database",
-    .tables = {{.name = "head",
-                .definition = "CREATE TABLE head (k int, c bigint, v blob, PRIMARY KEY (k, c))"},
-               {.name = "objects",
+    .tables = {{.name = MODEL_DATABASE_HEAD,
+                .definition = "CREATE TABLE " MODEL_DATABASE_HEAD
+                              " (id int, slot int, data blob, PRIMARY KEY (id, slot))"},
+               {.name = MODEL_DATABASE_OBJECTS,
                 .definition =
-                    "CREATE TABLE objects (k int, c bigint, v blob, PRIMARY KEY (k, c))"}},
+                    "CREATE TABLE " MODEL_DATABASE_OBJECTS
+                    " (chunk bigint, checksum bigint, data blob, PRIMARY KEY (chunk, checksum))"}},
     .state_size = sizeof(struct state),
     .uses_paxos = true,
     .set_up = set_up,

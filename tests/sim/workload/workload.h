@@ -78,6 +78,7 @@ struct wl_options {
     unsigned clients;     /* 0 if no enabled workload needs any; else 1 to WL_CLIENTS_MAX */
     unsigned ddl_percent; /* of requests */
     bool truncates;
+    bool is_calm;      /* the database meets no faults, so its clients may get no errors */
     bool spans_ranges; /* the workload `indexes` has more partitions, and also scans them */
     bool may_lose_plain_writes; /* the power fails, and commit logs are synced periodically */
     bool may_lose_logs;         /* change logs may be lost, so a cursor may be refused */
@@ -140,6 +141,9 @@ void wl_start_feed(struct wl_mix *mix);
 void wl_poll_feed(struct wl_mix *mix);
 /* Runs the healed cluster until the clients of the workload `database`, if any, have finished. */
 void wl_stop_database(struct wl_mix *mix);
+/* These report how often that workload, if it is enabled, has used leases and keepers. */
+void wl_print_database(const struct wl_mix *mix, FILE *out);
+void wl_record_database_coverage(const struct wl_mix *mix);
 /* Starts a request of some workload, or a schema change. Returns false if it started nothing. */
 bool wl_start_request(struct wl_client *client);
 /* Records a new entry of the metadata log. Returns true if it concerns a workload's table. */

@@ -1,0 +1,50 @@
+/* Finds keepers for the faults, and plants the canaries that no port can. Each of those erases what a
+ * keeper or an acceptor must remember. */
+#include "replication/keeper/keeper_private.h"
+#include "replication/paxos/paxos_private.h"
+#include "tests/sim/cluster_world.h"
+
+struct cluster_node *cluster_find_keeper(struct cluster_world *w)
+{
+    for (struct cluster_node *node = w->nodes; node < w->nodes + w->options.nodes; node++) {
+        const struct repli_keeper *k =
+            cluster_node_is_up(node) ? LIST_FIRST(&node->repl->keepers->all) : NULL;
+        if (k && k->standing->phase > REPLI_STANDING_ACQUIRING)
+            return node;
+    }
+    return NULL;
+}
+
+static void spoil_keeper(struct repli_keeper *k, enum cluster_canary canary)
+{
+    for (size_t i = 0; canary == CLUSTER_CANARY_UNRECALLED && i < k->lease_count; i++)
+        k->leases[i].has_ended = true;
+    for (size_t i = 0; canary == CLUSTER_CANARY_UNREPEATED && i < BASE_COUNT(k->rows); i++)
+        k->rows[i].ballot = 0;
+    if (canary == CLUSTER_CANARY_OUTBID && k->table &&
+        k->standing->phase > REPLI_STANDING_ACQUIRING)
+        k->standing->is_broken = false;
+}
+
+void cluster_spoil_keeper(struct cluster_node *node, const struct repl_inbound *in)
+{
+    const enum cluster_canary canary = node->world->options.canary;
+    struct repl *repl = node->repl;
+    if (!cluster_is_keeper_canary(canary) || node->coordinator_only)
+        return;
+
+    struct repli_keeper *k;
+    LIST_FOREACH (k, &repl->keepers->all, link)
+        spoil_keeper(k, canary);
+    if (canary == CLUSTER_CANARY_LEASE_FORGOTTEN)
+        repl->paxos->unknown_leases_until_ns = 0;
+
+    const bool is_standing = in && (in->message.verb == REPL_VERB_PAXOS_CHAIN ||
+                                    in->message.verb == REPL_VERB_PAXOS_RENEW);
+    BASE_HASH_FOREACH (struct repli_instance, i, &repl->paxos->instances, by_key) {
+        if (canary == CLUSTER_CANARY_UNKEPT)
+            i->kept_until_ns = 0;
+        if (canary == CLUSTER_CANARY_OUTBID && is_standing)
+            i->promised = i->done = 0;
+    }
+}

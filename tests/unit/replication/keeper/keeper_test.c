@@ -1,0 +1,830 @@
+/* Tests the keeper of a replicated database with scripted requests (model/database/messages.h). Each
+ * message takes exactly DELAY_NS, and disks take no time. `cluster_sim --scene database` has the
+ * real clients and random faults. */
+#include "base/consistency.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/schema/change.h"
+#include "model/schema/database.h"
+#include "replication/keeper/keeper_private.h"
+#include "replication/paxos/paxos_private.h"
+#include "tests/lib/alloc_fault.h"
+#include "tests/lib/make_table.h"
+#include "tests/unit/replication/write/write_lib.h"
+
+#define DELAY_NS (10 * CLUSTER_MS)
+#define TRIP_NS (2 * DELAY_NS)
+#define LEASE_NS MODEL_DB_LEASE_NS
+
+enum { KEEPER = 0 }; /* the node that receives the first request */
+
+static struct base_arena arena;
+static const struct model_table *head;
+static struct dbi_state state; /* the latest that a reply has shown */
+
+/* Requests. */
+
+struct call {
+    struct repl_keeper_call call;
+    struct base_buf bytes;
+    uint64_t sent_ns, done_ns;
+    struct model_db_reply reply;
+    struct dbi_state state;
+    struct dbi_arrivals arrivals;
+    bool is_done;
+};
+
+static void on_done(struct repl_keeper_call *call)
+{
+    struct call *c = BASE_CONTAINER(call, struct call, call);
+    ck_assert(!c->is_done);
+    c->is_done = true;
+    c->done_ns = w.now_ns;
+    if (call->result.code != BASE_OK)
+        return;
+
+    struct base_reader in = base_reader(base_buf_view(&c->bytes));
+    struct base_slice data;
+    ck_assert(base_get_raw(&in, sizeof c->reply, &data));
+    memcpy(&c->reply, data.data, data.len);
+
+    for (uint64_t slot; base_get_varint(&in, &slot) && base_get_bytes(&in, &data);)
+        if (slot <= DB_SLOT_ARRIVALS)
+            ck_assert(
+                !model_db_register_decode(slot, data, slot ? (void *)&c->arrivals : &c->state));
+    if (c->state.version > state.version)
+        state = c->state;
+}
+
+/* Returns a call that is yet to be started. It lives until the end of the test. */
+static struct call *prepare(size_t node, struct model_db_request request)
+{
+    struct call *c = cluster_must(base_arena_zalloc(&arena, sizeof *c));
+    struct base_buf bytes;
+    base_buf_init_in_arena(&bytes, &arena, SIZE_MAX / 2);
+    ck_assert_int_eq(model_db_request_encode(&request, &bytes), BASE_OK);
+
+    c->bytes = base_buf_fixed(cluster_must(base_arena_alloc(&arena, 4096)), 4096);
+    c->sent_ns = w.now_ns;
+    c->call = (struct repl_keeper_call){.table_id = head->id,
+                                        .epoch = repl_epoch(w.nodes[node].repl),
+                                        .client = 1,
+                                        .timeout_ns = 5 * CLUSTER_S,
+                                        .request = base_buf_view(&bytes),
+                                        .reply = &c->bytes,
+                                        .done = on_done};
+    return c;
+}
+
+static struct call *start(size_t node, struct call *c)
+{
+    cluster_node_sync_clock(&w.nodes[node]);
+    repl_keeper_call_start(w.nodes[node].repl, &c->call);
+    return c;
+}
+
+static struct call *begin(size_t node, struct model_db_request request)
+{
+    return start(node, prepare(node, request));
+}
+
+static bool is_set(struct cluster_world *world, void *flag)
+{
+    (void)world;
+    return *(bool *)flag;
+}
+
+static int finish(struct call *c)
+{
+    ck_assert_msg(cluster_run_until(&w, is_set, &c->is_done, 30 * CLUSTER_S), "there is no reply");
+    return c->call.result.code;
+}
+
+static struct call *succeed(struct call *c)
+{
+    ck_assert_msg(finish(c) == BASE_OK, "%s", c->call.result.text);
+    return c;
+}
+
+/* Repeats a request until it succeeds, as a client does. */
+static struct call *insist(size_t node, struct model_db_request request)
+{
+    for (int attempt = 0; attempt < 100; attempt++) {
+        struct call *c = begin(node, request);
+        if (finish(c) == BASE_OK)
+            return c;
+        cluster_run(&w, 50 * CLUSTER_MS);
+    }
+    ck_abort_msg("the request keeps failing");
+    return NULL;
+}
+
+static uint64_t get_duration(const struct call *c)
+{
+    return c->done_ns - c->sent_ns;
+}
+
+/* Returns the time of the world until which the client relies on the lease. */
+static uint64_t get_lease_end(const struct call *c)
+{
+    ck_assert_uint_gt(c->reply.lease_ns, 0);
+    return c->sent_ns + model_db_shorten_lease(c->reply.lease_ns);
+}
+
+static struct base_slice encode_state(const struct dbi_state *value)
+{
+    uint8_t *bytes = cluster_must(base_arena_alloc(&arena, DBI_REGISTER_BYTES_MAX));
+    return model_db_register_encode(DB_SLOT_STATE, value, bytes);
+}
+
+static struct model_db_request make_read(uint64_t lease)
+{
+    return (struct model_db_request){.kind = MODEL_DB_READ, .lease = lease};
+}
+
+static struct model_db_request make_watch(uint64_t lease, uint64_t commit_id)
+{
+    return (struct model_db_request){MODEL_DB_WATCH, lease, .after = commit_id,
+                                     .wait_ns = LEASE_NS};
+}
+
+static struct model_db_request make_await(uint64_t writer)
+{
+    return (struct model_db_request){
+        .kind = MODEL_DB_AWAIT, .wait_ns = MODEL_DB_WAIT_NS_MAX, .ticket = {writer, 1, ""}};
+}
+
+/* Returns the state after a commit of the holder, if there is one, that ends its turn. */
+static struct dbi_state draft_commit(void)
+{
+    struct dbi_state next = state;
+    next.version++;
+    next.database_id = 1;
+    next.tip.commit_id = ++next.tip.sequence;
+    next.queue.tickets[0] = next.queue.tickets[1];
+    next.queue.count = next.queue.count > 1;
+    return next;
+}
+
+static struct model_db_request make_swap(const struct dbi_state *next)
+{
+    return (struct model_db_request){.kind = MODEL_DB_SWAP,
+                                     .ticket = state.queue.tickets[0],
+                                     .expected = encode_state(&state),
+                                     .data = encode_state(next),
+                                     .commit = next->tip.sequence > state.tip.sequence
+                                                   ? BASE_SLICE_LIT("a commit")
+                                                   : BASE_SLICE_LIT("")};
+}
+
+static struct model_db_request make_commit(void)
+{
+    const struct dbi_state next = draft_commit();
+    return make_swap(&next);
+}
+
+static uint64_t get_holder(void)
+{
+    return state.queue.count ? state.queue.tickets[0].connection : 0;
+}
+
+/* Lets the keeper's quiet period pass, and obtains a lease of nearly the full length. */
+static struct call *take_lease(uint64_t id)
+{
+    cluster_run(&w, LEASE_NS);
+    struct call *c = succeed(begin(KEEPER, make_read(id)));
+    ck_assert_uint_gt(c->reply.lease_ns, LEASE_NS * 3 / 4);
+    return c;
+}
+
+/* Commits as a client of plain CQL does, with or without a condition. */
+static int commit_directly(size_t node, bool is_conditional)
+{
+    const struct dbi_state next = draft_commit();
+    const uint32_t column = head->columns[DB_COLUMN_DATA].id;
+    struct model_db_key keys[2];
+    const struct base_slice ckey = model_db_encode_key(head, DB_SLOT_STATE, MODEL_KEY_AT, keys);
+    struct wt_write t;
+    wt_write_init(&t, is_conditional ? BASE_CL_QUORUM : BASE_CL_ALL);
+
+    struct base_buf row;
+    struct model_row_builder builder;
+    base_buf_init_in_arena(&row, &arena, SIZE_MAX / 2);
+    cluster_node_sync_clock(&w.nodes[node]);
+    ck_assert(!model_row_begin(&builder, &row, cluster_node_timestamp(&w.nodes[node])) &&
+              !model_row_put_value(&builder, column, encode_state(&next)));
+    model_row_end(&builder);
+    ck_assert(!model_mutation_put_row(&t.mutations, head->id,
+                                      model_db_encode_key(head, 0, 0, keys + 1), ckey,
+                                      base_buf_view(&row)));
+    t.write.spec.mutation_count = 1;
+
+    if (is_conditional)
+        ck_assert(!base_buf_put_varint(&t.condition, 1) &&
+                  !model_condition_put_row(&t.condition, MODEL_CONDITION_EXISTS, ckey));
+    t.write.spec.condition = base_buf_view(&t.condition);
+    wt_begin(&t, node);
+    const int rc = wt_finish(&t);
+    wt_write_fini(&t);
+    return rc;
+}
+
+/* The fixture. */
+
+static void tune(struct cluster_options *o)
+{
+    o->delay_min_ns = DELAY_NS;
+    o->delay_max_ns = o->disk_max_ns = 0;
+    o->late_max_ns = 100000 * CLUSTER_S;
+    o->done_percent = 0;
+    o->suspends = o->has_exact_timers = true;
+}
+
+static struct repli_keeper *get_keeper(size_t node)
+{
+    return LIST_FIRST(&w.nodes[node].repl->keepers->all);
+}
+
+static struct repli_instance *get_acceptor(size_t node)
+{
+    struct model_db_key key;
+    return repli_instance_find(w.nodes[node].repl, &head->id,
+                               model_db_encode_key(head, 0, 0, &key));
+}
+
+static void restart(size_t node)
+{
+    cluster_node_kill(&w.nodes[node], false);
+    wt_start(node);
+}
+
+/* Starts a cluster of replicas, whose database has one commit and a keeper. */
+static void set_up_with(unsigned nodes, void (*tuner)(struct cluster_options *o))
+{
+    wt_init(&(struct wt_options){.nodes = nodes, .rf = nodes, .tune = tuner});
+    base_arena_init(&arena);
+    head = make_table(&arena, "wt", MODEL_DATABASE_HEAD, "p id int; c slot int; r data blob");
+    cluster_world_change(&w, &(struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                                    .keyspace = head->keyspace,
+                                                    .name = head->name,
+                                                    .table_new = head,
+                                                    .table_id = head->id});
+    wt_start_all();
+    cluster_run(&w, 5 * CLUSTER_S);
+
+    state = (struct dbi_state){0};
+    insist(KEEPER, make_commit());
+}
+
+static void set_up(unsigned nodes)
+{
+    set_up_with(nodes, tune);
+}
+
+static void tear_down(void)
+{
+    wt_end();
+    base_arena_fini(&arena);
+}
+
+/* Writers. */
+
+TEST_GROUP(.name = "writers", .timeout_s = 120);
+
+TEST(a_turn_and_a_commit_take_one_round_trip_each)
+{
+    set_up(3);
+    const uint64_t prepares = w.net.by_verb[REPL_VERB_PAXOS_PREPARE];
+    for (uint64_t writer = 1; writer <= 10; writer++) {
+        ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, make_await(writer)))), TRIP_NS);
+        ck_assert_uint_eq(get_holder(), writer);
+        ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, make_commit()))), TRIP_NS);
+        ck_assert_uint_eq(state.tip.sequence, 1 + writer);
+    }
+
+    /* Each CHAIN has promised the ballot of the next. */
+    ck_assert_uint_eq(w.net.by_verb[REPL_VERB_PAXOS_PREPARE], prepares);
+    for (size_t node = 0; node < 3; node++)
+        ck_assert_uint_eq(get_acceptor(node)->promised, get_keeper(KEEPER)->standing->ballot);
+    tear_down();
+}
+
+TEST(a_commit_gives_the_turn_to_the_longest_waiter)
+{
+    enum { WRITERS = 6 };
+    struct call *waits[WRITERS];
+    set_up(3);
+    succeed(begin(KEEPER, make_await(100)));
+
+    /* The last to arrive has waited the longest, at another keeper. */
+    for (size_t i = 1; i <= WRITERS; i++) {
+        struct model_db_request request = make_await(1 + i % WRITERS);
+        request.waited_ns = i == WRITERS ? CLUSTER_S : 0;
+        waits[i % WRITERS] = begin(KEEPER, request);
+        cluster_run(&w, CLUSTER_MS);
+    }
+
+    for (size_t i = 0; i < WRITERS; i++) {
+        ck_assert(!waits[i]->is_done);
+        ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, make_commit()))), TRIP_NS);
+        ck_assert(waits[i]->is_done);
+        ck_assert_uint_eq(waits[i]->state.queue.tickets[0].connection, 1 + i);
+    }
+    tear_down();
+}
+
+TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+
+    struct dbi_state next = draft_commit();
+    next.queue = state.queue;
+    struct model_db_request request = make_swap(&next);
+    request.wait_ns = LEASE_NS;
+    request.lease = 1;
+    const struct call *commit = succeed(begin(KEEPER, request));
+    ck_assert_uint_eq(get_holder(), 1);
+
+    const struct call *wait = succeed(begin(KEEPER, make_await(2)));
+    ck_assert_uint_eq(get_holder(), 2);
+    ck_assert_uint_ge(wait->done_ns, get_lease_end(commit));
+    ck_assert_uint_le(get_duration(wait), LEASE_NS + 2 * TRIP_NS);
+    tear_down();
+}
+
+TEST(the_turn_outlasts_the_keeper)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+    cluster_node_kill(&w.nodes[KEEPER], false);
+
+    insist(1, make_await(2));
+    ck_assert_uint_eq(get_holder(), 1);
+    succeed(begin(1, make_commit()));
+    ck_assert_uint_eq(state.tip.sequence, 2);
+    ck_assert_uint_eq(get_holder(), 2);
+    tear_down();
+}
+
+/* A client of plain CQL that has seen no writer takes the turn by replacing the arrivals. */
+TEST(the_first_writer_changes_the_arrivals)
+{
+    set_up(3);
+    const struct call *wait = succeed(begin(KEEPER, make_await(1)));
+    ck_assert_uint_eq(wait->arrivals.version, 1);
+    ck_assert_uint_eq(wait->state.admitted, 1);
+    tear_down();
+}
+
+TEST(a_new_keeper_does_not_queue_a_ticket_that_it_has_forwarded)
+{
+    set_up(3);
+    succeed(begin(1, make_await(1)));
+    succeed(begin(KEEPER, make_commit()));
+    cluster_node_kill(&w.nodes[KEEPER], false);
+    cluster_run(&w, LEASE_NS);
+
+    insist(1, make_await(2));
+    ck_assert_uint_eq(get_holder(), 2);
+    tear_down();
+}
+
+/* A replica announces the turn of a writer as soon as it has accepted the commit before it, but not
+ * if it has missed that commit. */
+TEST_LOOP(a_replica_announces_a_turn_once_it_has_accepted_it, 0, 2)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+    struct call *wait = begin(1, make_await(2));
+    cluster_run(&w, TRIP_NS);
+
+    w.options.lost_verb = _i ? REPL_VERB_PAXOS_CHAIN : 0;
+    const struct call *commit = begin(KEEPER, make_commit());
+    ck_assert_int_eq(finish(wait), _i ? BASE_E_UNAVAILABLE : BASE_OK);
+    ck_assert(!commit->is_done);
+    ck_assert_uint_eq(get_holder(), _i ? 1 : 2);
+    tear_down();
+}
+
+/* The commit reaches no table but that of the keeper, which then fails. The second case is a canary. */
+TEST_LOOP(a_chain_repeats_the_rows_that_are_not_durable, 0, 2)
+{
+    set_up(3);
+    w.options.canary = _i ? CLUSTER_CANARY_UNREPEATED : CLUSTER_CANARY_NONE;
+    w.options.lost_verb = REPL_VERB_WRITE;
+    succeed(begin(KEEPER, make_commit()));
+
+    const struct dbi_history history = {.version = 1};
+    uint8_t bytes[DBI_REGISTER_BYTES_MAX];
+    succeed(begin(KEEPER, (struct model_db_request){
+                              .kind = MODEL_DB_SWAP,
+                              .slot = DB_SLOT_HISTORY,
+                              .data = model_db_register_encode(DB_SLOT_HISTORY, &history, bytes)}));
+    cluster_node_kill(&w.nodes[KEEPER], true);
+    w.options.lost_verb = 0;
+
+    ck_assert_int_eq(insist(1, make_read(0))->state.tip.sequence < 2, _i);
+    tear_down();
+}
+
+static void on_read(struct repl_read *read)
+{
+    *(bool *)read->ctx = true;
+}
+
+static void slow_down_disks(struct cluster_options *o)
+{
+    tune(o);
+    o->disk_max_ns = 2 * CLUSTER_MS;
+}
+
+/* Each CHAIN reaches a replica before the value of the previous one is in its table. */
+TEST(a_series_of_commits_does_not_starve_a_read_of_the_table)
+{
+    set_up_with(3, slow_down_disks);
+    struct model_db_key key;
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.table_id = head->id;
+    cmd.pkey = model_db_encode_key(head, 0, 0, &key);
+    cmd.slices = model_slices_all;
+    cmd.epoch = repl_epoch(w.nodes[1].repl);
+
+    for (int i = 0; i < 10; i++) {
+        bool is_done = false;
+        struct repl_read read = {
+            .cmd = &cmd,
+            .table = model_schema_table_by_id(repl_schema(w.nodes[1].repl), head->id),
+            .consistency = BASE_CL_QUORUM,
+            .page_rows_max = 5000,
+            .done = on_read,
+            .ctx = &is_done};
+        cluster_node_sync_clock(&w.nodes[1]);
+        repl_read_start(w.nodes[1].repl, &read);
+
+        const uint64_t before = state.tip.sequence;
+        while (!is_done)
+            succeed(begin(KEEPER, make_commit()));
+        ck_assert_msg(read.outcome.rc == BASE_OK, "%s", read.outcome.err.text);
+        ck_assert_uint_le(state.tip.sequence - before, 8);
+        repl_read_close(w.nodes[1].repl, &read);
+    }
+    tear_down();
+}
+
+/* Leases. */
+
+TEST_GROUP(.name = "leases", .timeout_s = 120);
+
+TEST(a_read_needs_a_round_only_if_it_distrusts_the_clock)
+{
+    set_up(3);
+    struct model_db_request request = make_read(0);
+    ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, request))), 0);
+
+    request.distrusts_clock = true;
+    ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, request))), TRIP_NS);
+    tear_down();
+}
+
+TEST(a_commit_waits_until_a_reader_has_ended_its_lease)
+{
+    set_up(3);
+    take_lease(1);
+    const struct call *watch = begin(KEEPER, make_watch(1, 1));
+    struct call *commit = begin(KEEPER, make_commit());
+    ck_assert(watch->is_done && !watch->reply.lease_ns);
+
+    cluster_run(&w, 2 * TRIP_NS);
+    begin(KEEPER, (struct model_db_request){.kind = MODEL_DB_WATCH, .ended_lease = 1});
+    ck_assert_uint_eq(get_duration(succeed(commit)), 3 * TRIP_NS);
+    tear_down();
+}
+
+/* Other readers die too, during the wait. */
+TEST_LOOP(dead_readers_delay_one_commit_by_at_most_a_lease, 0, 4)
+{
+    set_up(3);
+    const struct call *read = take_lease(1);
+    struct call *commit = begin(KEEPER, make_commit());
+    for (uint64_t id = 2; !commit->is_done; id++) {
+        cluster_run(&w, (uint64_t)(55 + 35 * _i) * CLUSTER_MS);
+        begin(KEEPER, make_read(id));
+    }
+
+    ck_assert_uint_gt(succeed(commit)->done_ns - TRIP_NS, get_lease_end(read));
+    ck_assert_uint_le(get_duration(commit), LEASE_NS + TRIP_NS);
+    tear_down();
+}
+
+TEST(a_hostile_reader_loses_its_leases)
+{
+    uint64_t delay_ns = 0;
+    set_up(3);
+    for (uint64_t id = 1; id <= 30; id++) {
+        cluster_run(&w, LEASE_NS);
+        succeed(begin(KEEPER, make_read(id)));
+        delay_ns += get_duration(succeed(begin(KEEPER, make_commit()))) - TRIP_NS;
+    }
+    ck_assert_uint_gt(delay_ns, LEASE_NS / 2);
+    ck_assert_uint_le(delay_ns, 3 * LEASE_NS);
+
+    struct call *other = prepare(KEEPER, make_read(100));
+    other->call.client = 2;
+    ck_assert_uint_gt(succeed(start(KEEPER, other))->reply.lease_ns, 0);
+    tear_down();
+}
+
+TEST(readers_are_not_charged_for_a_commit_that_has_given_up)
+{
+    set_up(3);
+    take_lease(1);
+    struct call *commit = prepare(KEEPER, make_commit());
+    commit->call.timeout_ns = DELAY_NS;
+    ck_assert_int_eq(finish(start(KEEPER, commit)), BASE_E_UNAVAILABLE);
+
+    for (uint64_t id = 2; id < 10; id++)
+        take_lease(id);
+    tear_down();
+}
+
+/* The duplicate of a READ arrives after its lease has expired, and after a commit. */
+TEST(a_watch_does_not_extend_a_lease_across_a_commit)
+{
+    set_up(3);
+    take_lease(1);
+    ck_assert_uint_gt(succeed(begin(KEEPER, make_watch(1, 1)))->reply.lease_ns, 0);
+    succeed(begin(KEEPER, make_commit()));
+
+    take_lease(1);
+    ck_assert_uint_eq(succeed(begin(KEEPER, make_watch(1, 1)))->reply.lease_ns, 0);
+    tear_down();
+}
+
+/* The keeper is cut off or dead, and the acceptors may have restarted. With one replica, a
+ * conditional write does not use Paxos. */
+TEST_LOOP(another_proposer_waits_for_the_lease, 0, 4)
+{
+    const unsigned nodes = _i < 2 ? 3 : 1;
+    set_up(nodes);
+    const struct call *read = take_lease(1);
+    if (nodes > 1)
+        wt_isolate(KEEPER, true);
+    for (size_t node = nodes > 1; _i % 2 && node < nodes; node++)
+        restart(node);
+
+    while (commit_directly(nodes - 1, true) != BASE_OK)
+        cluster_run(&w, CLUSTER_MS);
+    ck_assert_uint_gt(w.now_ns - (nodes > 1 ? TRIP_NS : 0), get_lease_end(read));
+    tear_down();
+}
+
+TEST(another_proposer_does_not_wait_for_an_unused_lease)
+{
+    set_up(3);
+    const uint64_t began_ns = w.now_ns;
+    ck_assert_int_eq(commit_directly(1, true), BASE_OK);
+    ck_assert_uint_lt(w.now_ns - began_ns, LEASE_NS * 3 / 4);
+    ck_assert_uint_eq(insist(KEEPER, make_await(1))->state.tip.sequence, 2);
+    tear_down();
+}
+
+TEST(a_plain_write_makes_the_keeper_read_again)
+{
+    set_up(3);
+    take_lease(1);
+    const struct call *watch = begin(KEEPER, make_watch(1, 1));
+    ck_assert_int_eq(commit_directly(1, false), BASE_OK);
+
+    cluster_run(&w, CLUSTER_MS);
+    ck_assert(watch->is_done && !watch->reply.lease_ns);
+    ck_assert_uint_eq(insist(KEEPER, make_read(0))->state.tip.sequence, 2);
+    tear_down();
+}
+
+/* The second case is a canary, in which the keeper's uptime stops too. */
+TEST_LOOP(a_suspension_ends_the_lease_of_the_keeper, 0, 2)
+{
+    set_up(3);
+    take_lease(1);
+    wt_isolate(KEEPER, true);
+    cluster_node_pause(&w.nodes[KEEPER]);
+    while (commit_directly(1, true) != BASE_OK)
+        cluster_run(&w, CLUSTER_MS);
+
+    cluster_node_resume(&w.nodes[KEEPER]);
+    if (_i)
+        w.nodes[KEEPER].suspended_ns = 0;
+    ck_assert_int_eq(finish(begin(KEEPER, make_read(2))) == BASE_OK, _i);
+    tear_down();
+}
+
+static void on_changed(struct repl_change *change)
+{
+    *(bool *)change->ctx = true;
+}
+
+/* The cases are DROP and TRUNCATE, on three nodes, on one, and on one that has just restarted. */
+TEST_LOOP(a_removal_of_the_head_is_confirmed_after_the_leases, 0, 6)
+{
+    const size_t node = _i < 2 ? 1 : KEEPER;
+    set_up(_i < 2 ? 3 : 1);
+    const struct call *read = take_lease(1);
+    if (_i >= 4)
+        restart(node);
+    while (repl_stage(w.nodes[node].repl) != REPL_MEMBER)
+        cluster_step(&w);
+
+    bool is_done = false;
+    cluster_node_sync_clock(&w.nodes[node]);
+    const struct model_change body = {.kind = _i % 2 ? MODEL_CHANGE_TABLE_TRUNCATE
+                                                     : MODEL_CHANGE_TABLE_DROP,
+                                      .expected_epoch = repl_epoch(w.nodes[node].repl),
+                                      .keyspace = head->keyspace,
+                                      .name = head->name,
+                                      .table_id = head->id,
+                                      .time_us = cluster_node_timestamp(&w.nodes[node])};
+    struct repl_change change = {
+        .change = &body, .agreed = true, .done = on_changed, .ctx = &is_done};
+    repl_change_start(w.nodes[node].repl, &change);
+
+    ck_assert(cluster_run_until(&w, is_set, &is_done, 30 * CLUSTER_S));
+    ck_assert_int_eq(change.outcome.rc, BASE_OK);
+    ck_assert_uint_gt(w.now_ns, get_lease_end(read));
+    ck_assert_uint_lt(w.now_ns, get_lease_end(read) + LEASE_NS);
+
+    /* A writer of the old head is refused. */
+    struct call *commit = prepare(KEEPER, make_commit());
+    commit->call.epoch = read->call.epoch;
+    ck_assert_int_eq(finish(start(KEEPER, commit)), BASE_E_STALE);
+    tear_down();
+}
+
+/* Failures. */
+
+TEST_GROUP(.name = "failures", .timeout_s = 120);
+
+TEST(malformed_requests_change_nothing)
+{
+    set_up(3);
+    const size_t len = prepare(KEEPER, make_commit())->call.request.len;
+    for (size_t cut = 0; cut < len; cut += 7) {
+        struct call *c = prepare(KEEPER, make_commit());
+        c->call.request.len = cut;
+        ck_assert_int_eq(finish(start(KEEPER, c)), BASE_E_INVALID);
+    }
+
+    const struct model_db_request invalid[] = {{.kind = MODEL_DB_SWAP + 1},
+                                               {.kind = MODEL_DB_SWAP, .slot = DB_SLOT_LOG},
+                                               {.kind = MODEL_DB_AWAIT, .wait_ns = UINT64_MAX}};
+    for (size_t i = 0; i < BASE_COUNT(invalid); i++)
+        ck_assert_int_eq(finish(begin(KEEPER, invalid[i])), BASE_E_INVALID);
+
+    struct model_db_request request = make_commit();
+    request.data.len--;
+    ck_assert_int_eq(finish(begin(KEEPER, request)), BASE_E_BUSY);
+    request.expected.len--;
+    ck_assert_int_eq(finish(begin(KEEPER, request)), BASE_E_CONDITION);
+
+    struct call *elsewhere = prepare(KEEPER, make_read(0));
+    elsewhere->call.table_id = wt_table->id;
+    ck_assert_int_eq(finish(start(KEEPER, elsewhere)), BASE_E_STALE);
+    ck_assert_uint_eq(succeed(begin(KEEPER, make_read(0)))->state.version, 1);
+    tear_down();
+}
+
+static bool has_only_reserve(struct repl_store *store, size_t bytes, bool may_use_reserve)
+{
+    (void)store, (void)bytes;
+    return may_use_reserve;
+}
+
+static void ignore_refusal(struct repl_store *store, size_t bytes)
+{
+    (void)store, (void)bytes;
+}
+
+/* The disk of the keeper is full, or those of its peers. Only the client's own conditional write can
+ * then tell for certain that nothing was committed. */
+TEST_LOOP(full_disks_make_the_keeper_decline_commits_but_not_turns, 0, 2)
+{
+    struct repl_store_ops full = cluster_store_ops;
+    full.has_space = has_only_reserve;
+    full.note_refusal = ignore_refusal;
+    set_up(3);
+    for (size_t node = 0; node < 3; node++)
+        if ((node != KEEPER) == _i)
+            w.nodes[node].store_port.ops = &full;
+
+    if (_i)
+        ck_assert_int_eq(finish(begin(KEEPER, make_commit())), BASE_E_UNKNOWN);
+    insist(KEEPER, make_await(1));
+    ck_assert_uint_eq(get_holder(), 1);
+    ck_assert_int_eq(finish(begin(KEEPER, make_commit())), BASE_E_BUSY);
+    tear_down();
+}
+
+/* The keeper drains, or is closed at once. */
+TEST_LOOP(a_node_that_stops_ends_the_requests_that_it_holds, 0, 2)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+    take_lease(1);
+    struct call *forwarded = begin(1, make_await(2));
+    cluster_run(&w, DELAY_NS);
+    struct call *held[] = {begin(KEEPER, make_await(3)), begin(KEEPER, make_watch(1, 1)),
+                           begin(KEEPER, make_commit())};
+
+    if (_i == 0) {
+        repl_drain(w.nodes[KEEPER].repl);
+        cluster_run(&w, DELAY_NS);
+        ck_assert(forwarded->is_done);
+    } else {
+        cluster_node_stop(&w.nodes[KEEPER]);
+    }
+    for (size_t i = 0; i < BASE_COUNT(held); i++)
+        ck_assert(held[i]->is_done);
+    ck_assert_int_ne(finish(forwarded), BASE_OK);
+
+    ck_assert_uint_eq(insist(1, make_read(0))->state.tip.sequence, 1);
+    tear_down();
+}
+
+static void limit_clock_error(struct cluster_options *o)
+{
+    tune(o);
+    o->config.clock_fail_ns = CLUSTER_S;
+}
+
+TEST(a_keeper_with_a_wrong_clock_serves_other_coordinators)
+{
+    set_up_with(3, limit_clock_error);
+    sim_clock_jump_wall(&w.nodes[KEEPER].clock, 100000000);
+    for (int i = 0; i < 200; i++) {
+        cluster_run(&w, LEASE_NS / 4);
+        succeed(begin(1, make_commit()));
+    }
+
+    ck_assert_uint_eq(get_keeper(KEEPER)->standing->phase, REPLI_STANDING_READY);
+    ck_assert_int_eq(finish(begin(KEEPER, make_commit())), BASE_E_UNAVAILABLE);
+    tear_down();
+}
+
+TEST(an_idle_keeper_is_freed)
+{
+    set_up(3);
+    take_lease(1);
+    cluster_run(&w, 60 * CLUSTER_S);
+    for (size_t node = 0; node < 3; node++)
+        ck_assert(!get_keeper(node) && !get_acceptor(node) && repl_is_idle(w.nodes[node].repl));
+    tear_down();
+}
+
+/* The simulated ports abort without memory, so the failures end when a request first uses one. */
+static bool has_failed;
+
+static int send_unharmed(struct repl_transport *t, struct base_slice address, struct base_uuid to,
+                         enum repl_lane lane, const struct base_message *message)
+{
+    has_failed |= alloc_fault_clear();
+    return cluster_transport_ops.send(t, address, to, lane, message);
+}
+
+static enum repl_progress submit_unharmed(struct repl_store *store, struct repl_store_op *op)
+{
+    has_failed |= alloc_fault_clear();
+    return cluster_store_ops.submit(store, op);
+}
+
+/* The request is a commit at the keeper, at a replica that forwards it, or at a new keeper. */
+TEST_LOOP(a_commit_without_memory_reports_its_outcome, 0, 3)
+{
+    const size_t node = _i ? 1 : KEEPER;
+    struct repl_transport_ops transport = cluster_transport_ops;
+    struct repl_store_ops store = cluster_store_ops;
+    transport.send = send_unharmed;
+    store.submit = submit_unharmed;
+    set_up(3);
+    w.nodes[node].transport.ops = &transport;
+    w.nodes[node].store_port.ops = &store;
+
+    uint64_t k = 0;
+    do {
+        if (_i == 2)
+            cluster_run(&w, 31 * CLUSTER_S);
+        const uint64_t before = state.tip.sequence;
+        struct call *c = prepare(node, make_commit());
+        has_failed = false;
+        alloc_fault_set(k++, 1);
+        start(node, c);
+        has_failed |= alloc_fault_clear();
+
+        const int rc = finish(c);
+        insist(KEEPER, make_read(0));
+        ck_assert(rc == BASE_OK || has_failed);
+        ck_assert(rc == BASE_E_UNKNOWN || state.tip.sequence == before + (rc == BASE_OK));
+    } while (has_failed);
+
+    ck_assert_uint_gt(k, 2);
+    tear_down();
+}
