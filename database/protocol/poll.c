@@ -19,7 +19,9 @@ static uint64_t get_stagger_ns(const struct db_connection *db, uint64_t position
 uint64_t dbi_get_patience_ns(const struct db_connection *db)
 {
     const uint64_t position = dbi_min((unsigned)db->turn.waiter->position, DBI_QUEUE_MAX);
-    return DBI_EVICTION_NS + get_stagger_ns(db, dbi_min(position, 6 + position / 4));
+    const bool is_crowded = db->head.read_ns < db->turn.crowded_until_ns;
+    return (is_crowded ? 4 : 1) * DBI_EVICTION_NS +
+           get_stagger_ns(db, dbi_min(position, 6 + position / 4));
 }
 
 /* Delays the next swap of a writer that is outside the queue. */
@@ -52,7 +54,10 @@ static uint64_t review_backoff(struct db_connection *db)
     const uint64_t arrivals = head->arrivals.version - backoff->arrivals;
     const uint64_t commits = head->state.tip.sequence - backoff->sequence;
     const uint64_t stalled_ns = dbi_count_writers(head) ? db->turn.stalled_ns : 0;
-    const bool is_starved = stalled_ns >= period_ns / 2 && stalled_ns < DBI_EVICTION_NS;
+
+    /* Only if the waiters in the queue seem dead too is a silent holder a reason to hurry. */
+    const uint64_t dead_ns = (dbi_count_writers(head) > 1 ? 8 : 2) * DBI_EVICTION_NS;
+    const bool is_starved = stalled_ns >= period_ns / 2 && stalled_ns < dead_ns;
 
     /* The first few writers after an eviction arrive exactly in their order. */
     if (!backoff->window_ns && backoff->due_ns - backoff->checked_ns < DBI_SUSPICION_NS / 2)
@@ -164,16 +169,19 @@ static int change_queue(struct db_connection *db, enum db_slot slot, void *value
         db->turn.stalled_ns = dbi_min(db->turn.stalled_ns, DBI_SUSPICION_NS);
     BASE_TRY(poll_queue(db, err));
 
-    /* If swaps time out and nobody commits, doubling would bring relief too late for the holder.
-     * One timeout of a lone writer is more likely the failure of a node. The window for a crowd
-     * gives each of 256 writers the time of eight reads. */
+    /* If swaps time out, doubling would bring relief too late for the holder. One timeout of a lone
+     * writer is more likely the failure of a node. The window for a crowd gives each of 256 writers
+     * the time of eight reads. */
     const uint64_t previous_ns = db->turn.backoff.window_ns;
     const uint64_t crowd_ns = 2048 * dbi_min(db->head.latency_ns, 100 * DBI_MS);
+    const bool has_commits = db->head.state.tip.sequence != sequence;
     uint64_t window_ns = 2 * dbi_max(previous_ns, swap_ns);
-    if (db->head.state.tip.sequence != sequence)
-        window_ns = dbi_min(window_ns, crowd_ns / 2);
-    else if (!was_overtaken && (previous_ns || dbi_count_writers(&db->head)))
+    if (!was_overtaken && (previous_ns || has_commits || dbi_count_writers(&db->head))) {
         window_ns = dbi_max(window_ns, crowd_ns);
+        db->turn.crowded_until_ns = db->head.read_ns + 8 * crowd_ns;
+    }
+    if (has_commits)
+        window_ns = dbi_min(window_ns, crowd_ns / 2);
 
     draw_backoff(db, was_overtaken ? start_ns : db->head.read_ns, dbi_min(window_ns, 4 * crowd_ns));
     assess_queue(db);

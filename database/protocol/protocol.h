@@ -115,7 +115,8 @@ BASE_MUST int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void
  * not be NULL. If that returns false, the snapshot is taken without the turn. */
 BASE_MUST int db_begin_in_turn(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
                                struct base_err *err);
-/* Returns true if the previous transaction has written, or has kept a place in the queue. */
+/* Returns true if the previous transaction has kept a place in the queue, or has written under a
+ * keeper. */
 bool db_expects_write(struct db_connection *db);
 /* Sleeps for `ns`, or until the turn has come. Only `on_busy` may call it. Time that the call has
  * spent waiting otherwise counts towards the sleep, so the sleeps add up to its duration. */

@@ -160,6 +160,8 @@ struct dbi_turn {
     uint64_t arrived_ns;                     /* when the ticket began to wait, or 0 */
     struct dbi_waiter *waiter;               /* inside db_lock() */
 
+    uint64_t crowded_until_ns; /* until which duels of swaps are the likely cause of a silence */
+
     /* What the polls have shown of the holder. */
     uint64_t progress, watched_ns, stalled_ns;
     uint64_t swap_count; /* the sum of the versions of the state and the arrivals */

@@ -76,7 +76,7 @@ bool db_expects_write(struct db_connection *db)
     lock_turn(&db->turn, dbi_now_ns(&db->config));
     const bool has_ticket = db->turn.phase != DBI_NO_TICKET;
     pthread_mutex_unlock(&db->turn.mutex);
-    return has_ticket || db->has_written;
+    return has_ticket || (db->has_written && db->is_vouched_for);
 }
 
 int dbi_schedule_turn_task(struct db_connection *db, struct base_err *err)

@@ -1056,7 +1056,7 @@ static int begin_immediate(struct writer *writer, struct base_err *failure)
 {
     struct db_connection *db = writer->client.db;
     BASE_TRY(db_expects_write(db) ? db_begin_in_turn(db, refuse_to_wait, NULL, failure)
-                               : db_begin(db, failure));
+                                  : db_begin(db, failure));
 
     int rc = db_lock(db, refuse_to_wait, NULL, failure);
     while (rc == BASE_E_BUSY || rc == BASE_E_CONFLICT) {
