@@ -27,7 +27,7 @@ uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_re
     const uint64_t until_ns = k->standing->lease_until_ns, client = r->call->client;
     const bool is_for_holder = r->body.kind == MODEL_DB_SWAP;
     if (!r->body.lease || k->standing->is_broken || r->call->epoch < repl_epoch(k->repl) ||
-        until_ns <= k->now_ns ||
+        until_ns <= k->now_ns || k->blocked_ns ||
         (is_for_holder ? !k->idle_until_ns : k->now_ns < k->quiet_until_ns) ||
         get_debt(k, client)->until_ns > k->now_ns + DEBT_ALLOWED_NS)
         return 0;
@@ -74,12 +74,19 @@ void repli_keeper_end_lease(struct repli_keeper *k, uint64_t id)
 
 void repli_keeper_expire_leases(struct repli_keeper *k)
 {
+    bool is_blocked = false;
     for (size_t i = k->lease_count; i-- > 0;) {
         if (k->leases[i].until_ns <= k->now_ns) {
             end_lease(k, &k->leases[i]);
             k->leases[i] = k->leases[--k->lease_count];
+        } else {
+            is_blocked |= !k->leases[i].has_ended;
         }
     }
+
+    /* The write that was waiting may have given up. */
+    if (!is_blocked)
+        k->blocked_ns = 0;
 }
 
 bool repli_keeper_recall(struct repli_keeper *k, bool blocks)
