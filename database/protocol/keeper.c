@@ -77,14 +77,15 @@ uint64_t dbi_keep_lease(struct dbi_head *head)
     const uint64_t now_ns = get_lease_time_ns(head->config);
 
     pthread_mutex_lock(&lease->mutex);
-    const uint64_t id = lease->id;
+    const uint64_t id = lease->id, commit_id = lease->commit_id;
     const bool is_watched = lease->is_watched;
     const bool is_used = now_ns < lease->used_ns + MODEL_DB_LEASE_NS;
     pthread_mutex_unlock(&lease->mutex);
     if (!is_watched)
         return DB_NEVER;
 
-    struct model_db_request request = {MODEL_DB_WATCH, id, .wait_ns = MODEL_DB_LEASE_NS};
+    struct model_db_request request = {MODEL_DB_WATCH, id, .after = commit_id,
+                                       .wait_ns = MODEL_DB_LEASE_NS};
     if (!is_used || dbi_call_keeper(head, &request, NULL, NULL) != BASE_OK || !head->reply.lease_ns)
         dbi_release_lease(head, id);
     return 0;

@@ -38,7 +38,9 @@ enum model_db_kind {
 struct model_db_request {
     uint64_t kind;
     uint64_t lease, ended_lease; /* IDs, or 0 */
-    uint64_t after;              /* the reply may have the commits after this one, unless it is 0 */
+    /* The reply may have the commits after this one, unless it is 0. In a WATCH, this is instead
+     * the ID of the commit for which the lease was granted. */
+    uint64_t after;
     /* For how long a WATCH or an AWAIT may be held. If it is not 0 in a SWAP, the new state ends
      * with `ticket` only for the client's next transaction. The keeper then drops the ticket at
      * once, or grants `lease` and keeps the ticket for at least this long. */

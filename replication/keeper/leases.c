@@ -32,6 +32,10 @@ uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_re
         get_debt(k, client)->until_ns > k->now_ns + DEBT_ALLOWED_NS)
         return 0;
 
+    /* A duplicate READ may have renewed the lease for a commit that its holder has not seen. */
+    if (r->body.kind == MODEL_DB_WATCH && r->body.after != k->state.tip.commit_id)
+        return 0;
+
     struct repli_lease *lease = repli_keeper_find_lease(k, r->body.lease);
     if (!lease) {
         if (r->body.kind == MODEL_DB_WATCH || k->lease_count == REPLI_KEEPER_CLIENTS_MAX ||
