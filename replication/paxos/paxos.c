@@ -6,6 +6,7 @@
 
 #include "base/health/degraded.h"
 #include "model/database/messages.h"
+#include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -91,10 +92,10 @@ static bool drop_accepted(struct repl *repl)
 /* Returns the time at which the last lease of a standing ballot from an earlier epoch ends. */
 static uint64_t get_outdated_lease_end(const struct repl *repl)
 {
-    uint64_t end_ns = 0;
     if (repli_now(repl) > repl->paxos->epoch_began_ns + MODEL_DB_LEASE_NS)
-        return end_ns;
+        return 0;
 
+    uint64_t end_ns = repl->paxos->forgotten_leases_until_ns;
     BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
         if (i->kept_epoch < repl_epoch(repl) && i->kept_until_ns > end_ns)
             end_ns = i->kept_until_ns;
@@ -160,7 +161,11 @@ static void paxos_start(struct repl *repl)
     /* Reads check for accepted but unwritten values only while this count is nonzero. The extra
      * count makes them wait until those values are loaded from disk. */
     repl->undecided++;
+
     repl->paxos->unknown_leases_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
+    for (size_t i = 0; i < repl->schema->table_count; i++)
+        if (model_is_database_table(repl->schema->tables_by_id[i]->name))
+            repl->paxos->forgotten_leases_until_ns = repl->paxos->unknown_leases_until_ns;
     repli_paxos_load(repl);
 }
 

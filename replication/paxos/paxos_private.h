@@ -216,6 +216,7 @@ struct repli_paxos {
     /* Until this monotonic time, a keeper may rely on a lease of which this acceptor does not know,
      * because it has restarted, the replicas have changed, or a head has been replaced. */
     uint64_t unknown_leases_until_ns;
+    uint64_t forgotten_leases_until_ns; /* the same after a restart alone, or 0 without any head */
     void (*on_chained)(struct repl *repl);    /* see repli_standing_observe() */
     uint64_t placement_epoch, epoch_began_ns; /* of the present snapshots */
 };
