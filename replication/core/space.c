@@ -2,6 +2,7 @@
 #include "replication/core/space.h"
 
 #include "model/database/head.h"
+#include "model/database/rows.h"
 #include "model/row/mutation.h"
 #include "model/row/row.h"
 #include "model/schema/database.h"
@@ -24,6 +25,19 @@ static bool frees_space(struct model_mutation m, bool has_objects)
 /* What a write may use, in ascending order. */
 enum right { FREE_SPACE, PART_OF_RESERVE, ALL_SPACE };
 
+/* Returns true if a write to the head of a database adds to its log. A purge writes all of that. */
+static bool logs_commit(const struct model_table *head, struct model_mutation m)
+{
+    struct base_slice ckey, row;
+    uint64_t slot = 0;
+    if (m.row_count > DB_LOG_COMMITS_MAX || !model_db_has_shape(head, MODEL_TYPE_INT))
+        return false;
+
+    while (slot < DB_SLOT_LOG && model_mutation_next_row(&m.rows, &ckey, &row))
+        (void)model_db_decode_row(head, ckey, row, &slot, &row);
+    return slot >= DB_SLOT_LOG;
+}
+
 static enum right classify(struct repl *repl, const struct model_mutation *m,
                            struct base_slice encoded)
 {
@@ -35,10 +49,9 @@ static enum right classify(struct repl *repl, const struct model_mutation *m,
         (table && repl->paxos_hooks && repl->paxos_hooks->has_accepted(repl, m, encoded)))
         return ALL_SPACE;
 
-    /* In the head of a database, only commits to the log and purges write several rows. */
     const struct base_slice name = table ? table->name : BASE_SLICE_LIT("");
     if (base_slice_equal(name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
-        return m->row_count >= 2 && m->row_count <= DB_LOG_COMMITS_MAX ? FREE_SPACE : ALL_SPACE;
+        return logs_commit(table, *m) ? FREE_SPACE : ALL_SPACE;
 
     if (model_is_database_table(name) && frees_space(*m, false))
         return ALL_SPACE;

@@ -108,6 +108,11 @@ static bool is_next_different(const struct repli_keeper *k)
 
 static void write_next_state(struct repli_keeper *k, struct repli_keeper_request *r)
 {
+    /* A client that has seen no writer concludes from a swap of the arrivals that it has the turn.
+     * The first writer therefore counts as an arrival, so that such a swap fails. */
+    k->next.admitted +=
+        k->next.queue.count && !k->state.queue.count && k->state.admitted == k->arrivals.version;
+
     k->swapper = r;
     k->next.version++;
     repli_keeper_write(

@@ -126,7 +126,8 @@ void repli_keeper_free(struct repli_keeper *k);
 void repli_keeper_acquire(struct repli_keeper *k);
 /* Takes the rows of the acquisition. Returns false if they are unusable. */
 bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows);
-/* Starts to write a register, and the next row of the log unless `commit` is empty. */
+/* Starts to write a register, and the next row of the log unless `commit` is empty. It also
+ * writes the arrivals if k->next has admitted more than they have. */
 void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_slice data,
                         struct base_slice commit);
 /* Frees the rows from `slot` on, except those that are not durable if `keeps_pending` is set. */

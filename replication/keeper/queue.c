@@ -137,8 +137,9 @@ bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_reques
     if (asks_to_stay(r) && queue->count && (k->writer_count > 1 || queue->count > 1))
         queue->count--;
 
+    /* The last place is left to an arrival that does not know of this writer. */
     const struct repli_writer *first = find_first_waiter(k, queue);
-    const bool adds = first && next->database_id && queue->count < DBI_QUEUE_MAX &&
+    const bool adds = first && next->database_id && queue->count + 1 < DBI_QUEUE_MAX &&
                       !has_own_writer(k, queue, is_swap && next->renewed_ms);
     if (adds)
         queue->tickets[queue->count++] = first->ticket;

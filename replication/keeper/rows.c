@@ -151,6 +151,12 @@ void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_s
     base_arena_init(&arena);
     base_buf_init(&mutation, REPEATED_BYTES_MAX);
     int rc = set_row(k, slot, data, standing->ballot);
+    if (rc == BASE_OK && k->next.admitted > k->arrivals.version) {
+        k->arrivals.version = k->next.admitted;
+        k->arrivals.queue.count = 0;
+        data = model_db_register_encode(DB_SLOT_ARRIVALS, &k->arrivals, k->encoded);
+        rc = set_row(k, DB_SLOT_ARRIVALS, data, standing->ballot);
+    }
     if (rc == BASE_OK && commit.len)
         rc = set_row(k, DB_SLOT_LOG + dbi_count_logged(&k->state.tip), commit, standing->ballot);
     if (rc == BASE_OK)
