@@ -1090,8 +1090,8 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         if (i && i->standing && !is_accepted)
             repli_standing_note_write(repl, i, &m);
 
-        /* A keeper's next value can always arrive before the previous one is written. The reads that
-         * began before its arrival need only the previous one. */
+        /* A keeper's next value can always arrive before the previous one is written. The reads
+         * that began before its arrival need only the previous one. */
         if (i && !is_accepted && i->replaced_checksum &&
             i->replaced_checksum == base_checksum(start, (size_t)(in.next - start))) {
             i->undecided_ns = i->first_accepted_ns;

@@ -419,8 +419,8 @@ static void draw_calm_database(struct run *r, struct rng *rng)
     r->faults = (struct cf_options){0};
 }
 
-/* Configures the replicated database. A run has power cuts in the periodic mode, or short faults, or
- * the usual faults and changes of the topology, or now and then no faults. */
+/* Configures the replicated database. A run has power cuts in the periodic mode, or short faults,
+ * or the usual faults and changes of the topology, or now and then no faults. */
 static void draw_database_scene(struct run *r, struct rng *rng, const struct settings *s)
 {
     enum plan { POWER, SHORT, USUAL, CALM };

@@ -1,9 +1,9 @@
 /* The clients of the replicated database (tests/sim/database/clients.h) on the simulated cluster.
  *
  * This file implements the store port with the requests that database/store.c makes of a node:
- * calls of the keeper and conditional writes for the head, and synced plain writes for objects. Each
- * request goes to a random coordinator. The clients are coroutines, so they need none of the mix's
- * clients. */
+ * calls of the keeper and conditional writes for the head, and synced plain writes for objects.
+ * Each request goes to a random coordinator. The clients are coroutines, so they need none of the
+ * mix's clients. */
 #include <inttypes.h>
 
 #include "base/consistency.h"
@@ -64,8 +64,8 @@ static bool is_cut_off(const struct cluster_node *node)
     return blocked > 1;
 }
 
-/* A keeper with a slow clock can do harm only while it is cut off, and only until it tries to write.
- * It then gets the requests that concern leases, and no others. */
+/* A keeper with a slow clock can do harm only while it is cut off, and only until it tries to
+ * write. It then gets the requests that concern leases, and no others. */
 static bool pick_node(struct cl_client *client, bool concerns_lease)
 {
     for (int attempts = client->load->w->options.has_slow_uptime ? 8 : 0; attempts > 0; attempts--)

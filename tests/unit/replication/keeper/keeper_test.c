@@ -1,6 +1,6 @@
-/* Tests the keeper of a replicated database with scripted requests (model/database/messages.h). Each
- * message takes exactly DELAY_NS, and disks take no time. `cluster_sim --scene database` has the
- * real clients and random faults. */
+/* Tests the keeper of a replicated database with scripted requests (model/database/messages.h).
+ * Each message takes exactly DELAY_NS, and disks take no time. `cluster_sim --scene database` has
+ * the real clients and random faults. */
 #include "base/consistency.h"
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
@@ -407,7 +407,7 @@ TEST_LOOP(a_replica_announces_a_turn_once_it_has_accepted_it, 0, 2)
     tear_down();
 }
 
-/* The commit reaches no table but that of the keeper, which then fails. The second case is a canary. */
+/* The commit reaches no table but the keeper's, which then fails. The second case is a canary. */
 TEST_LOOP(a_chain_repeats_the_rows_that_are_not_durable, 0, 2)
 {
     set_up(3);
@@ -704,8 +704,8 @@ static void ignore_refusal(struct repl_store *store, size_t bytes)
     (void)store, (void)bytes;
 }
 
-/* The disk of the keeper is full, or those of its peers. Only the client's own conditional write can
- * then tell for certain that nothing was committed. */
+/* The disk of the keeper is full, or those of its peers. Only the client's own conditional write
+ * can then tell for certain that nothing was committed. */
 TEST_LOOP(full_disks_make_the_keeper_decline_commits_but_not_turns, 0, 2)
 {
     struct repl_store_ops full = cluster_store_ops;
