@@ -1,9 +1,10 @@
-/* The writers that wait in a keeper's memory. This queue only schedules. The turn itself is a ticket
- * at the front of the state's queue, as for any other client, so it outlasts the keeper.
+/* The writers that wait in a keeper's memory. This queue only schedules. The turn itself is a
+ * ticket at the front of the state's queue, as for any other client, so it outlasts the keeper.
  *
  * The keeper adds its first waiter to each state that has none of its writers. The commit of one
  * writer thus gives the turn to the next, and writers of plain CQL alternate with them. A renewal
- * names the successor of a long transaction in advance, so that readers of the table can show it. */
+ * names the successor of a long transaction in advance, so that readers of the table can show
+ * it. */
 #include "replication/keeper/keeper_private.h"
 
 /* For how long a writer is remembered after its request has become due. This covers the time
@@ -169,9 +170,9 @@ void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_
 
     struct repli_writer *holder =
         k->state.queue.count ? find_writer(k, k->state.queue.tickets[0].connection) : NULL;
-    if (holder && r && r->body.kind == MODEL_DB_SWAP &&
-        repli_keeper_is_holder(k, &r->body.ticket) &&
-        holder->ticket.serial == r->body.ticket.serial &&
+    const bool has_used_turn = k->state.renewed_ms || (r && r->body.kind == MODEL_DB_SWAP &&
+                                                       repli_keeper_is_holder(k, &r->body.ticket));
+    if (holder && has_used_turn && repli_keeper_is_holder(k, &holder->ticket) &&
         !has_ticket(&next->queue, &holder->ticket)) {
         holder->ticket.serial++; /* so that a late AWAIT does not queue the ticket again */
         holder->waits = false;
