@@ -221,7 +221,8 @@ static int find_same_tables(struct store *s, struct base_err *err)
 
 static int prepare_tables(struct store *s, struct base_err *err)
 {
-    /* For Ringlet's nodes, the result depends only on the schema, which the snapshot has checked. */
+    /* For Ringlet's nodes, the result depends only on the schema, which the snapshot has
+     * checked. */
     struct node *node = s->config.node;
     if (node->backend->call_keeper && s->prepared_epoch &&
         s->prepared_epoch == node_schema_epoch(node))

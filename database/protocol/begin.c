@@ -79,7 +79,8 @@ int dbi_poll(struct db_connection *db, unsigned register_count, unsigned commit_
 
 int dbi_poll_keeper(struct db_connection *db, struct model_db_request request, struct base_err *err)
 {
-    /* A new connection probably finds the log in the process's cache. Missing rows are read later. */
+    /* A new connection probably finds the log in the process's cache. Missing rows are read
+     * later. */
     struct log_read read = {db, false};
     request.after = dbi_max(db->snapshot.tip.sequence, db->incoming.sequence);
     return dbi_call_keeper(&db->head, &request,

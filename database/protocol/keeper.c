@@ -1,8 +1,8 @@
 /* Requests to the keeper (model/database/messages.h), and the connection's lease.
  *
  * 1. A lease counts from before its request was sent, on a clock that runs during a suspension.
- * 2. A lease is dropped before any request declares it ended, and its ID is never used again. A reply
- *    for an earlier ID grants nothing. */
+ * 2. A lease is dropped before any request declares it ended, and its ID is never used again. A
+ *    reply for an earlier ID grants nothing. */
 #include "database/protocol/protocol_private.h"
 
 /* The lease. */

@@ -65,8 +65,8 @@ void db_connection_free(struct db_connection *db);
 /* Discards uncommitted writes, and makes one attempt to leave the queue of writers and to give up
  * the lease. */
 void db_leave(struct db_connection *db);
-/* Makes the copy of a connection in a forked child independent of its parent's turn and lease. A write
- * transaction that was open can then only fail. */
+/* Makes the copy of a connection in a forked child independent of its parent's turn and lease. A
+ * write transaction that was open can then only fail. */
 void db_reset_in_child(struct db_connection *db);
 
 /* Performs one step of a background task, concurrently with any other call. Returns the nanoseconds
@@ -76,7 +76,8 @@ uint64_t db_run_task(struct db_connection *db, enum db_task task, struct db_stor
 /* Reading. */
 
 /* Takes a snapshot that has every commit acknowledged before the call. A database that does not
- * exist is empty. It sends no request while the connection has a lease. After a failure there is no snapshot. The connection must not be locked. */
+ * exist is empty. It sends no request while the connection has a lease. After a failure there is no
+ * snapshot. The connection must not be locked. */
 BASE_MUST int db_begin(struct db_connection *db, struct base_err *err);
 /* Works like db_begin() for a transaction whose db_lock() has just returned CONFLICT. The snapshot
  * is from an instant during that call or later, so it usually needs no request. */
@@ -101,18 +102,19 @@ void db_announce_reads(struct db_connection *db, const uint32_t *blocks, size_t 
 /* Waits for the connection's turn to write, in the order of arrival.
  *
  * `on_busy` is called when another writer is first found to be at work, and again for as long as a
- * long transaction has the turn or a long queue is moving. It should sleep, preferably in db_wait(). If it returns false or
- * is NULL, the result is BUSY. An idle writer never causes BUSY, and a dead one does so only for
- * a second or two after its last renewal. With `on_busy`, the connection keeps its place in the
- * queue for 20 ms or more after BUSY.
+ * long transaction has the turn or a long queue is moving. It should sleep, preferably in
+ * db_wait(). If it returns false or is NULL, the result is BUSY. An idle writer never causes BUSY,
+ * and a dead one does so only for a second or two after its last renewal. With `on_busy`, the
+ * connection keeps its place in the queue for 20 ms or more after BUSY.
  *
  * Returns CONFLICT if there has been a commit since the snapshot. With `on_busy`, the turn is then
  * reserved for 200 ms or more, for the caller to call db_begin_again() and this function. */
 BASE_MUST int db_lock(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
                       struct base_err *err);
 /* Works like db_begin(), but first waits for the turn and reserves it, so that a db_lock() that
- * follows at once usually succeeds. Only a long transaction or a long queue causes calls of `on_busy`, which must
- * not be NULL. If that returns false, the snapshot is taken without the turn. */
+ * follows at once usually succeeds. Only a long transaction or a long queue causes calls of
+ * `on_busy`, which must not be NULL. If that returns false, the snapshot is taken without the
+ * turn. */
 BASE_MUST int db_begin_in_turn(struct db_connection *db, bool (*on_busy)(void *ctx), void *ctx,
                                struct base_err *err);
 /* Returns true if the previous transaction has kept a place in the queue, or has written under a

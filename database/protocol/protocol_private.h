@@ -402,8 +402,8 @@ void dbi_finish_turn(struct db_connection *db, bool has_succeeded);
 void dbi_watch_holder(struct db_connection *db);
 /* Returns for how long the holder must be silent before this waiter evicts it. */
 uint64_t dbi_get_patience_ns(const struct db_connection *db);
-/* Returns true, and sets *next, if the waiter must remove its own abandoned ticket from the front of
- * the queue. With `may_evict` it also does so to create the state or to evict a dead holder. */
+/* Returns true, and sets *next, if the waiter must remove its own abandoned ticket from the front
+ * of the queue. With `may_evict` it also does so to create the state or to evict a dead holder. */
 bool dbi_draft_unblocking(const struct db_connection *db, bool may_evict, struct dbi_state *next);
 
 BASE_MUST int dbi_begin_polling(struct db_connection *db, bool needs_read, struct base_err *err);

@@ -167,8 +167,8 @@ static int look_at_queue(struct db_connection *db, struct base_err *err)
     struct dbi_waiter *waiter = db->turn.waiter;
     const bool has_turn = head->is_complete && dbi_find_ticket(head, head->ticket) == 0;
 
-    /* A snapshot must rest on a lease or on a read during this call. So must BUSY, because the holder
-     * may just have finished. */
+    /* A snapshot must rest on a lease or on a read during this call. So must BUSY, because the
+     * holder may just have finished. */
     const bool is_recent = waiter->precedes_snapshot
                                ? has_turn && dbi_use_lease(db, false)
                                : has_turn || (head->is_complete && !head->state.renewed_ms &&
@@ -293,7 +293,8 @@ int db_begin_in_turn(struct db_connection *db, bool (*on_busy)(void *ctx), void 
     if (rc != BASE_OK && rc != BASE_E_CONFLICT && rc != BASE_E_BUSY && rc != BASE_E_UNAUTHORIZED)
         return rc;
 
-    /* The transaction may turn out not to write. If it does, db_lock() reports the missing right. */
+    /* The transaction may turn out not to write. If it does, db_lock() reports the missing
+     * right. */
     base_err_clear(err);
     return rc == BASE_E_UNAUTHORIZED ? db_begin(db, err) : db_begin_again(db, err);
 }

@@ -1,6 +1,6 @@
 /* The requests of a replicated database's clients to its keeper, and the replies
- * (docs/decisions/0147). The keeper is the replica of the head that queues the writers, replaces the
- * registers for them and grants leases.
+ * (docs/decisions/0147). The keeper is the replica of the head that queues the writers, replaces
+ * the registers for them and grants leases.
  *
  * A lease promises that the latest commit stays the same. Its ID is a secret of the client, which
  * never uses an ID again once it has declared it ended. Any request may be delivered late or twice.

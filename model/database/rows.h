@@ -22,8 +22,8 @@ struct model_db_key {
  * points into *key. */
 struct base_slice model_db_encode_key(const struct model_table *table, uint64_t number,
                                       enum model_key_byte position, struct model_db_key *key);
-/* Decodes the clustering key and the data of a live row. *data borrows from `bytes`, and is empty if
- * the row has none. Returns false if the row is malformed. */
+/* Decodes the clustering key and the data of a live row. *data borrows from `bytes`, and is empty
+ * if the row has none. Returns false if the row is malformed. */
 bool model_db_decode_row(const struct model_table *table, struct base_slice ckey,
                          struct base_slice bytes, uint64_t *number, struct base_slice *data);
 

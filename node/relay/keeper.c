@@ -1,5 +1,5 @@
-/* A role's requests to the keeper of a replicated database. The keeper validates them. They need the
- * same permissions as the statements that a client of plain CQL would send. */
+/* A role's requests to the keeper of a replicated database. The keeper validates them. They need
+ * the same permissions as the statements that a client of plain CQL would send. */
 #include "model/database/messages.h"
 #include "node/cluster/cluster.h"
 #include "node/relay/relay_private.h"

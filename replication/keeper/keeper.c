@@ -217,8 +217,8 @@ static void serve_requests(struct repli_keeper *k)
         repli_keeper_wake_at(k, renewal_ns);
 }
 
-/* Lets the replica that has forwarded the next holder's AWAIT announce the turn, if that replica's own
- * vote will complete the write in progress. */
+/* Lets the replica that has forwarded the next holder's AWAIT announce the turn, if that replica's
+ * own vote will complete the write in progress. */
 static void announce_turn(struct repli_keeper *k)
 {
     FOREACH_REQUEST(r, k)

@@ -1,5 +1,5 @@
-/* The state of a keeper, and the functions that the files of this directory share. README.md has the
- * invariants. All times are from repli_uptime(). */
+/* The state of a keeper, and the functions that the files of this directory share. README.md has
+ * the invariants. All times are from repli_uptime(). */
 #ifndef REPLICATION_KEEPER_KEEPER_PRIVATE_H
 #define REPLICATION_KEEPER_KEEPER_PRIVATE_H
 
@@ -11,7 +11,8 @@
 /* The most leases, and the most writers, that one keeper knows. */
 enum { REPLI_KEEPER_CLIENTS_MAX = 4096 };
 
-/* A client's request, from its arrival to its reply. A keeper holds it, or it is being forwarded. */
+/* A client's request, from its arrival to its reply. A keeper holds it, or it is being
+ * forwarded. */
 struct repli_keeper_request {
     TAILQ_ENTRY(repli_keeper_request) link;
     struct repli_keeper *keeper; /* NULL while it is in repli_keepers.routed */
@@ -19,8 +20,8 @@ struct repli_keeper_request {
     struct repl_inbound *in;          /* NULL unless it is from a peer */
     struct repl_keeper_call own_call; /* what `call` then points to */
     struct repli_call rpc;
-    /* If not 0, the reply is valid only once the replica that has sent the request has accepted this
-     * ballot. That replica keeps the reply in `early_reply` until then. */
+    /* If not 0, the reply is valid only once the replica that has sent the request has accepted
+     * this ballot. That replica keeps the reply in `early_reply` until then. */
     uint64_t ballot;
     struct base_buf early_reply;
     struct repli_timer timer;

@@ -509,11 +509,11 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
     return i->lease_until_ns > repli_now(repl) && i->lease_rank == REPLI_RANK_RESOLVER;
 }
 
-/* Returns whether this PREPARE must wait for a claim, a keeper or an undecided value. A deep PREPARE is
- * sent to complete such a value, so it normally does not wait. It does wait for a recent part of
- * another coordinator's transaction, which is probably still running and would be aborted. A
- * coordinator that resolves its own transaction never waits: it knows whether the transaction
- * has committed only during the short time before other nodes start to resolve it too. */
+/* Returns whether this PREPARE must wait for a claim, a keeper or an undecided value. A deep
+ * PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a recent
+ * part of another coordinator's transaction, which is probably still running and would be aborted.
+ * A coordinator that resolves its own transaction never waits: it knows whether the transaction has
+ * committed only during the short time before other nodes start to resolve it too. */
 static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
                                     const struct repli_paxos_request *request)
 {
@@ -706,7 +706,8 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* ACCEPT. */
 
-/* Promises a standing ballot, which a majority has promised or is about to, and grants its lease. */
+/* Promises a standing ballot, which a majority has promised or is about to, and grants its
+ * lease. */
 static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, uint64_t ballot)
 {
     struct repli_instance *i = request->instance;

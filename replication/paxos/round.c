@@ -175,9 +175,10 @@ bool repli_round_has_local_replica(struct repl *repl, const struct repli_round *
     return false;
 }
 
-/* Returns the number that this node's ballots equal modulo REPLI_BALLOT_NODE_SLOTS. A promise is released
- * by naming its ballot. If two nodes picked the same ballot, the one that lost could release the
- * promise that the other holds. Nodes whose numbers coincide cost each other at most one round. */
+/* Returns the number that this node's ballots equal modulo REPLI_BALLOT_NODE_SLOTS. A promise is
+ * released by naming its ballot. If two nodes picked the same ballot, the one that lost could
+ * release the promise that the other holds. Nodes whose numbers coincide cost each other at most
+ * one round. */
 static uint64_t get_ballot_node_slot(const struct repl *repl)
 {
     const int member = ring_member_find(repl->ring, repl->config.host_id);

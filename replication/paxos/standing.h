@@ -1,5 +1,5 @@
-/* A standing ballot, with which one replica writes a partition in a single round trip, and knows its
- * rows without any (docs/decisions/0147). Only the heads of replicated databases use one.
+/* A standing ballot, with which one replica writes a partition in a single round trip, and knows
+ * its rows without any (docs/decisions/0147). Only the heads of replicated databases use one.
  *
  * An acceptor that accepts such a ballot promises the next one in the same step. It also grants a
  * lease, during which it promises nothing to anyone else. While a majority has granted the lease,

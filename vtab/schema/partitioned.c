@@ -55,8 +55,8 @@ static uint32_t read_field(sqlite3_file *file, int offset)
     return file->pMethods->xRead(file, bytes, 4, offset) == SQLITE_OK ? base_get_be32(bytes) : 0;
 }
 
-/* Updates p->hash, at least to the start of the main database's transaction unless `needs_latest` is
- * set. An outage is left for the statement to report. */
+/* Updates p->hash, at least to the start of the main database's transaction unless `needs_latest`
+ * is set. An outage is left for the statement to report. */
 static void follow_keyspace(struct vtabi_partitioned *p, bool needs_latest)
 {
     const struct vtabi_link *link = p->host->default_link;
