@@ -367,6 +367,27 @@ TEST(the_turn_outlasts_the_keeper)
     tear_down();
 }
 
+TEST(a_late_request_does_not_restore_a_turn_that_was_ended)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+    struct dbi_state next = state;
+    next.version++;
+    next.renewed_ms = 1;
+    succeed(begin(KEEPER, make_swap(&next)));
+
+    next = state;
+    next.version++;
+    next.renewed_ms = next.queue.count = 0;
+    struct model_db_request request = make_swap(&next);
+    request.ticket = (struct dbi_ticket){2, 1, ""};
+    succeed(begin(KEEPER, request));
+
+    succeed(begin(KEEPER, make_await(1)));
+    ck_assert_uint_eq(get_holder(), 0);
+    tear_down();
+}
+
 /* A client of plain CQL that has seen no writer takes the turn by replacing the arrivals. */
 TEST(the_first_writer_changes_the_arrivals)
 {
