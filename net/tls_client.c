@@ -101,6 +101,34 @@ int net_tls_client_open(int fd, const char *host, const struct net_tls_config *c
     return BASE_OK;
 }
 
+static ssize_t pull_nothing(gnutls_transport_ptr_t transport, void *out, size_t size)
+{
+    (void)transport, (void)out, (void)size;
+    errno = EAGAIN;
+    return -1;
+}
+
+bool net_tls_send_hello(int fd)
+{
+    gnutls_certificate_credentials_t credentials;
+    gnutls_session_t session;
+    bool is_sent = false;
+    if (gnutls_certificate_allocate_credentials(&credentials) != 0)
+        return false;
+
+    if (gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL) == 0) {
+        gnutls_transport_set_int(session, fd);
+        gnutls_transport_set_pull_function(session, pull_nothing);
+        gnutls_handshake_set_timeout(session, GNUTLS_INDEFINITE_TIMEOUT);
+        is_sent = gnutls_set_default_priority(session) == 0 &&
+                  gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials) == 0 &&
+                  gnutls_handshake(session) == GNUTLS_E_AGAIN;
+        gnutls_deinit(session);
+    }
+    gnutls_certificate_free_credentials(credentials);
+    return is_sent;
+}
+
 /* Returns true if the server aborted the session because our certificate was missing or
  * unacceptable. */
 static bool is_certificate_rejected(const struct net_tls_client *c, ssize_t code)

@@ -22,6 +22,11 @@ const char *net_tls_find_system_ca(void);
  * before a library opens those paths, because it would block on a FIFO. */
 BASE_MUST int net_tls_check_files(const struct net_tls_config *config, struct base_err *err);
 
+/* Sends the first message of a handshake on a connected, non-blocking socket, and reads nothing. A
+ * server that is running answers it. The socket is then of no further use. Returns false if the
+ * message could not be sent. */
+bool net_tls_send_hello(int fd);
+
 /* Creates a TLS session over the connected, non-blocking socket `fd`. The caller still owns the
  * socket; it and `host` must outlive the session. The server's certificate must be valid for `host`
  * and verified by config->ca, or by the system's CAs if that is NULL. Presents a client certificate

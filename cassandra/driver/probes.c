@@ -10,6 +10,7 @@
 
 #include "cql/wire/wire.h"
 #include "net/fork.h"
+#include "net/tls_client.h"
 
 static bool probe_address(struct cass_probes *probes, const struct addrinfo *address, uint16_t host,
                           uint64_t until_ms)
@@ -74,18 +75,20 @@ static int advance_probe(struct cass_probe *probe, short events, bool is_tls)
     if (!events)
         return UNDECIDED;
 
-    if (probe->is_options_sent) {
+    if (probe->is_request_sent) {
         ssize_t n = recv(probe->fd, &byte, 1, 0);
         return n == 1 ? 0 : n == 0 ? ECONNRESET : errno;
     }
 
     if (getsockopt(probe->fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
         return errno;
-    if (error || is_tls)
+    if (error)
         return error;
-    probe->is_options_sent = true;
-    return send(probe->fd, options, sizeof options, MSG_NOSIGNAL) == sizeof options ? UNDECIDED
-                                                                                    : EPIPE;
+
+    probe->is_request_sent =
+        is_tls ? net_tls_send_hello(probe->fd)
+               : send(probe->fd, options, sizeof options, MSG_NOSIGNAL) == sizeof options;
+    return probe->is_request_sent ? UNDECIDED : EPIPE;
 }
 
 bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
@@ -94,7 +97,7 @@ bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, 
     struct pollfd fds[CASS_PROBES_MAX];
     for (size_t i = 0; i < probes->count; i++)
         fds[i] = (struct pollfd){.fd = probes->items[i].fd,
-                                 .events = probes->items[i].is_options_sent ? POLLIN : POLLOUT};
+                                 .events = probes->items[i].is_request_sent ? POLLIN : POLLOUT};
     if (!probes->count || poll(fds, probes->count, wait_ms) < 0)
         return false;
 

@@ -1,6 +1,6 @@
 /* Concurrent, non-blocking liveness probes for native protocol servers. A probe sends an OPTIONS
- * message and succeeds when any byte comes back. With TLS, it succeeds as soon as the TCP
- * connection is accepted. */
+ * message, or with TLS the start of a handshake, and succeeds when any byte comes back. A connection
+ * alone proves nothing, because the kernel accepts it for a paused process. */
 #ifndef CASSANDRA_DRIVER_PROBES_H
 #define CASSANDRA_DRIVER_PROBES_H
 
@@ -8,13 +8,13 @@
 
 enum { CASS_PROBES_MAX = 16 };
 
-/* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_options_sent`
- * is set once the connection is established and the response to OPTIONS is awaited. */
+/* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_request_sent`
+ * is set once the connection is established and the response is awaited. */
 struct cass_probes {
     struct cass_probe {
         int fd;
         uint16_t host; /* the caller's host index */
-        bool is_options_sent;
+        bool is_request_sent;
         uint64_t until_ms;
     } items[CASS_PROBES_MAX];
     size_t count;

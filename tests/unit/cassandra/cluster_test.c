@@ -228,6 +228,24 @@ TEST(errors_are_retried_as_the_drivers_do)
     ck_assert_int_eq(after(0x7777, none, true, 0), CASS_RETRY_NONE);
 }
 
+/* The kernel of a paused server accepts connections, with or without TLS. */
+TEST_LOOP(a_host_is_reachable_only_once_it_responds, 0, 2)
+{
+    struct cass_probes probes = {.count = 1, .is_tls = _i};
+    int fds[2], error;
+    uint16_t host;
+    char byte;
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    probes.items[0] = (struct cass_probe){.fd = fds[0], .until_ms = 100};
+
+    ck_assert(!cass_probes_next(&probes, 0, 0, &host, &error));
+    ck_assert(!cass_probes_next(&probes, 0, 0, &host, &error));
+    ck_assert_int_eq(read(fds[1], &byte, 1), 1);
+    ck_assert_int_eq(write(fds[1], "x", 1), 1);
+    ck_assert(cass_probes_next(&probes, 0, 0, &host, &error) && error == 0);
+    close(fds[1]);
+}
+
 /* A host has two addresses, and only one responds. The other must not report the host as down when
  * its deadline passes. */
 TEST_LOOP(one_responding_address_makes_a_host_reachable, 0, 2)
@@ -239,7 +257,7 @@ TEST_LOOP(one_responding_address_makes_a_host_reachable, 0, 2)
         int fds[2];
         ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
         probes.items[i] =
-            (struct cass_probe){.fd = fds[0], .host = 7, .is_options_sent = true, .until_ms = 100};
+            (struct cass_probe){.fd = fds[0], .host = 7, .is_request_sent = true, .until_ms = 100};
         servers[i] = fds[1];
     }
     ck_assert_int_eq(write(servers[_i], "x", 1), 1);
