@@ -58,7 +58,7 @@ bool repli_gossip_allows_writes(struct repl *repl)
 
     /* No peer has responded yet. An isolated node must still serve, so the wait ends after half the
      * write timeout, which leaves a delayed write enough time to complete. */
-    if (!has_contact)
+    if (!has_contact && gossip->count > 1)
         return repli_now(repl) - gossip->started_ns >= repl->config.write_timeout_ns / 2;
 
     /* This node has caught up with the peers that have responded, but those may have been down too
