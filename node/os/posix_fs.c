@@ -216,11 +216,11 @@ static int posix_preallocate(struct base_file *f, uint64_t size, struct base_err
         if (write_all(file, file->fd, at, zeros, n) != 0)
             goto fail;
         at += n;
-    }
 
-    if (size > old_size)
-        (void)sync_file_range(file->fd, (off_t)old_size, (off_t)(size - old_size),
-                              SYNC_FILE_RANGE_WRITE); /* hint: start writeback now */
+        /* Syncs of other files would wait behind a large amount of zeros in the disk's queue. */
+        (void)sync_file_range(file->fd, (off_t)(at - n), (off_t)n,
+                              SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+    }
     return BASE_OK;
 
 fail:
