@@ -161,7 +161,7 @@ static int report_outdated(struct base_err *err)
 }
 
 /* Brings the head up to date as far as the waiter needs that, and assesses the queue. */
-static int look_at_queue(struct db_connection *db, struct base_err *err)
+static int look_at_queue(struct db_connection *db, uint64_t patience_end_ns, struct base_err *err)
 {
     const struct dbi_head *head = &db->head;
     struct dbi_waiter *waiter = db->turn.waiter;
@@ -175,11 +175,13 @@ static int look_at_queue(struct db_connection *db, struct base_err *err)
                                               dbi_now_ns(&db->config) - head->read_ns <= FRESH_NS);
 
     /* A new writer asks for a reply at once, so that it can warm up while it waits. */
+    const uint64_t now_ns = dbi_now_ns(&db->config);
     const bool is_warm = waiter->precedes_snapshot && db->turn.is_in_series;
     if (has_turn && is_recent)
         dbi_watch_holder(db);
     else
-        BASE_TRY(await_keeper(db, is_warm ? PATIENCE_NS : 0, err));
+        BASE_TRY(await_keeper(db, is_warm ? patience_end_ns - dbi_min(patience_end_ns, now_ns) : 0,
+                              err));
     return waiter->polls ? dbi_begin_polling(db, !is_recent, err) : BASE_OK;
 }
 
@@ -187,8 +189,8 @@ static int wait_for_turn(struct db_connection *db, bool (*on_busy)(void *ctx), v
                          struct base_err *err)
 {
     struct dbi_waiter *waiter = db->turn.waiter;
-    const uint64_t patience_end_ns = waiter->slept_until_ns + PATIENCE_NS;
-    BASE_TRY(look_at_queue(db, err));
+    const uint64_t patience_end_ns = db->turn.arrived_ns + PATIENCE_NS;
+    BASE_TRY(look_at_queue(db, patience_end_ns, err));
     const uint64_t first_sequence = db->head.state.tip.sequence;
 
     while (waiter->position != 0) {
