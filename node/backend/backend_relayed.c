@@ -454,7 +454,9 @@ int node_relay_call_keeper(struct node_session *session, const struct node_keepe
     uint8_t head[sizeof call->head->id + 1 + sizeof(uint64_t)];
     memcpy(head, &call->head->id, sizeof call->head->id);
     head[sizeof call->head->id] = (uint8_t)(session->policy.replica - 1);
-    base_put_le64(head + sizeof call->head->id + 1, session->policy.timeout_ms * UINT64_C(1000000));
+
+    /* The node must give up on a silent keeper first, or the client would blame the node. */
+    base_put_le64(head + sizeof call->head->id + 1, session->policy.timeout_ms * UINT64_C(750000));
 
     const struct base_slice parts[] = {{head, sizeof head}, call->request};
     struct node_relay_call relayed = {.kind = NODE_RELAY_KEEPER,

@@ -30,9 +30,9 @@ static void refuse(struct repli_keeper *k, struct repli_keeper_request *r, int r
 
 static void refuse_all(struct repli_keeper *k, int rc, const char *text)
 {
-    FOREACH_REQUEST(r, k)
-    if (r != k->swapper)
-        refuse(k, r, rc, text);
+    FOREACH_REQUEST (r, k)
+        if (r != k->swapper)
+            refuse(k, r, rc, text);
 }
 
 static void decline(struct repli_keeper *k, struct repli_keeper_request *r)
@@ -172,8 +172,7 @@ static void answer_reads(struct repli_keeper *k)
 {
     /* A waiter that is about to get the turn is not told that it lacks it. */
     const bool is_granting = repli_keeper_draft(k, NULL) && is_next_different(k);
-    FOREACH_REQUEST(r, k)
-    {
+    FOREACH_REQUEST (r, k) {
         const bool awaits = r->body.kind == MODEL_DB_AWAIT;
         if (r->body.kind > MODEL_DB_AWAIT || r->body.kind == MODEL_DB_WATCH ||
             !is_current_for(k, r))
@@ -192,8 +191,7 @@ static void serve_requests(struct repli_keeper *k)
     /* A round may end at once, and its end changes the list. */
     const uint64_t round_count = k->standing->round_count;
     answer_reads(k);
-    FOREACH_REQUEST(r, k)
-    {
+    FOREACH_REQUEST (r, k) {
         if (r->body.kind > MODEL_DB_AWAIT)
             try_write(k, r);
         if (k->standing->round_count != round_count || !can_serve(k))
@@ -208,8 +206,8 @@ static void serve_requests(struct repli_keeper *k)
     const uint64_t renewal_ns = k->standing->began_ns + RENEWAL_NS;
     const bool is_in_use = !TAILQ_EMPTY(&k->requests) || k->used_ns > renewal_ns;
     bool needs_round = is_in_use && k->now_ns >= renewal_ns;
-    FOREACH_REQUEST(r, k)
-    needs_round |= r->body.kind != MODEL_DB_WATCH && !is_current_for(k, r);
+    FOREACH_REQUEST (r, k)
+        needs_round |= r->body.kind != MODEL_DB_WATCH && !is_current_for(k, r);
 
     if (needs_round && k->standing->phase == REPLI_STANDING_READY)
         repli_standing_propose(k->repl, k->standing, (struct base_slice){0});
@@ -221,13 +219,13 @@ static void serve_requests(struct repli_keeper *k)
  * own vote will complete the write in progress. */
 static void announce_turn(struct repli_keeper *k)
 {
-    FOREACH_REQUEST(r, k)
-    {
+    FOREACH_REQUEST (r, k) {
         if (r->body.kind == MODEL_DB_AWAIT && r->in && k->next.queue.count &&
             model_db_is_same_ticket(k->next.queue.tickets, &r->body.ticket) &&
             r->round_count < k->standing->round_count &&
             repli_standing_lacks_only(k->standing, r->in->message.sender)) {
             r->ballot = k->standing->ballot;
+            k->announced_round = k->standing->round_count;
             reply(k, r);
         }
     }
@@ -239,8 +237,7 @@ static void seek_ballot(struct repli_keeper *k)
     const int other = repli_standing_find_other(k->repl, k->table_id, k->pkey);
 
     /* Mere readers do not take the ballot away from writers that bypass the keeper. */
-    FOREACH_REQUEST(r, k)
-    {
+    FOREACH_REQUEST (r, k) {
         if (other >= 0)
             repli_keeper_forward(k->repl, r, (size_t)other);
         else if (r->body.kind == MODEL_DB_WATCH)
@@ -273,8 +270,7 @@ static void step_once(struct repli_keeper *k)
     if (!k->table)
         refuse_all(k, BASE_E_UNAVAILABLE, "the node has stopped keeping the database; retry");
 
-    FOREACH_REQUEST(r, k)
-    {
+    FOREACH_REQUEST (r, k) {
         const uint64_t deadline_ns = r->arrived_ns + r->call->timeout_ns;
         if (r != k->swapper && is_outdated(k, r))
             refuse(k, r, BASE_E_STALE, "the schema has changed");
@@ -297,9 +293,9 @@ static void step_once(struct repli_keeper *k)
     else if (standing->phase == REPLI_STANDING_WRITING)
         announce_turn(k);
 
-    FOREACH_REQUEST(r, k)
-    if (r->body.kind == MODEL_DB_WATCH)
-        answer_watch(k, r);
+    FOREACH_REQUEST (r, k)
+        if (r->body.kind == MODEL_DB_WATCH)
+            answer_watch(k, r);
 }
 
 /* May free the keeper. A step that causes an event is followed by another. */
@@ -335,13 +331,14 @@ static void finish_write(struct repli_keeper *k, const struct base_err *result)
 {
     struct repli_keeper_request *r = k->swapper;
     k->swapper = NULL;
-    if (result->code == BASE_OK && k->next.version != k->state.version)
+    if (base_err_code(result) == BASE_OK && k->next.version != k->state.version)
         repli_keeper_adopt_state(k, r);
 
-    if (r && result->code == BASE_OK && k->table)
+    if (r && base_err_code(result) == BASE_OK && k->table)
         reply(k, r);
     else if (r)
-        refuse(k, r, BASE_E_UNKNOWN, result->code ? result->text : "the keeper has stopped");
+        refuse(k, r, BASE_E_UNKNOWN,
+               base_err_code(result) ? base_err_text(result) : "the keeper has stopped");
 }
 
 static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phase phase,
@@ -352,8 +349,8 @@ static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phas
 
     if (phase == REPLI_STANDING_WRITING) {
         finish_write(k, result);
-    } else if (phase == REPLI_STANDING_ACQUIRING && result->code != BASE_OK) {
-        refuse_all(k, BASE_E_UNAVAILABLE, result->text);
+    } else if (phase == REPLI_STANDING_ACQUIRING && base_err_code(result) != BASE_OK) {
+        refuse_all(k, BASE_E_UNAVAILABLE, base_err_text(result));
     } else if (phase == REPLI_STANDING_ACQUIRING && !repli_keeper_load(k, rows)) {
         /* A client that reads the head itself finds out what is wrong with it. */
         k->standing->is_broken = true;
@@ -418,9 +415,9 @@ void repli_keeper_reset(struct repli_keeper *k)
 
 void repli_keeper_free(struct repli_keeper *k)
 {
-    FOREACH_REQUEST(r, k)
-    refuse(k, r, r == k->swapper ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE,
-           "this node is shutting down");
+    FOREACH_REQUEST (r, k)
+        refuse(k, r, r == k->swapper ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE,
+               "this node is shutting down");
 
     repli_keeper_drop_rows(k, 0, false);
     repli_standing_free(k->repl, k->standing);

@@ -72,8 +72,9 @@ struct repli_keeper {
     struct dbi_arrivals arrivals;
     uint8_t encoded[DBI_REGISTER_BYTES_MAX];
     struct repli_keeper_request *swapper; /* whose write is in progress, or NULL */
-    uint64_t
-        idle_until_ns; /* if not 0, the holder is between transactions and can be removed then */
+    uint64_t announced_round; /* the latest in which a turn was announced before its write ended */
+    /* If not 0, the holder is not known to be in a transaction, and can be removed at this time. */
+    uint64_t idle_until_ns;
 
     struct repli_writer *writers; /* by `since_ns` */
     size_t writer_count, writer_capacity;

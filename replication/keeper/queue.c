@@ -62,15 +62,19 @@ void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_
     k->writers[at] = writer;
 }
 
+static bool has_request(const struct repli_keeper *k, const struct dbi_ticket *ticket)
+{
+    const struct repli_keeper_request *r = TAILQ_FIRST(&k->requests);
+    while (r &&
+           !(r->body.kind == MODEL_DB_AWAIT && model_db_is_same_ticket(&r->body.ticket, ticket)))
+        r = TAILQ_NEXT(r, link);
+    return r != NULL;
+}
+
 void repli_keeper_confirm_waiters(struct repli_keeper *k)
 {
-    for (struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++) {
-        const struct repli_keeper_request *r = TAILQ_FIRST(&k->requests);
-        while (r && !(r->body.kind == MODEL_DB_AWAIT &&
-                      model_db_is_same_ticket(&r->body.ticket, &w->ticket)))
-            r = TAILQ_NEXT(r, link);
-        w->waits = w->waits && r;
-    }
+    for (struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++)
+        w->waits = w->waits && has_request(k, &w->ticket);
 }
 
 /* Forgets absent writers, and returns the first that is yet to enter the queue, or NULL. */
@@ -82,7 +86,9 @@ static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
     for (size_t i = 0; i < k->writer_count; i++) {
         struct repli_writer *writer = &k->writers[kept];
         *writer = k->writers[i];
-        if (writer->expires_ns <= k->now_ns)
+        const bool is_successor = has_ticket(&k->state.queue, &writer->ticket) &&
+                                  !repli_keeper_is_holder(k, &writer->ticket);
+        if (writer->expires_ns <= k->now_ns && !is_successor)
             continue;
 
         kept++;
@@ -178,10 +184,18 @@ void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_
         holder->waits = false;
     }
 
+    /* A waiter that is not there to hear of its turn may have given up and exited. */
+    const struct dbi_ticket *first = next->queue.tickets;
+    const bool is_absent = next->queue.count && !repli_keeper_is_holder(k, first) &&
+                           find_writer(k, first->connection) && !has_request(k, first) &&
+                           k->announced_round != k->standing->round_count &&
+                           !(r && model_db_is_same_ticket(&r->body.ticket, first));
+
     k->state = *next;
     k->idle_until_ns = asks_to_stay(r) && repli_keeper_is_holder(k, &r->body.ticket)
                            ? k->now_ns + r->body.wait_ns
-                           : 0;
+                       : is_absent ? k->now_ns + ABSENCE_NS
+                                   : 0;
     if (is_checkpoint)
         repli_keeper_drop_rows(k, DB_SLOT_LOG, true);
 

@@ -20,7 +20,7 @@
 #define FULL_NS UINT64_C(10000000000)
 
 struct standing {
-    struct repli_standing public;
+    struct repli_standing shared;
     struct repl *repl;
     struct repli_instance *instance; /* this node's acceptor, which `busy` keeps allocated */
     struct base_arena arena;         /* is reset by each acquisition */
@@ -32,17 +32,17 @@ struct standing {
     unsigned interruptions;   /* of other proposers, since one has last had a value accepted */
 };
 
-static struct standing *get_standing(const struct repli_standing *public)
+static struct standing *get_standing(const struct repli_standing *shared)
 {
-    return (struct standing *)(uintptr_t) public;
+    return (struct standing *)(uintptr_t)shared;
 }
 
 static void begin_phase(struct standing *s, enum repli_standing_phase phase)
 {
-    s->public.phase = phase;
-    s->public.round_count++;
+    s->shared.phase = phase;
+    s->shared.round_count++;
     s->repl->client_requests += phase == REPLI_STANDING_WRITING;
-    s->public.began_ns = repli_uptime(s->repl);
+    s->shared.began_ns = repli_uptime(s->repl);
     s->started_ns = repli_now(s->repl);
     s->round.deadline_ns = s->started_ns + s->repl->config.conditional_timeout_ns;
 }
@@ -50,23 +50,23 @@ static void begin_phase(struct standing *s, enum repli_standing_phase phase)
 /* Ends the phase. A failure breaks the ballot, unless there is none yet. */
 static void end_phase(struct standing *s, const struct base_err *result, struct base_slice rows)
 {
-    const enum repli_standing_phase phase = s->public.phase;
-    const bool has_ballot = result->code == BASE_OK || phase != REPLI_STANDING_ACQUIRING;
+    const enum repli_standing_phase phase = s->shared.phase;
+    const bool has_ballot = base_err_code(result) == BASE_OK || phase != REPLI_STANDING_ACQUIRING;
     repli_timer_disarm(s->repl, &s->deadline);
 
-    s->public.phase = has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE;
-    s->public.is_broken |= result->code != BASE_OK;
-    if (result->code == BASE_OK)
-        s->public.confirmed = s->public.round_count;
+    s->shared.phase = has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE;
+    s->shared.is_broken |= base_err_code(result) != BASE_OK;
+    if (base_err_code(result) == BASE_OK)
+        s->shared.confirmed = s->shared.round_count;
     if (phase == REPLI_STANDING_WRITING)
-        repli_count_write_result(s->repl, result->code, &s->repl->stats.conditional_latency,
-                                 s->started_ns);
-    s->public.done(s->repl, s->public.ctx, phase, result, rows);
+        repli_count_write_result(s->repl, base_err_code(result),
+                                 &s->repl->stats.conditional_latency, s->started_ns);
+    s->shared.done(s->repl, s->shared.ctx, phase, result, rows);
 }
 
 static void fail_phase(struct standing *s, int rc, const char *text)
 {
-    struct base_err err;
+    struct base_err err = {0};
     base_err_set(&err, rc, "%s", text);
     end_phase(s, &err, (struct base_slice){0});
 }
@@ -98,17 +98,17 @@ static void finish_acquisition(struct repl_write *write)
 
 /* The acquisition is a conditional deletion of the partition whose conditions never hold. It thus
  * writes nothing, but learns the timestamp that would supersede all rows. */
-void repli_standing_acquire(struct repl *repl, struct repli_standing *public,
+void repli_standing_acquire(struct repl *repl, struct repli_standing *shared,
                             struct base_slice conditions)
 {
-    struct standing *s = get_standing(public);
+    struct standing *s = get_standing(shared);
     struct base_buf mutation;
-    BASE_ASSERT(public->phase == REPLI_STANDING_NONE);
+    BASE_ASSERT(shared->phase == REPLI_STANDING_NONE);
     repli_round_close(repl, &s->round);
     base_arena_reset(&s->arena);
     base_buf_init_in_arena(&mutation, &s->arena, SIZE_MAX / 2);
 
-    public->is_broken = false;
+    shared->is_broken = false;
     begin_phase(s, REPLI_STANDING_ACQUIRING);
     if (base_arena_copy(&s->arena, conditions, &conditions) != BASE_OK ||
         put_mutation(s, (struct model_deletion){repli_now_us(repl), repli_now_s(repl)},
@@ -125,7 +125,7 @@ void repli_standing_acquire(struct repl *repl, struct repli_standing *public,
                                                   .consistency = BASE_CL_ONE},
                                          .done = finish_acquisition,
                                          .ctx = s};
-    repli_proposal_acquire(repl, &s->acquisition, s->round.deadline_ns, public);
+    repli_proposal_acquire(repl, &s->acquisition, s->round.deadline_ns, shared);
 }
 
 /* Proposing. */
@@ -142,49 +142,49 @@ static bool is_agreed_or_assumed(const struct repli_vote *vote)
                                                  : base_uuid_equal(vote->host_id, s->assumed);
 }
 
-bool repli_standing_lacks_only(const struct repli_standing *public, struct base_uuid host_id)
+bool repli_standing_lacks_only(const struct repli_standing *shared, struct base_uuid host_id)
 {
-    struct standing *s = get_standing(public);
+    struct standing *s = get_standing(shared);
     s->assumed = host_id;
-    return public->phase == REPLI_STANDING_WRITING &&
+    return shared->phase == REPLI_STANDING_WRITING &&
            repli_round_is_met(s->repl, &s->round, &s->round.serial, is_agreed_or_assumed);
 }
 
 static void find_messenger(struct standing *s)
 {
-    s->public.messenger = (struct base_uuid){0};
+    s->shared.messenger = (struct base_uuid){0};
     for (const struct repli_vote *v = s->round.votes; v < s->round.votes + s->round.vote_count; v++)
         if (repli_vote_agreed(v) && !repli_is_self(s->repl, v->host_id) &&
-            repli_standing_lacks_only(&s->public, v->host_id))
-            s->public.messenger = v->host_id;
+            repli_standing_lacks_only(&s->shared, v->host_id))
+            s->shared.messenger = v->host_id;
 }
 
 static void check_votes(struct repl *repl, struct repli_round *r)
 {
     struct standing *s = BASE_CONTAINER(r, struct standing, round);
-    struct repli_standing *public = &s->public;
-    if (public->phase != REPLI_STANDING_RENEWING && public->phase != REPLI_STANDING_WRITING)
+    struct repli_standing *shared = &s->shared;
+    if (shared->phase != REPLI_STANDING_RENEWING && shared->phase != REPLI_STANDING_WRITING)
         return;
 
-    public->is_broken |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
+    shared->is_broken |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
     if (repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)) {
         if (repli_round_is_met(repl, r, &r->serial, has_leased))
-        public->lease_until_ns = public->began_ns + model_db_shorten_lease(MODEL_DB_LEASE_NS);
-        if (public->phase == REPLI_STANDING_WRITING) {
+            shared->lease_until_ns = shared->began_ns + model_db_shorten_lease(MODEL_DB_LEASE_NS);
+        if (shared->phase == REPLI_STANDING_WRITING) {
             find_messenger(s);
             repli_paxos_commit(repl, r);
-            public->ballot += REPLI_BALLOT_NODE_SLOTS;
+            shared->ballot += REPLI_BALLOT_NODE_SLOTS;
         }
         struct base_err success;
         base_err_clear(&success);
         end_phase(s, &success, (struct base_slice){0});
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
         if (r->has_full_replica)
-        public->full_until_ns = repli_uptime(repl) + FULL_NS;
+            shared->full_until_ns = repli_uptime(repl) + FULL_NS;
         fail_phase(s, BASE_E_UNKNOWN, "too few replicas have accepted the keeper's ballot");
-    } else if (public->phase == REPLI_STANDING_WRITING &&
+    } else if (shared->phase == REPLI_STANDING_WRITING &&
                repli_round_count_votes(r, REPLI_VOTE_AGREED)) {
-        repli_timer_arm_after(repl, public->wake, 0);
+        repli_timer_arm_after(repl, shared->wake, 0);
     }
 }
 
@@ -203,10 +203,10 @@ static int send_value(struct standing *s, enum repl_verb verb, struct base_slice
     base_buf_record(&value, mutation.len
                                 ? model_mutations_put_with_epoch(&value, mutation, s->round.epoch)
                                 : put_mutation(s, MODEL_DELETION_NONE, &value));
-    base_buf_add_le64(&value, s->public.ballot);
+    base_buf_add_le64(&value, s->shared.ballot);
 
     int rc = base_buf_end(&value);
-    s->round.ballot = s->public.ballot;
+    s->round.ballot = s->shared.ballot;
     s->round.has_full_replica = false;
     if (rc == BASE_OK)
         rc = repli_round_send_value(s->repl, &s->round, verb, base_buf_view(&value));
@@ -214,12 +214,12 @@ static int send_value(struct standing *s, enum repl_verb verb, struct base_slice
     return rc;
 }
 
-void repli_standing_propose(struct repl *repl, struct repli_standing *public,
+void repli_standing_propose(struct repl *repl, struct repli_standing *shared,
                             struct base_slice mutation)
 {
-    struct standing *s = get_standing(public);
-    BASE_ASSERT(public->phase == REPLI_STANDING_READY || public->phase == REPLI_STANDING_RENEWING);
-    BASE_ASSERT(!public->is_broken); /* invariant 1 */
+    struct standing *s = get_standing(shared);
+    BASE_ASSERT(shared->phase == REPLI_STANDING_READY || shared->phase == REPLI_STANDING_RENEWING);
+    BASE_ASSERT(!shared->is_broken); /* invariant 1 */
 
     begin_phase(s, mutation.len ? REPLI_STANDING_WRITING : REPLI_STANDING_RENEWING);
     repli_timer_arm(repl, &s->deadline, s->round.deadline_ns);
@@ -227,17 +227,17 @@ void repli_standing_propose(struct repl *repl, struct repli_standing *public,
         fail_phase(s, BASE_E_NOMEM, "out of memory");
 }
 
-uint64_t repli_standing_get_durable(const struct repli_standing *public)
+uint64_t repli_standing_get_durable(const struct repli_standing *shared)
 {
-    return get_standing(public)->instance->done;
+    return get_standing(shared)->instance->done;
 }
 
-void repli_standing_release(struct repl *repl, struct repli_standing *public)
+void repli_standing_release(struct repl *repl, struct repli_standing *shared)
 {
-    struct standing *s = get_standing(public);
-    BASE_ASSERT(public->phase == REPLI_STANDING_READY || public->phase == REPLI_STANDING_RENEWING);
-    public->phase = REPLI_STANDING_NONE;
-    public->lease_until_ns = 0;
+    struct standing *s = get_standing(shared);
+    BASE_ASSERT(shared->phase == REPLI_STANDING_READY || shared->phase == REPLI_STANDING_RENEWING);
+    shared->phase = REPLI_STANDING_NONE;
+    shared->lease_until_ns = 0;
     repli_timer_disarm(repl, &s->deadline);
 
     /* If this fails, the lease expires. */
@@ -251,20 +251,20 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
                               enum repli_interruption cause)
 {
     struct standing *s = get_standing(i->standing);
-    if (!s || (s->public.phase == REPLI_STANDING_ACQUIRING && cause != REPLI_BY_WRITE))
+    if (!s || (s->shared.phase == REPLI_STANDING_ACQUIRING && cause != REPLI_BY_WRITE))
         return;
 
     /* A distant proposer needs longer than the lease of its promise, so it is given ever more. */
     const uint64_t now_ns = repli_uptime(repl);
-    if (cause == REPLI_BY_ACCEPT || now_ns > s->public.rivalry_until_ns)
-        s->public.courtesy_until_ns = s->interruptions = 0;
-    if (cause == REPLI_BY_PREPARE && !s->public.is_broken)
-        s->public.courtesy_until_ns = now_ns + s->interruptions++ % 16 * COURTESY_STEP_NS;
+    if (cause == REPLI_BY_ACCEPT || now_ns > s->shared.rivalry_until_ns)
+        s->shared.courtesy_until_ns = s->interruptions = 0;
+    if (cause == REPLI_BY_PREPARE && !s->shared.is_broken)
+        s->shared.courtesy_until_ns = now_ns + s->interruptions++ % 16 * COURTESY_STEP_NS;
     if (cause != REPLI_BY_KEEPER)
-        s->public.rivalry_until_ns = now_ns + RIVALRY_NS;
+        s->shared.rivalry_until_ns = now_ns + RIVALRY_NS;
 
-    s->public.is_broken = true;
-    repli_timer_arm_after(repl, s->public.wake, 0);
+    s->shared.is_broken = true;
+    repli_timer_arm_after(repl, s->shared.wake, 0);
 }
 
 void repli_standing_note_write(struct repl *repl, struct repli_instance *i,
@@ -311,7 +311,7 @@ struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid ta
     }
 
     BASE_ASSERT(!i->standing);
-    i->standing = &s->public;
+    i->standing = &s->shared;
     i->busy++;
     repl->standing_count++;
 
@@ -321,14 +321,14 @@ struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid ta
         .table_id = table_id, .pkey = repli_instance_pkey(i), .on_response = check_votes};
     s->deadline.fired = on_deadline;
     base_arena_init(&s->arena);
-    return &s->public;
+    return &s->shared;
 }
 
-void repli_standing_free(struct repl *repl, struct repli_standing *public)
+void repli_standing_free(struct repl *repl, struct repli_standing *shared)
 {
-    struct standing *s = get_standing(public);
-    BASE_ASSERT(public->phase == REPLI_STANDING_NONE || repl->closing);
-    if (public->phase == REPLI_STANDING_ACQUIRING)
+    struct standing *s = get_standing(shared);
+    BASE_ASSERT(shared->phase == REPLI_STANDING_NONE || repl->closing);
+    if (shared->phase == REPLI_STANDING_ACQUIRING)
         repli_proposals_close(repl);
     repli_round_close(repl, &s->round);
     repli_timer_disarm(repl, &s->deadline);

@@ -353,6 +353,30 @@ TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
     tear_down();
 }
 
+TEST_LOOP(a_waiter_that_has_given_up_does_not_keep_the_turn, 0, 2)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+    struct model_db_request request = make_await(2);
+    request.wait_ns = 0;
+    succeed(begin(KEEPER, request));
+
+    /* The renewals of a long turn name the successor. */
+    for (int i = 0; i < 4 * _i; i++) {
+        struct dbi_state next = state;
+        next.renewed_ms = ++next.version;
+        succeed(begin(KEEPER, make_swap(&next)));
+        cluster_run(&w, LEASE_NS);
+    }
+    succeed(begin(KEEPER, make_commit()));
+    ck_assert_uint_eq(get_holder(), 2);
+
+    for (int i = 0; i < 2; i++)
+        succeed(begin(KEEPER, make_await(3)));
+    ck_assert_uint_eq(get_holder(), 3);
+    tear_down();
+}
+
 TEST(the_turn_outlasts_the_keeper)
 {
     set_up(3);
