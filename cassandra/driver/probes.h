@@ -1,6 +1,6 @@
 /* Concurrent, non-blocking liveness probes for native protocol servers. A probe sends an OPTIONS
- * message, or with TLS the start of a handshake, and succeeds when any byte comes back. A connection
- * alone proves nothing, because the kernel accepts it for a paused process. */
+ * message, or with TLS the start of a handshake, and succeeds when any byte comes back. A
+ * connection alone proves nothing, because the kernel accepts it for a paused process. */
 #ifndef CASSANDRA_DRIVER_PROBES_H
 #define CASSANDRA_DRIVER_PROBES_H
 
