@@ -333,7 +333,7 @@ TEST(a_commit_gives_the_turn_to_the_longest_waiter)
     tear_down();
 }
 
-TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
+TEST_LOOP(an_idle_turn_is_kept_for_its_lease_and_no_longer, 0, 2)
 {
     set_up(3);
     succeed(begin(KEEPER, make_await(1)));
@@ -346,10 +346,11 @@ TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
     const struct call *commit = succeed(begin(KEEPER, request));
     ck_assert_uint_eq(get_holder(), 1);
 
+    get_keeper(KEEPER)->standing->is_broken = _i;
     const struct call *wait = succeed(begin(KEEPER, make_await(2)));
     ck_assert_uint_eq(get_holder(), 2);
     ck_assert_uint_ge(wait->done_ns, get_lease_end(commit));
-    ck_assert_uint_le(get_duration(wait), LEASE_NS + 2 * TRIP_NS);
+    ck_assert_uint_le(get_duration(wait), LEASE_NS + (2 + 2 * (unsigned)_i) * TRIP_NS);
     tear_down();
 }
 
