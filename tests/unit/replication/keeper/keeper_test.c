@@ -378,6 +378,23 @@ TEST_LOOP(a_waiter_that_has_given_up_does_not_keep_the_turn, 0, 2)
     tear_down();
 }
 
+TEST(waiters_enter_a_queue_that_has_a_writer_of_plain_cql)
+{
+    set_up(3);
+    succeed(begin(KEEPER, make_await(1)));
+    for (uint64_t writer = 2; writer <= 4; writer++) {
+        begin(KEEPER, make_await(writer));
+        cluster_run(&w, CLUSTER_MS);
+    }
+
+    struct dbi_state next = draft_commit();
+    next.queue.tickets[next.queue.count++] = (struct dbi_ticket){100, 1, ""};
+    succeed(begin(KEEPER, make_swap(&next)));
+    ck_assert_uint_eq(state.queue.count, 4);
+    ck_assert_uint_eq(state.queue.tickets[3].connection, 4);
+    tear_down();
+}
+
 TEST(the_turn_outlasts_the_keeper)
 {
     set_up(3);
