@@ -680,7 +680,8 @@ static void choose_keeper(struct store *s, int rc, const struct model_db_reply *
     const unsigned keeper = (unsigned)reply->replica - 1;
     if (reply->replica && (keeper != s->avoided || s->began_ms >= s->avoided_until_ms)) {
         s->keeper = keeper % count_replicas(&s->port);
-    } else if (rc == BASE_E_UNAVAILABLE || base_err_outcome(rc) == BASE_OUTCOME_MAYBE) {
+    } else if (rc == BASE_E_UNAVAILABLE ||
+               (rc != BASE_OK && base_err_outcome(rc) == BASE_OUTCOME_MAYBE)) {
         s->avoided = s->keeper;
         s->avoided_until_ms = s->began_ms + AVOIDED_MS;
         s->keeper = (s->keeper + 1) % count_replicas(&s->port);
