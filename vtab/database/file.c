@@ -378,6 +378,8 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
     const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
     file->has_committed = file->has_failed = false;
     file->has_committed_rows = file->is_only_creating = false;
+    if (!file->has_stopped_check) /* an earlier transaction's error must not explain this one's */
+        base_err_clear(&file->error);
     if (has_become_local(file))
         return base_err_set(err, BASE_E_CLOSED,
                             "a local database has replaced the link %s; open it again", file->path);
