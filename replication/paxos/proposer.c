@@ -747,7 +747,9 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         const bool level_met = !p->own || repli_round_is_met(repl, r, &r->level, repli_vote_agreed);
         if (level_met || !repli_round_is_met(repl, r, &r->level, repli_vote_may_agree))
             finish_accept(repl, p, level_met);
-    } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
+    } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree) ||
+               (p->standing && repli_round_count_votes(r, REPLI_VOTE_REFUSED))) {
+        /* All clients of a database wait for a keeper, so it does not wait for a frozen voter. */
         on_rejected(repl, p);
     }
 }

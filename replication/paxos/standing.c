@@ -17,6 +17,7 @@
 
 #define COURTESY_STEP_NS UINT64_C(50000000)
 #define RIVALRY_NS UINT64_C(2000000000)
+#define STRAGGLER_NS UINT64_C(400000000)
 #define FULL_NS UINT64_C(10000000000)
 
 struct standing {
@@ -182,9 +183,14 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         if (r->has_full_replica)
             shared->full_until_ns = repli_uptime(repl) + FULL_NS;
         fail_phase(s, BASE_E_UNKNOWN, "too few replicas have accepted the keeper's ballot");
-    } else if (shared->phase == REPLI_STANDING_WRITING &&
-               repli_round_count_votes(r, REPLI_VOTE_AGREED)) {
-        repli_timer_arm_after(repl, shared->wake, 0);
+    } else {
+        /* The remaining voter may be frozen, and a new ballot can succeed without it. */
+        if (repli_round_count_votes(r, REPLI_VOTE_REFUSED) ||
+            repli_round_count_votes(r, REPLI_VOTE_FAILED))
+            repli_timer_arm_after(repl, &s->deadline, STRAGGLER_NS);
+        if (shared->phase == REPLI_STANDING_WRITING &&
+            repli_round_count_votes(r, REPLI_VOTE_AGREED))
+            repli_timer_arm_after(repl, shared->wake, 0);
     }
 }
 
