@@ -2,8 +2,9 @@
  * ticket at the front of the state's queue, as for any other client, so it outlasts the keeper.
  *
  * The keeper adds its first waiter to each state that has none of its writers. The commit of one
- * writer thus gives the turn to the next. A renewal names the successor of a long transaction in
- * advance, so that readers of the table can show it. */
+ * writer thus gives the turn to the next, and writers of plain CQL alternate with them. A renewal
+ * names the successor of a long transaction in advance, so that readers of the table can show
+ * it. */
 #include "replication/keeper/keeper_private.h"
 
 /* For how long a writer is remembered after its request has become due. This covers the time
@@ -99,14 +100,13 @@ static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
     return first;
 }
 
-/* Counts the writers that use this keeper and are in the queue, at position `from` or later. */
-static size_t count_own_writers(const struct repli_keeper *k, const struct dbi_queue *queue,
-                                size_t from)
+/* Returns true if a writer that uses this keeper is in the queue, at position `from` or later. */
+static bool has_own_writer(const struct repli_keeper *k, const struct dbi_queue *queue, size_t from)
 {
-    size_t count = 0;
     for (size_t i = from; i < queue->count; i++)
-        count += find_writer(k, queue->tickets[i].connection) != NULL;
-    return count;
+        if (find_writer(k, queue->tickets[i].connection))
+            return true;
+    return false;
 }
 
 /* Returns true if a SWAP asks to keep its ticket for the next transaction. */
@@ -147,14 +147,9 @@ bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_reques
     /* The last place is left to an arrival that does not know of this writer. */
     const struct repli_writer *first = find_first_waiter(k, queue);
     const bool adds = first && next->database_id && queue->count + 1 < DBI_QUEUE_MAX &&
-                      !count_own_writers(k, queue, is_swap && next->renewed_ms);
+                      !has_own_writer(k, queue, is_swap && next->renewed_ms);
     if (adds)
         queue->tickets[queue->count++] = first->ticket;
-
-    /* All waiters go ahead of the writers of plain CQL that arrive after this swap. */
-    if (is_swap && count_own_writers(k, queue, 0) < queue->count)
-        while (queue->count < DBI_QUEUE_MAX / 2 && (first = find_first_waiter(k, queue)))
-            queue->tickets[queue->count++] = first->ticket;
 
     /* Admitting arrivals is no reason to write, because that would fail the holder's next swap. */
     const uint64_t writer_count = k->state.queue.count + (k->arrivals.version - k->state.admitted);

@@ -80,14 +80,10 @@ bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows)
             !data.len || data.len > DBI_REGISTER_BYTES_MAX || set_row(k, slot, data, 0) != BASE_OK)
             return false;
 
-    /* A holder that was idle before a schema change broke the ballot is still idle. */
-    const uint64_t version = k->state.version;
-    const bool has_state = decode_register(k, DB_SLOT_STATE, &k->state, sizeof k->state);
-    if (k->state.version != version)
-        k->idle_until_ns = 0;
-
+    k->idle_until_ns = 0;
     repli_keeper_confirm_waiters(k);
-    return k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX && has_state &&
+    return k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
+           decode_register(k, DB_SLOT_STATE, &k->state, sizeof k->state) &&
            decode_register(k, DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
            model_db_queues_agree(&k->state, &k->arrivals);
 }

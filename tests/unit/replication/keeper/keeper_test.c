@@ -333,7 +333,7 @@ TEST(a_commit_gives_the_turn_to_the_longest_waiter)
     tear_down();
 }
 
-TEST_LOOP(an_idle_turn_is_kept_for_its_lease_and_no_longer, 0, 2)
+TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
 {
     set_up(3);
     succeed(begin(KEEPER, make_await(1)));
@@ -346,11 +346,10 @@ TEST_LOOP(an_idle_turn_is_kept_for_its_lease_and_no_longer, 0, 2)
     const struct call *commit = succeed(begin(KEEPER, request));
     ck_assert_uint_eq(get_holder(), 1);
 
-    get_keeper(KEEPER)->standing->is_broken = _i;
     const struct call *wait = succeed(begin(KEEPER, make_await(2)));
     ck_assert_uint_eq(get_holder(), 2);
     ck_assert_uint_ge(wait->done_ns, get_lease_end(commit));
-    ck_assert_uint_le(get_duration(wait), LEASE_NS + (2 + 2 * (unsigned)_i) * TRIP_NS);
+    ck_assert_uint_le(get_duration(wait), LEASE_NS + 2 * TRIP_NS);
     tear_down();
 }
 
@@ -375,23 +374,6 @@ TEST_LOOP(a_waiter_that_has_given_up_does_not_keep_the_turn, 0, 2)
     for (int i = 0; i < 2; i++)
         succeed(begin(KEEPER, make_await(3)));
     ck_assert_uint_eq(get_holder(), 3);
-    tear_down();
-}
-
-TEST(waiters_enter_a_queue_that_has_a_writer_of_plain_cql)
-{
-    set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
-    for (uint64_t writer = 2; writer <= 4; writer++) {
-        begin(KEEPER, make_await(writer));
-        cluster_run(&w, CLUSTER_MS);
-    }
-
-    struct dbi_state next = draft_commit();
-    next.queue.tickets[next.queue.count++] = (struct dbi_ticket){100, 1, ""};
-    succeed(begin(KEEPER, make_swap(&next)));
-    ck_assert_uint_eq(state.queue.count, 4);
-    ck_assert_uint_eq(state.queue.tickets[3].connection, 4);
     tear_down();
 }
 
