@@ -44,6 +44,7 @@ liblsm_la_SOURCES = \
 	lsm/commitlog/commitlog.h \
 	lsm/commitlog/commitlog_private.h \
 	lsm/commitlog/replay.c \
+	lsm/commitlog/shipping.c \
 	lsm/compaction/chain.c \
 	lsm/compaction/chain.h \
 	lsm/compaction/compaction.c \
@@ -71,6 +72,7 @@ liblsm_la_SOURCES = \
 	lsm/core/record.h \
 	lsm/core/record_file.c \
 	lsm/core/record_file.h \
+	lsm/core/shipping.h \
 	lsm/core/snapshot.h \
 	lsm/core/table_desc.h \
 	lsm/core/visitors.h \
@@ -161,6 +163,7 @@ liblsm_la_SOURCES = \
 	lsm/sstable/writer.c \
 	lsm/transfer/export.c \
 	lsm/transfer/import.c \
+	lsm/transfer/shipping.c \
 	lsm/transfer/snapshot.c \
 	lsm/vector/builder.c \
 	lsm/vector/codes.c \

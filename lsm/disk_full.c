@@ -90,6 +90,8 @@ static void compact_deletions(struct lsm_table *table)
 
 void lsm_reclaim_space(struct lsm_store *store, bool flushes_all)
 {
+    lsmi_log_discard(store->log, 0);
+
     const struct lsmi_tables tables = lsmi_tables_acquire(store);
     for (size_t i = 0; i < tables.count; i++) {
         struct lsm_table *table = tables.items[i];

@@ -385,7 +385,8 @@ static int open_files(struct lsm_store *store, struct base_err *err)
                                      .segment_size = options->commitlog_segment_size,
                                      .starts_small = options->commitlog_starts_small,
                                      .low = store->manifest.log_low,
-                                     .read_only = options->read_only};
+                                     .read_only = options->read_only,
+                                     .retained_bytes_max = 4 * options->commitlog_total_size};
     BASE_TRY(lsmi_log_open(&config, &store->log, err));
     if (options->read_only)
         return BASE_OK;

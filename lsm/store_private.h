@@ -659,6 +659,14 @@ bool lsmi_find_failing_job(struct lsm_store *store, int code, struct base_err *e
  * function waits. */
 void lsmi_wait_while_held(struct lsm_store *store);
 
+/* lsm/transfer/shipping.c. */
+
+/* If the store ships its log, durably records there that the table is about to lose all rows but
+ * those of the memtable `kept`, which may be NULL. Stops shipping if that cannot be recorded. The
+ * caller holds manifest_lock. */
+BASE_MUST int lsmi_ship_truncation(struct lsm_store *store, struct base_uuid table_id,
+                                   const struct lsmi_memtable *kept, struct base_err *err);
+
 /* changes.c. */
 
 struct lsmi_group_entry {

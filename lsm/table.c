@@ -421,6 +421,8 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     int rc = skip_records_of_dropped_table(store, desc->id, err);
     if (rc == BASE_OK)
         rc = open_sstables(store, desc, &sstables, &n, err);
+    if (rc == BASE_OK && store->replayed && n == 0) /* a dropped table may have had the same ID */
+        rc = lsmi_ship_truncation(store, desc->id, NULL, err);
     uint64_t replay_from = lsmi_manifest_flushed_upto(&store->manifest, desc->id);
     pthread_mutex_unlock(&store->manifest_lock);
 
@@ -548,6 +550,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
 
     if (rc == BASE_OK) {
+        (void)!lsmi_ship_truncation(store, table->id, NULL, NULL); /* opening it again does too */
         lsmi_lock_exclusive(store);
         pthread_mutex_lock(&table->lock);
         table->dropped = true;
@@ -592,6 +595,7 @@ static int commit_truncation(struct lsm_table *table, const struct lsmi_version 
     if (store->replayed)
         BASE_TRY(lsmi_log_sync(store->log, upto, err));
     BASE_TRY(lsmi_changes_save_upto(table, upto, err));
+    BASE_TRY(lsmi_ship_truncation(store, table->id, version->memtables[0], err));
 
     lsmi_edit_flushed(&edit, table->id, upto);
     lsmi_edit_unfence(&edit, &store->manifest, table->id);

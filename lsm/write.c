@@ -584,12 +584,12 @@ static inline int admit_write(struct lsm_store *store, uint64_t timeout_ns, stru
     return rc;
 }
 
-/* Appends the group to the commit log, unless it is neither durable nor captured. */
+/* Appends the group to the commit log, if it is durable, captured or shipped. */
 static inline int log_group(struct lsm_store *store, struct write *w, struct base_err *err)
 {
     if (w->is_captured)
         return lsmi_changes_begin_write(store, &w->group, &w->position, &w->generation, err);
-    if (w->durability == LSM_DURABLE_MEMORY)
+    if (w->durability == LSM_DURABLE_MEMORY && !lsmi_log_is_shipping(store->log))
         return lsmi_log_check_usable(store->log, err);
 
     const uint32_t count =

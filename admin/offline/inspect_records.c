@@ -38,8 +38,9 @@ static void put_position(struct admini_line *line, const char *name, uint64_t po
 static const char *kind_name(uint32_t kind)
 {
     static const char *const names[] = {
-        [LSM_RECORD_GROUP] = "group",   [LSM_RECORD_MARK] = "mark", [LSM_RECORD_END] = "end",
-        [LSM_RECORD_CANCEL] = "cancel", [LSM_RECORD_EDIT] = "edit",
+        [LSM_RECORD_GROUP] = "group", [LSM_RECORD_MARK] = "mark",
+        [LSM_RECORD_END] = "end",     [LSM_RECORD_CANCEL] = "cancel",
+        [LSM_RECORD_EDIT] = "edit",   [LSM_RECORD_TRUNCATE] = "truncate",
     };
     return kind < BASE_COUNT(names) && names[kind] ? names[kind] : "unknown_record";
 }

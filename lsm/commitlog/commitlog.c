@@ -23,6 +23,7 @@
 #include "base/fs.h"
 #include "lsm/commitlog/commitlog_private.h"
 #include "lsm/core/record.h"
+#include "lsm/core/shipping.h"
 #include "lsm/core/visitors.h"
 
 #include <stdio.h>
@@ -439,6 +440,16 @@ int lsmi_log_cancel(struct lsmi_log *log, uint64_t position, struct base_err *er
     return rc;
 }
 
+int lsmi_log_append_note(struct lsmi_log *log, uint32_t kind, struct base_slice payload,
+                         struct lsm_log_cursor *out, struct base_err *err)
+{
+    pthread_mutex_lock(&log->lock);
+    const int rc = append_record(log, payload, kind, 0, &out->position, err);
+    out->check = rc == BASE_OK ? log->shipping_id ^ log->newest->seed : 0;
+    pthread_mutex_unlock(&log->lock);
+    return rc;
+}
+
 /* Syncing. */
 
 /* Syncs every segment from `unsynced` on, releasing the lock during the I/O. These segments are not
@@ -555,9 +566,24 @@ static void segments_remove(struct lsmi_log *log, struct lsmi_segment *segment)
     }
 }
 
+void lsmi_log_retain_oldest(struct lsmi_log *log)
+{
+    struct lsmi_segment *segment = log->oldest, **end = &log->retained;
+    while (*end)
+        end = &(*end)->next;
+
+    log->oldest = segment->next;
+    segment->next = NULL;
+    *end = segment;
+    log->retained_bytes += segment->size;
+}
+
 void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
 {
     struct lsmi_segment *to_delete = NULL;
+    const uint64_t free_bytes =
+        log->shipping_id ? log->fs->ops->get_free_space(log->fs, log->dir) : UINT64_MAX;
+
     pthread_mutex_lock(&log->lock);
     while (log->oldest && log->oldest != log->newest && log->oldest->id < low >> 32) {
         struct lsmi_segment *segment = log->oldest;
@@ -567,9 +593,20 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low)
             log->unsynced = segment->next; /* a discarded segment needs no sync */
         }
 
-        log->oldest = segment->next;
         log->segment_count--;
         atomic_fetch_sub_explicit(&log->size_bytes, segment->size, memory_order_relaxed);
+        lsmi_log_retain_oldest(log);
+    }
+
+    /* A reader that has fallen too far behind loses its place, so that it cannot fill the disk. */
+    const uint64_t share_bytes = free_bytes / 4 + log->retained_bytes / 4;
+    while (log->retained &&
+           (!log->shipping_id || log->retained->id < log->retained_from >> 32 ||
+            log->retained_bytes > log->retained_bytes_max || log->retained_bytes > share_bytes)) {
+        struct lsmi_segment *segment = log->retained;
+        log->retained = segment->next;
+        log->retained_bytes -= segment->size;
+
         bool keep = segment->file && segment->size == log->segment_size &&
                     log->free_count < FREE_SEGMENTS_MAX;
         struct lsmi_segment **list = keep ? &log->free_list : &to_delete;
@@ -618,6 +655,14 @@ static int seal_newest_segment(struct lsmi_log *log, struct base_err *err)
     return base_file_sync(log->newest->file, err);
 }
 
+static void segments_free(struct lsmi_segment *segment)
+{
+    for (struct lsmi_segment *next; segment; segment = next) {
+        next = segment->next;
+        segment_free(segment);
+    }
+}
+
 int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
 {
     if (!log)
@@ -628,10 +673,8 @@ int lsmi_log_close(struct lsmi_log *log, struct base_err *err)
     /* Delete unused segments so that they take no disk space until the next start. */
     segments_remove(log, log->free_list);
     segments_remove(log, log->spare);
-    for (struct lsmi_segment *next; log->oldest; log->oldest = next) {
-        next = log->oldest->next;
-        segment_free(log->oldest);
-    }
+    segments_free(log->retained);
+    segments_free(log->oldest);
 
     base_buf_fini(&log->buf);
     pthread_cond_destroy(&log->changed);

@@ -12,6 +12,7 @@
 struct base_fs;
 struct base_random;
 
+struct lsm_log_cursor;
 struct lsm_records_head;
 struct lsmi_log;
 
@@ -24,6 +25,7 @@ struct lsmi_log_config {
     uint64_t low;      /* first position that is still needed; 0 for a new store */
     /* No file is changed and nothing can be appended. Another process may be writing the log. */
     bool read_only;
+    uint64_t retained_bytes_max; /* of the segments that only log shipping needs */
 };
 
 /* Opens the log by listing its directory, without reading any segment. Unless the log is read-only,
@@ -95,8 +97,25 @@ bool lsmi_log_is_dirty(struct lsmi_log *log);
 bool lsmi_log_wants_spare(struct lsmi_log *log);
 /* Creates the next segment in advance, so that no writer has to wait for it. */
 void lsmi_log_prepare_spare(struct lsmi_log *log);
-/* Recycles or deletes the segments that end before position `low`. */
+/* Recycles or deletes the segments that end before position `low`, unless they are retained for log shipping. With a `low` of 0 it only frees those that need no longer be retained. */
 void lsmi_log_discard(struct lsmi_log *log, uint64_t low);
+
+/* Log shipping (lsm/core/shipping.h). */
+
+/* Durably starts or stops shipping. Calls must not overlap. */
+BASE_MUST int lsmi_log_set_shipping(struct lsmi_log *log, bool is_shipping, struct base_err *err);
+bool lsmi_log_is_shipping(struct lsmi_log *log); /* takes no lock */
+/* Appends a record of a kind that replay ignores, and sets *out to its start. Fails like
+ * lsmi_log_append(). */
+BASE_MUST int lsmi_log_append_note(struct lsmi_log *log, uint32_t kind, struct base_slice payload,
+                                   struct lsm_log_cursor *out, struct base_err *err);
+/* Works like lsm_shipping_read(), but appends the kind (varint) and payload (bytes) of each change
+ * in about `size_bytes` of the log. */
+BASE_MUST int lsmi_log_read_shipped(struct lsmi_log *log, struct lsm_log_cursor *cursor,
+                                    uint64_t upto, uint64_t needed, size_t size_bytes,
+                                    struct base_buf *out, struct base_err *err);
+/* Frees segments as lsm_shipping_expire() does. Returns the number of calls since the last read. */
+unsigned lsmi_log_expire_shipped(struct lsmi_log *log);
 
 struct lsmi_log_stats {
     uint64_t size_bytes, segment_count, syncs, records;

@@ -17,6 +17,7 @@ enum { LSMI_SEGMENT_START = 512, LSMI_SEGMENT_HEADER = 48, LSMI_LOG_PATH_MAX = 4
 enum { LSMI_LOG_BLOCK = 4096 };
 #define LSMI_SEGMENT_MAGIC UINT64_C(0x31474f4c474e4952) /* "RINGLOG1" */
 enum { LSMI_SEGMENT_VERSION = 1 };
+#define LSMI_SHIPPING_FILE "SHIPPING"
 
 struct lsmi_segment {
     struct lsmi_segment *next; /* the next newer segment */
@@ -62,6 +63,14 @@ struct lsmi_log {
     _Atomic uint64_t size_bytes;
     /* set when the newest segment is half full or while the segments of a busy process grow */
     atomic_bool want_spare;
+
+    /* Log shipping (shipping.c). */
+    _Atomic uint64_t shipping_id;  /* 0 unless the log is shipped */
+    struct lsmi_segment *retained; /* the discarded segments that are kept for it, oldest first */
+    uint64_t retained_bytes, retained_bytes_max;
+    uint64_t retained_from; /* readers need nothing before this position */
+    uint64_t needed_lately; /* the least position that one has needed since the last expiry, or 0 */
+    unsigned idle_count;    /* consecutive expiries without a reader */
 };
 
 static inline uint64_t lsmi_position(uint64_t segment, uint64_t offset)
@@ -75,5 +84,9 @@ int lsmi_segment_remove(const struct lsmi_log *log, uint64_t id, struct base_err
  * yet: the bytes are absent or all zero, or they carry another id because the file was recycled.
  * Returns CORRUPT or VERSION for an invalid header. */
 int lsmi_segment_decode_header(struct base_slice bytes, uint64_t id, uint64_t *seed);
+/* Moves the oldest segment to the end of `retained`. The caller holds the lock. */
+void lsmi_log_retain_oldest(struct lsmi_log *log);
+/* Reads `shipping_id` from LSMI_SHIPPING_FILE, which must exist. */
+BASE_MUST int lsmi_log_load_shipping(struct lsmi_log *log, struct base_err *err);
 
 #endif

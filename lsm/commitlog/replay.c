@@ -470,6 +470,16 @@ static int add_listed_segment(struct lsmi_log *log, const char *name, struct bas
     return BASE_OK;
 }
 
+/* Retains the segments before `low` of a log that is shipped. */
+static void retain_obsolete_segments(struct lsmi_log *log)
+{
+    struct replay r = {.log = log};
+    while (log->shipping_id && log->oldest && log->oldest->id < log->low >> 32 &&
+           segment_open(&r, log->oldest, NULL) == BASE_OK)
+        lsmi_log_retain_oldest(log);
+    lsmi_record_file_fini(&r.file);
+}
+
 /* Removes the segments before `low`, which remain after a crash between discarding and deleting
  * them. */
 static int remove_obsolete_segments(struct lsmi_log *log, struct base_err *err)
@@ -500,6 +510,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     log->read_only = config->read_only;
     log->starts_small = config->starts_small;
     log->segment_size = config->segment_size;
+    log->retained_bytes_max = config->retained_bytes_max;
     /* Round down to the record alignment, because release 0.2.0 could store a position inside the
      * last obsolete record. */
     log->low = config->low - config->low % LSMI_RECORD_ALIGN;
@@ -515,8 +526,12 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
         rc = log->read_only ? BASE_OK : base_fs_mkdir(log->fs, log->dir, err);
     }
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
-        rc = add_listed_segment(log, name, err);
+        rc = strcmp(name, LSMI_SHIPPING_FILE) == 0 && !log->read_only
+                 ? lsmi_log_load_shipping(log, err)
+                 : add_listed_segment(log, name, err);
     base_listing_fini(&files);
+
+    retain_obsolete_segments(log);
     if (rc == BASE_OK)
         rc = remove_obsolete_segments(log, err);
 

@@ -19,11 +19,12 @@
 enum { LSMI_RECORD_HEADER = 32, LSMI_RECORD_ALIGN = 8 };
 
 enum lsm_record_kind {
-    LSM_RECORD_GROUP = 1,  /* mutations */
-    LSM_RECORD_MARK = 2,   /* carries only `synced` */
-    LSM_RECORD_END = 3,    /* last record of the file */
-    LSM_RECORD_CANCEL = 4, /* cancels the rejected group whose position is in the payload */
-    LSM_RECORD_EDIT = 5,   /* manifest edit */
+    LSM_RECORD_GROUP = 1,    /* mutations */
+    LSM_RECORD_MARK = 2,     /* carries only `synced` */
+    LSM_RECORD_END = 3,      /* last record of the file */
+    LSM_RECORD_CANCEL = 4,   /* cancels the rejected group whose position is in the payload */
+    LSM_RECORD_EDIT = 5,     /* manifest edit */
+    LSM_RECORD_TRUNCATE = 6, /* for log shipping: the table whose ID is the payload is empty */
     /* Readers skip unknown kinds below this value. From this value on, the payload begins with the
      * name (`bytes`) of a feature that the reader must support, and lsmi_record_check_supported()
      * rejects the record with that name. */

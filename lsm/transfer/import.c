@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "lsm/cdc/load.h"
 #include "lsm/commitlog/commitlog.h"
+#include "lsm/core/shipping.h"
 #include "lsm/index/index.h"
 #include "lsm/spill/spill.h"
 #include "lsm/sstable/format.h"
@@ -585,6 +586,7 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
 
     /* Without this sync, a power loss could keep the load but lose an earlier transaction. */
     BASE_TRY(lsm_sync(store, err));
+    BASE_TRY(lsm_shipping_stop(store, err));
 
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&store->changes.io_lock);

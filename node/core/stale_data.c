@@ -16,6 +16,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "lsm/core/shipping.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/core/core.h"
@@ -34,6 +35,7 @@ struct stale_ranges {
     struct token_set excluded; /* to be fetched again after exclusion from repair */
     bool has_valid_ranges;     /* this node owns a range that is in none of the sets */
     bool has_sole_ranges;      /* it is the only replica of such a range */
+    bool may_serve_new_ranges; /* it begins to serve reads of a range, or may have begun again */
 };
 
 static void stale_ranges_fini(struct stale_ranges *found)
@@ -80,6 +82,9 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
          * those, although both placements list it as a replica. Assume so if it has to stream the
          * range and the move changed after the old epoch. */
         const bool may_be_new = skips_epochs && must_stream && move->since > old->state->epoch;
+
+        out->may_serve_new_ranges |= ring_set_has(&range->read, self) &&
+                                     (skips_epochs || !ring_set_has(&before->read, old_index));
 
         if (must_stream && now->state->members[self].excluded) {
             BASE_TRY(add_range(&out->excluded, after, upto));
@@ -179,6 +184,11 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
                                 !is_member_excluded(change->ring_before, change->host_id);
     int rc = find_stale_ranges(change, old, keyspace, &found, err);
 
+    /* An earlier backup of this node may have stale rows of a new range, and the commit log lacks
+     * the streamed ones. A following backup must therefore begin again. */
+    if (rc == BASE_OK && found.may_serve_new_ranges)
+        rc = lsm_shipping_stop(change->store, err);
+
     if (rc == BASE_OK && begins_rebuild)
         rc = set_aside_files(change, keyspace, &found.excluded,
                              "they are too old and the rows are fetched from the other replicas",
@@ -210,6 +220,9 @@ int nodei_discard_before_change(const struct nodei_ring_change *change, struct b
     if (!before || !before->member_count || ring_member_find(after, change->host_id) < 0)
         return BASE_OK; /* a node that forms a cluster has the only copy of its rows */
     const bool joins = ring_member_find(before, change->host_id) < 0;
+    if (joins)
+        BASE_TRY(lsm_shipping_stop(change->store, err));
+
     for (size_t i = 0; i < change->schema_before->keyspace_count; i++) {
         const struct model_keyspace *old = &change->schema_before->keyspaces[i],
                                     *keyspace =
