@@ -51,6 +51,7 @@ PKG_CHECK_MODULES([PCRE2], [libpcre2-8 >= 10.32])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([EDIT], [libedit])
 PKG_CHECK_MODULES([EXPAT], [expat])
+PKG_CHECK_MODULES([SODIUM], [libsodium >= 1.0.14])
 dnl Only the tests need Check. If it is missing now, make looks for it again when it builds a test.
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [], [
     CHECK_CFLAGS='$(shell $(PKG_CONFIG) --cflags "check >= 0.15")'

@@ -22,6 +22,7 @@ liblz4-dev module liblz4
 libmicrohttpd-dev module libmicrohttpd
 libpcre2-dev module libpcre2-8
 libsnappy-dev header snappy-c.h
+libsodium-dev module libsodium
 libsqlite3-dev module sqlite3
 libutf8proc-dev module libutf8proc
 libxxhash-dev module libxxhash

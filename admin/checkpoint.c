@@ -29,9 +29,13 @@ int admini_checkpoint(struct admini_call *call)
     if (strcmp(step, "write") == 0 && !flag)
         return backup_checkpoint_write(call->node, id, &call->json, call->err);
 
-    const bool begins = strcmp(step, "begin") == 0;
+    const bool marks = strcmp(step, "mark") == 0, begins = marks || strcmp(step, "begin") == 0;
     if (begins && (!flag || strcmp(flag, "--hold") == 0))
-        BASE_TRY(backup_checkpoint_begin(call->node, id, flag != NULL, &epoch, call->err));
+        BASE_TRY(backup_checkpoint_begin(call->node, id,
+                                         marks ? BACKUP_CHECKPOINT_MARK : BACKUP_CHECKPOINT_FILES,
+                                         flag != NULL, &epoch, call->err));
+    else if (strcmp(step, "flush") == 0 && !flag)
+        BASE_TRY(admini_flush_all(call));
     else if (strcmp(step, "resume") == 0 && !flag)
         BASE_TRY(backup_checkpoint_resume(call->node, id, call->err));
     else if (strcmp(step, "renew") == 0 && !flag)

@@ -23,7 +23,7 @@ libbackup_la_SOURCES = \
 	backup/local/snapshot_files.h \
 	backup/local/snapshots.c \
 	backup/local/snapshots.h
-# Only the program has these directories, so that the extension links neither Expat nor SQLite.
+# Only the program has these directories, so that the extension does not link Expat, libsodium or SQLite.
 noinst_LTLIBRARIES += librepository.la
 librepository_la_SOURCES = \
 	backup/copy/column.c \
@@ -37,14 +37,18 @@ librepository_la_SOURCES = \
 	backup/copy/schema.c \
 	backup/copy/written.c \
 	backup/objects/directory.c \
+	backup/objects/keys.c \
+	backup/objects/keys.h \
 	backup/objects/objects.c \
 	backup/objects/objects.h \
+	backup/objects/sealed.c \
 	backup/repository/repository.h \
 	backup/repository/backup_private.h \
 	backup/repository/coverage.c \
 	backup/repository/create.c \
 	backup/repository/lock.c \
 	backup/repository/manifest.c \
+	backup/repository/points.c \
 	backup/repository/prune.c \
 	backup/repository/repository.c \
 	backup/repository/verify.c \
@@ -60,10 +64,12 @@ librepository_la_SOURCES = \
 	backup/s3/s3_private.h \
 	backup/s3/upload.c \
 	backup/s3/xml.c \
+	backup/source/follow.c \
 	backup/source/members.c \
 	backup/source/source.h \
 	backup/source/source_private.h \
 	backup/source/steps.c \
+	backup/source/streams.c \
 	backup/target/losses.c \
 	backup/target/names.c \
 	backup/target/replication.c \
@@ -73,8 +79,8 @@ librepository_la_SOURCES = \
 	backup/target/steps.c \
 	backup/target/target.h \
 	backup/target/target_private.h
-librepository_la_CPPFLAGS = $(AM_CPPFLAGS) $(EXPAT_CFLAGS) $(SQLITE_CFLAGS)
-librepository_la_LIBADD = $(EXPAT_LIBS) $(SQLITE_LIBS)
+librepository_la_CPPFLAGS = $(AM_CPPFLAGS) $(EXPAT_CFLAGS) $(SODIUM_CFLAGS) $(SQLITE_CFLAGS)
+librepository_la_LIBADD = $(EXPAT_LIBS) $(SODIUM_LIBS) $(SQLITE_LIBS)
 EXTRA_DIST += \
 	backup/README.md \
 	backup/copy/README.md \

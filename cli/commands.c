@@ -30,6 +30,10 @@
 #define AT_FLAG {"--at TIME", "Choose the state at TIME, such as 14:02 or 2026-03-01T13:02:30Z"}
 #define COMMIT_FLAG {"--commit N", "Choose the state after commit N"}
 #define LIMIT_FLAG {"--limit N", "List at most N commits (default 20)"}
+#define RECIPIENT_FLAGS {"--recipient FILE", "Encrypt to this public key of `backup keygen`"}, \
+    {"--signing-key FILE", "Sign with this key (default: NAME.sign beside NAME.pub)"}
+#define SIGNER_FLAG {"--recipient FILE", "Require the signatures that belong to this public key"}
+#define IDENTITY_FLAG {"--identity FILE", "Decrypt with this secret key, and require signatures"}
 #define YES_FLAG {"--yes", "Do not ask for confirmation"}
 /* clang-format on */
 #define JSON_FLAG                                                                                  \
@@ -408,20 +412,49 @@ static const struct {
           "this machine as this user. Nodes that are down are left out with a warning, "
           "provided that the others have every write that was acknowledged at QUORUM.\n"
           "It then checks the replicated databases in the backup, for which it needs space below "
-          "$TMPDIR or /var/tmp. If one is incomplete, the backup is kept but the exit status is 1.",
+          "$TMPDIR or /var/tmp. If one is incomplete, the backup is kept but the exit status is 1. "
+          "An encrypted backup gets this check from `backup verify --identity`.",
       .flags = NODE_COMMAND_FLAGS(
           {"--full", "Send all files again, which replaces damaged copies in DEST"},
-          {"--skip-check", "Do not read the replicated databases back from DEST"}, THROTTLE_FLAG,
-          JSON_FLAG),
+          {"--skip-check", "Do not read the replicated databases back from DEST"}, RECIPIENT_FLAGS,
+          THROTTLE_FLAG, JSON_FLAG),
       .examples = "ringlet backup create app.db-ringlet /var/backups/app\n"
                   "ringlet backup create --throttle 50 http://10.0.0.1:7000 s3://backups/lab"},
+     cli_backup},
+    {{.name = "backup follow",
+      .arguments = "[OPTIONS] URL DEST",
+      .summary = "Back up a cluster continuously",
+      .description =
+          "Ships the commit logs of all nodes, and stores a point for `ringlet restore --at` every "
+          "few seconds. "
+          "It also makes the base backups that the points continue, and removes its old backups. "
+          "It runs until it is stopped, retries after failures, and continues where an earlier run "
+          "ended. "
+          "The credentials are those of `backup create`. --throttle applies only to the base "
+          "backups.",
+      .flags = NODE_COMMAND_FLAGS(
+          RECIPIENT_FLAGS, {"--interval AGE", "Store a point this often (default 5s)"},
+          {"--base-interval AGE", "Begin a base backup this often (default 15m)"},
+          {"--keep-points AGE", "Keep every point this long (default 1d)"},
+          {"--keep-hourly AGE", "Keep a backup of each hour this long (default 3d)"},
+          {"--keep-daily AGE", "Keep a backup of each day this long (default 30d)"}, THROTTLE_FLAG),
+      .examples = "ringlet backup follow http://10.0.0.1:7000 s3://b/lab --recipient backup.pub"},
+     cli_backup},
+    {{.name = "backup keygen",
+      .arguments = "NAME",
+      .summary = "Generate the keys for encrypted backups",
+      .description = "Writes the public key NAME.pub, the job's signing key NAME.sign, and the "
+                     "secret key NAME.key, "
+                     "which only a restore needs. It never replaces a file.",
+      .examples = "ringlet backup keygen backup"},
      cli_backup},
     {{.name = "backup list",
       .arguments = "DEST",
       .summary = "List the backups",
-      .description = "Prints the ID, time, number of nodes, size and source of each backup, oldest "
-                     "first. The exit status is 1 if a manifest is unusable.",
-      .flags = NODE_COMMAND_FLAGS(JSON_FLAG),
+      .description =
+          "Prints the ID, time, number of nodes, size and source of each backup, oldest "
+          "first, and the points that continue it. The exit status is 1 if a manifest is unusable.",
+      .flags = NODE_COMMAND_FLAGS(SIGNER_FLAG, IDENTITY_FLAG, JSON_FLAG),
       .examples = "ringlet backup list /var/backups/app"},
      cli_backup},
     {{.name = "backup verify",
@@ -430,8 +463,9 @@ static const struct {
       .description =
           "Reads every file of one backup or of all, and compares its size and checksum with the "
           "manifest. It names each file that is missing or damaged and each incomplete database, "
-          "and the exit status is then 1.",
-      .flags = NODE_COMMAND_FLAGS(THROTTLE_FLAG, JSON_FLAG),
+          "and the exit status is then 1. Encrypted backups need one of the two keys, and their "
+          "databases are checked only with --identity.",
+      .flags = NODE_COMMAND_FLAGS(SIGNER_FLAG, IDENTITY_FLAG, THROTTLE_FLAG, JSON_FLAG),
       .examples = "ringlet backup verify /var/backups/app"},
      cli_backup},
     {{.name = "backup prune",
@@ -447,7 +481,7 @@ static const struct {
           {"--older-than AGE",
            "Select the backups that are older than AGE, such as 12h, 30d or 4w"},
           {"--force", "Allow the IDs to include the last backup of a source"},
-          {"--dry-run", "Show what would be removed, and change nothing"}, JSON_FLAG),
+          {"--dry-run", "Show what would be removed, and change nothing"}, SIGNER_FLAG, JSON_FLAG),
       .examples = "ringlet backup prune /var/backups/app --keep 3 --older-than 30d"},
      cli_backup},
     {{.name = "restore",
@@ -467,7 +501,10 @@ static const struct {
           "confirmation.\n"
           "The exit status is 0 after success, 1 after a failure and 2 for a usage error.",
       .flags = NODE_COMMAND_FLAGS(
-          {"--backup ID", "Restore this backup (default: the newest)"},
+          AT_FLAG,
+          {"--backup ID",
+           "Restore this backup or point (default: the newest); with --at, use its source"},
+          IDENTITY_FLAG,
           {"--as NAME", "Restore the only named table as [KEYSPACE.]TABLE, or the only named "
                         "keyspace as KEYSPACE"},
           {"--overwrite", "Replace the tables and roles of TARGET once all rows are loaded"},

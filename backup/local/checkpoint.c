@@ -3,7 +3,7 @@
  * A checkpoint is first pending: a snapshot of the store and a copy of the catalog, both in memory.
  * Once written, it is only a directory, whose modification time is the start of its lease. It
  * therefore survives a change of the directory's owner, and a crash leaves nothing that the sweep
- * does not remove. */
+ * does not remove. A mark is pending in the same way, but has neither a snapshot nor files. */
 #include "backup/local/checkpoint.h"
 
 #include <errno.h>
@@ -15,17 +15,24 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "base/scoped.h"
+#include "lsm/core/shipping.h"
 #include "lsm/core/snapshot.h"
+#include "lsm/fence.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "ring/members.h"
 
 #define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
 #define PENDING_NS UINT64_C(60000000000)
+#define SHIPPING_LEASE_NS UINT64_C(3600000000000)
 
 struct backup_checkpoint {
     struct backup_checkpoint *next;
     char id[BACKUPI_CHECKPOINT_ID_LEN_MAX + 1];
+    enum backup_checkpoint_kind kind;
+    struct model_schema *schema;
+    struct ring_state *ring;   /* NULL in a standalone store */
+    struct lsm_log_cursor log; /* all records before it are included; only a mark has the check */
     struct lsm_snapshot *snapshot;
     struct base_buf catalog; /* from cat_export() */
     int64_t taken_us;        /* above all timestamps that the node had issued */
@@ -94,6 +101,8 @@ static void free_checkpoint(struct backup_checkpoint *c)
     BASE_ASSERT(!c->holds_writes);
     lsm_snapshot_close(c->snapshot);
     base_buf_fini(&c->catalog);
+    model_schema_release(c->schema);
+    ring_state_release(c->ring);
     free(c);
 }
 
@@ -114,8 +123,13 @@ static bool expire_pending(struct node *node, uint64_t now_ns)
 
 void backup_checkpoints_abandon(struct node *node)
 {
-    if (node->backups)
-        expire_pending(node, UINT64_MAX);
+    if (!node->backups)
+        return;
+    expire_pending(node, UINT64_MAX);
+
+    pthread_mutex_lock(&node->backups->snapshots_mutex);
+    node->backups->has_released_store = true;
+    pthread_mutex_unlock(&node->backups->snapshots_mutex);
 }
 
 /* The sweep. */
@@ -154,7 +168,14 @@ static size_t sweep_directories(struct node *node)
 bool backupi_checkpoints_sweep(struct node *node)
 {
     const bool has_pending = expire_pending(node, base_clock_mono(node->clock).ns);
-    return sweep_directories(node) > 0 || has_pending;
+
+    pthread_mutex_lock(&node->backups->snapshots_mutex);
+    const bool is_shipping =
+        !node->backups->has_released_store &&
+        lsm_shipping_expire(node->store, SHIPPING_LEASE_NS / BACKUPI_SWEEP_PERIOD_NS);
+    pthread_mutex_unlock(&node->backups->snapshots_mutex);
+
+    return sweep_directories(node) > 0 || has_pending || is_shipping;
 }
 
 /* Beginning. */
@@ -187,20 +208,37 @@ static int admit(struct node *node, const struct backup_checkpoint *c, bool hold
     return BASE_OK;
 }
 
+/* A mark opens a snapshot too, because that shows whether every table is complete. */
+static int pin_store(struct lsm_store *store, struct backup_checkpoint *c, struct base_err *err)
+{
+    c->log.position = lsm_get_log_end(store);
+    BASE_TRY(lsm_snapshot_open(store, NULL, 0, &c->snapshot, err));
+    BASE_TRY(lsm_snapshot_check_complete(c->snapshot, err));
+    if (c->kind == BACKUP_CHECKPOINT_FILES)
+        return BASE_OK;
+
+    lsm_snapshot_close(c->snapshot);
+    c->snapshot = NULL;
+    return lsm_shipping_mark(store, &c->log, err);
+}
+
 /* Pins the catalog and the store. The caller also holds ddl_mutex, so that they agree. */
 static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_writes,
                      struct base_err *err)
 {
-    BASE_TRY(cat_export(node->catalog, &c->catalog, err));
+    BASE_TRY(cat_schema_load(node->catalog, &c->schema, err));
+    BASE_TRY(node_ring_load(node, &c->ring, err));
+    BASE_TRY(c->kind == BACKUP_CHECKPOINT_FILES ? cat_export(node->catalog, &c->catalog, err)
+                                                : lsm_shipping_start(node->store, err));
+
     if (holds_writes && node->cluster)
         BASE_TRY(node_run_on_loop(node, hold_writes, node, err));
     else if (holds_writes)
         hold_writes(node, NULL);
     c->holds_writes = holds_writes;
     c->expires_ns = base_clock_mono(node->clock).ns + PENDING_NS;
-    int rc = lsm_snapshot_open(node->store, NULL, 0, &c->snapshot, err);
-    if (rc == BASE_OK)
-        rc = lsm_snapshot_check_complete(c->snapshot, err);
+
+    const int rc = pin_store(node->store, c, err);
     if (rc != BASE_OK)
         resume_writes(node, c);
     const int64_t last_us = atomic_load(&node->shared_state->last_us),
@@ -209,8 +247,8 @@ static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_
     return rc;
 }
 
-int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes, uint64_t *epoch,
-                            struct base_err *err)
+int backup_checkpoint_begin(struct node *node, const char *id, enum backup_checkpoint_kind kind,
+                            bool holds_writes, uint64_t *epoch, struct base_err *err)
 {
     struct node_backups *b = node->backups;
     char path[NODE_PATH_LEN_MAX];
@@ -220,7 +258,7 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
     if (access(path, F_OK) == 0)
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
 
-    const size_t written_count = sweep_directories(node);
+    const size_t written_count = kind == BACKUP_CHECKPOINT_FILES ? sweep_directories(node) : 0;
     /* Other nodes may already be holding their writes, so a hold does not wait. */
     if ((holds_writes ? pthread_mutex_trylock(&node->ddl_mutex)
                       : pthread_mutex_lock(&node->ddl_mutex)) != 0)
@@ -232,6 +270,7 @@ int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes
         return base_err_no_memory(err, "begin a checkpoint");
     }
     snprintf(c->id, sizeof c->id, "%s", id);
+    c->kind = kind;
     base_buf_init(&c->catalog, SIZE_MAX);
 
     *epoch = atomic_load(&node->schema_epoch);
@@ -301,41 +340,34 @@ static int list_store_file(void *list, const char *name)
     return list_file(list, backupi_join_path(path, "store", name));
 }
 
-/* Writes the members of the description that come from the checkpoint's catalog. */
-static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer *json,
-                            struct base_err *err)
+/* Writes the members of the description that do not concern files. */
+static int describe_state(const struct node *node, const struct backup_checkpoint *c,
+                          struct base_json_writer *json)
 {
-    struct model_schema *schema;
-    struct ring_state *ring = NULL;
-    struct base_buf bytes;
-    BASE_TRY(cat_schema_load(catalog, &schema, err));
+    char host_id[37];
+    uint8_t check[8];
+    base_uuid_print(node->identity.host_id, host_id);
+    base_put_be64(check, c->log.check);
 
-    base_buf_init(&bytes, SIZE_MAX);
-    base_json_u64(json, "epoch", schema->epoch);
-    int rc = BASE_OK;
-    if (model_schema_encode(schema, &bytes) != BASE_OK)
-        rc = base_err_no_memory(err, "describe the checkpoint");
+    base_json_str(json, "cluster_name", node->identity.cluster_name);
+    base_json_str(json, "host_id", host_id);
+    base_json_i64(json, "taken_us", c->taken_us);
+    base_json_u64(json, "epoch", c->schema->epoch);
+    base_json_u64(json, "members", c->ring ? c->ring->member_count : 1);
+    base_json_u64(json, "log_position", c->log.position);
+    base_json_hex(json, "log_check", base_slice(check, sizeof check));
+
+    struct base_buf bytes = {.len_max = SIZE_MAX};
+    int rc = model_schema_encode(c->schema, &bytes);
     base_json_hex(json, "schema", base_buf_view(&bytes));
-
     base_buf_reset(&bytes);
-    if (rc == BASE_OK && (rc = cat_ring_load(catalog, &bytes, err)) == BASE_OK)
-        rc = ring_state_decode(base_buf_view(&bytes), &ring, err);
-    if (rc == BASE_E_NOTFOUND) { /* a standalone store */
-        base_err_clear(err);
-        rc = BASE_OK;
-    }
-    base_json_u64(json, "members", ring ? ring->member_count : 1);
-    if (rc == BASE_OK && ring)
+    if (rc == BASE_OK && c->ring && (rc = ring_state_encode(c->ring, &bytes)) == BASE_OK)
         base_json_hex(json, "ring", base_buf_view(&bytes));
-
-    ring_state_release(ring);
-    model_schema_release(schema);
     base_buf_fini(&bytes);
     return rc;
 }
 
-static int write_catalog(const struct backup_checkpoint *c, const char *dir,
-                         struct base_json_writer *json, struct base_err *err)
+static int write_catalog(const struct backup_checkpoint *c, const char *dir, struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
     struct cat_catalog *catalog;
@@ -343,8 +375,6 @@ static int write_catalog(const struct backup_checkpoint *c, const char *dir,
     int rc = cat_import(catalog, base_buf_view(&c->catalog), err);
     if (rc == BASE_OK)
         rc = cat_local_put_i64(catalog, NODE_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
-    if (rc == BASE_OK)
-        rc = describe_catalog(catalog, json, err);
     cat_close(catalog);
     return rc;
 }
@@ -353,21 +383,14 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
                            struct base_json_writer *json, struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
-    char host_id[37];
-
     BASE_TRY(
         base_fs_mkdir(node->fs, backupi_join_path(path, node->dir, BACKUP_CHECKPOINTS_DIR), err));
     BASE_TRY(base_fs_mkdir(node->fs, dir, err));
     BASE_TRY(base_fs_mkdir(node->fs, backupi_join_path(path, dir, "store"), err));
 
-    base_uuid_print(node->identity.host_id, host_id);
-    base_json_open_object(json, NULL);
-    base_json_str(json, "directory", dir);
-    base_json_str(json, "cluster_name", node->identity.cluster_name);
-    base_json_str(json, "host_id", host_id);
-    base_json_i64(json, "taken_us", c->taken_us);
-    BASE_TRY(write_catalog(c, dir, json, err));
+    BASE_TRY(write_catalog(c, dir, err));
 
+    base_json_str(json, "directory", dir);
     base_json_open_array(json, "files");
     struct file_list list = {dir, json, err};
     const struct lsm_snapshot_target target = {.dir = path, .visit = list_store_file, .ctx = &list};
@@ -377,7 +400,6 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
     BASE_TRY(list_file(&list, "LOCK"));
 
     base_json_close_array(json);
-    base_json_close_object(json);
     return BASE_OK;
 }
 
@@ -391,7 +413,14 @@ int backup_checkpoint_write(struct node *node, const char *id, struct base_json_
     pthread_mutex_unlock(&node->backups->mutex);
     if (!c)
         return report_missing(id, err);
-    int rc = write_directory(node, c, dir, json, err);
+
+    base_json_open_object(json, NULL);
+    int rc = base_err_explain(err, describe_state(node, c, json), "describe the checkpoint");
+    if (rc == BASE_OK && c->kind == BACKUP_CHECKPOINT_FILES)
+        rc = write_directory(node, c, dir, json, err);
+    if (rc == BASE_OK)
+        base_json_close_object(json);
+
     free_checkpoint(c);
     if (rc != BASE_OK)
         (void)!node_guarded_fs_remove_tree(&node->guard, dir,
@@ -427,6 +456,24 @@ int backup_checkpoint_read(struct node *node, const char *id, const char *name, 
     }
     close(fd);
     return rc;
+}
+
+int backup_checkpoint_read_log(struct node *node, uint64_t position, uint64_t check, uint64_t upto,
+                               uint64_t needed, struct base_buf *out, struct base_err *err)
+{
+    struct lsm_log_cursor cursor = {position, check};
+    BASE_TRY(node_cluster_check_ready(node, err));
+    const int rc = lsm_shipping_read(node->store, &cursor, upto, needed, out, err);
+    if (rc == BASE_E_STALE || rc == BASE_E_LIMIT) {
+        base_buf_reset(out);
+        base_err_clear(err);
+        return BASE_OK;
+    }
+    BASE_TRY(rc);
+
+    base_buf_add_le64(out, cursor.position);
+    base_buf_add_le64(out, cursor.check);
+    return base_err_explain(err, base_buf_end(out), "read the commit log");
 }
 
 /* Renewing and ending. */

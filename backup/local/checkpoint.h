@@ -21,11 +21,19 @@ enum {
     BACKUPI_CHECKPOINT_LEASE_S = 600,
 };
 
-/* Fixes the checkpoint's instant, without disk I/O, and sets *epoch to its metadata epoch. With
+enum backup_checkpoint_kind {
+    BACKUP_CHECKPOINT_FILES,
+    /* Only a position in the commit log, which the node then ships (docs/decisions/0148). Writing
+     * such a checkpoint yields its description and ends it. */
+    BACKUP_CHECKPOINT_MARK,
+};
+
+/* Fixes the checkpoint's instant, and sets *epoch to its metadata epoch. With
  * `holds_writes`, writes then wait until backup_checkpoint_resume() or for one second. Returns
  * BUSY, which is temporary, if a hold cannot begin at once. Returns CORRUPT if the node has lost
  * data, EXISTS if the ID is in use, and LIMIT if there are too many checkpoints. */
-BASE_MUST int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes,
+BASE_MUST int backup_checkpoint_begin(struct node *node, const char *id,
+                                      enum backup_checkpoint_kind kind, bool holds_writes,
                                       uint64_t *epoch, struct base_err *err);
 /* Lets writes continue. Returns TIMEOUT if they already have. */
 BASE_MUST int backup_checkpoint_resume(struct node *node, const char *id, struct base_err *err);
@@ -40,6 +48,12 @@ BASE_MUST int backup_checkpoint_write(struct node *node, const char *id,
 BASE_MUST int backup_checkpoint_read(struct node *node, const char *id, const char *name,
                                      uint64_t offset, size_t len, struct base_buf *out,
                                      struct base_err *err);
+/* Reads the commit log of a running member as lsm_shipping_read() does. Fills the empty buffer
+ * `out` with a frame, if there was a change, and then the next position and check (le64 each). The
+ * buffer stays empty if the log does not continue at that cursor. All numbers are untrusted. */
+BASE_MUST int backup_checkpoint_read_log(struct node *node, uint64_t position, uint64_t check,
+                                         uint64_t upto, uint64_t needed, struct base_buf *out,
+                                         struct base_err *err);
 /* Extends the lease to BACKUPI_CHECKPOINT_LEASE_S from now. Returns NOTFOUND if it has expired. */
 BASE_MUST int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err);
 /* Removes the checkpoint, in whatever state it is. An unknown ID is not an error. */
@@ -50,7 +64,7 @@ BASE_MUST int backup_set_last_backup_s(struct node *node, int64_t time_s, struct
  * does not block. */
 int64_t backup_get_last_backup_s(struct node *node);
 
-/* Removes the checkpoints that have expired, and returns whether any remain. */
+/* Removes the checkpoints and log segments that have expired, and returns whether any remain. */
 bool backupi_checkpoints_sweep(struct node *node);
 /* Abandons the checkpoints that are not yet written, so that the store can be closed. */
 void backup_checkpoints_abandon(struct node *node);

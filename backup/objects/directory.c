@@ -36,8 +36,7 @@ static int get_path(struct backup_objects *store, const char *key, char path[PAT
     return backupi_objects_check_key(key, err);
 }
 
-/* Syncs the directory that contains `path`. */
-static int sync_parent(char *path, struct base_err *err)
+int backupi_sync_parent(char *path, struct base_err *err)
 {
     char *slash = strrchr(path, '/');
     if (slash)
@@ -62,7 +61,7 @@ static int create_parents(char *path, size_t from, struct base_err *err)
     for (char *slash = path + from; rc == BASE_OK && (slash = strchr(slash + 1, '/')) != NULL;) {
         *slash = 0;
         if (mkdir(path, 0700) == 0)
-            rc = sync_parent(path, err);
+            rc = backupi_sync_parent(path, err);
         else if (errno != EEXIST)
             rc = base_err_errno(err, "create directory", path);
         *slash = '/';
@@ -129,7 +128,7 @@ static int put_object(struct backup_objects *store, const char *key,
         rc = base_err_errno(err, "create", path);
     if (rc != BASE_OK)
         unlink(partial);
-    return rc == BASE_OK ? sync_parent(path, err) : rc;
+    return rc == BASE_OK ? backupi_sync_parent(path, err) : rc;
 }
 
 static int get_object(struct backup_objects *store, const char *key, backup_object_write_fn *write,
@@ -218,7 +217,7 @@ static int remove_object(struct backup_objects *store, const char *key, struct b
     BASE_TRY(get_path(store, key, path, err));
     if (unlink(path) != 0)
         return errno == ENOENT ? BASE_OK : base_err_errno(err, "remove", path);
-    return sync_parent(path, err);
+    return backupi_sync_parent(path, err);
 }
 
 /* The directory itself stays, because a full disk might have no room to create it again. */

@@ -53,7 +53,7 @@ void backup_objects_close(struct backup_objects *store)
         store->ops->close(store);
 }
 
-static int read_from_slice(void *ctx, void *buf, size_t len, struct base_err *err)
+int backupi_read_from_slice(void *ctx, void *buf, size_t len, struct base_err *err)
 {
     struct base_slice *rest = ctx;
     (void)err;
@@ -67,7 +67,7 @@ static int read_from_slice(void *ctx, void *buf, size_t len, struct base_err *er
 int backup_objects_put_bytes(struct backup_objects *store, const char *key, struct base_slice bytes,
                              struct base_err *err)
 {
-    const struct backup_object_input input = {bytes.len, read_from_slice, &bytes};
+    const struct backup_object_input input = {bytes.len, backupi_read_from_slice, &bytes};
     return store->ops->put(store, key, &input, err);
 }
 

@@ -55,6 +55,9 @@ struct backup_objects_ops {
 struct backup_objects {
     const struct backup_objects_ops *ops;
     bool is_remote; /* operations mostly wait for the network */
+    /* If not NULL, the backups are encrypted and signed with these keys (keys.h), which the opener
+     * sets and owns. The operations above ignore them. */
+    const struct backup_keys *keys;
 };
 
 /* Opens the store that a user names by a path or an s3:// URL. `creates` applies to a directory,
@@ -72,6 +75,10 @@ BASE_MUST int backupi_objects_check_key(const char *key, struct base_err *err);
 /* Sleeps for `duration_ns`, or until `check_cancelled` returns an error, which is the result. */
 BASE_MUST int backup_sleep(uint64_t duration_ns, int (*check_cancelled)(struct base_err *err),
                            struct base_err *err);
+/* Implements backup_object_input.read for a `ctx` that is a slice, which it consumes. */
+BASE_MUST int backupi_read_from_slice(void *ctx, void *buf, size_t len, struct base_err *err);
+/* Syncs the directory that contains `path`, which is changed only during the call. */
+BASE_MUST int backupi_sync_parent(char *path, struct base_err *err);
 /* Writes all of `bytes` to a file descriptor, or returns false with errno set. */
 bool backupi_write_fully(int fd, struct base_slice bytes);
 

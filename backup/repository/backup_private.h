@@ -9,7 +9,10 @@
 #define BACKUPI_MANIFESTS_PREFIX "backups/"
 #define BACKUPI_FILES_PREFIX "files/"
 #define BACKUPI_LOCKS_PREFIX "locks/"
+#define BACKUPI_POINTS_PREFIX "points/"
+#define BACKUPI_POINT_INFIX "-p"
 enum {
+    BACKUPI_SKEW_MAX_S = 600, /* by which a clock may be ahead of the store's */
     BACKUPI_STACK_SIZE = 2 << 20,
     BACKUPI_KEY_SIZE = BACKUP_OBJECTS_KEY_LEN_MAX + 1,
     BACKUPI_MANIFEST_SIZE_MAX = 256 << 20, /* about two million files */
@@ -17,17 +20,21 @@ enum {
 
 /* Keys (repository.c). */
 
-/* Returns whether `text` consists of 1 to 32 letters, digits and hyphens, as IDs and tags do. */
+/* Returns whether `text` consists of 1 to 47 letters, digits and hyphens, as IDs and tags do. */
 bool backupi_is_valid_id(const char *text);
 /* Returns NOTFOUND, saying that the backup does not exist. */
 int backupi_report_missing(const char *id, struct base_err *err);
 /* Returns whether `key` is that of a manifest, and if so sets `id`. */
 bool backupi_parse_manifest_key(const char *key, char id[BACKUP_ID_SIZE]);
+/* Returns whether `key` is that of a point's manifest, and if so sets the two IDs. */
+bool backupi_parse_point_key(const char *key, char id[BACKUP_ID_SIZE],
+                             char base_id[BACKUP_ID_SIZE]);
+void backupi_get_log_key(struct base_uuid host_id, const char *path, char key[BACKUPI_KEY_SIZE]);
 void backupi_get_manifest_key(const char *id, char key[BACKUPI_KEY_SIZE]);
 void backupi_get_file_key(const struct backup_set *backup, const struct backup_node *node,
                           const struct backup_file *file, char key[BACKUPI_KEY_SIZE]);
 
-/* Returns whether a key below BACKUPI_FILES_PREFIX belongs to a backup and not another program. */
+/* Returns whether the key of a file or log belongs to a backup and not another program. */
 bool backupi_is_file_key(const char *key);
 
 /* The objects below a prefix, sorted by key. */
@@ -43,17 +50,30 @@ void backupi_listing_fini(struct backupi_listing *listing);
 /* Returns the object with this key, or NULL. */
 const struct backup_object_info *backupi_listing_find(const struct backupi_listing *listing,
                                                       const char *key);
+/* Returns the first object whose key begins with `prefix`, or NULL. */
+const struct backup_object_info *backupi_listing_find_prefix(const struct backupi_listing *listing,
+                                                             const char *prefix);
+/* Initializes `listing` as backupi_listing_read() does, with all files, logs and points. */
+BASE_MUST int backupi_listing_read_contents(struct backupi_listing *listing,
+                                            struct backup_objects *store, struct base_err *err);
+/* Works like backup_count_points() on a listing that has the points (points.c). */
+void backupi_count_points(const struct backupi_listing *points, struct backup_summary *all,
+                          size_t count);
 /* Returns the checksum sidecar of the file with this key and sets *checksum, or returns NULL. */
 const struct backup_object_info *backupi_listing_find_sidecar(const struct backupi_listing *listing,
                                                               const char *key, uint64_t *checksum);
 
 /* Manifests (manifest.c). */
 
-BASE_MUST int backupi_manifest_encode(const struct backup_set *backup, struct base_buf *out,
-                                      struct base_err *err);
-/* Fills a zeroed backup with an initialized arena. Returns CORRUPT, VERSION or NOMEM. */
-BASE_MUST int backupi_manifest_decode(struct base_slice text, struct backup_set *backup,
-                                      struct base_err *err);
+/* These encode and store the manifest of a backup, or of a point if `base` is not NULL. */
+BASE_MUST int backupi_manifest_encode(const struct backup_keys *keys, const struct backup_set *base,
+                                      const struct backup_set *backup, struct base_buf *out);
+BASE_MUST int backupi_put_manifest(struct backup_objects *store, const struct backup_set *base,
+                                   const struct backup_set *backup, struct base_err *err);
+/* Fills a backup that has only its ID, its base if it is a point, and an initialized arena. `keys` may be NULL.
+ * Returns CORRUPT, VERSION, CONDITION or NOMEM. */
+BASE_MUST int backupi_manifest_decode(struct base_slice text, const struct backup_keys *keys,
+                                      struct backup_set *backup, struct base_err *err);
 /* Decodes the description of a checkpoint into `node`, and into the backup's cluster name,
  * schema and ring. Returns STALE if an earlier call has seen another metadata epoch. */
 BASE_MUST int backupi_checkpoint_decode(struct base_slice text, struct backup_set *backup,

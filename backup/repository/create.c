@@ -4,7 +4,7 @@
  * 2. A file's checksum sidecar is stored after the file. A file is reused only if both exist, so an
  *    interrupted run loses no more than the files that it was sending.
  * 3. A file that has a sidecar is only ever replaced by the same contents, so a source that has
- *    been corrupted cannot spoil the earlier backups that share the file.
+ *    been corrupted cannot spoil the earlier backups that share the file. An encrypted file has no checksum, and relies on the next rule.
  * 4. An SSTable is verified as it is sent, so a corrupt one fails before its object exists. */
 #include <ctype.h>
 #include <inttypes.h>
@@ -43,12 +43,39 @@ static int follow_manifest(void *ctx, const struct backup_object_info *info)
     return BASE_OK;
 }
 
+static int keep_last_id(void *last_id, const struct backup_object_info *info)
+{
+    char id[BACKUP_ID_SIZE];
+    if (backupi_parse_manifest_key(info->key, id) && strcmp(id, last_id) > 0)
+        strcpy(last_id, id);
+    return BASE_OK;
+}
+
+int backup_check_keys(struct backup_objects *store, struct base_err *err)
+{
+    char id[BACKUP_ID_SIZE] = "";
+    struct backup_set *last;
+    BASE_TRY(store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, keep_last_id, id, err));
+
+    /* A corrupt manifest must not prevent further backups. */
+    const int rc = backup_load(store, id, &last, NULL);
+    const bool differs = rc == BASE_E_CONDITION || (rc == BASE_OK && last->key_id && !store->keys);
+    backup_free(last);
+    if (!differs)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_CONFIG,
+                        "backup %s in the destination is %s; give the same --recipient for all "
+                        "backups there, or use another directory or prefix",
+                        id, store->keys ? "not encrypted to this key" : "encrypted");
+}
+
 int backup_new(struct backup_objects *store, const char *source, struct backup_set **out,
                struct base_err *err)
 {
     int64_t id_ms = base_clock_wall(node_real_clock()).us / 1000;
     *out = NULL;
-    BASE_TRY(store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err));
+    if (store)
+        BASE_TRY(store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err));
 
     const time_t id_s = (time_t)(id_ms / 1000);
     struct tm tm;
@@ -65,6 +92,7 @@ int backup_new(struct backup_objects *store, const char *source, struct backup_s
     const size_t len = strftime(b->id, sizeof b->id, ID_TIME_FORMAT, gmtime_r(&id_s, &tm));
     snprintf(b->id + len, sizeof b->id - len, "%03d%05x", (int)(id_ms % 1000),
              (unsigned)(base_random_u64(node_real_random()) & 0xfffff));
+    b->key_id = store && store->keys ? store->keys->id : NULL;
     *out = b;
     return BASE_OK;
 }
@@ -78,11 +106,10 @@ static uint64_t identify_source(const struct backup_set *b, struct base_uuid hos
                                 base_checksum(&host_id, sizeof host_id));
 }
 
-/* Returns the median of the nodes' clocks, so that a wrong one does not date the backup. This
+/* The time is the median of the nodes' clocks, so that a wrong one does not date the backup. This
  * machine's clock breaks a tie, and overrules a single node. */
-static int64_t choose_time(const struct backup_set *b)
+void backup_set_time(struct backup_set *b, int64_t end_us, int64_t duration_us)
 {
-    const int64_t own_us = base_clock_wall(node_real_clock()).us;
     int64_t low_us = INT64_MAX, high_us = INT64_MIN; /* of the one or two clocks in the middle */
 
     for (size_t i = 0; i < b->node_count; i++) {
@@ -98,9 +125,11 @@ static int64_t choose_time(const struct backup_set *b)
         }
     }
 
-    if (b->node_count == 1)
-        return own_us;
-    return own_us < low_us ? low_us : own_us > high_us ? high_us : own_us;
+    b->taken_us = end_us;
+    if (b->node_count > 1 && end_us < low_us + duration_us)
+        b->taken_us = low_us + duration_us;
+    else if (b->node_count > 1 && end_us > high_us + duration_us)
+        b->taken_us = high_us + duration_us;
 }
 
 int backup_add_node(struct backup_set *backup, const char *name, struct base_slice description,
@@ -118,10 +147,7 @@ int backup_add_node(struct backup_set *backup, const char *name, struct base_sli
     if (!backup->nodes || !node.name)
         return base_err_no_memory(err, name);
 
-    bool is_new = backup->node_count < backup->member_count;
-    for (size_t i = 0; i < backup->node_count; i++)
-        is_new = is_new && !base_uuid_equal(backup->nodes[i].host_id, node.host_id);
-    if (!is_new)
+    if (backup->node_count == backup->member_count || backup_find_node(backup, node.host_id))
         return base_err_set(err, BASE_E_STALE, "%s is not the expected member of the cluster",
                             name);
 
@@ -187,8 +213,10 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
         const struct backup_object_info *object = backupi_listing_find(&stored, key);
         const bool has_sidecar =
             backupi_listing_find_sidecar(&stored, key, &file->checksum) != NULL;
+        const uint64_t size_bytes =
+            c->store->keys ? backupi_get_sealed_size(file->size_bytes) : file->size_bytes;
 
-        if (has_sidecar && object && object->size_bytes == file->size_bytes && !c->copy->is_full) {
+        if (has_sidecar && object && object->size_bytes == size_bytes && !c->copy->is_full) {
             c->nodes[index].reused_bytes += file->size_bytes;
         } else if (base_array_reserve((void **)&c->transfers, &c->transfer_capacity,
                                       c->transfer_count + 1, sizeof *c->transfers) == BASE_OK) {
@@ -232,7 +260,7 @@ static int read_piece(struct worker *w, void *buf, size_t len, struct base_err *
         XXH3_64bits_update(w->hash, buf, len);
         w->offset += len;
     }
-    if (rc == BASE_OK && w->offset == t->file->size_bytes && t->has_sidecar &&
+    if (rc == BASE_OK && w->offset == t->file->size_bytes && t->has_sidecar && !c->store->keys &&
         XXH3_64bits_digest(w->hash) != t->file->checksum)
         rc = base_err_set(err, BASE_E_CORRUPT,
                           "it has changed since an earlier backup; check the source with `ringlet "
@@ -267,13 +295,13 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
         rc = lsm_verifier_open(t->file->size_bytes, read_at, w, &w->verifier, err);
     w->has_source_error = rc != BASE_OK && rc != BASE_E_INTERRUPTED;
     if (rc == BASE_OK)
-        rc = c->store->ops->put(c->store, key, &input, err);
+        rc = backupi_put_sealed(c->store, key, &input, err);
     lsm_verifier_close(w->verifier);
     if (w->has_source_error)
         return base_err_wrap(err, rc, "read %s of %s", t->file->path, node->name);
 
     /* The sidecar is an empty object whose key records the file's checksum. */
-    t->file->checksum = XXH3_64bits_digest(w->hash);
+    t->file->checksum = c->store->keys ? 0 : XXH3_64bits_digest(w->hash);
     if (rc == BASE_OK && t->file->tag && !t->has_sidecar) {
         const size_t len = strlen(key);
         snprintf(key + len, sizeof key - len, ".%016" PRIx64, t->file->checksum);
@@ -424,18 +452,14 @@ static int write_manifest(struct backup_objects *store, struct backup_lock *lock
                           const struct backup_set *backup, struct base_err *err)
 {
     char key[BACKUPI_KEY_SIZE];
-    struct base_buf text;
-    base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
     backupi_get_manifest_key(backup->id, key);
-    int rc = backupi_manifest_encode(backup, &text, err);
-    if (rc == BASE_OK)
-        rc = backupi_lock_check(lock, err);
-    if (rc == BASE_OK)
-        rc = backup_objects_put_bytes(store, key, base_buf_view(&text), err);
+    BASE_TRY(backupi_lock_check(lock, err));
+    BASE_TRY(backupi_put_manifest(store, NULL, backup, err));
+
     /* The process may have been suspended in between. */
-    if (rc == BASE_OK && (rc = backupi_lock_check(lock, err)) != BASE_OK)
+    const int rc = backupi_lock_check(lock, err);
+    if (rc != BASE_OK)
         (void)store->ops->remove(store, key, NULL);
-    base_buf_fini(&text);
     return rc;
 }
 
@@ -443,7 +467,6 @@ int backup_write(struct backup_objects *store, struct backup_lock *lock, struct 
                  struct backup_copy *copy, struct base_err *err)
 {
     struct copier c = {.store = store, .backup = backup, .copy = copy};
-    backup->taken_us = choose_time(backup);
     BASE_TRY(backup_check_coverage(backup, NULL, NULL, err));
     pthread_mutex_init(&c.mutex, NULL);
     backupi_init_monotonic_cond(&c.finished);

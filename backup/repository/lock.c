@@ -199,3 +199,16 @@ void backupi_init_monotonic_cond(pthread_cond_t *cond)
     pthread_cond_init(cond, &attributes);
     pthread_condattr_destroy(&attributes);
 }
+
+void backupi_run_workers(const char *name, void *(*run)(void *ctx), void *ctx)
+{
+    pthread_t threads[BACKUP_WORKERS - 1];
+    size_t count = 0;
+    while (count < BASE_COUNT(threads) &&
+           node_thread_start(&threads[count], name, BACKUPI_STACK_SIZE, run, ctx, NULL) == BASE_OK)
+        count++;
+
+    run(ctx);
+    while (count > 0)
+        pthread_join(threads[--count], NULL);
+}

@@ -29,23 +29,72 @@ int backupi_report_missing(const char *id, struct base_err *err)
                         "backup %.64s does not exist; see `ringlet backup list`", id);
 }
 
+static bool has_prefix(const char *key, const char *prefix)
+{
+    return strncmp(key, prefix, strlen(prefix)) == 0;
+}
+
+/* Returns whether a valid ID is that of a point, and if so sets `base_id`. */
+static bool parse_point_id(const char *id, char base_id[BACKUP_ID_SIZE])
+{
+    const char *infix = strstr(id, BACKUPI_POINT_INFIX),
+               *digits = infix ? infix + strlen(BACKUPI_POINT_INFIX) : "";
+    if (strspn(digits, "0123456789") != 10 || digits[10])
+        return false;
+    snprintf(base_id, BACKUP_ID_SIZE, "%.*s", (int)(infix - id), id);
+    return true;
+}
+
 void backupi_get_manifest_key(const char *id, char key[BACKUPI_KEY_SIZE])
 {
-    snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_MANIFESTS_PREFIX "%.32s" MANIFEST_SUFFIX, id);
+    char base_id[BACKUP_ID_SIZE];
+    if (parse_point_id(id, base_id))
+        snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_POINTS_PREFIX "%s/%.47s" MANIFEST_SUFFIX, base_id,
+                 id);
+    else
+        snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_MANIFESTS_PREFIX "%.47s" MANIFEST_SUFFIX, id);
+}
+
+bool backupi_parse_manifest_key(const char *key, char id[BACKUP_ID_SIZE])
+{
+    char expected[BACKUPI_KEY_SIZE];
+    const char *name = strrchr(key, '/') + 1;
+    snprintf(id, BACKUP_ID_SIZE, "%.*s", (int)strcspn(name, "."), name);
+    backupi_get_manifest_key(id, expected);
+    return backupi_is_valid_id(id) && strcmp(key, expected) == 0;
+}
+
+bool backupi_parse_point_key(const char *key, char id[BACKUP_ID_SIZE], char base_id[BACKUP_ID_SIZE])
+{
+    return backupi_parse_manifest_key(key, id) && parse_point_id(id, base_id);
+}
+
+void backupi_get_log_key(struct base_uuid host_id, const char *path, char key[BACKUPI_KEY_SIZE])
+{
+    char host[37];
+    base_uuid_print(host_id, host);
+    snprintf(key, BACKUPI_KEY_SIZE, BACKUP_LOGS_PREFIX "%s/%s", host,
+             path + strlen(BACKUP_LOGS_PREFIX));
 }
 
 void backupi_get_file_key(const struct backup_set *backup, const struct backup_node *node,
                           const struct backup_file *file, char key[BACKUPI_KEY_SIZE])
 {
+    const char *tag = file->tag ? file->tag : backup->base ? backup->base->id : backup->id;
     char host_id[37];
     base_uuid_print(node->host_id, host_id);
-    snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_FILES_PREFIX "%s/%s.%" PRIu64 ".%s", host_id,
-             file->path, file->size_bytes, file->tag ? file->tag : backup->id);
+
+    if (has_prefix(file->path, BACKUP_LOGS_PREFIX))
+        backupi_get_log_key(node->host_id, file->path, key);
+    else
+        snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_FILES_PREFIX "%s/%s.%" PRIu64 ".%s%s%s", host_id,
+                 file->path, file->size_bytes, tag, backup->key_id ? "-" : "",
+                 backup->key_id ? backup->key_id : "");
 }
 
 bool backupi_is_file_key(const char *key)
 {
-    const char *host_id = key + strlen(BACKUPI_FILES_PREFIX);
+    const char *host_id = strchr(key, '/') + 1;
     const size_t len = strcspn(host_id, "/");
     struct base_uuid id;
     return host_id[len] && base_uuid_parse(base_slice(host_id, len), &id);
@@ -72,12 +121,10 @@ static int compare_keys(const void *a, const void *b)
                   ((const struct backup_object_info *)b)->key);
 }
 
-int backupi_listing_read(struct backupi_listing *listing, struct backup_objects *store,
-                         const char *prefix, struct base_err *err)
+static int extend_listing(struct backupi_listing *listing, struct backup_objects *store,
+                          const char *prefix, struct base_err *err)
 {
     struct base_err cause = {0};
-    *listing = (struct backupi_listing){0};
-    base_arena_init(&listing->arena);
     const int rc = store->ops->list(store, prefix, add_object, listing, &cause);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "list the objects in %s: %s", prefix,
@@ -87,15 +134,31 @@ int backupi_listing_read(struct backupi_listing *listing, struct backup_objects 
     return BASE_OK;
 }
 
+int backupi_listing_read(struct backupi_listing *listing, struct backup_objects *store,
+                         const char *prefix, struct base_err *err)
+{
+    *listing = (struct backupi_listing){0};
+    base_arena_init(&listing->arena);
+    return extend_listing(listing, store, prefix, err);
+}
+
+/* A follower may be running. The points come first, so that the listing has all their logs. */
+int backupi_listing_read_contents(struct backupi_listing *listing, struct backup_objects *store,
+                                  struct base_err *err)
+{
+    BASE_TRY(backupi_listing_read(listing, store, BACKUPI_POINTS_PREFIX, err));
+    BASE_TRY(extend_listing(listing, store, BACKUP_LOGS_PREFIX, err));
+    return extend_listing(listing, store, BACKUPI_FILES_PREFIX, err);
+}
+
 void backupi_listing_fini(struct backupi_listing *listing)
 {
     free(listing->objects);
     base_arena_fini(&listing->arena);
 }
 
-/* Returns the first object whose key begins with `prefix`, or NULL. */
-static const struct backup_object_info *find_prefix(const struct backupi_listing *listing,
-                                                    const char *prefix)
+const struct backup_object_info *backupi_listing_find_prefix(const struct backupi_listing *listing,
+                                                             const char *prefix)
 {
     size_t low = 0;
     for (size_t high = listing->count; low < high;) {
@@ -113,7 +176,7 @@ static const struct backup_object_info *find_prefix(const struct backupi_listing
 const struct backup_object_info *backupi_listing_find(const struct backupi_listing *listing,
                                                       const char *key)
 {
-    const struct backup_object_info *object = find_prefix(listing, key);
+    const struct backup_object_info *object = backupi_listing_find_prefix(listing, key);
     return object && strcmp(object->key, key) == 0 ? object : NULL;
 }
 
@@ -122,7 +185,7 @@ const struct backup_object_info *backupi_listing_find_sidecar(const struct backu
 {
     char prefix[BACKUPI_KEY_SIZE + 1];
     snprintf(prefix, sizeof prefix, "%s.", key);
-    const struct backup_object_info *sidecar = find_prefix(listing, prefix);
+    const struct backup_object_info *sidecar = backupi_listing_find_prefix(listing, prefix);
     const char *digits = sidecar ? sidecar->key + strlen(prefix) : "";
     if (strspn(digits, "0123456789abcdef") != 16 || digits[16])
         return NULL;
@@ -139,7 +202,17 @@ void backup_free(struct backup_set *backup)
     model_schema_release(backup->schema);
     ring_state_release(backup->ring);
     base_arena_fini(&backup->arena);
+    backup_free(backup->base);
     free(backup);
+}
+
+const struct backup_node *backup_find_node(const struct backup_set *backup,
+                                           struct base_uuid host_id)
+{
+    for (size_t i = 0; i < backup->node_count; i++)
+        if (base_uuid_equal(backup->nodes[i].host_id, host_id))
+            return &backup->nodes[i];
+    return NULL;
 }
 
 uint64_t backup_get_size(const struct backup_set *backup)
@@ -162,7 +235,7 @@ static int append_to_manifest(void *text, struct base_slice bytes, struct base_e
 int backup_load(struct backup_objects *store, const char *id, struct backup_set **out,
                 struct base_err *err)
 {
-    char key[BACKUPI_KEY_SIZE];
+    char key[BACKUPI_KEY_SIZE], base_id[BACKUP_ID_SIZE];
     struct base_buf text;
     struct backup_set *backup = calloc(1, sizeof *backup);
     *out = NULL;
@@ -170,16 +243,18 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
         return base_err_no_memory(err, "read a manifest");
 
     base_arena_init(&backup->arena);
+    snprintf(backup->id, sizeof backup->id, "%s", id);
     base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
 
     backupi_get_manifest_key(id, key);
     int rc = backupi_is_valid_id(id) ? store->ops->get(store, key, append_to_manifest, &text, err)
                                      : BASE_E_NOTFOUND;
+    if (rc == BASE_OK && parse_point_id(id, base_id) &&
+        (rc = backup_load(store, base_id, &backup->base, err)) == BASE_E_NOTFOUND)
+        rc = base_err_set(err, BASE_E_CORRUPT, "the manifest of its base is missing");
     if (rc == BASE_OK)
-        rc = text.len > 0 ? backupi_manifest_decode(base_buf_view(&text), backup, err)
+        rc = text.len > 0 ? backupi_manifest_decode(base_buf_view(&text), store->keys, backup, err)
                           : base_err_set(err, BASE_E_CORRUPT, "it is empty");
-    if (rc == BASE_OK && strcmp(backup->id, id) != 0)
-        rc = base_err_set(err, BASE_E_CORRUPT, "it belongs to backup %s", backup->id);
     base_buf_fini(&text);
 
     if (rc == BASE_OK) {
@@ -191,22 +266,6 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
     if (rc == BASE_E_NOTFOUND)
         return backupi_report_missing(id, err);
     return base_err_wrap(err, rc, "read the manifest %s", key);
-}
-
-bool backupi_parse_manifest_key(const char *key, char id[BACKUP_ID_SIZE])
-{
-    const char *name = key + strlen(BACKUPI_MANIFESTS_PREFIX);
-    const size_t len = strcspn(name, ".");
-    if (len >= BACKUP_ID_SIZE || strcmp(name + len, MANIFEST_SUFFIX) != 0)
-        return false;
-    memcpy(id, name, len);
-    id[len] = 0;
-    return backupi_is_valid_id(id);
-}
-
-static bool has_prefix(const char *key, const char *prefix)
-{
-    return strncmp(key, prefix, strlen(prefix)) == 0;
 }
 
 /* Ends a listing with EXISTS at the first object that `create` has written. */
@@ -249,7 +308,9 @@ struct backup_summary backup_summarize(const struct backup_set *backup)
                                      .size_bytes = backup_get_size(backup),
                                      .taken_us = backup->taken_us,
                                      .member_count = backup->member_count,
-                                     .node_count = backup->node_count};
+                                     .node_count = backup->node_count,
+                                     .is_followed = backup->is_followed,
+                                     .is_encrypted = backup->key_id != NULL};
     memcpy(summary.id, backup->id, sizeof summary.id);
     return summary;
 }
@@ -261,7 +322,7 @@ static int summarize(struct backup_objects *store, struct base_arena *arena,
     struct backup_set *b;
     struct base_err cause = {0};
     const int rc = backup_load(store, s->id, &b, &cause);
-    if (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION) {
+    if (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION || rc == BASE_E_CONDITION) {
         s->error = base_arena_strdup(arena, base_slice_str(cause.text));
         return s->error ? BASE_OK : base_err_no_memory(err, "list the backups");
     }
@@ -302,46 +363,6 @@ int backup_list(struct backup_objects *store, struct base_arena *arena, struct b
     }
 
     backupi_listing_fini(&listing);
-    return rc;
-}
-
-/* Returns whether `last` sorts after `other` only because the clock that named it was ahead.
- * Release 0.3.0 did not make the IDs of later backups follow such an ID. */
-static bool is_misdated(const struct backup_summary *last, const struct backup_summary *other)
-{
-    enum { SKEW_MAX_S = 600 };
-    return last->taken_us / 1000000 > last->stored_s + SKEW_MAX_S &&
-           other->stored_s > last->stored_s;
-}
-
-int backup_load_newest(struct backup_objects *store, struct backup_set **out, struct base_err *err)
-{
-    struct base_arena arena;
-    struct backup_summary *all;
-    size_t count;
-    *out = NULL;
-
-    base_arena_init(&arena);
-    int rc = backup_list(store, &arena, &all, &count, err);
-    if (rc == BASE_OK && count == 0)
-        rc = base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
-
-    /* The last backup is not chosen if it is uncertain which one the user wants. */
-    for (size_t i = 0; rc == BASE_OK && i < count && !all[count - 1].error; i++)
-        if (!all[i].error && all[i].source_id != all[count - 1].source_id)
-            rc = base_err_set(err, BASE_E_INVALID,
-                              "the destination has backups of several sources (%s and %s); choose "
-                              "one of `ringlet backup list` with --backup ID",
-                              all[i].source, all[count - 1].source);
-        else if (is_misdated(&all[count - 1], &all[i]))
-            rc = base_err_set(err, BASE_E_INVALID,
-                              "backup %s is dated by a clock that was ahead, and %s was stored "
-                              "later; choose one of `ringlet backup list` with --backup ID",
-                              all[count - 1].id, all[i].id);
-
-    if (rc == BASE_OK)
-        rc = backup_load(store, all[count - 1].id, out, err);
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -400,13 +421,15 @@ static int receive_object(struct backup_objects *store, const char *key, struct 
                           struct base_err *err)
 {
     XXH3_64bits_reset(f->hash);
-    const int rc = store->ops->get(store, key, receive_bytes, f, err);
+    const int rc = store->keys
+                       ? backupi_get_sealed(store, key, f->file->size_bytes, receive_bytes, f, err)
+                       : store->ops->get(store, key, receive_bytes, f, err);
     if (rc == BASE_E_NOTFOUND && !f->has_local_error)
         return base_err_set(err, BASE_E_CORRUPT, "it is missing");
     if (rc == BASE_OK && f->done_bytes != f->file->size_bytes)
         return base_err_set(err, BASE_E_CORRUPT, "it has %" PRIu64 " of %" PRIu64 " bytes",
                             f->done_bytes, f->file->size_bytes);
-    if (rc == BASE_OK && XXH3_64bits_digest(f->hash) != f->file->checksum)
+    if (rc == BASE_OK && !store->keys && XXH3_64bits_digest(f->hash) != f->file->checksum)
         return base_err_set(err, BASE_E_CORRUPT, "checksum mismatch");
     return rc;
 }
@@ -415,6 +438,11 @@ int backup_fetch(struct backup_objects *store, const struct backup_set *backup,
                  const struct backup_node *node, const struct backup_file *file, const char *dir,
                  struct backup_meter *meter, struct base_err *err)
 {
+    if (backup->key_id && (!store->keys || (dir && !store->keys->can_decrypt)))
+        return base_err_set(err, BASE_E_CONFIG, "backup %s is encrypted; give %s", backup->id,
+                            dir ? "its secret key with --identity"
+                                : "its public key with --recipient");
+
     char key[BACKUPI_KEY_SIZE];
     struct fetch f = {.file = file, .meter = meter, .hash = XXH3_createState(), .fd = -1};
     backupi_get_file_key(backup, node, file, key);

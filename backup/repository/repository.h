@@ -1,19 +1,24 @@
 /* The repository of backups in an object store (docs/formats/backup.md). Whenever one of these
  * functions fails or its process is killed, every backup that still has a manifest is complete.
  *
+ * A point is a backup that consists of an earlier one, its base, and the nodes' commit logs since
+ * then (docs/decisions/0148). It is loaded, verified and restored by its ID like any other.
+ *
  * Everything that is read from a repository is untrusted. A loaded backup is immutable, and all
  * functions may be called by several threads at once. */
 #ifndef BACKUP_REPOSITORY_REPOSITORY_H
 #define BACKUP_REPOSITORY_REPOSITORY_H
 
-#include "backup/objects/objects.h"
+#include "backup/objects/keys.h"
 #include "base/arena.h"
 
 struct model_keyspace;
 struct model_schema;
 struct ring_state;
 
-enum { BACKUP_ID_SIZE = 33 };
+#define BACKUP_LOGS_PREFIX "logs/"
+#define BACKUP_NEWEST INT64_MAX
+enum { BACKUP_ID_SIZE = 48, BACKUP_PRECISION_S = 15 };
 
 struct backup_file {
     /* Relative to the data directory, such as "store/sst/12.sst". It is a valid object key, so it
@@ -21,7 +26,8 @@ struct backup_file {
     const char *path;
     const char *tag; /* the checkpoint's tag, or NULL if the file belongs to this backup alone */
     uint64_t size_bytes;
-    uint64_t checksum; /* 64-bit XXH3 */
+    uint64_t
+        checksum; /* 64-bit XXH3; 0 in an encrypted backup, where it would betray the contents */
 };
 
 /* One node's checkpoint. Its files form a data directory, in which "LOCK" is created last. */
@@ -31,6 +37,10 @@ struct backup_node {
     int64_t taken_us; /* by the node's clock; known only while the backup is being created */
     struct backup_file *files;
     size_t file_count;
+    size_t log_count; /* in a point, so many of the last files are consecutive pieces of its log */
+    /* The backup has the commit log before this position. In a point, the two numbers are the
+     * cursor at which the log continues (lsm/core/shipping.h). */
+    uint64_t log_position, log_check;
 };
 
 struct backup_set {
@@ -50,6 +60,10 @@ struct backup_set {
     /* The keyspaces whose replicated databases lack pages, separated by ", ". It is empty if all
      * are complete, and NULL if they have not been checked. */
     const char *incomplete;
+    const char *key_id;      /* of the keys that have encrypted and signed it, or NULL */
+    bool is_followed;        /* `ringlet backup follow` has made it */
+    struct backup_set *base; /* owned by a loaded point; otherwise NULL */
+    uint64_t log_bytes;      /* the size of a loaded point's logs */
 };
 
 /* The format of a message, which takes the ID and `incomplete` of a backup. */
@@ -58,19 +72,33 @@ struct backup_set {
 /* Returns NOTFOUND unless the store has a manifest, a file of a backup, or the lock of a `create`.
  * It writes nothing. */
 BASE_MUST int backup_check_repository(struct backup_objects *store, struct base_err *err);
-/* Loads and validates the manifest of the backup `id`. Returns NOTFOUND, CORRUPT, or VERSION if a
- * newer release wrote it. */
+/* Loads and validates the manifest of the backup `id`. Returns NOTFOUND, CORRUPT, VERSION if a newer release wrote it, or CONDITION if the store has keys and the backup was made without them. A store without keys checks no signature. */
 BASE_MUST int backup_load(struct backup_objects *store, const char *id, struct backup_set **out,
                           struct base_err *err);
-/* Loads the newest backup. Returns NOTFOUND if there is none, and INVALID if the repository has
- * backups of several sources, or if a wrong clock leaves the order in doubt. If the newest manifest
- * is unusable, it returns that error and does not fall back to an older backup. */
-BASE_MUST int backup_load_newest(struct backup_objects *store, struct backup_set **out,
-                                 struct base_err *err);
+/* Loads the last backup or point up to the time `at_us`, of the same source as `of` unless that is
+ * NULL. Returns NOTFOUND, naming the nearest times, if it is over BACKUP_PRECISION_S older. Returns
+ * INVALID if there are several sources to choose from.
+ *
+ * BACKUP_NEWEST selects the newest of any age, or with `of` the newest point. If a wrong clock
+ * leaves the order in doubt, the result is INVALID. If the newest manifest is unusable, the function
+ * returns that error and does not fall back to an older backup. */
+BASE_MUST int backup_load_at(struct backup_objects *store, int64_t at_us,
+                             const struct backup_set *of, struct backup_set **out,
+                             struct base_err *err);
 void backup_free(struct backup_set *backup); /* accepts NULL */
+/* Returns the node with this host ID, or NULL. */
+const struct backup_node *backup_find_node(const struct backup_set *backup,
+                                           struct base_uuid host_id);
 /* Returns the total size of the backup's files. */
 uint64_t backup_get_size(const struct backup_set *backup);
 
+/* Formats a time such as "2026-03-01T02:00:00.250Z", rounded up, and returns `text`. */
+const char *backup_format_instant(int64_t time_us, char text[32]);
+
+struct backup_time {
+    char id[BACKUP_ID_SIZE];
+    int64_t taken_us;
+};
 struct backup_summary {
     char id[BACKUP_ID_SIZE];
     /* NULL, or why the manifest is unusable. In that case the members below are zero. */
@@ -80,12 +108,18 @@ struct backup_summary {
     int64_t taken_us;
     int64_t stored_s; /* from backup_list(): the manifest's time by the store's clock */
     size_t member_count, node_count;
+    bool is_followed, is_encrypted;
+    size_t point_count; /* these two are from backup_count_points() */
+    struct backup_time last_point;
 };
 /* Returns the summary of a backup, whose strings it borrows. */
 struct backup_summary backup_summarize(const struct backup_set *backup);
-/* Reads all manifests, and sets *out to their summaries, oldest first, allocated in `arena`. */
+/* Reads the manifests of all backups but the points, and sets *out to their summaries, oldest first, allocated in `arena`. */
 BASE_MUST int backup_list(struct backup_objects *store, struct base_arena *arena,
                           struct backup_summary **out, size_t *count, struct base_err *err);
+/* Adds their points to the summaries of backup_list(), without reading a manifest. */
+BASE_MUST int backup_count_points(struct backup_objects *store, struct backup_summary *all,
+                                  size_t count, struct base_err *err);
 
 /* Observes a transfer. `advance` is called after every mebibyte or less, possibly by several
  * threads at once. It may sleep to limit the rate. An error from it ends the transfer. */
@@ -98,7 +132,7 @@ struct backup_meter {
 /* Reads a file of a node of the backup, and checks its size and checksum. Unless `dir` is NULL, it
  * writes the file to dir/file->path, which must not exist, and creates the directories below `dir`.
  * Writeback is started but nothing is synced, so the caller syncs what it wants to keep. Returns
- * CORRUPT, naming the file, the node and the object, if the object is missing or differs. After a
+ * CORRUPT, naming the file, the node and the object, if the object is missing or differs, and CONFIG if the store lacks the necessary key. After a
  * failure the local file does not exist. `meter` may be NULL. */
 BASE_MUST int backup_fetch(struct backup_objects *store, const struct backup_set *backup,
                            const struct backup_node *node, const struct backup_file *file,
@@ -131,7 +165,10 @@ void backup_lock_release(struct backup_lock *lock); /* accepts NULL */
 
 /* Creating. */
 
-/* Creates a backup without nodes, whose ID follows those in `store` whatever the clock shows.
+/* Returns CONFIG unless the last backup was made with the store's keys, or like it without any. */
+BASE_MUST int backup_check_keys(struct backup_objects *store, struct base_err *err);
+/* Creates a backup without nodes, whose ID follows those in `store` whatever the clock shows. For a
+ * point, `store` is NULL.
  * `source` is copied. */
 BASE_MUST int backup_new(struct backup_objects *store, const char *source, struct backup_set **out,
                          struct base_err *err);
@@ -139,8 +176,14 @@ BASE_MUST int backup_new(struct backup_objects *store, const char *source, struc
  * differs from that of the other nodes. After any failure the backup can only be freed. */
 BASE_MUST int backup_add_node(struct backup_set *backup, const char *name,
                               struct base_slice description, struct base_err *err);
+/* Sets the time of a backup that has all its nodes, such that it has no later write. The nodes
+ * took their checkpoints within `duration_us` before `end_us` on this machine's clock. */
+void backup_set_time(struct backup_set *backup, int64_t end_us, int64_t duration_us);
 
 enum { BACKUP_WORKERS = 4 };
+/* Runs a function on up to BACKUP_WORKERS threads, of which the caller's is one, and waits for them. */
+void backupi_run_workers(const char *name, void *(*run)(void *ctx), void *ctx);
+
 struct backup_copy {
     /* Reads exactly `len` bytes of a file of a checkpoint. It is called on up to
      * BACKUP_WORKERS threads, which `worker` numbers from 0. Each reads one file at a time:
@@ -168,6 +211,25 @@ BASE_MUST int backup_write(struct backup_objects *store, struct backup_lock *loc
                            struct backup_set *backup, struct backup_copy *copy,
                            struct base_err *err);
 
+/* Points need no lock, because prune leaves a follower its base and the logs since then. */
+
+/* A stored piece of a node's commit log. Its other members are those of struct backup_file. */
+struct backup_log {
+    uint64_t end; /* the position that follows it */
+    char path[40];
+    uint64_t size_bytes, checksum;
+};
+/* Stores frames of lsm_shipping_read() as a new object, and describes it in *out. */
+BASE_MUST int backup_write_log(struct backup_objects *store, struct base_uuid host_id, uint64_t end,
+                               struct base_slice frames, struct backup_log *out,
+                               struct base_err *err);
+/* Returns the `end` of the piece with this path or key. */
+uint64_t backup_get_log_end(const char *path);
+/* Gives a point its ID and stores its manifest. Its nodes must be in `base`, and list only their
+ * logs. Returns UNAVAILABLE if it needs a newer base. */
+BASE_MUST int backup_write_point(struct backup_objects *store, const struct backup_set *base,
+                                 struct backup_set *point, struct base_err *err);
+
 /* Verifying. */
 
 struct backup_verify {
@@ -191,7 +253,16 @@ BASE_MUST int backup_verify(struct backup_objects *store, const char *id,
 
 /* Pruning. */
 
+/* For how many seconds a follower keeps all its points, the first backup of each hour, and the first
+ * of each day (UTC). */
+struct backup_retention {
+    int64_t points_s, hourly_s, daily_s;
+};
+
 struct backup_prune {
+    /* If not NULL, this selects among the followed backups and the points of the source of `newest`. */
+    const struct backup_retention *retention;
+    const struct backup_set *newest;
     /* If either of the next two is not 0, a backup is removed unless it is among the `keep` newest
      * of its source, is younger than `older_than_s`, or is the newest of its source, by its ID
      * or by the time at which it was stored. A backup with an incomplete database
@@ -215,7 +286,7 @@ struct backup_prune {
     size_t kept_count; /* results */
     uint64_t freed_bytes;
 };
-/* Locks the repository, and removes the selected backups and all files that no other backup uses.
+/* Locks the repository, and removes the selected backups with their points, and all files that no other backup uses.
  * Returns BUSY if it is locked, NOTFOUND for an unknown ID or a store that is not a repository,
  * INVALID if `is_forced` is needed, and CORRUPT if a backup that would stay has an unusable
  * manifest. Nothing is removed in those cases. */

@@ -44,14 +44,16 @@ static bool has_been_pruned(struct backup_objects *store, const char *id)
     return rc == BASE_E_NOTFOUND;
 }
 
-/* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. */
-static int verify_backup(struct verifier *v, const char *id, struct base_err *err)
+/* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. Of a follower's
+ * many backups, only one that `is_chosen` has its databases checked. Of any other point, only the
+ * logs are read, because its base is verified by itself. */
+static int verify_backup(struct verifier *v, const char *id, bool is_chosen, struct base_err *err)
 {
     struct backup_verify *verify = v->verify;
     struct backup_set *backup;
     struct base_err cause = {0};
     int rc = backup_load(v->store, id, &backup, &cause);
-    bool is_bad = is_problem(rc);
+    bool is_bad = is_problem(rc) || rc == BASE_E_CONDITION;
     if (is_bad) {
         verify->report(verify->ctx, id, cause.text);
         rc = BASE_OK;
@@ -59,7 +61,8 @@ static int verify_backup(struct verifier *v, const char *id, struct base_err *er
 
     for (size_t i = 0; backup && i < backup->node_count; i++) {
         const struct backup_node *node = &backup->nodes[i];
-        for (size_t k = 0; rc == BASE_OK && k < node->file_count; k++) {
+        const size_t first = backup->base && !is_chosen ? node->file_count - node->log_count : 0;
+        for (size_t k = first; rc == BASE_OK && k < node->file_count; k++) {
             if (!is_problem(rc = verify_file(v, backup, node, &node->files[k], &cause)))
                 continue;
             if (!is_bad && has_been_pruned(v->store, id)) {
@@ -72,7 +75,8 @@ static int verify_backup(struct verifier *v, const char *id, struct base_err *er
         }
     }
 
-    if (rc == BASE_OK && !is_bad && !backup->incomplete && verify->check)
+    if (rc == BASE_OK && !is_bad && !backup->incomplete && verify->check &&
+        (is_chosen || !backup->is_followed))
         rc = verify->check(v->store, backup, verify->meter, &cause);
     if (rc == BASE_OK && !is_bad && backup->incomplete && backup->incomplete[0]) {
         base_err_set(&cause, BASE_E_CORRUPT, BACKUP_INCOMPLETE_FORMAT, id, backup->incomplete);
@@ -111,12 +115,21 @@ static int verify_backups(struct verifier *v, const char *id, struct base_err *e
 
     v->verify->meter->expect(v->verify->meter, estimate_size(v, all, count, id));
     if (id)
-        return verify_backup(v, id, err);
+        return verify_backup(v, id, true, err);
 
     for (size_t i = 0; i < count; i++) {
-        const int rc = verify_backup(v, all[i].id, err);
+        const int rc = verify_backup(v, all[i].id, i == count - 1, err);
         BASE_TRY(rc == BASE_E_NOTFOUND ? BASE_OK : rc); /* it was pruned after the listing */
     }
+
+    char point_id[BACKUP_ID_SIZE], base_id[BACKUP_ID_SIZE];
+    for (size_t i = 0; i < v->files.count; i++) {
+        if (!backupi_parse_point_key(v->files.objects[i].key, point_id, base_id))
+            continue;
+        const int rc = verify_backup(v, point_id, false, err);
+        BASE_TRY(rc == BASE_E_NOTFOUND ? BASE_OK : rc);
+    }
+
     if (v->verify->backup_count == 0)
         return base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
     return BASE_OK;
@@ -126,7 +139,7 @@ int backup_verify(struct backup_objects *store, const char *id, struct backup_ve
                   struct base_err *err)
 {
     struct verifier v = {.store = store, .verify = verify};
-    int rc = backupi_listing_read(&v.files, store, BACKUPI_FILES_PREFIX, err);
+    int rc = backupi_listing_read_contents(&v.files, store, err);
     if (rc == BASE_OK)
         rc = verify_backups(&v, id, err);
 

@@ -13,7 +13,6 @@
 #define STORE_PREFIX "store/"
 #define SSTABLE_PREFIX STORE_PREFIX "sst/"
 #define MANIFEST_PREFIX STORE_PREFIX "MANIFEST-"
-enum { WORKER_COUNT = 4, WORKER_STACK_SIZE = 2 << 20 };
 
 struct job {
     size_t node;
@@ -189,8 +188,6 @@ static int compare_sizes(const void *a, const void *b)
 static int run_jobs(struct fetcher *f)
 {
     struct backup_meter *meter = f->restore->input.meter;
-    pthread_t threads[WORKER_COUNT - 1];
-    size_t thread_count = 0;
     uint64_t total_bytes = 0;
 
     for (size_t i = 0; i < f->job_count; i++)
@@ -199,16 +196,8 @@ static int run_jobs(struct fetcher *f)
     if (f->job_count > 1)
         qsort(f->jobs, f->job_count, sizeof *f->jobs, compare_sizes);
 
-    /* The calling thread works too, so the jobs run even if no thread can be started. */
     f->next_job = 0;
-    while (thread_count < BASE_COUNT(threads) &&
-           node_thread_start(&threads[thread_count], "ringlet-fetch", WORKER_STACK_SIZE, run_worker,
-                             f, NULL) == BASE_OK)
-        thread_count++;
-    run_worker(f);
-
-    while (thread_count > 0)
-        pthread_join(threads[--thread_count], NULL);
+    backupi_run_workers("ringlet-fetch", run_worker, f);
     f->job_count = 0;
     return f->rc;
 }

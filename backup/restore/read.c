@@ -7,6 +7,8 @@
 
 #include "backup/restore/restore_private.h"
 #include "base/clock.h"
+#include "base/fs.h"
+#include "lsm/core/shipping.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
@@ -17,7 +19,7 @@
 
 #define WRITE_TIMEOUT_NS UINT64_C(600000000000)
 enum { CACHE_SIZE = 2 << 20, MEMTABLE_SIZE = 32 << 20, SEGMENT_SIZE = 1 << 20 };
-enum { PARTITIONS_PER_REPORT = 256 };
+enum { PARTITIONS_PER_REPORT = 256, LOG_SIZE_MAX = 128 << 20 };
 
 const struct backupi_internal_table backupi_internal_tables[] = {
     {&repl_batches_table_id, "system.batches"},
@@ -63,13 +65,14 @@ static int find_owned_ranges(struct backup_restore *r, size_t node, struct base_
 
 /* Stores. */
 
-/* Opens a table that never purges a tombstone. */
+/* Opens a table that never purges a tombstone. Its rows are read once, so it is not compacted. */
 static int open_table(struct lsm_store *store, struct base_uuid id, const char *name,
                       struct base_err *err)
 {
     struct lsm_table *table;
     struct lsm_table_desc desc = lsm_table_desc(id, name);
     desc.gc_grace_s = INT32_MAX;
+    desc.compaction.enabled = false;
     desc.keep_deletions = desc.keep_expired_cells = desc.caching.skips_key_cache = true;
     return lsm_table_open(store, &desc, &table, err);
 }
@@ -103,18 +106,56 @@ static int open_store(const struct backup_restore *r, const char *dir, bool is_r
     return lsm_open(&options, out, err);
 }
 
+/* Applies a fetched piece of a node's commit log to its store, and removes the file. */
+static int apply_log(const struct backupi_staged_node *node, const struct backup_file *log,
+                     struct base_err *err)
+{
+    char path[NODE_PATH_LEN_MAX];
+    struct base_buf frames = {.len_max = LOG_SIZE_MAX};
+    struct base_file *file;
+    backupi_join_path(path, node->dir, log->path);
+    BASE_TRY(base_fs_open(node_posix_fs(), path, BASE_OPEN_READ, &file, err));
+
+    int rc = base_err_explain(err, base_buf_reserve(&frames, log->size_bytes), "read it");
+    if (rc == BASE_OK)
+        rc = base_file_read(file, 0, frames.data, log->size_bytes, &frames.len, err);
+    if (rc == BASE_OK)
+        rc = lsm_shipping_apply(node->store, base_buf_view(&frames), err);
+
+    base_buf_fini(&frames);
+    base_file_close(file);
+    return rc == BASE_OK ? base_fs_remove(node_posix_fs(), path, err)
+                         : base_err_wrap(err, rc, "%s", log->path);
+}
+
+/* Brings the store of a point's base to the state of the point. */
+static int apply_logs(const struct backup_restore *r, size_t index, struct base_err *err)
+{
+    const struct backup_node *saved = &r->input.backup->nodes[index];
+    for (size_t i = saved->file_count - saved->log_count; i < saved->file_count; i++) {
+        BASE_TRY(apply_log(&r->nodes[index], &saved->files[i], err));
+        BASE_TRY(r->input.meter->advance(r->input.meter, saved->files[i].size_bytes, err));
+    }
+    return lsm_flush(r->nodes[index].store, NULL, NULL, err);
+}
+
 /* Opens the store of a node. A copy has its rows already, so it reads only the internal tables. */
 static int open_node(struct backup_restore *r, size_t index, struct base_err *err)
 {
     struct backupi_staged_node *node = &r->nodes[index];
     char path[NODE_PATH_LEN_MAX];
-    BASE_TRY(open_store(r, backupi_join_path(path, node->dir, "store"), true, &node->store, err));
+    const bool has_logs = r->input.backup->nodes[index].log_count > 0;
+    BASE_TRY(
+        open_store(r, backupi_join_path(path, node->dir, "store"), !has_logs, &node->store, err));
     for (size_t i = 0; i < BASE_COUNT(backupi_internal_tables); i++)
         BASE_TRY(open_table(node->store, *backupi_internal_tables[i].id,
                             backupi_internal_tables[i].name, err));
     for (size_t i = 0; !r->target[0] && i < r->input.table_count; i++)
         BASE_TRY(open_user_table(node->store, r->input.tables[i], err));
     BASE_TRY(lsm_replay(node->store, err));
+
+    if (has_logs)
+        BASE_TRY(apply_logs(r, index, err));
     return find_owned_ranges(r, index, err);
 }
 

@@ -18,7 +18,7 @@ struct backupi_ranges {
 
 struct backupi_staged_node {
     char dir[NODE_PATH_LEN_MAX];
-    struct lsm_store *store;      /* read-only; NULL until the recovery */
+    struct lsm_store *store;      /* NULL until the recovery */
     struct backupi_ranges *owned; /* for each keyspace of the backup's schema */
 };
 

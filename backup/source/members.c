@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "net/api_client.h"
 #include "node/core/parts.h"
+#include "ring/members.h"
 
 enum {
     RESPONSE_SIZE_MAX = 64 << 20,
@@ -41,6 +42,7 @@ struct request {
 /* How to reach a member of a cluster. */
 struct endpoint {
     char name[96], url[96], token[NET_SECRET_LEN_MAX + 1];
+    struct node_endpoint address;
     struct request request;
 };
 
@@ -57,6 +59,7 @@ struct backupi_connections {
     struct http http;
     struct endpoint *endpoints; /* of the source's `members` */
     struct reader readers[BACKUP_WORKERS];
+    bool borrows_sessions;
 };
 
 /* HTTP. */
@@ -138,6 +141,11 @@ static int perform_request(const struct backup_source *s, struct http *http, str
 
 /* Opening. */
 
+static uint32_t get_status_timeout_ms(const struct backup_source *s)
+{
+    return s->is_followed ? BACKUPI_MARK_TIMEOUT_MS : STATUS_TIMEOUT_MS;
+}
+
 static int allocate_members(struct backup_source *s, size_t count, struct base_err *err)
 {
     s->members = calloc(count, sizeof *s->members);
@@ -179,8 +187,8 @@ static void explain_missing_token(struct backup_source *s, struct backup_member 
         return;
     }
     snprintf(e->request.url, sizeof e->request.url, "%s/api/v1/status", e->url);
-    if (perform_request(s, &s->connections->http, &e->request, NULL, STATUS_TIMEOUT_MS, &cause) !=
-            BASE_OK &&
+    if (perform_request(s, &s->connections->http, &e->request, NULL, get_status_timeout_ms(s),
+                        &cause) != BASE_OK &&
         e->request.call.rc != BASE_OK)
         m->rc = base_err_set(&m->err, BASE_E_UNAVAILABLE, "it cannot be reached: %s", cause.text);
 }
@@ -204,6 +212,7 @@ static void set_up_member(struct backup_source *s, size_t index, struct base_sli
     if (!base_slice_equal(base_json_member(entry, "self"), BASE_SLICE_LIT("true")))
         m->rc = net_address_parse(e->name, at.host, &at.port, &m->err);
     net_api_format_origin(s->location->tls, at.host, at.port, e->url);
+    e->address = at;
 
     if (m->rc == BASE_OK && s->log_in && !is_down(entry))
         m->rc = s->log_in(s->ctx, e->url, e->token, &m->err);
@@ -244,7 +253,7 @@ static int open_cluster(struct backup_source *s, struct base_err *err)
         net_api_format_origin(location->tls, location->endpoints[i].host,
                               location->endpoints[i].port, url);
         snprintf(r.url, sizeof r.url, "%s/api/v1/status", url);
-        rc = perform_request(s, &s->connections->http, &r, NULL, STATUS_TIMEOUT_MS, err);
+        rc = perform_request(s, &s->connections->http, &r, NULL, get_status_timeout_ms(s), err);
         if (rc == BASE_OK)
             rc =
                 read_members(s, base_buf_view(&r.call.response_body), &location->endpoints[i], err);
@@ -257,12 +266,18 @@ static int open_cluster(struct backup_source *s, struct base_err *err)
     return rc;
 }
 
-int backup_source_open(struct backup_source *s, struct base_err *err)
+static int allocate_connections(struct backup_source *s, struct base_err *err)
 {
     if (!(s->connections = calloc(1, sizeof *s->connections)))
         return base_err_no_memory(err, "open the source");
     for (size_t i = 0; i < BACKUP_WORKERS; i++)
         s->connections->readers[i].fd = -1;
+    return BASE_OK;
+}
+
+int backup_source_open(struct backup_source *s, struct base_err *err)
+{
+    BASE_TRY(allocate_connections(s, err));
     if (!s->session)
         return open_cluster(s, err);
     BASE_TRY(allocate_members(s, 1, err));
@@ -286,7 +301,7 @@ void backup_source_close(struct backup_source *source)
 
     for (size_t i = 0; i < source->member_count; i++) {
         struct endpoint *e = &source->connections->endpoints[i];
-        if (source->log_out && e->token[0])
+        if (source->log_out && e->token[0] && !source->connections->borrows_sessions)
             source->log_out(source->ctx, e->url, e->token);
         base_buf_fini(&source->members[i].response);
         base_buf_fini(&e->request.call.response_body);
@@ -296,6 +311,103 @@ void backup_source_close(struct backup_source *source)
     free(source->members);
     free(source->connections->endpoints);
     free(source->connections);
+}
+
+/* Changes of the members. */
+
+struct backup_member *backupi_source_find(const struct backup_source *s, const char *name)
+{
+    for (size_t i = 0; i < s->member_count; i++)
+        if (strcmp(s->members[i].name, name) == 0)
+            return &s->members[i];
+    return NULL;
+}
+
+static struct endpoint *find_endpoint(const struct backup_source *s, const char *name)
+{
+    const struct backup_member *m = backupi_source_find(s, name);
+    return m ? &s->connections->endpoints[m - s->members] : NULL;
+}
+
+bool backupi_source_authenticate(struct backup_source *s)
+{
+    bool has_credential = false;
+    for (size_t i = 0; i < s->member_count; i++) {
+        struct backup_member *m = &s->members[i];
+        struct endpoint *e = &s->connections->endpoints[i];
+        if (m->is_left_out || m->rc != BASE_E_UNAUTHORIZED)
+            continue;
+
+        const int rc = s->log_in ? s->log_in(s->ctx, e->url, e->token, &m->err)
+                                 : find_token(s, &e->address, e->token, &m->err);
+        if (rc == BASE_E_TIMEOUT || rc == BASE_E_UNAVAILABLE)
+            m->rc = rc;
+        m->is_left_out = rc != BASE_OK;
+        has_credential |= rc == BASE_OK;
+    }
+    return has_credential;
+}
+
+static void copy_settings(const struct backup_source *from, struct backup_source *to)
+{
+    *to = (struct backup_source){0};
+    memcpy(to, from, offsetof(struct backup_source, members));
+}
+
+int backupi_source_clone(const struct backup_source *from, struct backup_source *to,
+                         struct base_err *err)
+{
+    const struct ring_state *ring = from->backup ? from->backup->ring : NULL;
+    copy_settings(from, to);
+    if (!ring)
+        return backup_source_open(to, err);
+
+    BASE_TRY(allocate_connections(to, err));
+    BASE_TRY(allocate_members(to, ring->member_count, err));
+    to->connections->borrows_sessions = true;
+    to->member_count = 0;
+
+    /* A replacement may have the address of the member that it replaces. */
+    for (size_t i = 0; i < ring->member_count; i++) {
+        struct endpoint *e = &to->connections->endpoints[to->member_count];
+        snprintf(e->name, sizeof e->name, "%.*s", BASE_SLICE_ARG(ring->members[i].address));
+        const struct endpoint *known = find_endpoint(from, e->name);
+        if (find_endpoint(to, e->name))
+            continue;
+
+        if (known)
+            memcpy(e, known, offsetof(struct endpoint, request));
+        else
+            BASE_TRY(net_address_parse(e->name, e->address.host, &e->address.port, err));
+        net_api_format_origin(to->location->tls, e->address.host, e->address.port, e->url);
+        to->members[to->member_count++].name = e->name;
+    }
+    return BASE_OK;
+}
+
+/* A change of the members always shows in their number, or in one that is left out. If no member has
+ * responded, the URL may lead to new ones. Failing that, the known ones may come back. */
+int backupi_source_refresh(struct backup_source *s, struct base_err *err)
+{
+    struct backup_source next;
+    const struct backup_set *last = s->backup;
+    if (!last || last->node_count != s->member_count || last->member_count != s->member_count) {
+        const int rc = backupi_source_clone(s, &next, err);
+        if (rc != BASE_OK) {
+            backup_source_close(&next);
+            BASE_TRY(s->members ? BASE_OK : rc);
+        } else {
+            if (s->connections)
+                s->connections->borrows_sessions = true;
+            backup_source_close(s);
+            *s = next;
+            s->connections->borrows_sessions = false;
+        }
+    }
+
+    for (struct backup_member *m = s->members; m < s->members + s->member_count; m++)
+        *m = (struct backup_member){.name = m->name, .response = m->response};
+    return BASE_OK;
 }
 
 /* Commands. */
@@ -398,9 +510,7 @@ static int fetch_piece(struct backup_source *s, struct reader *reader, const cha
                        const struct backup_file *file, uint64_t offset, struct base_err *err)
 {
     struct request *r = &reader->request;
-    const struct endpoint *e = s->connections->endpoints;
-    while (strcmp(e->name, member_name) != 0)
-        e++;
+    const struct endpoint *e = find_endpoint(s, member_name);
     const uint64_t left = file->size_bytes - offset, len = left < PIECE_SIZE ? left : PIECE_SIZE;
     snprintf(r->url, sizeof r->url, "%.95s/api/v1/checkpoint-file?args=%s,%s,%" PRIu64 ",%" PRIu64,
              e->url, s->backup->id, file->path, offset, len);
@@ -442,5 +552,21 @@ int backupi_source_read(void *ctx, size_t worker, const struct backup_node *node
         memcpy((uint8_t *)buf + done, piece->data + skip, n);
         done += n;
     }
+    return BASE_OK;
+}
+
+int backupi_source_read_log(struct backup_source *source, size_t worker,
+                            const struct backup_node *node, const uint64_t args[4],
+                            uint32_t timeout_ms, struct base_slice *out, struct base_err *err)
+{
+    struct reader *reader = &source->connections->readers[worker];
+    struct request *r = &reader->request;
+    const struct endpoint *e = find_endpoint(source, node->name);
+    snprintf(r->url, sizeof r->url,
+             "%.95s/api/v1/checkpoint-log?args=%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64,
+             e->url, args[0], args[1], args[2], args[3]);
+
+    BASE_TRY(perform_request(source, &reader->http, r, e->token, timeout_ms, err));
+    *out = base_buf_view(&r->call.response_body);
     return BASE_OK;
 }

@@ -10,7 +10,7 @@ struct backup_member {
     const char *name; /* HOST:PORT, or the data directory */
     bool is_left_out; /* it receives no more ordinary commands, and `err` keeps the reason */
     bool has_begun;   /* it has been asked to begin a checkpoint */
-    unsigned timeout_count;
+    unsigned timeout_count, busy_count; /* of its attempts to begin a checkpoint */
     /* The outcome of the last command. */
     int rc;
     struct base_err err;
@@ -36,11 +36,13 @@ struct backup_source {
     int (*check)(struct backup_objects *dest, struct backup_set *backup, struct backup_meter *meter,
                  struct base_err *err);
     void *ctx;
+    bool is_followed; /* set by backup_source_follow() */
 
     struct backup_member *members; /* at least one */
     size_t member_count;
     struct backup_set *backup; /* these two are the results of backup_source_save() */
     struct backup_copy copy;
+    bool takes_marks;    /* its checkpoints are marks in the commit logs, and have no files */
     uint64_t renewed_ns; /* when the checkpoints' leases last began */
     struct backupi_connections *connections;
 };
@@ -54,5 +56,17 @@ void backup_source_close(struct backup_source *source); /* also accepts an unope
  * UNAVAILABLE if the others do not suffice. */
 BASE_MUST int backup_source_save(struct backup_source *source, struct backup_objects *dest,
                                  struct backup_lock *lock, bool is_full, struct base_err *err);
+
+struct backup_follow {
+    uint64_t interval_ns, base_interval_ns; /* between points, and between base backups */
+    struct backup_retention retention;
+    void (*notify)(const char *fmt, ...) BASE_PRINTF(1, 2); /* receives a line for the log */
+    void (*report_base)(const struct backup_source *saved);
+};
+/* Follows an unopened source, which must be a cluster, until it is cancelled, and then returns
+ * INTERRUPTED. It reports failures and retries, except that it returns CONFIG or UNAUTHORIZED for wrong keys
+ * or credentials at the start. All callbacks must be thread-safe. The caller closes the source. */
+BASE_MUST int backup_source_follow(struct backup_source *source, struct backup_objects *dest,
+                                   const struct backup_follow *options, struct base_err *err);
 
 #endif

@@ -1,5 +1,5 @@
 /* `ringlet backup create`: takes checkpoints of one instant on all nodes, and copies them
- * (docs/decisions/0065). A checkpoint has the ID of its backup. */
+ * (docs/decisions/0065). A checkpoint has the ID of its backup. The marks of a follower are taken by the same steps. */
 #include <stdio.h>
 
 #include "backup/source/source_private.h"
@@ -13,6 +13,8 @@
 #define RENEW_NS (60000 * MILLISECOND_NS)
 enum {
     ATTEMPTS_MAX = 10,
+    FOLLOWER_ATTEMPTS =
+        5, /* after these, a follower leaves out the nodes that are busy or behind */
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 4000,
     HOLD_TIMEOUT_MS = 900, /* less than the time for which the other nodes hold their writes */
@@ -34,7 +36,11 @@ static int run_step(struct backup_source *s, const char *step, const char *flag,
                     uint32_t timeout_ms, struct base_err *err)
 {
     const struct backupi_command command = {
-        .name = "checkpoint", .args = {step, s->backup->id, flag}, .timeout_ms = timeout_ms};
+        .name = "checkpoint",
+        .args = {step, s->backup->id, flag},
+        .timeout_ms = s->takes_marks && timeout_ms > BACKUPI_MARK_TIMEOUT_MS
+                          ? BACKUPI_MARK_TIMEOUT_MS
+                          : timeout_ms};
     return backupi_source_run(s, &command, err);
 }
 
@@ -46,6 +52,8 @@ static int run_step(struct backup_source *s, const char *step, const char *flag,
 static int probe_members(struct backup_source *s, struct base_err *err)
 {
     BASE_TRY(run_step(s, "end", NULL, PROBE_TIMEOUT_MS, err));
+    if (s->is_followed && backupi_source_authenticate(s))
+        BASE_TRY(run_step(s, "end", NULL, PROBE_TIMEOUT_MS, err));
 
     for (size_t i = 0; i < s->member_count; i++) {
         struct backup_member *m = &s->members[i];
@@ -58,6 +66,9 @@ static int probe_members(struct backup_source *s, struct base_err *err)
             m->rc = base_err_set(&m->err, BASE_E_TIMEOUT,
                                  "it took over %d ms to begin a checkpoint, %d times",
                                  HOLD_TIMEOUT_MS, HOLD_TIMEOUTS_MAX);
+        else if (m->rc == BASE_OK && s->is_followed && m->busy_count >= FOLLOWER_ATTEMPTS)
+            m->rc = base_err_set(&m->err, BASE_E_BUSY,
+                                 "it has not yet applied a change of the schema or the members");
         m->is_left_out = m->rc != BASE_OK;
     }
     return BASE_OK;
@@ -82,37 +93,50 @@ static int check_step(struct backup_source *s, bool retries_timeouts, struct bas
     return rc;
 }
 
-static int check_epochs(const struct backup_source *s, struct base_err *err)
+static uint64_t get_epoch(const struct backup_member *m)
 {
-    const struct backup_member *first = NULL;
-    for (size_t i = 0; i < s->member_count; i++) {
-        const struct backup_member *m = &s->members[i];
-        if (m->is_left_out)
-            continue;
-        first = first ? first : m;
-        if (!base_slice_equal(base_json_member(base_buf_view(&m->response), "epoch"),
-                              base_json_member(base_buf_view(&first->response), "epoch")))
-            return base_err_set(err, BASE_E_BUSY, "%s and %s have different metadata epochs",
-                                first->name, m->name);
-    }
-    return BASE_OK;
+    const struct base_slice digits = base_json_member(base_buf_view(&m->response), "epoch");
+    uint64_t epoch = 0;
+    for (size_t i = 0; !m->is_left_out && i < digits.len; i++)
+        epoch = 10 * epoch + (digits.data[i] & 0xfu);
+    return epoch;
+}
+
+/* Sets the outcome of the members whose checkpoints lack a change of the metadata to BUSY. */
+static void compare_epochs(struct backup_source *s)
+{
+    const struct backup_member *first = s->members;
+    for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
+        first = get_epoch(m) > get_epoch(first) ? m : first;
+
+    for (struct backup_member *m = s->members; m < s->members + s->member_count; m++)
+        if (!m->is_left_out && m->rc == BASE_OK && get_epoch(m) < get_epoch(first))
+            m->rc = base_err_set(&m->err, BASE_E_BUSY, "it and %s have different metadata epochs",
+                                 first->name);
 }
 
 /* Makes one attempt, and returns BUSY if another may succeed. Writes may then still be held. */
 static int try_checkpoints(struct backup_source *s, struct base_err *err)
 {
     const bool holds = count_present(s) > 1;
-    int rc = holds ? run_step(s, "begin", "--hold", HOLD_TIMEOUT_MS, err)
-                   : run_step(s, "begin", NULL, WRITE_TIMEOUT_MS, err);
+    const uint64_t began_ns = base_clock_mono(node_real_clock()).ns;
+    int rc = run_step(s, s->takes_marks ? "mark" : "begin", holds ? "--hold" : NULL,
+                      holds ? HOLD_TIMEOUT_MS : WRITE_TIMEOUT_MS, err);
+    const int64_t end_us = base_clock_wall(node_real_clock()).us,
+                  duration_us = (int64_t)(base_clock_mono(node_real_clock()).ns - began_ns) / 1000;
+
+    compare_epochs(s);
     for (size_t i = 0; i < s->member_count; i++) {
         struct backup_member *m = &s->members[i];
         m->timeout_count += m->rc == BASE_E_TIMEOUT;
+        m->busy_count += m->rc == BASE_E_BUSY;
         m->has_begun = m->has_begun || !m->is_left_out;
+        if (!m->is_left_out && base_json_member(base_buf_view(&m->response), "usage").len > 0)
+            base_err_set(&m->err, m->rc, "its release cannot be followed; upgrade it");
     }
     BASE_TRY(rc);
 
     BASE_TRY(check_step(s, holds, err));
-    BASE_TRY(check_epochs(s, err));
     if (holds) {
         BASE_TRY(run_step(s, "resume", NULL, PROBE_TIMEOUT_MS, err));
         BASE_TRY(check_step(s, true, err));
@@ -127,6 +151,7 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
         if (!m->is_left_out)
             rc = backup_add_node(s->backup, m->name, base_buf_view(&m->response), err);
     }
+    backup_set_time(s->backup, end_us, duration_us);
     return rc == BASE_E_STALE ? BASE_E_BUSY : rc;
 }
 
@@ -134,34 +159,46 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
 static int begin_backup(struct backup_source *s, struct backup_objects *dest, struct base_err *err)
 {
     backup_free(s->backup);
-    return backup_new(dest, s->session ? s->members[0].name : s->location->url, &s->backup, err);
+    BASE_TRY(backup_new(dest, s->session ? s->members[0].name : s->location->url, &s->backup, err));
+    s->backup->is_followed = s->is_followed;
+    return BASE_OK;
 }
 
 static int take_checkpoints(struct backup_source *s, struct backup_objects *dest,
                             struct base_err *err)
 {
-    /* Flushing only makes the next backup smaller, so its failures do not matter. */
-    static const struct backupi_command flush = {.name = "flush", .timeout_ms = FLUSH_TIMEOUT_MS};
     BASE_TRY(begin_backup(s, dest, err));
     BASE_TRY(probe_members(s, err));
-    BASE_TRY(backupi_source_run(s, &flush, err));
-    BASE_TRY(probe_members(s, err));
+
+    /* Flushing only makes the next backup smaller, so its failures do not matter. */
+    if (!s->takes_marks) {
+        BASE_TRY(run_step(s, "flush", NULL, FLUSH_TIMEOUT_MS, err));
+        BASE_TRY(probe_members(s, err));
+    }
 
     uint64_t backoff_ms = BACKOFF_FIRST_MS;
     int rc;
     for (int attempt = 1; (rc = try_checkpoints(s, err)) == BASE_E_BUSY; attempt++) {
+        BASE_TRY(probe_members(s, err));
         if (attempt == ATTEMPTS_MAX)
             return base_err_wrap(err, rc, "take checkpoints (%d attempts)", attempt);
-        BASE_TRY(probe_members(s, err));
         BASE_TRY(backup_sleep(backoff_ms * MILLISECOND_NS, s->check_cancelled, err));
         BASE_TRY(begin_backup(s, dest, err));
-        backoff_ms = 2 * backoff_ms < BACKOFF_MAX_MS ? 2 * backoff_ms : BACKOFF_MAX_MS;
+        if (!s->takes_marks)
+            backoff_ms = 2 * backoff_ms < BACKOFF_MAX_MS ? 2 * backoff_ms : BACKOFF_MAX_MS;
     }
 
     if (rc == BASE_OK && count_present(s) == 0)
-        rc = base_err_set(err, BASE_E_UNAVAILABLE, "cannot back up %s: %s", s->members[0].name,
-                          s->members[0].err.text);
+        rc = base_err_set(
+            err, s->members[0].rc == BASE_E_UNAUTHORIZED ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
+            "cannot back up %s: %s", s->members[0].name, s->members[0].err.text);
     return rc;
+}
+
+int backupi_source_mark(struct backup_source *s, struct base_err *err)
+{
+    s->takes_marks = true;
+    return take_checkpoints(s, NULL, err);
 }
 
 /* Warnings. */
@@ -173,15 +210,16 @@ static void warn_of_member(struct backup_source *s, const struct backup_member *
     s->warn(s->ctx, text);
 }
 
-/* Tells the members the time of the backup, which their own clocks might misstate. */
-static void record_time(struct backup_source *s)
+void backupi_source_record(struct backup_source *s, unsigned interval_s)
 {
-    char seconds[24];
+    char seconds[24], interval[16];
+    snprintf(interval, sizeof interval, "%u", interval_s);
     snprintf(seconds, sizeof seconds, "%lld", (long long)(s->backup->taken_us / 1000000));
-    const struct backupi_command record = {.name = "checkpoint",
-                                           .args = {"record", seconds},
-                                           .timeout_ms = 2 * PROBE_TIMEOUT_MS,
-                                           .ignores_cancellation = true};
+    const struct backupi_command record = {
+        .name = "checkpoint",
+        .args = {"record", seconds, interval_s ? interval : NULL},
+        .timeout_ms = s->takes_marks ? BACKUPI_MARK_TIMEOUT_MS : 2 * PROBE_TIMEOUT_MS,
+        .ignores_cancellation = true};
     (void)!backupi_source_run(s, &record, NULL);
 }
 
@@ -201,7 +239,7 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
 
     char text[2 * BASE_ERR_TEXT_SIZE];
     if (is_backed_up)
-        record_time(s);
+        backupi_source_record(s, 0);
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)
         return;
@@ -231,13 +269,10 @@ static void renew_checkpoints(void *ctx)
 static void drop_member(void *ctx, const struct backup_node *node, const struct base_err *cause)
 {
     struct backup_source *s = ctx;
-    for (struct backup_member *m = s->members; m < s->members + s->member_count; m++) {
-        if (strcmp(m->name, node->name) == 0) {
-            m->is_left_out = true;
-            base_err_copy(&m->err, cause);
-            warn_of_member(s, m);
-        }
-    }
+    struct backup_member *m = backupi_source_find(s, node->name);
+    m->is_left_out = true;
+    base_err_copy(&m->err, cause);
+    warn_of_member(s, m);
 }
 
 static int check_backup(void *ctx, struct backup_objects *dest, struct base_err *err)

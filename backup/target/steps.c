@@ -1,6 +1,6 @@
 /* The order of the steps of a restore (target.h).
  *
- * A whole single store that goes to a new directory is copied. Everything else is loaded through
+ * A whole single store that goes to a new directory is copied, unless it is a point. Everything else is loaded through
  * the target's write path. In both cases nothing changes before all files have been verified. */
 #include <inttypes.h>
 
@@ -58,7 +58,10 @@ static int fetch_files(struct restore *r, struct base_err *err)
         rc = backup_restore_fetch(r->files, err);
     if (rc == BASE_E_NOSPACE && !r->is_copy)
         base_err_set(err, rc, "%s; choose a larger disk with --work-dir", base_err_text(err));
-    return rc == BASE_OK ? backup_restore_recover(r->files, &r->recovered_count, err) : rc;
+    BASE_TRY(rc);
+
+    r->target->begin_phase("replaying", input.backup->log_bytes);
+    return backup_restore_recover(r->files, &r->recovered_count, err);
 }
 
 static bool count_rows(void *restore, uint64_t rows, uint64_t bytes)
@@ -353,8 +356,9 @@ static int run_restore(struct restore *r, struct base_err *err)
                      "salvage`, or choose an earlier backup with --backup",
                      q->backup->incomplete);
 
-    r->is_copy = q->backup->member_count == 1 && q->name_count == 0 && !r->target->is_cluster &&
-                 backup_restore_can_copy_to(r->target->name) && !r->selection.may_repeat_drop;
+    r->is_copy = q->backup->member_count == 1 && !q->backup->base && q->name_count == 0 &&
+                 !r->target->is_cluster && backup_restore_can_copy_to(r->target->name) &&
+                 !r->selection.may_repeat_drop;
     return r->is_copy ? restore_by_copy(r, err) : restore_by_load(r, err);
 }
 

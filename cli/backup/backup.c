@@ -1,4 +1,4 @@
-/* `ringlet backup`: the arguments and the output of create, list, verify and prune. */
+/* `ringlet backup`: the arguments and the output of its subcommands. */
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
@@ -9,12 +9,16 @@
 #include "cli/core/http.h"
 #include "database/backup_check.h"
 
-enum { KEEP_MAX = 1000000, AGE_MAX = 1000000000 };
+#define SECOND_NS UINT64_C(1000000000)
+enum { KEEP_MAX = 1000000, AGE_MAX = 1000000000, DAY_S = 86400, FOLLOWER_LOGIN_TIMEOUT_S = 3 };
 
 struct request {
     struct cli_backup_job job;
     const char *source, *dest;
     bool is_full, skips_check;
+    struct cli_key_files keys;
+    int64_t interval_s, base_interval_s;
+    struct backup_retention retention;
     struct backup_prune prune; /* its `ids` also serve verify */
 };
 
@@ -37,6 +41,14 @@ static void put_summary(struct base_json_writer *json, const struct backup_summa
     base_json_u64(json, "nodes", b->node_count);
     base_json_u64(json, "members", b->member_count);
     base_json_u64(json, "total_bytes", b->size_bytes);
+    if (b->is_encrypted)
+        base_json_bool(json, "encrypted", true);
+
+    if (b->point_count > 0) {
+        base_json_u64(json, "points", b->point_count);
+        base_json_str(json, "last_point_id", b->last_point.id);
+        base_json_str(json, "last_point_at", backup_format_instant(b->last_point.taken_us, time));
+    }
 }
 
 static void report_warning(void *job, const char *text)
@@ -77,11 +89,25 @@ static int open_directory(const struct cli_store *store, const struct cli_option
     return cli_store_open(store, options, out, err);
 }
 
-static void report_creation(struct cli_backup_job *job, const struct backup_source *source)
+static void print_creation(const struct backup_source *source)
 {
     const struct backup_summary b = backup_summarize(source->backup);
     char total[16], sent[16], reused[16];
+    cli_progress_end();
 
+    printf("created backup %s of ", b.id);
+    if (b.member_count > 1)
+        printf("%zu of the %zu nodes of ", b.node_count, b.member_count);
+    printf("%s: %s, of which %s were sent and %s reused\n", b.source,
+           cli_backup_format_size(b.size_bytes, total),
+           cli_backup_format_size(source->copy.sent_bytes, sent),
+           cli_backup_format_size(source->copy.reused_bytes, reused));
+    fflush(stdout);
+}
+
+static void report_creation(struct cli_backup_job *job, const struct backup_source *source)
+{
+    const struct backup_summary b = backup_summarize(source->backup);
     put_summary(&job->json, &b);
     base_json_u64(&job->json, "sent_bytes", source->copy.sent_bytes);
     base_json_u64(&job->json, "reused_bytes", source->copy.reused_bytes);
@@ -91,15 +117,8 @@ static void report_creation(struct cli_backup_job *job, const struct backup_sour
             base_json_str(&job->json, NULL, source->members[i].name);
     base_json_close_array(&job->json);
 
-    if (job->options->json)
-        return;
-    printf("created backup %s of ", b.id);
-    if (b.member_count > 1)
-        printf("%zu of the %zu nodes of ", b.node_count, b.member_count);
-    printf("%s: %s, of which %s were sent and %s reused\n", b.source,
-           cli_backup_format_size(b.size_bytes, total),
-           cli_backup_format_size(source->copy.sent_bytes, sent),
-           cli_backup_format_size(source->copy.reused_bytes, reused));
+    if (!job->options->json)
+        print_creation(source);
 }
 
 static int save_source(struct request *r, struct backup_source *source, bool is_database,
@@ -114,9 +133,11 @@ static int save_source(struct request *r, struct backup_source *source, bool is_
             job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
                  "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");
 
-    int rc = backup_objects_open(r->dest, true, cli_backup_check_cancelled, &job->dest, err);
+    int rc = cli_backup_open(job, r->dest, &r->keys, true, err);
     if (rc == BASE_OK)
         rc = cli_backup_lock(job, BACKUP_LOCK_CREATE, err);
+    if (rc == BASE_OK)
+        rc = backup_check_keys(job->dest, err);
     if (rc == BASE_OK)
         rc = backup_source_save(source, job->dest, job->lock, r->is_full, err);
 
@@ -129,7 +150,7 @@ static int save_source(struct request *r, struct backup_source *source, bool is_
     report_creation(job, source);
 
     const struct backup_set *backup = source->backup;
-    if (!backup->incomplete && !r->skips_check)
+    if (!backup->incomplete && source->check)
         return base_err_set(
             err, BASE_E_IO,
             "backup %s was saved, but its databases could not be checked; set TMPDIR to a "
@@ -144,7 +165,37 @@ static int save_source(struct request *r, struct backup_source *source, bool is_
                         backup->id, backup->incomplete);
 }
 
-static int create_backup(struct request *r, struct base_err *err)
+static void print_warning(void *job, const char *text)
+{
+    (void)job;
+    cli_backup_print_notice("warning: %s", text);
+}
+
+/* A node that hangs must not delay the points. */
+static int log_in_briefly(void *job, const char *url, char *token, struct base_err *err)
+{
+    struct cli_options options = *((struct cli_backup_job *)job)->options;
+    options.timeout_s = FOLLOWER_LOGIN_TIMEOUT_S;
+    return cli_log_in(&options, url, token, err);
+}
+
+/* A service that is told to stop has not failed. */
+static int follow_source(struct request *r, struct backup_source *source, struct base_err *err)
+{
+    const struct backup_follow follow = {(uint64_t)r->interval_s * SECOND_NS,
+                                         (uint64_t)r->base_interval_s * SECOND_NS, r->retention,
+                                         cli_backup_print_notice, print_creation};
+    source->check = NULL;
+    source->warn = print_warning;
+    source->log_in = source->log_in ? log_in_briefly : NULL;
+    BASE_TRY(cli_backup_open(&r->job, r->dest, &r->keys, true, err));
+
+    const int rc = backup_source_follow(source, r->job.dest, &follow, err);
+    cli_progress_end();
+    return rc == BASE_E_INTERRUPTED ? BASE_OK : rc;
+}
+
+static int run_on_source(struct request *r, bool follows, struct base_err *err)
 {
     const struct cli_options *o = r->job.options;
     const struct net_tls_config tls = {.certificate = o->cert, .key = o->key, .ca = o->cacert};
@@ -159,7 +210,8 @@ static int create_backup(struct request *r, struct base_err *err)
                                    .meter = &cli_progress_meter,
                                    .begin_phase = cli_progress_begin,
                                    .warn = report_warning,
-                                   .check = r->skips_check ? NULL : db_check_backup,
+                                   .check =
+                                       r->skips_check || r->keys.recipient ? NULL : db_check_backup,
                                    .ctx = &r->job};
 
     BASE_TRY(cli_store_parse(r->source, &store, err));
@@ -169,13 +221,38 @@ static int create_backup(struct request *r, struct base_err *err)
         BASE_TRY(cli_check_not_file(r->dest, err));
     }
 
+    if (follows && !store.is_cluster)
+        return base_err_set(err, BASE_E_INVALID,
+                            "only a running node or cluster can be followed; give its http:// URL, "
+                            "or schedule `ringlet backup create` for an embedded store");
     if (!store.is_cluster)
         BASE_TRY(open_directory(&store, o, &source.session, err));
-    const int rc = save_source(r, &source, store.is_database, err);
+    const int rc =
+        follows ? follow_source(r, &source, err) : save_source(r, &source, store.is_database, err);
 
     backup_source_close(&source);
     node_session_free(source.session);
     return rc;
+}
+
+static int create_backup(struct request *r, struct base_err *err)
+{
+    return run_on_source(r, false, err);
+}
+
+static int follow_cluster(struct request *r, struct base_err *err)
+{
+    return run_on_source(r, true, err);
+}
+
+static int generate_keys(struct request *r, struct base_err *err)
+{
+    BASE_TRY(backup_keys_generate(r->dest, err));
+    printf("%s.pub and %s.sign are for the backup job.\n"
+           "%s.key decrypts the backups. Move it off this machine; without it, nothing can be "
+           "restored.\n",
+           r->dest, r->dest, r->dest);
+    return BASE_OK;
 }
 
 static void print_table(const struct backup_summary *all, size_t count)
@@ -192,6 +269,10 @@ static void print_table(const struct backup_summary *all, size_t count)
                    cli_backup_format_size(b->size_bytes, size), b->source);
         if (b->incomplete && b->incomplete[0])
             printf("%-24s  incomplete database: %s\n", "", b->incomplete);
+        if (b->point_count > 0)
+            printf("  and %zu point%s up to %s (%s)\n", b->point_count,
+                   b->point_count == 1 ? "" : "s",
+                   backup_format_instant(b->last_point.taken_us, time), b->last_point.id);
     }
 }
 
@@ -204,6 +285,8 @@ static int list_backups(struct request *r, struct base_err *err)
     base_arena_init(&arena);
 
     int rc = backup_list(r->job.dest, &arena, &all, &count, err);
+    if (rc == BASE_OK)
+        rc = backup_count_points(r->job.dest, all, count, err);
     if (rc == BASE_OK) {
         base_json_open_array(json, "backups");
         for (size_t i = 0; i < count; i++) {
@@ -241,7 +324,10 @@ static int verify_backups(struct request *r, struct base_err *err)
     struct base_json_writer *json = &r->job.json;
     char size[16];
     struct backup_verify verify = {
-        .report = report_problem, .check = db_check_backup, .ctx = r, .meter = &cli_progress_meter};
+        .report = report_problem,
+        .check = r->job.dest->keys && !r->keys.identity ? NULL : db_check_backup,
+        .ctx = r,
+        .meter = &cli_progress_meter};
 
     base_json_open_array(json, "problems");
     int rc = cli_backup_lock_for_reading(&r->job, err);
@@ -281,7 +367,8 @@ static void report_removal(void *ctx, const struct backup_summary *backup)
     struct request *r = ctx;
     base_json_str(&r->job.json, NULL, backup->id);
     if (!r->job.options->json)
-        printf("%s backup %s\n", r->prune.is_dry_run ? "would remove" : "removed", backup->id);
+        printf("%s backup %s%s\n", r->prune.is_dry_run ? "would remove" : "removed", backup->id,
+               backup->point_count > 0 ? " and its points" : "");
 }
 
 static int prune_backups(struct request *r, struct base_err *err)
@@ -321,15 +408,15 @@ static const struct subcommand {
     int operand_count_min, operand_count_max;
     int (*run)(struct request *r, struct base_err *err);
 } subcommands[] = {
-    {"create", "Fst", 2, 2, create_backup},
-    {"list", "", 1, 1, list_backups},
-    {"verify", "t", 1, 2, verify_backups},
-    {"prune", "konf", 1, INT_MAX, prune_backups},
+    {"create", "FstrS", 2, 2, create_backup}, {"follow", "trSIBPHD", 2, 2, follow_cluster},
+    {"keygen", "", 1, 1, generate_keys},      {"list", "ri", 1, 1, list_backups},
+    {"verify", "tri", 1, 2, verify_backups},  {"prune", "konfr", 1, INT_MAX, prune_backups},
 };
 
 /* Arguments. */
 
-static int parse_age(const struct cli_command *command, const char *text, int64_t *age_s)
+static int parse_age(const struct cli_command *command, const char *option, const char *text,
+                     int64_t *age_s)
 {
     static const char units[] = "smhdw";
     static const int64_t unit_s[] = {1, 60, 3600, 86400, 7 * 86400};
@@ -338,10 +425,36 @@ static int parse_age(const struct cli_command *command, const char *text, int64_
     const char *unit = end[0] && !end[1] ? strchr(units, end[0]) : NULL;
     if (!unit || value < 1 || value > AGE_MAX)
         return cli_usage(command,
-                         "--older-than must be a positive number followed by s, m, h, d or w, such "
+                         "--%s must be a positive number followed by s, m, h, d or w, such "
                          "as 30d, not \"%s\"",
-                         text);
+                         option, text);
     *age_s = value * unit_s[unit - units];
+    return CLI_OK;
+}
+
+static int parse_option(const struct cli_command *command, const struct option *option,
+                        struct request *out)
+{
+    static const char age_codes[] = "oIBPHD";
+    int64_t *const ages_s[] = {&out->prune.older_than_s, &out->interval_s,
+                               &out->base_interval_s,    &out->retention.points_s,
+                               &out->retention.hourly_s, &out->retention.daily_s};
+    const int code = option->val;
+    const char *age = strchr(age_codes, code);
+    if (age)
+        return parse_age(command, option->name, optarg, ages_s[age - age_codes]);
+    if (code == 't')
+        return cli_backup_parse_throttle(command, optarg);
+    if (code == 'k')
+        return cli_parse_number(command, "--keep", optarg, 1, KEEP_MAX, &out->prune.keep);
+
+    out->keys.recipient = code == 'r' ? optarg : out->keys.recipient;
+    out->keys.identity = code == 'i' ? optarg : out->keys.identity;
+    out->keys.signing_key = code == 'S' ? optarg : out->keys.signing_key;
+    out->is_full |= code == 'F';
+    out->skips_check |= code == 's';
+    out->prune.is_dry_run |= code == 'n';
+    out->prune.is_forced |= code == 'f';
     return CLI_OK;
 }
 
@@ -357,6 +470,14 @@ static int parse_arguments(const struct cli_command *command, const struct subco
         {"older-than", required_argument, NULL, 'o'},
         {"dry-run", no_argument, NULL, 'n'},
         {"force", no_argument, NULL, 'f'},
+        {"recipient", required_argument, NULL, 'r'},
+        {"signing-key", required_argument, NULL, 'S'},
+        {"identity", required_argument, NULL, 'i'},
+        {"interval", required_argument, NULL, 'I'},
+        {"base-interval", required_argument, NULL, 'B'},
+        {"keep-points", required_argument, NULL, 'P'},
+        {"keep-hourly", required_argument, NULL, 'H'},
+        {"keep-daily", required_argument, NULL, 'D'},
         {NULL, 0, NULL, 0},
     };
 
@@ -367,17 +488,7 @@ static int parse_arguments(const struct cli_command *command, const struct subco
         if (!strchr(subcommand->options, code))
             return cli_usage(command, "%s has no option --%s", command->name,
                              long_options[index].name);
-
-        if (code == 't')
-            BASE_TRY(cli_backup_parse_throttle(command, optarg));
-        else if (code == 'k')
-            BASE_TRY(cli_parse_number(command, "--keep", optarg, 1, KEEP_MAX, &out->prune.keep));
-        else if (code == 'o')
-            BASE_TRY(parse_age(command, optarg, &out->prune.older_than_s));
-        out->is_full |= code == 'F';
-        out->skips_check |= code == 's';
-        out->prune.is_dry_run |= code == 'n';
-        out->prune.is_forced |= code == 'f';
+        BASE_TRY(parse_option(command, &long_options[index], out));
     }
 
     if (argc - optind < subcommand->operand_count_min)
@@ -385,7 +496,12 @@ static int parse_arguments(const struct cli_command *command, const struct subco
     if (argc - optind > subcommand->operand_count_max)
         return cli_usage(command, "too many arguments");
 
-    if (subcommand->run == create_backup)
+    if (out->keys.signing_key && !out->keys.recipient)
+        return cli_usage(command, "--signing-key requires --recipient");
+    if (out->interval_s > 600 || out->base_interval_s > DAY_S)
+        return cli_usage(command, "--interval may be 10m at most, and --base-interval 1d");
+
+    if (subcommand->operand_count_min == 2)
         out->source = argv[optind++];
     out->dest = argv[optind++];
     out->prune.ids = (const char *const *)argv + optind;
@@ -396,7 +512,8 @@ static int parse_arguments(const struct cli_command *command, const struct subco
 int cli_backup(const struct cli_options *options, const struct cli_command *command, int argc,
                char **argv)
 {
-    struct request r = {0};
+    struct request r = {
+        .interval_s = 5, .base_interval_s = 15 * 60, .retention = {DAY_S, 3 * DAY_S, 30 * DAY_S}};
     struct base_err err = {0};
     for (size_t i = 0; argc > 0 && i < BASE_COUNT(subcommands); i++) {
         if (strcmp(argv[0], subcommands[i].name) != 0)
@@ -404,9 +521,11 @@ int cli_backup(const struct cli_options *options, const struct cli_command *comm
         BASE_TRY(parse_arguments(command, &subcommands[i], argc, argv, &r));
         cli_backup_begin(&r.job, options);
         int rc = BASE_OK;
-        if (!r.source) /* create opens the destination only when the source has proved usable */
-            rc = backup_objects_open(r.dest, false, cli_backup_check_cancelled, &r.job.dest, &err);
+
+        /* create opens the destination only when the source has proved usable. */
+        if (!r.source && subcommands[i].run != generate_keys)
+            rc = cli_backup_open(&r.job, r.dest, &r.keys, false, &err);
         return cli_backup_end(&r.job, rc == BASE_OK ? subcommands[i].run(&r, &err) : rc, &err);
     }
-    return cli_usage(command, "expected create, list, verify or prune");
+    return cli_usage(command, "expected create, follow, keygen, list, verify or prune");
 }

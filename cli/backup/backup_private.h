@@ -7,6 +7,14 @@
 
 /* DEST, and the SOURCE of a backup or the TARGET of a restore (store.c). */
 
+/* The values of the options that name keys, or NULL. */
+struct cli_key_files {
+    const char *recipient, *identity, *signing_key;
+};
+/* Loads the keys and opens job->dest. A command that `writes` also needs the signing key of a
+ * recipient, which by default is beside it, and creates a missing directory. */
+BASE_MUST int cli_backup_open(struct cli_backup_job *job, const char *dest,
+                              const struct cli_key_files *keys, bool writes, struct base_err *err);
 /* Locks the repository, and waits while a prune is running. */
 BASE_MUST int cli_backup_lock(struct cli_backup_job *job, enum backup_lock_kind kind,
                               struct base_err *err);

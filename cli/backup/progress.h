@@ -11,6 +11,7 @@
 struct cli_backup_job {
     const struct cli_options *options;
     struct backup_objects *dest;  /* NULL until it is open */
+    struct backup_keys keys;      /* of `dest`, if any were given */
     struct backup_lock *lock;     /* NULL while DEST is not locked */
     struct base_json_writer json; /* writes the members of the result to `text` */
     struct base_buf text;

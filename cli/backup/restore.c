@@ -5,10 +5,12 @@
 
 #include "admin/admin.h"
 #include "cli/backup/backup_private.h"
+#include "database/point.h"
 
 struct restore {
     struct cli_backup_job job; /* its JSON is in the array `warnings` while the restore runs */
-    const char *dest_name, *target_name, *backup_id;
+    const char *dest_name, *target_name, *backup_id, *time;
+    struct cli_key_files keys;
     struct backup_target_request request;
     struct backup_target_result result;
     struct cli_store target;
@@ -46,18 +48,40 @@ static int open_store(void *restore, const char *staged_dir, struct node_session
 
 /* The command. */
 
+/* Together with --at, --backup only names the source. */
+static int choose_backup(struct restore *r, struct backup_set **out, struct base_err *err)
+{
+    struct db_point at = {.time_us = BACKUP_NEWEST};
+    if (r->time)
+        BASE_TRY(db_parse_point(NULL, r->time, &at, err));
+    if (r->backup_id)
+        BASE_TRY(backup_load(r->job.dest, r->backup_id, out, err));
+    if (r->backup_id && !r->time)
+        return BASE_OK;
+
+    struct backup_set *named = *out;
+    const int rc = backup_load_at(r->job.dest, (int64_t)at.time_us, named, out, err);
+    backup_free(named);
+    return rc;
+}
+
+static const char *format_time(const struct restore *r, char text[32])
+{
+    const struct backup_set *b = r->request.backup;
+    return b->base || r->time ? backup_format_instant(b->taken_us, text)
+                              : cli_backup_format_time(b->taken_us, text);
+}
+
 static int run_restore(struct restore *r, struct base_err *err)
 {
     struct backup_target_request *q = &r->request;
 
     BASE_TRY(cli_store_parse(r->target_name, &r->target, err));
-    BASE_TRY(
-        backup_objects_open(r->dest_name, false, cli_backup_check_cancelled, &r->job.dest, err));
+    BASE_TRY(cli_backup_open(&r->job, r->dest_name, &r->keys, false, err));
     q->repository = r->job.dest;
 
     BASE_TRY(cli_backup_lock_for_reading(&r->job, err));
-    BASE_TRY(r->backup_id ? backup_load(q->repository, r->backup_id, &q->backup, err)
-                          : backup_load_newest(q->repository, &q->backup, err));
+    BASE_TRY(choose_backup(r, &q->backup, err));
 
     const struct backup_target target = {.name = r->target.is_cluster ? r->target.location.url
                                                                       : r->target.dir,
@@ -80,7 +104,7 @@ static void put_result(struct restore *r)
     char text[2 * MODEL_NAME_LEN_MAX + 2];
 
     base_json_str(json, "id", r->request.backup->id);
-    base_json_str(json, "taken_at", cli_backup_format_time(r->request.backup->taken_us, text));
+    base_json_str(json, "taken_at", format_time(r, text));
     base_json_str(json, "method", r->result.is_copy ? "copy" : "load");
     base_json_u64(json, "recovered_mutations", r->result.recovered_count);
     if (!r->result.is_copy)
@@ -107,8 +131,7 @@ static void print_result(const struct restore *r)
     if (r->result.role_count > 0)
         printf(" and %" PRIu64 " role%s", r->result.role_count,
                r->result.role_count == 1 ? "" : "s");
-    printf(" from backup %s, taken at %s\n", r->request.backup->id,
-           cli_backup_format_time(r->request.backup->taken_us, time));
+    printf(" from backup %s, taken at %s\n", r->request.backup->id, format_time(r, time));
 }
 
 static int parse_arguments(const struct cli_command *command, int argc, char **argv,
@@ -118,7 +141,8 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
         {"backup", required_argument, NULL, 'b'},    {"as", required_argument, NULL, 'a'},
         {"overwrite", no_argument, NULL, 'o'},       {"yes", no_argument, NULL, 'y'},
         {"work-dir", required_argument, NULL, 'w'},  {"throttle", required_argument, NULL, 't'},
-        {"keep-timestamps", no_argument, NULL, 'k'}, {NULL, 0, NULL, 0},
+        {"keep-timestamps", no_argument, NULL, 'k'}, {"at", required_argument, NULL, 'T'},
+        {"identity", required_argument, NULL, 'i'},  {NULL, 0, NULL, 0},
     };
 
     struct backup_target_request *out = &r->request;
@@ -129,6 +153,10 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
     for (int code; (code = getopt_long(argc, argv, "", long_options, NULL)) != -1;) {
         if (code == 'b')
             r->backup_id = optarg;
+        else if (code == 'T')
+            r->time = optarg;
+        else if (code == 'i')
+            r->keys.identity = optarg;
         else if (code == 'a')
             out->new_name = optarg;
         else if (code == 'o')

@@ -7,6 +7,38 @@
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 
+static int load_signing_key(struct backup_keys *keys, const struct cli_key_files *files,
+                            struct base_err *err)
+{
+    char path[4096];
+    if (files->signing_key)
+        return backup_keys_load(keys, BACKUP_KEY_SIGNING, files->signing_key, err);
+
+    const char *dot = strrchr(files->recipient, '.');
+    const size_t len = dot && strcmp(dot, ".pub") == 0 ? (size_t)(dot - files->recipient)
+                                                       : strlen(files->recipient);
+    snprintf(path, sizeof path, "%.*s.sign", (int)len, files->recipient);
+    const int rc = backup_keys_load(keys, BACKUP_KEY_SIGNING, path, err);
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "%s; name the job's key with --signing-key",
+                                        base_err_text(err));
+}
+
+int cli_backup_open(struct cli_backup_job *job, const char *dest, const struct cli_key_files *keys,
+                    bool writes, struct base_err *err)
+{
+    if (keys->recipient)
+        BASE_TRY(backup_keys_load(&job->keys, BACKUP_KEY_RECIPIENT, keys->recipient, err));
+    if (keys->identity)
+        BASE_TRY(backup_keys_load(&job->keys, BACKUP_KEY_IDENTITY, keys->identity, err));
+    if (writes && keys->recipient)
+        BASE_TRY(load_signing_key(&job->keys, keys, err));
+
+    BASE_TRY(backup_objects_open(dest, writes, cli_backup_check_cancelled, &job->dest, err));
+    job->dest->keys = job->keys.id[0] ? &job->keys : NULL;
+    return BASE_OK;
+}
+
 int cli_backup_lock(struct cli_backup_job *job, enum backup_lock_kind kind, struct base_err *err)
 {
     struct base_err cause = {0};

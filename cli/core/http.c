@@ -124,7 +124,11 @@ int cli_log_in(const struct cli_options *options, const char *node_url,
 
     int rc = put_login(options, &body, err);
     const struct cli_request request = {
-        .url = url, .body = base_buf_view(&body), .timeout_ms = LOGIN_TIMEOUT_MS};
+        .url = url,
+        .body = base_buf_view(&body),
+        .timeout_ms = options->timeout_s && options->timeout_s < LOGIN_TIMEOUT_MS / 1000
+                          ? 1000 * options->timeout_s
+                          : LOGIN_TIMEOUT_MS};
     if (rc == BASE_OK)
         rc = cli_send_request(options, &request, &response, err);
     if (rc == BASE_OK &&

@@ -230,6 +230,7 @@ struct node_backups {
     /* Held, also during I/O, while snapshots are created, listed or removed. It is acquired after
      * ddl_mutex. */
     pthread_mutex_t snapshots_mutex;
+    bool has_released_store; /* the sweep may no longer use it; protected by snapshots_mutex */
     /* The snapshots as they were last seen on disk. Changing the list requires both mutexes, and
      * reading it either. `list_mutex` is held only briefly, so the event loop may acquire it. */
     pthread_mutex_t list_mutex;

@@ -126,6 +126,20 @@ static int read_checkpoint_file(struct serveri_call *call)
                                   &call->response, &call->err);
 }
 
+/* Handles POST checkpoint-log?args=POSITION,CHECK,UPTO,NEEDED, from which a backup follows. */
+static int read_checkpoint_log(struct serveri_call *call)
+{
+    uint64_t numbers[4];
+    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
+        if (call->arg_count != BASE_COUNT(numbers) ||
+            !parse_number(call->args[i], UINT64_MAX, &numbers[i]))
+            return base_err_set(&call->err, BASE_E_SYNTAX,
+                                "expected args=POSITION,CHECK,UPTO,NEEDED");
+
+    return backup_checkpoint_read_log(call->node, numbers[0], numbers[1], numbers[2], numbers[3],
+                                      &call->response, &call->err);
+}
+
 static int run_command(struct serveri_call *call)
 {
     return admin_run(call->node, NULL, call->name, call->args, call->arg_count, &call->response,
@@ -167,6 +181,8 @@ const struct serveri_route serveri_routes[] = {
     {POST("/api/v1/sql", SUPERUSER), .run = serveri_http_sql, .language = SERVERI_SQL,
      .is_long = true},
     {POST("/api/v1/checkpoint-file", SUPERUSER), .run = read_checkpoint_file,
+     .content_type = "application/octet-stream"},
+    {POST("/api/v1/checkpoint-log", SUPERUSER), .run = read_checkpoint_log,
      .content_type = "application/octet-stream"},
     {.matches = has_api_prefix, .is_command = true, .is_forwardable = true, .run = run_command},
 };

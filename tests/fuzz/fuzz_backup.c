@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "backup/repository/backup_private.h"
+#include "base/json.h"
 #include "model/schema/schema.h"
 #include "tests/fuzz/checksum_off.h"
 
@@ -21,7 +22,9 @@ static struct backup_set *decode(struct base_slice text)
     struct backup_set *backup = calloc(1, sizeof *backup);
     require(backup != NULL);
     base_arena_init(&backup->arena);
-    if (backupi_manifest_decode(text, backup, NULL) == BASE_OK)
+    struct base_buf id = base_buf_fixed((uint8_t *)backup->id, sizeof backup->id - 1);
+    (void)!base_json_get_string(base_json_member(text, "backup"), "id", &id);
+    if (backupi_manifest_decode(text, NULL, backup, NULL) == BASE_OK)
         return backup;
     backup_free(backup);
     return NULL;
@@ -64,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     struct base_buf text;
     base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
-    require(backupi_manifest_encode(backup, &text, NULL) == BASE_OK);
+    require(backupi_manifest_encode(NULL, NULL, backup, &text) == BASE_OK);
     struct backup_set *again = decode(base_buf_view(&text));
     require(again && backup_get_size(again) == backup_get_size(backup));
     backup_free(again);

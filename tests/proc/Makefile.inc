@@ -75,6 +75,8 @@ script_tests += \
 slow_script_tests += \
 	tests/proc/alter_test \
 	tests/proc/applications_test \
+	tests/proc/backup_follow_test \
+	tests/proc/backup_keys_test \
 	tests/proc/backup_test \
 	tests/proc/bank_test \
 	tests/proc/bootstrap_test \
@@ -150,6 +152,7 @@ EXTRA_DIST += \
 	tests/proc/feed_model.py \
 	tests/proc/fixture.py \
 	tests/proc/fixture.sh \
+	tests/proc/follower.py \
 	tests/proc/foreign.cassandra \
 	tests/proc/foreign.expected \
 	tests/proc/guardrails.cassandra \

@@ -166,6 +166,7 @@ static int create(const char *source, int first, bool is_full)
         rc = backup_add_node(backup, "node", base_slice_str(text), &err);
     if (rc == BASE_OK &&
         (rc = backup_lock_acquire(&faulty, BACKUP_LOCK_CREATE, &lock, &err)) == BASE_OK) {
+        backup_set_time(backup, 1000000 * (int64_t)time(NULL), 0);
         rc = backup_write(&faulty, lock, backup, &copy, &err);
         memcpy(last_id, backup->id, sizeof last_id);
         backup_lock_release(lock);
@@ -336,7 +337,7 @@ TEST(prune_keeps_the_last_backup_of_each_source)
     OK(create("/b", 5, false));
     for (int i = 1; i <= 3; i++)
         OK(create("/a", i, false));
-    EXPECT(BASE_E_INVALID, backup_load_newest(real, &backup, &err));
+    EXPECT(BASE_E_INVALID, backup_load_at(real, BACKUP_NEWEST, NULL, &backup, &err));
     put("files/foreign", "x");
     OK(PRUNE(.keep = 1, .is_dry_run = true));
     OK(PRUNE(.keep = 1, .older_than_s = INT64_MAX));
@@ -401,7 +402,7 @@ static int load_manifest(int format, const char *id, const char *file, uint64_t 
     for (size_t len = 1; checksum_error && len < strlen(text); len++) {
         backup = calloc(1, sizeof *backup);
         base_arena_init(&backup->arena);
-        EXPECT(BASE_E_CORRUPT, backupi_manifest_decode(base_slice(text, len), backup, &err));
+        EXPECT(BASE_E_CORRUPT, backupi_manifest_decode(base_slice(text, len), NULL, backup, &err));
         backup_free(backup);
     }
     put("backups/1.json", text);
@@ -423,7 +424,7 @@ TEST(manifests_are_validated)
                                           "\"path\":\"store/a\",\"size\":9999999999999999",
                                           "\"path\":\"store/a\",\"size\":1,\"tag\":\"/../x\""};
     OK(load_manifest(1, "1", valid, 0));
-    EXPECT(BASE_E_VERSION, load_manifest(2, "1", valid, 0));
+    EXPECT(BASE_E_VERSION, load_manifest(3, "1", valid, 0));
     EXPECT(BASE_E_CORRUPT, load_manifest(1, "2", valid, 0));
     EXPECT(BASE_E_CORRUPT, load_manifest(1, "1", valid, 1));
     SAYS("backups/1.json");
