@@ -15,6 +15,11 @@ libadmin_la_SOURCES = \
 	admin/metric_help.c \
 	admin/metrics.c \
 	admin/metrics_cluster.c \
+	admin/metrics_monitor.c \
+	admin/monitor.c \
+	admin/monitor.h \
+	admin/monitor_backup.c \
+	admin/monitor_database.c \
 	admin/recover.c \
 	admin/remote.c \
 	admin/repair.c \

@@ -87,6 +87,9 @@ int admin_metrics(struct node *node,
  * start with "ringlet_". */
 const char *admin_metric_help(const char *name);
 
+/* The service that watches a member's disk, its replicated databases and its backups. */
+extern const struct node_service admin_monitor_service;
+
 /* Asks the session's store or cluster for its topology, which is allocated in `arena`. Over
  * cassandra://, no member counts as down. Blocks, and returns the errors of the request. */
 BASE_MUST int admin_get_topology(struct node_session *session, struct base_arena *arena,

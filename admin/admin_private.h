@@ -121,6 +121,7 @@ struct admini_loss admini_estimate_loss(struct ring_state *ring,
 const char *admini_format_levels(struct admini_loss loss, char text[64]);
 /* checkpoint.c */
 int admini_checkpoint(struct admini_call *call);
+int admini_unfollow(struct admini_call *call);
 
 /* scrub.c */
 int admini_scrub(struct admini_call *call);

@@ -1,5 +1,6 @@
 /* The checkpoint command, whose steps `ringlet backup` and ringlet_backup() run on each node. */
 #include "admin/admin_private.h"
+#include "admin/monitor.h"
 #include "backup/backup.h"
 #include "node/client.h"
 
@@ -10,12 +11,34 @@ static int end_checkpoint(struct admini_call *call, const char *id, bool is_back
                         : BASE_OK;
 }
 
-static int record_backup(struct admini_call *call, const char *seconds)
+/* Returns -1 unless the text is a number of at most `digits_max` digits. */
+static int64_t parse_seconds(const char *text, size_t digits_max)
 {
-    const size_t len = strspn(seconds, "0123456789");
-    if (len == 0 || len > 18 || seconds[len])
-        return base_err_set(call->err, BASE_E_SYNTAX, "record requires seconds since 1970");
-    return backup_set_last_backup_s(call->node, strtoll(seconds, NULL, 10), call->err);
+    const size_t len = strspn(text, "0123456789");
+    return len == 0 || len > digits_max || text[len] ? -1 : strtoll(text, NULL, 10);
+}
+
+/* `interval` is NULL unless the backup is a point of a continuous one. */
+static int record_backup(struct admini_call *call, const char *seconds, const char *interval)
+{
+    const int64_t time_s = parse_seconds(seconds, 18),
+                  interval_s = interval ? parse_seconds(interval, 9) : 0;
+    if (time_s < 0 || interval_s < 0)
+        return base_err_set(
+            call->err, BASE_E_SYNTAX,
+            "record requires seconds since 1970, and optionally an interval in seconds");
+
+    /* An interval below a second may have been rounded down. */
+    if (interval)
+        BASE_TRY(
+            admini_record_following(call->node, time_s, interval_s ? interval_s : 1, call->err));
+    return backup_set_last_backup_s(call->node, time_s, call->err);
+}
+
+int admini_unfollow(struct admini_call *call)
+{
+    BASE_TRY(admini_read_ring(call));
+    return admini_record_following(call->node, 0, 0, call->err);
 }
 
 int admini_checkpoint(struct admini_call *call)
@@ -42,8 +65,8 @@ int admini_checkpoint(struct admini_call *call)
         BASE_TRY(backup_checkpoint_renew(call->node, id, call->err));
     else if (strcmp(step, "end") == 0 && (!flag || strcmp(flag, "--backed-up") == 0))
         BASE_TRY(end_checkpoint(call, id, flag != NULL));
-    else if (strcmp(step, "record") == 0 && !flag)
-        BASE_TRY(record_backup(call, id));
+    else if (strcmp(step, "record") == 0)
+        BASE_TRY(record_backup(call, id, flag));
     else
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "unknown step or flag; see `ringlet help checkpoint`");

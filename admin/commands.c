@@ -81,8 +81,8 @@ const struct admini_command admini_commands[] = {
           "checkpoints/ID under the data directory. `ringlet backup create` runs these steps for "
           "you. `begin` fixes the instant, `write` creates the directory, and `end` removes it. A "
           "checkpoint expires ten minutes after `write` or the last `renew`. `record` takes "
-          "seconds "
-          "since 1970 in place of ID, and records them as the time of the last backup.",
+          "seconds since 1970 in place of ID, and records them as the time of the last backup. "
+          "A second number is the interval in seconds at which further backups are expected.",
       .flags = NODE_COMMAND_FLAGS(
           {"--hold", "With begin: delay writes until resume, for a second at most"},
           {"--backed-up", "With end: record this node's time as that of the last backup"}),
@@ -1101,6 +1101,19 @@ const struct admini_command admini_commands[] = {
      SIZE_MAX,
      admini_truncatehints,
      admini_show_truncatehints},
+    {{.name = "unfollow",
+      .arguments = "",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Stop expecting a continuous backup",
+      .description = "Ends the state backup_stalled after you have stopped a continuous backup on "
+                     "purpose. Run it on any one member, and the others learn of it. The next "
+                     "point that is stored renews the expectation.",
+      .examples = "ringlet unfollow"},
+     FOR_SUPERUSER | CHANGES_STATE | NEEDS_STORE,
+     0,
+     0,
+     admini_unfollow,
+     admini_show_nothing},
     {{.name = "upgradesstables",
       .arguments = "[-a] [-j N] [KEYSPACE [TABLE …]]",
       .group = NODE_GROUP_MAINTENANCE,

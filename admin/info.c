@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "admin/admin_private.h"
+#include "admin/monitor.h"
 #include "admin/render/render.h"
 #include "backup/backup.h"
 #include "config.h"
@@ -260,6 +261,7 @@ int admini_info(struct admini_call *call)
     admini_put_u64(call, "compactions", s.compactions);
 
     put_last_backup(call);
+    admini_put_sample(call);
     base_json_bool(&call->json, "writes_stopped", s.stopped);
     base_json_bool(&call->json, "disk_full", s.disk_full);
 

@@ -7,6 +7,7 @@
 
 #include "admin/admin.h"
 #include "admin/admin_private.h"
+#include "admin/monitor.h"
 #include "config.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
@@ -252,6 +253,7 @@ int admin_metrics(struct node *node, int (*each)(void *, const char *, const cha
                            (double)backup_get_last_backup_s(node));
         put_thread_pools(&sink, node);
         put_tables(&sink, node, session);
+        admini_metrics_emit_sample(&sink, node);
     }
     pthread_rwlock_unlock(&node->owner_lock);
     node_session_internal_free(session);

@@ -281,3 +281,45 @@ struct db_host *db_client_get_host(struct db_client *client)
 {
     return &client->host;
 }
+
+/* Measurements by a member. */
+
+#define MEASUREMENT_NS_MAX UINT64_C(30000000000)
+
+struct measurement {
+    struct db_host host;
+    atomic_bool *is_cancelled;
+    uint64_t deadline_ns;
+};
+
+/* The protocol sleeps only before it repeats a request. */
+static bool may_continue(struct db_host *host, uint64_t ns)
+{
+    const struct measurement *m = BASE_CONTAINER(host, struct measurement, host);
+    return ns == 0 && !*m->is_cancelled && node_get_monotonic_ns(true) < m->deadline_ns;
+}
+
+int db_measure_on_member(struct node *node, const char *keyspace, atomic_bool *is_cancelled,
+                         uint64_t *bytes)
+{
+    static const struct db_host_ops ops = {.sleep = may_continue};
+    struct measurement m = {{&ops, node_real_clock(), node_real_random(), ""},
+                            is_cancelled,
+                            node_get_monotonic_ns(true) + MEASUREMENT_NS_MAX};
+    struct db_store_config location = {.node = node};
+    struct db_config config = {.host = &m.host, .limits = &db_default_limits};
+    snprintf(location.keyspace, sizeof location.keyspace, "%s", keyspace);
+    BASE_TRY(db_store_open(&location, &config.store, NULL));
+
+    /* The process's cache would keep its memory after the call. */
+    config.cache = db_cache_new(4 << 20);
+    struct db_connection *db = config.cache ? db_connection_new(&config) : NULL;
+    const int rc = db ? db_measure_history(db, bytes, &(struct base_err){0}) : BASE_E_NOMEM;
+
+    if (db)
+        db_connection_free(db);
+    if (config.cache)
+        db_cache_free(config.cache);
+    db_store_close(config.store);
+    return rc;
+}

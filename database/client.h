@@ -4,6 +4,8 @@
 #ifndef DATABASE_CLIENT_H
 #define DATABASE_CLIENT_H
 
+#include <stdatomic.h>
+
 #include "database/protocol/protocol.h"
 #include "database/store.h"
 
@@ -27,6 +29,11 @@ void db_client_close(struct db_client *client);
 /* Returns the protocol's connection. Call this for each use, so that it can notice a fork(). */
 struct db_connection *db_client_get_connection(struct db_client *client);
 struct db_host *db_client_get_host(struct db_client *client);
+
+/* Runs db_measure_history() on a member of the cluster, and blocks. Returns INTERRUPTED if a
+ * request fails, after 30 seconds, or soon after another thread has set *is_cancelled. */
+BASE_MUST int db_measure_on_member(struct node *node, const char *keyspace,
+                                   atomic_bool *is_cancelled, uint64_t *bytes);
 
 /* Returns the cache that all clients of the process share, or NULL if it could not be allocated. */
 struct db_cache *db_get_process_cache(void);

@@ -23,6 +23,7 @@
 #include "model/schema/schema.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
+#include "node/core/parts.h"
 #include "node/session/sync.h"
 
 enum {
@@ -757,7 +758,6 @@ static const struct db_store_ops store_ops = {
 int db_store_open(const struct db_store_config *config, struct db_store **out, struct base_err *err)
 {
     *out = NULL;
-    BASE_ASSERT(config->node->location);
     const size_t len =
         strspn(config->keyspace, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_");
     if (len == 0 || len > 48 || config->keyspace[len])
@@ -768,7 +768,9 @@ int db_store_open(const struct db_store_config *config, struct db_store **out, s
     if (!s)
         return base_err_no_memory(err, "open the database");
 
-    const int rc = node_session_new(config->node, &s->session, err);
+    const int rc = config->node->location
+                       ? node_session_new(config->node, &s->session, err)
+                       : node_session_internal_new(config->node, &s->session, err);
     if (rc != BASE_OK) {
         free(s);
         return rc;

@@ -10,7 +10,7 @@ struct model_table;
 struct node;
 
 struct db_store_config {
-    struct node *node; /* a client of a cluster, which was opened with a URL */
+    struct node *node; /* a client of a cluster, which was opened with a URL, or a member */
     char keyspace[64];
     /* The user accepts servers whose commit log is not known to be synced
      * (durability=unchecked). */
@@ -18,8 +18,8 @@ struct db_store_config {
     bool declines_leases; /* leases=off */
 };
 
-/* Creates a store with a session of its own, which holds a reference to the node. Sends no request.
- * Returns NOMEM, or INVALID if the keyspace's name is not valid. */
+/* Creates a store with a session of its own, which holds a reference to the node unless that is a
+ * member. Sends no request. Returns NOMEM, or INVALID if the keyspace's name is not valid. */
 BASE_MUST int db_store_open(const struct db_store_config *config, struct db_store **out,
                             struct base_err *err);
 /* `store` may be NULL. */

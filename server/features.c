@@ -2,6 +2,7 @@
 #include "admin/admin.h"
 #include "auth/auth.h"
 #include "cassandra/cassandra.h"
+#include "database/client.h"
 #include "node/query/statements.h"
 #include "server/http/http.h"
 #include "server/native/native.h"
@@ -20,6 +21,7 @@ static const struct node_service *const services[] = {
 static const struct node_service *const member_services[] = {
     &serveri_native_service,
     &serveri_api_service,
+    &admin_monitor_service,
     NULL,
 };
 
@@ -27,6 +29,7 @@ const struct node_features server_features = {
     .services = services,
     .member_services = member_services,
     .run_admin = admin_run,
+    .measure_history = db_measure_on_member,
     .backup = {.check_directory = backup_snapshots_check_none_copied,
                .open = backup_local_open,
                .release_store = backup_checkpoints_abandon,

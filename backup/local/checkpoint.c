@@ -375,6 +375,8 @@ static int write_catalog(const struct backup_checkpoint *c, const char *dir, str
     int rc = cat_import(catalog, base_buf_view(&c->catalog), err);
     if (rc == BASE_OK)
         rc = cat_local_put_i64(catalog, NODE_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
+    if (rc == BASE_OK)
+        rc = cat_local_put_i64(catalog, BACKUP_FOLLOWING_KEY, 0, err);
     cat_close(catalog);
     return rc;
 }

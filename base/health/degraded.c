@@ -103,6 +103,23 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
     [BASE_DEGRADED_REQUESTS_STALLED] =
         {"requests_stalled", BASE_E_STOPPED, "requests are waiting and none makes progress",
          "Check `ringlet tpstats` and the disk, and restart the node if the state persists."},
+    [BASE_DEGRADED_DISK_NEARLY_FULL] = {"disk_nearly_full", BASE_OK,
+                                        "less than 10% of the disk is free",
+                                        "Add disk space or nodes, delete history with `ringlet db "
+                                        "purge`, or drop tables and run `ringlet clearsnapshot`."},
+    [BASE_DEGRADED_WRITER_STUCK] =
+        {"writer_stuck", BASE_OK, "one writer has held a database's turn for 10 s or more",
+         "`ringlet db status` names the writer, and `ringlet db unlock` ends its turn."},
+    [BASE_DEGRADED_WRITERS_QUEUED] =
+        {"writers_queued", BASE_OK, "32 or more writers are waiting for a database",
+         "`ringlet db status` lists them. Shorten their transactions, or move busy tables to "
+         "partitioned tables or another keyspace."},
+    [BASE_DEGRADED_COLLECTION_STOPPED] =
+        {"collection_stopped", BASE_OK, "a database's expired history is not being deleted",
+         "Writers delete it, so commit a write and stay connected, or run `ringlet db purge`."},
+    [BASE_DEGRADED_BACKUP_STALLED] = {"backup_stalled", BASE_OK, "the continuous backup is overdue",
+                                      "Check `ringlet backup follow` and its log. If you have "
+                                      "stopped it on purpose, run `ringlet unfollow`."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

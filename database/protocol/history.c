@@ -17,16 +17,11 @@
 #define PURGE_GRACE_NS (1000 * DBI_MS) /* lets short transactions finish with their snapshots */
 #define BACKOFF_NS (2000 * DBI_MS)     /* after a failure, or when another collector is at work */
 
-static bool is_deleting(const struct dbi_history *history)
-{
-    return history->garbage.chunk || history->sweep_from < history->sweep_to;
-}
-
 /* Returns the delay until the next step if the time is `now_ms`, or DB_NEVER. */
 static uint64_t get_delay_ns(const struct dbi_head *head, uint64_t now_ms)
 {
     const struct dbi_history *history = &head->history;
-    if (!is_deleting(history) && history->horizon == head->state.tip.base.sequence)
+    if (!model_db_is_deleting(history) && history->horizon == head->state.tip.base.sequence)
         return DB_NEVER;
     return dbi_min(dbi_max(history->due_ms, now_ms) - now_ms, RECHECK_MS) * DBI_MS;
 }
@@ -151,12 +146,12 @@ static int run_step(struct dbi_head *head, uint64_t *now_ms)
         next.seen_sequence = latest;
         next.seen_ms = *now_ms;
     }
-    if (is_deleting(&next) ||
+    if (model_db_is_deleting(&next) ||
         next.due_ms > *now_ms + next.retention_s * 1000 + 1 + DBI_CLOCK_SKEW_MAX_MS)
         next.due_ms = 0;
 
     /* If the horizon's map is lost, the next checkpoint's map determines what is garbage. */
-    const bool deletes = is_deleting(&next);
+    const bool deletes = model_db_is_deleting(&next);
     int rc = deletes ? delete_batch(head, &next) : BASE_OK;
     if (deletes ? rc == BASE_E_CORRUPT && next.horizon < latest : *now_ms >= next.due_ms)
         rc = advance_horizon(head, *now_ms, &next);
@@ -218,7 +213,7 @@ int dbi_delete_history(struct db_connection *db, struct base_err *err)
     BASE_TRY(dbi_sleep(&db->config, PURGE_GRACE_NS, err));
 
     struct dbi_retry retry = {0};
-    while (head->history.horizon < sequence + is_deleting(&head->history)) {
+    while (head->history.horizon < sequence + model_db_is_deleting(&head->history)) {
         const uint64_t version = head->history.version;
         int rc = run_purge_step(head, sequence, err);
 
@@ -255,6 +250,7 @@ static int survey_checkpoint(struct dbi_head *head, struct dbi_link *link, struc
     /* The lists include the archive. */
     struct dbi_wanted wanted = {record.garbage, dbi_position(DBI_GARBAGE, 0), NULL};
     for (size_t skipped = 1 + (commits > 0); wanted.ref.chunk; skipped = 1) {
+        BASE_TRY(dbi_sleep(head->config, 0, err));
         BASE_TRY(dbi_load(head, link->sequence, &wanted, 1, &entry, err));
         const size_t count = entry->len / sizeof wanted.ref;
         survey->objects += dbi_max(count, skipped) - skipped;
@@ -284,6 +280,7 @@ int db_measure_history(struct db_connection *db, uint64_t *bytes, struct base_er
     struct dbi_link link = db->snapshot.tip.base;
     for (unsigned i = 0; i < CHECKPOINTS_MAX && link.sequence > head->history.horizon; i++) {
         const uint64_t sequence = link.sequence;
+        BASE_TRY(dbi_sleep(&db->config, 0, err));
         const int rc = survey_checkpoint(head, &link, &survey, err);
         if (rc != BASE_OK && rc != BASE_E_STALE && rc != BASE_E_CORRUPT)
             return rc;

@@ -85,6 +85,11 @@ struct dbi_history {
     uint64_t purged; /* a checkpoint up to which the horizon advances without delay */
 };
 
+static inline bool model_db_is_deleting(const struct dbi_history *history)
+{
+    return history->garbage.chunk || history->sweep_from < history->sweep_to;
+}
+
 static inline unsigned dbi_count_logged(const struct dbi_tip *tip)
 {
     return (unsigned)(tip->sequence - tip->base.sequence);

@@ -257,6 +257,8 @@ struct node_features {
     int (*run_admin)(struct node *node, struct node_session *caller, const char *command,
                      const char *const *args, size_t arg_count, struct base_buf *json,
                      struct base_err *err);
+    int (*measure_history)(struct node *node, const char *keyspace, atomic_bool *is_cancelled,
+                           uint64_t *bytes);
 
     /* The owner of a data directory calls these in order. Only a daemon calls the first. */
     struct {

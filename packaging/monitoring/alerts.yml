@@ -2,6 +2,20 @@
 groups:
   - name: ringlet
     rules:
+      - alert: RingletClusterDown
+        expr: max by (job) (up{job=~"ringlet.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: no node answers"
+          description: Start the nodes, or check the network and the TLS settings of the scrape job.
+      - alert: RingletNotScraped
+        expr: absent(up{job=~"ringlet.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus knows no Ringlet node"
+          description: Check the targets of the scrape job, whose name must begin with ringlet.
       - alert: RingletNodeDown
         expr: min by (peer) (ringlet_peer_up) == 0
         for: 2m
@@ -22,8 +36,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready: {{ $labels.state }}"
           description: Run ringlet status on that node for the cause and the remedy (troubleshooting.md, Degraded states).
+      # The states that this rule omits have rules of their own.
       - alert: RingletDegraded
-        expr: ringlet_degraded == 1 and on (instance) ringlet_ready == 1
+        expr: ringlet_degraded{state!~"disk_nearly_full|writer_stuck|writers_queued|collection_stopped|backup_stalled"} == 1 and on (instance) ringlet_ready == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -73,6 +88,42 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} compactions are pending"
+      - alert: RingletDiskNearlyFull
+        expr: ringlet_disk_free_bytes / ringlet_disk_capacity_bytes < 0.1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: only {{ $value | humanizePercentage }} of the disk is free"
+          description: Run ringlet status on that node to see what fills it (troubleshooting.md, Running out of disk).
+      - alert: RingletWriterStuck
+        expr: max by (job, keyspace) (ringlet_database_turn_seconds) >= 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.keyspace }}: one writer has held the turn for {{ $value | humanizeDuration }}"
+          description: Run ringlet db status to find it, and ringlet db unlock to end its turn.
+      - alert: RingletWritersQueued
+        expr: max by (job, keyspace) (ringlet_database_writers_waiting) >= 32
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.keyspace }}: {{ $value }} writers are waiting"
+          description: Run ringlet db status to list them (troubleshooting.md, Early warnings).
+      - alert: RingletCollectionStopped
+        expr: max by (job) (ringlet_degraded{state="collection_stopped"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: expired history is not being deleted"
+          description: Run ringlet status for the database and the remedy (troubleshooting.md, Early warnings).
+      # A node that is cut off from the backup and from its peers does not count while another has a recent point.
+      - alert: RingletBackupStalled
+        expr: max by (job) (ringlet_degraded{state="backup_stalled"}) == 1 unless on (job) abs(time() - ringlet_last_backup_timestamp_seconds) < 40
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: the continuous backup is overdue"
+          description: Check ringlet backup follow and its log. If you have stopped it on purpose, run ringlet unfollow.
       # A node that was down during a backup reports an older one, so these rules take the newest report in the job, also
       # from nodes that are down now. They assume one job per cluster and a daily backup. A time in the future is ignored.
       - alert: RingletBackupOld

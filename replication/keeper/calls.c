@@ -32,6 +32,20 @@ const struct ring_set *repli_keeper_get_replicas(struct repl *repl, const struct
     return placement ? &ring_placement_find(placement, token)->read : NULL;
 }
 
+int repl_keeper_count_waiters(struct repl *repl, struct base_uuid head_id)
+{
+    const struct model_table *head = repli_keeper_find_head(repl, head_id);
+    const struct ring_set *replicas = head ? repli_keeper_get_replicas(repl, head) : NULL;
+    if (!replicas || !ring_set_has(replicas, repli_self_index(repl)))
+        return -1;
+
+    struct repli_keeper *k;
+    LIST_FOREACH (k, &repl->keepers->all, link)
+        if (base_uuid_equal(k->table_id, head_id) && k->standing->phase != REPLI_STANDING_NONE)
+            return (int)repli_keeper_count_waiters(k);
+    return 0;
+}
+
 /* Responses. */
 
 static void detach(struct repl *repl, struct repli_keeper_request *r)

@@ -102,6 +102,8 @@ const tests = {
         await nodes.getByRole('link', { name: member(2) }).click();
         await page.getByRole('heading', { name: member(2) }).waitFor();
         await sees(page, '/cluster/node2/data'); /* it answers for itself */
+        await sees(page, /^[\d.]+ [MGT]iB of [\d.]+ [MGT]iB$/); /* the free space */
+        await page.getByRole('row', { name: /^keyspace1 \d/ }).waitFor();
     },
 
     async 'the overview shows the newest backup of any member, and a member shows its own'() {

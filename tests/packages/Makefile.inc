@@ -18,4 +18,5 @@ EXTRA_DIST += \
 	tests/packages/python_tests/test_hosts.py \
 	tests/packages/readme \
 	tests/packages/request_alerts.yml \
+	tests/packages/trouble_alerts.yml \
 	tests/packages/requirements.txt

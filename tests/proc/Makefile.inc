@@ -6,6 +6,7 @@ script_tests += \
 	tests/proc/database_test \
 	tests/proc/upgrade_test \
 	tests/proc/cql_spellings_test \
+	tests/proc/monitor_test \
 	tests/proc/move_test \
 	tests/proc/caches_test \
 	tests/proc/certificates_test \

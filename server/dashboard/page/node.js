@@ -20,6 +20,26 @@ const section = (title, empty) => {
 const progress = (what, done, all, text) =>
     el('p', what, ' ', bar(all ? done / all : 1, text || percent(all ? done / all : 1)));
 
+/* A measurement is null if it does not apply, and absent on an older node. */
+const known = (format, value) => (typeof value === 'number' ? format(value) : '–');
+
+const keyspaceColumns = [
+    { title: 'Keyspace', text: keyspace => keyspace.name },
+    ...[
+        ['On disk', 'disk_bytes', bytes],
+        ['History, uncompressed', 'history_bytes', bytes],
+        ['Turn held for', 'turn_seconds', duration],
+        ['Waiting writers', 'writers_waiting', count],
+        ['Collection overdue', 'collection_overdue_seconds', duration],
+    ].map(([title, key, format], i) => ({
+        title,
+        text: keyspace => known(format, keyspace[key]),
+        value: keyspace => keyspace[key] ?? -1,
+        number: true,
+        minor: i > 0,
+    })),
+];
+
 function identity(info, node) {
     return facts([
         ['Version', info.release_version],
@@ -28,6 +48,8 @@ function identity(info, node) {
         ['Host ID', info.id],
         ['Tokens', count(node?.tokens || 0)],
         ['On disk', bytes(info.load_bytes)],
+        ['Free on disk', `${known(bytes, info.disk_free_bytes)} of ${known(bytes, info.disk_capacity_bytes)}`],
+        ['Snapshots', known(bytes, info.snapshots_bytes)],
         ['Memtable size', bytes(info.memtable_bytes)],
         ['Resident memory', bytes(info.resident_bytes)],
         ['Block cache', `${bytes(info.block_cache.size_bytes)}, ${percent(info.block_cache.hit_rate)} hits`],
@@ -136,6 +158,13 @@ export function open(view, address) {
             })),
         ],
     });
+    const keyspaces = grid({
+        label: 'keyspaces',
+        key: keyspace => keyspace.name,
+        columns: keyspaceColumns,
+        sort: 1,
+        descending: true,
+    });
     const live = liveCharts(address);
 
     async function refresh() {
@@ -143,6 +172,7 @@ export function open(view, address) {
         try {
             const info = await get('info', [], address);
             about.show(identity(info, node), el('p.error', writeError(info)));
+            keyspaces.update(info.keyspaces ?? []);
             await Promise.all(
                 Object.entries(parts).map(async ([command, [place, lines]]) =>
                     place.show(...lines(await get(command, [], address))),
@@ -163,6 +193,7 @@ export function open(view, address) {
         problem,
         el('div.columns', live.elements),
         about.element,
+        card('Keyspaces', keyspaces.element),
         el(
             'div.columns',
             Object.values(parts).map(([place]) => place.element),

@@ -1,0 +1,119 @@
+# Cases for `promtool test rules`, which tests/packages/monitoring runs.
+rule_files: [../../packaging/monitoring/alerts.yml]
+evaluation_interval: 1m
+tests:
+  # One node that answers suffices, and other jobs do not count.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="ringlet", instance="a"}', values: '1 0x20'}
+      - {series: 'up{job="ringlet", instance="b"}', values: '1 0x20'}
+      - {series: 'up{job="ringlet-2", instance="a"}', values: '0x20'}
+      - {series: 'up{job="ringlet-2", instance="b"}', values: '1x20'}
+      - {series: 'up{job="other", instance="a"}', values: '0x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletClusterDown, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletClusterDown
+        exp_alerts:
+          - exp_labels: {job: ringlet, severity: critical}
+            exp_annotations:
+              summary: "ringlet: no node answers"
+              description: Start the nodes, or check the network and the TLS settings of the scrape job.
+  # Service discovery has removed every target.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="ringlet", instance="a"}', values: '1 1 stale'}
+      - {series: 'up{job="other", instance="a"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletNotScraped, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletNotScraped
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "Prometheus knows no Ringlet node"
+              description: Check the targets of the scrape job, whose name must begin with ringlet.
+  # Node c cannot measure its disk.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_disk_free_bytes{instance="a"}', values: '3x20'}
+      - {series: 'ringlet_disk_capacity_bytes{instance="a"}', values: '100x20'}
+      - {series: 'ringlet_disk_free_bytes{instance="b"}', values: '11x20'}
+      - {series: 'ringlet_disk_capacity_bytes{instance="b"}', values: '100x20'}
+      - {series: 'ringlet_disk_free_bytes{instance="c"}', values: '0x20'}
+      - {series: 'ringlet_disk_capacity_bytes{instance="c"}', values: '0x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletDiskNearlyFull, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletDiskNearlyFull
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations:
+              summary: "a: only 3% of the disk is free"
+              description: Run ringlet status on that node to see what fills it (troubleshooting.md, Running out of disk).
+  # The transactions of blog end.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_database_turn_seconds{job="j", instance="a", keyspace="shop"}', values: '0+60x20'}
+      - {series: 'ringlet_database_turn_seconds{job="j", instance="b", keyspace="shop"}', values: '0x20'}
+      - {series: 'ringlet_database_turn_seconds{job="j", instance="a", keyspace="blog"}', values: '2x14 20 0'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletWriterStuck, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletWriterStuck
+        exp_alerts:
+          - exp_labels: {job: j, keyspace: shop, severity: warning}
+            exp_annotations:
+              summary: "shop: one writer has held the turn for 15m 0s"
+              description: Run ringlet db status to find it, and ringlet db unlock to end its turn.
+  # Only one node knows the whole queue.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_database_writers_waiting{job="j", instance="a", keyspace="shop"}', values: '40x20'}
+      - {series: 'ringlet_database_writers_waiting{job="j", instance="b", keyspace="shop"}', values: '0x20'}
+      - {series: 'ringlet_database_writers_waiting{job="j", instance="a", keyspace="blog"}', values: '31x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletWritersQueued, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletWritersQueued
+        exp_alerts:
+          - exp_labels: {job: j, keyspace: shop, severity: warning}
+            exp_annotations:
+              summary: "shop: 40 writers are waiting"
+              description: Run ringlet db status to list them (troubleshooting.md, Early warnings).
+  # Several replicas cause one alert.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_degraded{job="j", instance="a", state="collection_stopped"}', values: '1x20'}
+      - {series: 'ringlet_degraded{job="j", instance="b", state="collection_stopped"}', values: '1x20'}
+      - {series: 'ringlet_degraded{job="k", instance="c", state="collection_stopped"}', values: '0x20'}
+      - {series: 'ringlet_ready{job="j", instance="a"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletCollectionStopped, exp_alerts: []}
+      - {eval_time: 15m, alertname: RingletDegraded, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletCollectionStopped
+        exp_alerts:
+          - exp_labels: {job: j, severity: warning}
+            exp_annotations:
+              summary: "j: expired history is not being deleted"
+              description: Run ringlet status for the database and the remedy (troubleshooting.md, Early warnings).
+  # In job dead, a single backup is made at minute 12. In job cut, only node a misses the points.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_degraded{job="dead", instance="a", state="backup_stalled"}', values: '0 1x20'}
+      - {series: 'ringlet_last_backup_timestamp_seconds{job="dead", instance="a"}', values: '0x11 720x8'}
+      - {series: 'ringlet_degraded{job="cut", instance="a", state="backup_stalled"}', values: '0 1x20'}
+      - {series: 'ringlet_last_backup_timestamp_seconds{job="cut", instance="a"}', values: '0x20'}
+      - {series: 'ringlet_last_backup_timestamp_seconds{job="cut", instance="b"}', values: '0+60x20'}
+      - {series: 'ringlet_degraded{job="unfollowed", instance="a", state="backup_stalled"}', values: '0x20'}
+      - {series: 'ringlet_last_backup_timestamp_seconds{job="unfollowed", instance="a"}', values: '0x20'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RingletBackupStalled, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletBackupStalled
+        exp_alerts:
+          - exp_labels: {job: dead, severity: critical}
+            exp_annotations:
+              summary: "dead: the continuous backup is overdue"
+              description: Check ringlet backup follow and its log. If you have stopped it on purpose, run ringlet unfollow.
