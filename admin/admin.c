@@ -108,9 +108,11 @@ bool admin_has_command(const char *command)
 enum admin_access admin_get_access(const char *command, const char *const *args, size_t arg_count)
 {
     const struct admini_command *entry = admini_find_command(command);
-    switch (entry ? entry->flags & (FOR_ANYONE | FOR_SUPERUSER | CHANGES_STATE) : 0) {
+    switch (entry ? entry->flags & (FOR_ANYONE | FOR_BACKUP | FOR_SUPERUSER | CHANGES_STATE) : 0) {
     case FOR_ANYONE:
         return ADMIN_ACCESS_PUBLIC;
+    case FOR_BACKUP | CHANGES_STATE:
+        return ADMIN_ACCESS_BACKUP;
     case FOR_SUPERUSER | CHANGES_STATE:
         return admin_changes_state(command, args, arg_count) ? ADMIN_ACCESS_SUPERUSER
                                                              : ADMIN_ACCESS_PUBLIC;

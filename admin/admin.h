@@ -13,6 +13,7 @@ enum admin_access {
     ADMIN_ACCESS_UNDECLARED, /* nobody, so that an omission fails closed */
     ADMIN_ACCESS_PUBLIC,     /* anybody, without credentials */
     ADMIN_ACCESS_LOGIN,      /* any role that has logged in */
+    ADMIN_ACCESS_BACKUP, /* a role with the permission BACKUP; from here on, a command needs POST */
     ADMIN_ACCESS_SUPERUSER,
 };
 

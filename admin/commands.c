@@ -87,7 +87,7 @@ const struct admini_command admini_commands[] = {
           {"--hold", "With begin: delay writes until resume, for a second at most"},
           {"--backed-up", "With end: record this node's time as that of the last backup"}),
       .examples = "ringlet checkpoint begin nightly"},
-     FOR_SUPERUSER | CHANGES_STATE | NEEDS_STORE | WRITES_ROOT,
+     FOR_BACKUP | CHANGES_STATE | NEEDS_STORE | WRITES_ROOT,
      2,
      3,
      admini_checkpoint,

@@ -16,11 +16,12 @@
     32u                     /* with `CHANGES_STATE`: read-only with the one argument "status" */
 #define IRREVERSIBLE 64u    /* cannot be undone; the dashboard asks for confirmation */
 #define RUNS_READ_ONLY 128u /* with `CHANGES_STATE`: a read-only store can run it too */
-/* Each command has exactly one of these two, or the HTTP API refuses it. A command that changes
+/* Each command has exactly one of these three, or the HTTP API refuses it. A command that changes
  * state, or whose output or errors may contain keys, their tokens or cell values, is for superusers
  * and has `CHANGES_STATE`. Its read-only forms (above) are for anyone. */
 #define FOR_ANYONE 256u
 #define FOR_SUPERUSER 512u
+#define FOR_BACKUP 2048u  /* also for a role with the permission BACKUP */
 #define WRITES_ROOT 1024u /* opens and closes the outermost JSON array or object itself */
 
 struct admini_command {

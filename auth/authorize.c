@@ -119,10 +119,11 @@ static bool is_granted(const struct authi_grants *grants, enum cql_permission pe
 
 /* Decisions. */
 
-/* Returns true if the resource is neither a role nor in system_auth. */
-static bool is_ordinary(const struct cql_resource *resource)
+/* Returns true if the permission gives access neither to a role nor to system_auth. */
+static bool is_ordinary(enum cql_permission permission, const struct cql_resource *resource)
 {
-    return resource->kind < CQL_RESOURCE_ALL_ROLES && !cql_resource_is_in_auth_keyspace(resource);
+    return permission != CQL_PERMISSION_BACKUP && resource->kind < CQL_RESOURCE_ALL_ROLES &&
+           !cql_resource_is_in_auth_keyspace(resource);
 }
 
 static bool allows(const struct authi_grants *grants, enum cql_permission permission,
@@ -130,7 +131,7 @@ static bool allows(const struct authi_grants *grants, enum cql_permission permis
 {
     struct cql_resource at = *resource;
     /* This is an unconfirmed superuser, who must not be able to make its rights permanent. */
-    if (grants->is_superuser && !grants->is_local && is_ordinary(resource))
+    if (grants->is_superuser && !grants->is_local && is_ordinary(permission, resource))
         return true;
     /* Whoever can change system_auth can become a superuser. */
     if (permission != CQL_PERMISSION_SELECT && cql_resource_is_in_auth_keyspace(resource))
@@ -148,8 +149,8 @@ enum verdict { VERDICT_ALLOWED, VERDICT_DENIED, VERDICT_UNKNOWN };
 static bool can_decide(const struct authi_grants *grants, enum cql_permission permission,
                        const struct cql_resource *resource)
 {
-    return grants &&
-           (!grants->is_local || (permission != CQL_PERMISSION_AUTHORIZE && is_ordinary(resource)));
+    return grants && (!grants->is_local || (permission != CQL_PERMISSION_AUTHORIZE &&
+                                            is_ordinary(permission, resource)));
 }
 
 static enum verdict consult_grants(const struct auth_principal *principal,
@@ -176,7 +177,7 @@ static enum verdict decide(const struct auth_principal *principal, enum cql_perm
                            const struct cql_resource *resource)
 {
     if (!principal->needs_grants)
-        return is_ordinary(resource) ? VERDICT_ALLOWED : VERDICT_DENIED;
+        return is_ordinary(permission, resource) ? VERDICT_ALLOWED : VERDICT_DENIED;
     const enum verdict verdict = consult_grants(principal, permission, resource);
     return verdict != VERDICT_ALLOWED && permission == CQL_PERMISSION_SELECT &&
                    cql_resource_is_public(resource)
@@ -206,6 +207,13 @@ static int authorize(const struct auth_principal *principal, enum cql_permission
                             "Unable to perform authorization of permissions: the permissions of "
                             "role %s cannot be read from system_auth; try again later, and see "
                             "the node's log for the cause",
+                            principal->role);
+    if (permission == CQL_PERMISSION_BACKUP)
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "User %s has no BACKUP permission; a superuser must %srun GRANT BACKUP "
+                            "ON ALL KEYSPACES TO '%s'",
+                            principal->role,
+                            principal->needs_grants ? "" : "enable CassandraAuthorizer and ",
                             principal->role);
     if (requirement && requirement->denial)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%s", requirement->denial);

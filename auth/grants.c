@@ -381,6 +381,8 @@ static enum cql_progress write_grant(struct grant_op *op, const struct authi_sto
     if (state == AUTHI_GRANT_AHEAD)
         return fail(op, BASE_E_OVERLOADED, "the schema of this node is out of date; try again");
     op->unchanged = op->permissions & (op->kind == CQL_GRANT ? held : ~held);
+    if (op->permissions != CQL_PERMISSION_BACKUP) /* REVOKE ALL warns as in Cassandra. */
+        op->unchanged &= ~(unsigned)CQL_PERMISSION_BACKUP;
     if (op->kind == CQL_REVOKE && op->permissions & CQL_PERMISSION_MODIFY) {
         /* This also revokes the limited forms of MODIFY. */
         op->permissions |= CQL_PERMISSIONS_LIMITED;

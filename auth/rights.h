@@ -84,7 +84,7 @@ BASE_MUST int auth_principal_check(const struct auth_principal *principal, enum 
  * may be NULL.
  *
  * A NULL principal and a superuser have all permissions. Under AllowAllAuthorizer, other roles have
- * all permissions except those on system_auth and on roles.
+ * all permissions except BACKUP and those on system_auth and on roles.
  *
  * Any thread may call this while it holds a reference to the principal. The decision uses the
  * rights that the node read last, so a request must first have passed

@@ -408,7 +408,7 @@ static const struct {
           "SOURCE is a cluster (http://HOST:PORT,… or https://…) or the data directory "
           "of an embedded store (app.db-ringlet). The SQLite database file is not part "
           "of the backup. A cluster requires --secret-file or the --username of a "
-          "superuser, unless all its nodes run on "
+          "role with the permission BACKUP, unless all its nodes run on "
           "this machine as this user. Nodes that are down are left out with a warning, "
           "provided that the others have every write that was acknowledged at QUORUM.\n"
           "It then checks the replicated databases in the backup, for which it needs space below "

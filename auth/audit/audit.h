@@ -86,6 +86,7 @@ void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_a
 
 enum authi_audit_command_kind {
     AUTH_AUDIT_NODETOOL, /* an administrative command with its arguments */
+    AUTH_AUDIT_BACKUP,   /* one of a backup; only failures and one start a minute are recorded */
     AUTH_AUDIT_SQL       /* SQL statements, which may use any table in any way */
 };
 struct auth_audit_command {

@@ -34,6 +34,9 @@ struct authi_audit_record {
     bool has_unknown_keyspace; /* it may concern any keyspace, so it passes the keyspace filters */
     uint64_t other_categories; /* further categories in which it may belong, one bit for each */
     bool is_unfiltered;
+    /* It stands for all requests in this minute of the clock that have its type, keyspace, role and
+     * address. Their records are normally omitted. */
+    bool is_summary;
     /* Nothing was executed, and auth_audit_admit() did not limit the number of such records. They
      * are dropped when the queue is full, even if `block` is set. */
     bool is_expendable;

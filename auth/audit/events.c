@@ -65,6 +65,10 @@ static struct authi_audit_record describe_command(const struct auth_audit_comman
                                starts_with(command->text, "disableauditlog");
         break;
 
+    case AUTH_AUDIT_BACKUP:
+        record.type = "BACKUP";
+        break;
+
     case AUTH_AUDIT_SQL:
         record.type = "SQL";
         record.has_unknown_keyspace = true;
@@ -82,6 +86,8 @@ void auth_audit_record_command_start(struct auth_audit *audit,
         return;
     struct authi_audit_record record = describe_command(command);
     record.outcome = "started";
+    record.is_summary = command->kind == AUTH_AUDIT_BACKUP;
+    record.other_categories |= record.is_summary ? 1u << NODE_AUDIT_AUTH : 0;
     append_if_wanted(audit, &record);
 }
 
@@ -89,10 +95,10 @@ void auth_audit_record_command_end(struct auth_audit *audit,
                                    const struct auth_audit_command *command, int rc,
                                    const struct base_err *err)
 {
-    if (!auth_audit_is_enabled(audit))
+    if (!auth_audit_is_enabled(audit) || (command->kind == AUTH_AUDIT_BACKUP && rc == BASE_OK))
         return;
     struct authi_audit_record record = describe_command(command);
-    authi_audit_record_set_outcome(&record, rc, err, command->kind == AUTH_AUDIT_NODETOOL);
+    authi_audit_record_set_outcome(&record, rc, err, command->kind != AUTH_AUDIT_SQL);
     if (rc == BASE_E_INTERRUPTED) /* unlike a statement, a command may have done some of its work */
         record.outcome = "unknown";
     record.is_expendable = rc == BASE_E_UNAUTHORIZED || rc == BASE_E_OVERLOADED;

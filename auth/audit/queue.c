@@ -15,6 +15,7 @@
 
 #include "auth/audit/audit_private.h"
 #include "auth/audit/files.h"
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/fs.h"
@@ -64,6 +65,8 @@ struct auth_audit {
     uint64_t io_began_ms;    /* 0 unless the writer is waiting for the disk */
     struct authi_audit_gap gap;
     uint64_t written, dropped, refused;
+    /* The hashes of recent summaries. One that is displaced is merely recorded again. */
+    uint64_t summaries[256][4];
 };
 
 /* The writer paces itself by real time, because its condition variable does. */
@@ -315,10 +318,33 @@ bool authi_audit_wants(struct auth_audit *audit, const struct authi_audit_record
     return passes;
 }
 
+/* Returns true if an equal summary has been seen in this minute, and otherwise remembers this one.
+ * The caller holds the mutex. */
+static bool is_repeated(struct auth_audit *audit, const struct authi_audit_record *record)
+{
+    const struct auth_audit_client *client = record->client;
+    const struct base_slice parts[] = {base_slice_str(record->type), record->keyspace,
+                                       base_slice_str(client->role ? client->role : ""),
+                                       base_slice_str(client->address)};
+    uint64_t hash = (uint64_t)base_clock_wall(audit->clock).us / 60000000;
+    for (size_t i = 0; i < BASE_COUNT(parts); i++)
+        hash = base_checksum_seeded(parts[i].data, parts[i].len, hash);
+
+    uint64_t *bucket = audit->summaries[hash % BASE_COUNT(audit->summaries)];
+    for (size_t i = 0; i < BASE_COUNT(*audit->summaries); i++)
+        if (bucket[i] == hash)
+            return true;
+
+    memmove(bucket + 1, bucket, sizeof *audit->summaries - sizeof hash);
+    bucket[0] = hash;
+    return false;
+}
+
 void authi_audit_append(struct auth_audit *audit, const struct authi_audit_record *record)
 {
     pthread_mutex_lock(&audit->mutex);
-    push_or_drop(audit, record);
+    if (!record->is_summary || !is_repeated(audit, record))
+        push_or_drop(audit, record);
     pthread_mutex_unlock(&audit->mutex);
 }
 

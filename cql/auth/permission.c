@@ -13,9 +13,9 @@
 
 #define LIMITED(n) "MODIFY WHERE KEY " #n " = CURRENT_ROLE"
 static const char *const permission_names[CQL_PERMISSION_COUNT + CQL_LIMITED_KEY_COLUMNS_MAX] = {
-    "CREATE",   "ALTER",    "DROP",     "SELECT",        "MODIFY",   "AUTHORIZE",
-    "DESCRIBE", "EXECUTE",  "UNMASK",   "SELECT_MASKED", LIMITED(1), LIMITED(2),
-    LIMITED(3), LIMITED(4), LIMITED(5), LIMITED(6),      LIMITED(7), LIMITED(8)};
+    "CREATE",   "ALTER",    "DROP",          "SELECT",   "MODIFY",   "AUTHORIZE", "DESCRIBE",
+    "EXECUTE",  "UNMASK",   "SELECT_MASKED", "BACKUP",   LIMITED(1), LIMITED(2),  LIMITED(3),
+    LIMITED(4), LIMITED(5), LIMITED(6),      LIMITED(7), LIMITED(8)};
 
 const char *cql_permission_get_name(enum cql_permission permission)
 {
@@ -89,7 +89,7 @@ static const struct {
     unsigned applicable;
 } kinds[] = {
     [CQL_RESOURCE_ALL_KEYSPACES] = {"all keyspaces", "", "data", "",
-                                    ON_TABLE | CQL_PERMISSION_CREATE},
+                                    ON_TABLE | CQL_PERMISSION_CREATE | CQL_PERMISSION_BACKUP},
     [CQL_RESOURCE_KEYSPACE] = {"keyspace ", "", "data/", "", ON_TABLE | CQL_PERMISSION_CREATE},
     [CQL_RESOURCE_ALL_TABLES] = {"all tables in ", "", "data/", "/*",
                                  ON_TABLE | CQL_PERMISSION_CREATE},

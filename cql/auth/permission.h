@@ -17,8 +17,11 @@ enum cql_permission {
     CQL_PERMISSION_EXECUTE = 1 << 7,
     CQL_PERMISSION_UNMASK = 1 << 8,
     CQL_PERMISSION_SELECT_MASKED = 1 << 9,
+    /* Allows the HTTP requests of a backup. Cassandra lacks it, and release 0.6.0 ignores it. A
+     * backup has the password hashes, so only a superuser grants it, and GRANT ALL omits it. */
+    CQL_PERMISSION_BACKUP = 1 << 10,
 };
-#define CQL_PERMISSION_COUNT 10
+#define CQL_PERMISSION_COUNT 11
 #define CQL_PERMISSIONS_ALL ((1u << CQL_PERMISSION_COUNT) - 1)
 
 /* A limited permission, granted as `MODIFY ON table … WHERE column = CURRENT_ROLE`, allows writes

@@ -403,16 +403,23 @@ int cql_get_statement_resource(const struct cql_statement *statement, struct bas
                                        "explicitly specify keyspace.tablename");
 }
 
-/* A role can pass on, or take away, only the permissions that it has itself. */
+/* A role can pass on, or take away, only the permissions that it has itself. BACKUP is
+ * exempt, so that REVOKE ALL needs no more than in Cassandra, but only a superuser grants it. */
 static int require_grant(const struct request *r, const struct cql_prepared *p,
                          enum cql_permission permission)
 {
+    static const struct cql_requirement as_superuser = {
+        .kind = CQL_REQUIRES_SUPERUSER,
+        .denial = "Only superusers can grant BACKUP, because a backup has all password hashes"};
+    if (p->kind == CQL_GRANT && p->statement->role.permissions & CQL_PERMISSION_BACKUP)
+        return r->check(r->ctx, &as_superuser, r->err);
+
     struct cql_resource resource;
     BASE_TRY(cql_get_statement_resource(p->statement, r->keyspace, &resource, r->err));
     (void)cql_resource_identify(&resource, r->schema, r->system);
     BASE_TRY(require(r, permission, resource));
     for (unsigned bit = 1; bit <= CQL_PERMISSIONS_ALL; bit <<= 1)
-        if (p->statement->role.permissions & bit)
+        if (p->statement->role.permissions & bit && bit != CQL_PERMISSION_BACKUP)
             BASE_TRY(require(r, (enum cql_permission)bit, resource));
     return BASE_OK;
 }

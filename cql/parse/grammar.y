@@ -198,6 +198,8 @@ static void grant_statement(struct cqli_parse *p, enum cql_statement_kind kind, 
     struct cql_role_def *def = &p->statement->role;
     p->statement->kind = kind;
     def->of = grantee;
+    if (kind == CQL_GRANT && def->permissions == CQL_PERMISSIONS_ALL)
+        def->permissions &= ~(unsigned)CQL_PERMISSION_BACKUP;
     def->permissions &= cql_resource_get_applicable((enum cql_resource_kind)def->resource_kind);
     if (!def->permissions && !p->statement->refused)
         cqli_fail_at(p, p->token.start, BASE_E_SYNTAX, "Resource type %s does not support any of the requested permissions",
@@ -209,7 +211,7 @@ static void grant_statement(struct cqli_parse *p, enum cql_statement_kind kind, 
 %left STAR SLASH PERCENT.
 %right HINT.
 
-%fallback IDENT ACCESS AGGREGATE AGGREGATES ALL ANN AS BETWEEN CALLED CIDRS CLUSTER CLUSTERING COMMIT COMPACT CONTAINS CUSTOM
+%fallback IDENT ACCESS AGGREGATE AGGREGATES ALL ANN AS BACKUP BETWEEN CALLED CIDRS CLUSTER CLUSTERING COMMIT COMPACT CONTAINS CUSTOM
     DATACENTERS DEFAULT DISTINCT END EXISTS FILTERING FINALFUNC FUNCTION FUNCTIONS GROUP HASHED IDENTITY INITCOND
     INPUT INTERNALS JSON KEY KEYSPACES LANGUAGE LET LIKE LIST LOGIN MASKED MBEAN MBEANS NOSUPERUSER ONLY OPTIONS
     PARTITION PASSWORD PER PERMISSION PERMISSIONS REPLACE RETURNS ROLE ROLES SELECT_MASKED SFUNC STATIC STORAGE STYPE

@@ -111,14 +111,17 @@ user_superuser ::= NOSUPERUSER(T). { role_option(p, "superuser", boolean(p, T, f
 statement ::= GRANT permissions ON resource TO role(R) own_partitions. { grant_statement(p, CQL_GRANT, R); }
 statement ::= REVOKE permissions ON resource FROM role(R) own_partitions. { grant_statement(p, CQL_REVOKE, R); }
 statement ::= LIST permissions on_resource of_role norecursive. { p->statement->kind = CQL_LIST_PERMISSIONS; }
-statement ::= GRANT role_target TO role(R). {
+statement ::= GRANT granted_role TO role(R). {
     p->statement->kind = CQL_GRANT_ROLE;
     p->statement->role.of = R;
 }
-statement ::= REVOKE role_target FROM role(R). {
+statement ::= REVOKE granted_role FROM role(R). {
     p->statement->kind = CQL_REVOKE_ROLE;
     p->statement->role.of = R;
 }
+/* BACKUP is no keyword in Cassandra, so a role of that name needs no quotes. */
+granted_role ::= role_target.
+granted_role ::= BACKUP. { p->statement->target.name = BASE_SLICE_LIT("backup"); }
 own_partitions ::= .
 own_partitions ::= WHERE(W) ident(C) EQ ident(V). {
     const struct cql_role_def *def = &p->statement->role;
@@ -139,6 +142,7 @@ permission ::= permission_word PERMISSION.
 permission_word ::= CREATE|ALTER|DROP|SELECT|MODIFY|AUTHORIZE|DESCRIBE|EXECUTE|UNMASK|SELECT_MASKED(T). {
     p->statement->role.permissions |= cql_permission_find(base_slice(T.start, T.len));
 }
+permission_word ::= BACKUP. { p->statement->role.permissions |= CQL_PERMISSION_BACKUP; }
 on_resource ::= .
 on_resource ::= ON resource.
 resource ::= ALL KEYSPACES. { set_resource(p, CQL_RESOURCE_ALL_KEYSPACES); }

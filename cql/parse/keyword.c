@@ -33,6 +33,7 @@ static const struct cqli_keyword keywords[] = {
     UNRESERVED(AS),
     RESERVED(ASC),
     RESERVED(AUTHORIZE),
+    UNRESERVED(BACKUP),
     RESERVED(BATCH),
     RESERVED(BEGIN),
     UNRESERVED(BETWEEN),

@@ -264,10 +264,11 @@ static int resolve_command(struct command *command, struct base_err *err)
         return admin_check_usage(call->name, 0, err); /* explains the failure */
     command->access = route->is_command ? admin_get_access(call->name, call->args, call->arg_count)
                                         : route->access;
+    command->call.is_backup = command->access == ADMIN_ACCESS_BACKUP;
     command->is_long = route->is_command ? admin_is_long_running(call->name) : route->is_long;
-    const char *method = route->method                               ? route->method
-                         : command->access == ADMIN_ACCESS_SUPERUSER ? "POST"
-                                                                     : NULL;
+    const char *method = route->method                            ? route->method
+                         : command->access >= ADMIN_ACCESS_BACKUP ? "POST"
+                                                                  : NULL;
     if (method && call->request &&
         !base_slice_equal(net_http_method(call->request), base_slice_str(method)))
         return base_err_set(err, BASE_E_INVALID, "%s requires %s", call->name, method);

@@ -27,7 +27,8 @@ static struct auth_audit_command describe_command(const struct serveri_call *cal
         len += (size_t)snprintf(text + len, COMMAND_TEXT_SIZE - len, " %s", call->args[i]);
     if (call->member.len && len < COMMAND_TEXT_SIZE)
         snprintf(text + len, COMMAND_TEXT_SIZE - len, " (on %.*s)", BASE_SLICE_ARG(call->member));
-    return (struct auth_audit_command){describe_client(call), AUTH_AUDIT_NODETOOL,
+    return (struct auth_audit_command){describe_client(call),
+                                       call->is_backup ? AUTH_AUDIT_BACKUP : AUTH_AUDIT_NODETOOL,
                                        base_slice_str(text)};
 }
 

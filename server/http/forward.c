@@ -5,7 +5,7 @@
  * Invariants:
  *  1. Requests are sent only to members of the cluster, never to an arbitrary address supplied by a
  *     client.
- *  2. This node adds its own credential only to a command that requires a superuser, and only after
+ *  2. This node adds its own credential only to a command that is not public, and only after
  *     the client has been authorized. A public command is sent as a GET without credentials. The
  *     name is that of a known command, so a client cannot choose another path on the member.
  *  3. Forwarding runs on the event loop and never blocks. At most FORWARDS_MAX requests are in
@@ -131,7 +131,7 @@ static int start_forward(struct serveri_forwards *forwards, const struct serveri
                          const struct ring_member *member, enum admin_access access,
                          struct base_err *err)
 {
-    const bool post = access == ADMIN_ACCESS_SUPERUSER;
+    const bool post = access >= ADMIN_ACCESS_BACKUP;
     char text[RING_ADDRESS_LEN_MAX + 1];
 
     if (forwards->count >= FORWARDS_MAX)

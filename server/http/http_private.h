@@ -73,6 +73,7 @@ struct serveri_call {
     uint64_t began_ns;                  /* monotonic: when the request had been received */
     char address[64];                   /* the client's */
     bool is_audited;                    /* the audit log has the outcome, or does not need it */
+    bool is_backup;                     /* the permission BACKUP suffices for it */
     char name[64];                      /* the path, without SERVERI_API_PREFIX */
     const char *args[SERVERI_ARGS_MAX]; /* from ?args=a,b; only for a route with `run` */
     size_t arg_count;

@@ -183,6 +183,9 @@ int serveri_sender_check_access(const struct serveri_sender *sender, enum admin_
                             "report this defect");
     if (access == ADMIN_ACCESS_PUBLIC)
         return BASE_OK;
+    if (access == ADMIN_ACCESS_BACKUP && sender->principal)
+        return auth_authorize(sender->principal, CQL_PERMISSION_BACKUP,
+                              &(struct cql_resource){.kind = CQL_RESOURCE_ALL_KEYSPACES}, err);
     if (sender->has_secret || sender->principal)
         return auth_principal_check(
             sender->principal,

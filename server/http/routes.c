@@ -180,7 +180,7 @@ const struct serveri_route serveri_routes[] = {
     /* The child process has the node's own rights, to which roles do not apply. */
     {POST("/api/v1/sql", SUPERUSER), .run = serveri_http_sql, .language = SERVERI_SQL,
      .is_long = true},
-    {POST("/api/v1/checkpoint-file", SUPERUSER), .run = read_checkpoint_file,
+    {POST("/api/v1/checkpoint-file", BACKUP), .run = read_checkpoint_file,
      .content_type = "application/octet-stream"},
     {POST("/api/v1/checkpoint-log", SUPERUSER), .run = read_checkpoint_log,
      .content_type = "application/octet-stream"},

@@ -2,6 +2,7 @@
 c_tests += tests/proc/kill_test
 script_tests += \
 	tests/proc/audit_test \
+	tests/proc/backup_role_test \
 	tests/proc/bulk_test \
 	tests/proc/database_test \
 	tests/proc/upgrade_test \
