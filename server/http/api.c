@@ -10,7 +10,9 @@
  * 3. Long-running commands may occupy all workers but one, so short commands do not wait behind
  *    them.
  * 4. At shutdown, queued commands are rejected, and running commands get their responses before the
- *    listener closes. */
+ *    listener closes.
+ * 5. The requests of backups have the same limits again for themselves. Otherwise the statements
+ *    that a checkpoint holds would occupy all workers, and keep it from letting them continue. */
 
 #include <stdio.h>
 
@@ -52,16 +54,16 @@ struct serveri_api {
     struct serveri_history history;
     struct net_timer history_timer;
     _Atomic size_t result_bytes; /* of the results that workers are encoding or have encoded */
-    pthread_t workers[WORKERS_MAX];
+    pthread_t workers[2 * WORKERS_MAX];
     pthread_mutex_t lock;              /* protects the fields below */
     size_t worker_count, idle_workers; /* started workers; idle workers */
     size_t long_running;               /* long commands now running (invariant 3) */
     pthread_cond_t changed;            /* signalled when a command is queued or the API stops */
     struct command *queue, **queue_end;
-    size_t queued;
-    uint64_t progress_ns; /* when a response was last sent; only for the event loop */
-    atomic_bool stopping; /* written under the lock */
-    size_t unanswered;    /* commands queued, running or being returned to the loop */
+    size_t queued[2], running[2]; /* by call.is_backup */
+    uint64_t progress_ns;         /* when a response was last sent; only for the event loop */
+    atomic_bool stopping;         /* written under the lock */
+    size_t unanswered;            /* commands queued, running or being returned to the loop */
 };
 
 static void free_command(struct command *command)
@@ -142,14 +144,16 @@ static void respond_to_command(struct net_task *task)
 static struct command *dequeue_command(struct serveri_api *api)
 {
     struct command **at = &api->queue, *command;
-    while (*at && (*at)->is_long && api->long_running == WORKERS_MAX - 1)
+    while (*at && (api->running[(*at)->call.is_backup] == WORKERS_MAX ||
+                   ((*at)->is_long && api->long_running == WORKERS_MAX - 1)))
         at = &(*at)->next;
     if ((command = *at) == NULL)
         return NULL;
     *at = command->next;
     if (!*at)
         api->queue_end = at;
-    api->queued--;
+    api->queued[command->call.is_backup]--;
+    api->running[command->call.is_backup]++;
     api->long_running += command->is_long;
     return command;
 }
@@ -169,7 +173,7 @@ static void *run_worker(void *ctx)
         if (!command)
             break;
 
-        bool is_long = command->is_long;
+        const bool is_long = command->is_long, is_backup = command->call.is_backup;
         pthread_mutex_unlock(&api->lock);
         command->rc = check_access(command, &command->call.err);
         if (command->rc == BASE_OK)
@@ -177,7 +181,8 @@ static void *run_worker(void *ctx)
         net_loop_post(api->loop, &command->response_task);
 
         pthread_mutex_lock(&api->lock);
-        /* No signal is needed: this worker rechecks the queue for a waiting long command. */
+        /* No signal is needed: this worker rechecks the queue for a waiting command. */
+        api->running[is_backup]--;
         api->long_running -= is_long;
     }
 
@@ -204,17 +209,18 @@ static int queue_command(struct serveri_api *api, struct command *command, struc
     pthread_mutex_lock(&api->lock);
     if (api->stopping) {
         rc = base_err_set(err, BASE_E_CLOSED, "the node is stopping");
-    } else if (api->queued >= COMMANDS_MAX) {
+    } else if (api->queued[command->call.is_backup] >= COMMANDS_MAX) {
         rc = base_err_set(err, BASE_E_OVERLOADED,
                           "too many queued commands (limit %d); try again later", COMMANDS_MAX);
-    } else if (api->idle_workers <= api->queued && api->worker_count < WORKERS_MAX) {
+    } else if (api->idle_workers <= api->queued[0] + api->queued[1] &&
+               api->worker_count < BASE_COUNT(api->workers)) {
         rc = start_worker(api, err);
     }
 
     if (rc == BASE_OK) {
         *api->queue_end = command;
         api->queue_end = &command->next;
-        api->queued++;
+        api->queued[command->call.is_backup]++;
         api->unanswered++;
         pthread_cond_broadcast(&api->changed); /* not every worker may be able to take it */
     }
@@ -461,7 +467,7 @@ static bool stop_api(struct serveri_api *api)
     struct command *queue = api->queue;
     api->queue = NULL;
     api->queue_end = &api->queue;
-    api->queued = 0;
+    api->queued[0] = api->queued[1] = 0;
     pthread_cond_broadcast(&api->changed);
     pthread_mutex_unlock(&api->lock);
 
