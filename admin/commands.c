@@ -73,18 +73,20 @@ const struct admini_command admini_commands[] = {
      admini_tablestats,
      admini_show_tablestats},
     {{.name = "checkpoint",
-      .arguments = "begin|resume|write|renew|end ID [FLAG]",
+      .arguments = "STEP ID [FLAG]",
       .group = NODE_GROUP_MAINTENANCE,
       .summary = "Run one step of a backup on this node",
       .description =
           "A checkpoint is a copy of the node's data at one instant, made of hard links in "
           "checkpoints/ID under the data directory. `ringlet backup create` runs these steps for "
-          "you. `begin` fixes the instant, `write` creates the directory, and `end` removes it. A "
+          "you. `flush` writes the memtables, `begin` fixes the instant, `mark` does so only in "
+          "the commit log for `backup follow`, `resume` ends a hold, `write` creates the "
+          "directory, and `end` removes it. A "
           "checkpoint expires ten minutes after `write` or the last `renew`. `record` takes "
           "seconds since 1970 in place of ID, and records them as the time of the last backup. "
           "A second number is the interval in seconds at which further backups are expected.",
       .flags = NODE_COMMAND_FLAGS(
-          {"--hold", "With begin: delay writes until resume, for a second at most"},
+          {"--hold", "With begin or mark: delay writes until resume, for a second at most"},
           {"--backed-up", "With end: record this node's time as that of the last backup"}),
       .examples = "ringlet checkpoint begin nightly"},
      FOR_BACKUP | CHANGES_STATE | NEEDS_STORE | WRITES_ROOT,

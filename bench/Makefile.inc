@@ -9,6 +9,7 @@ EXTRA_DIST += \
 	bench/compare_transactions \
 	bench/conditions \
 	bench/dataframes \
+	bench/follow \
 	bench/instructions \
 	bench/joinbench \
 	bench/joins \

@@ -19,7 +19,7 @@ class Cluster(contextlib.ExitStack):
         super().__init__()
         seeds = ','.join(f'{host}:7000' for host in advertised or hosts)
         self.hosts, self.url = hosts, f'http://{seeds}'
-        self.program, self.clocks = program, [time.CLOCK_PROCESS_CPUTIME_ID]
+        self.program, self.clocks, self.pids = program, [time.CLOCK_PROCESS_CPUTIME_ID], []
         with contextlib.ExitStack() as stack:
             folder = self.folder = stack.enter_context(tempfile.TemporaryDirectory())
             for host in hosts:
@@ -28,6 +28,7 @@ class Cluster(contextlib.ExitStack):
                 node = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
                 stack.callback(node.terminate)
                 self.clocks.append(cpu_clock(node.pid))
+                self.pids.append(node.pid)
             deadline = time.monotonic() + START_TIMEOUT_S
             while any(output.count('\nUN') < len(hosts) for output in self.nodetool('status', check=False)):
                 assert time.monotonic() < deadline, 'the cluster did not start'

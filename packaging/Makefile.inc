@@ -21,6 +21,7 @@ debian_files = \
 	packaging/debian/ringlet.lintian-overrides \
 	packaging/debian/ringlet.postrm \
 	packaging/debian/ringlet.prerm \
+	packaging/debian/ringlet.ringlet-backup.service \
 	packaging/debian/ringlet.service \
 	packaging/debian/ringlet.sysusers \
 	packaging/debian/ringlet.triggers \

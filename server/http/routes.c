@@ -182,7 +182,7 @@ const struct serveri_route serveri_routes[] = {
      .is_long = true},
     {POST("/api/v1/checkpoint-file", BACKUP), .run = read_checkpoint_file,
      .content_type = "application/octet-stream"},
-    {POST("/api/v1/checkpoint-log", SUPERUSER), .run = read_checkpoint_log,
+    {POST("/api/v1/checkpoint-log", BACKUP), .run = read_checkpoint_log,
      .content_type = "application/octet-stream"},
     {.matches = has_api_prefix, .is_command = true, .is_forwardable = true, .run = run_command},
 };
