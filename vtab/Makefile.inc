@@ -32,6 +32,7 @@ libvtab_la_SOURCES = \
 	vtab/database/link.h \
 	vtab/database/pragmas.c \
 	vtab/database/scan.c \
+	vtab/database/timing.c \
 	vtab/database/vfs.c \
 	vtab/database/vfs.h \
 	vtab/database/wrapper.c \
@@ -100,6 +101,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/header.h \
 	vtab/sqlite/peek.c \
 	vtab/sqlite/peek.h \
+	vtab/sqlite/slow_line.c \
+	vtab/sqlite/slow_line.h \
 	vtab/sqlite/statement.c \
 	vtab/sqlite/statement.h \
 	vtab/sqlite/time.c \

@@ -157,6 +157,7 @@ int vtabi_open_main(struct vtabi_host *host, struct base_err *err)
     sqlite3_busy_timeout(host->db, BUSY_TIMEOUT_MS);
     BASE_TRY(vtabi_file_connect(vtabi_file_find(host->db, "main"), resolve_main, err));
     BASE_TRY(vtabi_partitioned_attach(host, err));
+    vtabi_profile_statements(host->db);
 
     /* SQLite's default of 2 MB holds hardly any index. This fails if the database is malformed. */
     (void)!vtabi_exec(host->db, NULL, "PRAGMA main.cache_size = -%d", PAGE_CACHE_KIB);

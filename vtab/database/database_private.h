@@ -27,10 +27,12 @@ struct vtabi_file {
         void *arg;
     } busy_handler;
     bool is_read_only;
-    bool is_past;             /* the URI has at= or commit= */
-    struct db_point point;    /* the number of that commit, once it has been found */
-    bool is_restricted;       /* see vtabi_file_restrict() */
-    struct db_client *client; /* NULL until the file is connected */
+    bool is_past;                  /* the URI has at= or commit= */
+    struct db_point point;         /* the number of that commit, once it has been found */
+    bool is_restricted;            /* see vtabi_file_restrict() */
+    struct db_client *client;      /* NULL until the file is connected */
+    struct db_store_config config; /* of `client`, which holds the reference to the node */
+    sqlite3_file *handle;          /* SQLite's, which owns this struct */
 
     int lock;                /* SQLITE_LOCK_* */
     bool was_refused;        /* the latest lock was RESERVED, and SQLite may try it again */
@@ -49,6 +51,10 @@ struct vtabi_file {
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
     unsigned error_count;
+
+    uint64_t began_ns;          /* monotonic: when SQLite asked for the SHARED lock */
+    unsigned timed_error_count; /* error_count before the statement that is being timed */
+    bool is_profiled; /* the profile callback has reported a statement of this transaction */
 };
 
 /* What SQLite allocates for a replicated database, and for a journal. Both are much smaller than
@@ -112,5 +118,11 @@ BASE_MUST int vtabi_check_default_locking_mode(sqlite3 *db, struct base_err *err
 /* Notes that SQLite has read a whole page, and announces the next ones if it is scanning. */
 void vtabi_scan_note_page(struct vtabi_scan *scan, struct db_connection *connection,
                           uint64_t offset, struct base_slice page);
+
+/* timing.c */
+
+/* Call these before the file takes its SHARED lock, and when that fails or is about to end. */
+void vtabi_timing_begin(struct vtabi_file *file);
+void vtabi_timing_end(struct vtabi_file *file);
 
 #endif

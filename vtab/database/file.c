@@ -154,6 +154,8 @@ int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struc
 
     /* In shared-cache mode, another connection may have connected the file. */
     const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
+    if (!file->client)
+        file->config = config;
     const int rc = file->client ? BASE_OK : db_client_open(&config, callbacks, &file->client, err);
     node_release(config.node);
     return rc;
@@ -340,6 +342,7 @@ bool vtabi_file_sleep(int microseconds)
  * waits for its turn first, because any commit until then would outdate the snapshot. */
 static int take_snapshot(struct vtabi_file *file, struct base_err *err)
 {
+    vtabi_timing_begin(file);
     file->is_retry = file->was_refused;
     file->was_refused = false;
     BASE_TRY(vtabi_file_ensure_connected(file, err));
@@ -422,6 +425,8 @@ static int file_lock(sqlite3_file *handle, int lock)
 
     /* No page has changed yet, so the codes on which applications act are safe here. */
     const int code = vtabi_file_report(file, rc == BASE_E_CONFLICT ? BASE_E_BUSY : rc, &err);
+    if (file->lock == SQLITE_LOCK_NONE)
+        vtabi_timing_end(file);
     if (rc == BASE_E_UNAUTHORIZED && lock > SQLITE_LOCK_SHARED)
         return last_code = vtabi_note_code(SQLITE_READONLY);
     if (rc == BASE_E_BUSY || rc == BASE_E_CONFLICT || rc == BASE_E_INTERRUPTED)
@@ -434,6 +439,8 @@ static int file_unlock(sqlite3_file *handle, int lock)
     struct vtabi_file *file = get_file(handle);
     if (file->lock > SQLITE_LOCK_SHARED)
         db_unlock(get_connection(file));
+    if (file->lock && lock == SQLITE_LOCK_NONE)
+        vtabi_timing_end(file);
     if (lock < file->lock)
         file->lock = lock;
     file->is_timing = false;
@@ -654,8 +661,10 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
     if (!(handle->file = sqlite3_malloc64(sizeof *handle->file)))
         return SQLITE_NOMEM;
 
-    *handle->file = (struct vtabi_file){
-        .path = name, .name = name, .is_read_only = flags & SQLITE_OPEN_READONLY};
+    *handle->file = (struct vtabi_file){.path = name,
+                                        .name = name,
+                                        .handle = &handle->base,
+                                        .is_read_only = flags & SQLITE_OPEN_READONLY};
     handle->base.pMethods = &methods; /* SQLite now calls xClose even after a failure */
     if (link)
         BASE_TRY(vtabi_vfs_add_link(handle->file, link));

@@ -56,6 +56,11 @@ struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
 BASE_MUST int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve,
                                  struct base_err *err);
 
+/* Installs the callback of sqlite3_profile(), which times the statements within the transactions of
+ * the main database. Call it only while `db` is being opened, before the application can have
+ * installed its own. */
+void vtabi_profile_statements(sqlite3 *db);
+
 /* Makes the file refuse the administrative pragmas from now on. */
 void vtabi_file_restrict(struct vtabi_file *file);
 
