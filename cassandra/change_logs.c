@@ -160,7 +160,9 @@ bool cassi_relay_statement(struct node_session *session, struct base_slice line,
     const struct cql_value value = {CQL_VALUE_SET, line};
     struct base_arena arena;
     struct base_reader rows;
-    if (!may_wait || !cassi_is_ringlet(session))
+
+    /* cassi_is_ringlet() reads the settings, for which most roles lack the permission. */
+    if (!may_wait || !(node_session_node(session)->backend->relay || cassi_is_ringlet(session)))
         return false;
 
     base_arena_init(&arena);

@@ -207,6 +207,8 @@ libnode_la_SOURCES = \
 	node/session/ddl.c \
 	node/session/ddl.h \
 	node/session/outcome.h \
+	node/session/claims.c \
+	node/session/claims.h \
 	node/session/estimates.c \
 	node/session/estimates.h \
 	node/session/overwrite.c \

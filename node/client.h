@@ -17,6 +17,7 @@
 
 #include "node/core/slow_log.h"
 #include "node/core/types.h"
+#include "node/session/claims.h"
 
 struct model_filter;
 struct model_index;

@@ -35,8 +35,8 @@ BASE_MUST int auth_audit_admit(struct auth_audit *audit, struct base_err *err);
 
 /* The sender of a request. The strings are untrusted. */
 struct auth_audit_client {
-    const char *via;     /* "native" or "http" */
-    const char *address; /* numeric and without a port */
+    const char *via;     /* "native", "http" or "internode" */
+    const char *address; /* numeric and without a port; for "internode", the client's HOST:PID */
     uint16_t port;       /* 0 if it is unknown */
     const char *role;    /* NULL if the client has not logged in as a role */
     bool has_secret;     /* it presented the node's token or the cluster secret */
@@ -58,6 +58,7 @@ struct auth_audit_statement {
 struct auth_audit_request {
     struct auth_audit_client client;
     bool is_prepare;
+    bool is_relayed; /* the statements only stand for the accesses of a relayed request */
     struct auth_audit_statement statement; /* unused in a BATCH */
     /* Only a BATCH has this function, which returns its statement `index`. */
     struct auth_audit_statement (*get_statement)(const void *ctx, size_t index);
@@ -83,6 +84,11 @@ void authi_audit_record_login(struct auth_audit *audit, const struct auth_audit_
 void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_audit_client *client,
                                    const struct model_table *table, bool trims, int rc,
                                    const struct base_err *err);
+
+/* Records an untrusted line of an SQL client if it is a claim (node/session/claims.h), and
+ * otherwise passes it to node_write_slow_line(). */
+void auth_log_client_line(struct node *node, const struct auth_audit_client *client,
+                          struct base_slice line);
 
 enum authi_audit_command_kind {
     AUTH_AUDIT_NODETOOL, /* an administrative command with its arguments */

@@ -25,6 +25,7 @@ struct authi_audit_record {
     struct base_slice text;         /* without secrets, and at most AUTHI_AUDIT_TEXT_MAX bytes */
     bool is_redacted, is_truncated; /* why `text` ends before the statement does */
     bool makes_superuser;           /* the option may be in the part of the text that was cut */
+    bool is_claimed;                /* the node has only the client's word for it */
     const char *batch_id;
     const char *outcome, *error, *message;
     const struct authi_audit_gap *gap;
@@ -59,6 +60,12 @@ bool authi_audit_record_passes(const struct authi_audit_record *record,
 /* Appends the record to `line` as JSON with a final newline. Returns NOMEM on failure. */
 BASE_MUST int authi_audit_record_format(const struct authi_audit_record *record, int64_t now_us,
                                         const char *node, struct base_buf *line);
+
+/* events.c */
+
+/* Records that the client reads or writes the replicated database of `keyspace`, as a summary. */
+void authi_audit_record_database(struct auth_audit *audit, const struct auth_audit_client *client,
+                                 struct base_slice keyspace, bool writes);
 
 /* queue.c */
 

@@ -1,7 +1,8 @@
-/* The audit records of logins, commands and requests that could not be read. */
+/* The audit records of logins, commands, databases and requests that could not be read. */
 #include "auth/audit/audit_private.h"
 #include "base/err.h"
 #include "model/schema/table.h"
+#include "node/client.h"
 
 static void append_if_wanted(struct auth_audit *audit, const struct authi_audit_record *record)
 {
@@ -45,6 +46,52 @@ void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_a
     if (rc != BASE_OK)
         authi_audit_record_set_outcome(&record, rc, err, false);
     append_if_wanted(audit, &record);
+}
+
+/* These records are few and say who had access, so they also count as AUTH. Any write of a database
+ * may change its schema as well as its rows. */
+static struct authi_audit_record describe_access(const struct auth_audit_client *client,
+                                                 enum node_claim_kind kind,
+                                                 struct base_slice keyspace)
+{
+    static const char *const types[NODE_CLAIM_KINDS] = {"READ_DATABASE",   "WRITE_DATABASE",
+                                                        "EXPORT_DATABASE", "RESTORE_DATABASE",
+                                                        "PURGE_DATABASE",  "RESTORE_BACKUP"};
+    const bool reads = kind == NODE_CLAIM_READ || kind == NODE_CLAIM_EXPORT;
+    return (struct authi_audit_record){.client = client,
+                                       .category = reads ? NODE_AUDIT_QUERY : NODE_AUDIT_DML,
+                                       .type = types[kind],
+                                       .keyspace = keyspace,
+                                       .outcome = "started",
+                                       .has_unknown_keyspace = !keyspace.len,
+                                       .other_categories = 1u << NODE_AUDIT_AUTH |
+                                                           (reads ? 0 : 1u << NODE_AUDIT_DDL),
+                                       .is_summary = kind <= NODE_CLAIM_WRITE};
+}
+
+void authi_audit_record_database(struct auth_audit *audit, const struct auth_audit_client *client,
+                                 struct base_slice keyspace, bool writes)
+{
+    const struct authi_audit_record record =
+        describe_access(client, writes ? NODE_CLAIM_WRITE : NODE_CLAIM_READ, keyspace);
+    append_if_wanted(audit, &record);
+}
+
+void auth_log_client_line(struct node *node, const struct auth_audit_client *client,
+                          struct base_slice line)
+{
+    struct node_claim claim;
+    if (!node_decode_claim(line, &claim)) {
+        node_write_slow_line(node, client->address, line);
+        return;
+    }
+
+    /* A role's claim must not take the place of the summary of what the node has seen itself. */
+    struct authi_audit_record record = describe_access(client, claim.kind, claim.keyspace);
+    record.is_summary &= client->has_secret;
+    record.is_claimed = record.is_expendable = true;
+    authi_audit_record_set_text(&record, claim.text, NODE_SLOW_LINE_MAX, false);
+    append_if_wanted(auth_audit_get(node), &record);
 }
 
 static bool starts_with(struct base_slice text, const char *prefix)

@@ -66,7 +66,7 @@ struct auth_audit {
     struct authi_audit_gap gap;
     uint64_t written, dropped, refused;
     /* The hashes of recent summaries. One that is displaced is merely recorded again. */
-    uint64_t summaries[256][4];
+    uint64_t summaries[2048][8];
 };
 
 /* The writer paces itself by real time, because its condition variable does. */

@@ -230,6 +230,7 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
     put_flag(&w, "redacted", record->is_redacted);
     put_flag(&w, "truncated", record->is_truncated);
     put_flag(&w, "makes_superuser", record->makes_superuser);
+    put_flag(&w, "claimed", record->is_claimed);
 
     put_text(&w, "batch_id", record->batch_id);
     put_text(&w, "outcome", record->outcome);

@@ -63,5 +63,14 @@ static void free_audit(struct node_cluster *cluster)
     node_service_set_state(cluster, &auth_audit_service, NULL);
 }
 
-const struct node_service auth_audit_service = {
-    .open = open_audit, .report_degraded = report_degraded, .free = free_audit};
+static void log_line(struct node_cluster *cluster, const char *process, struct base_slice line)
+{
+    const struct auth_audit_client client = {
+        .via = "internode", .address = process, .has_secret = true};
+    auth_log_client_line(cluster->node, &client, line);
+}
+
+const struct node_service auth_audit_service = {.log_line = log_line,
+                                                .open = open_audit,
+                                                .report_degraded = report_degraded,
+                                                .free = free_audit};

@@ -14,6 +14,7 @@
 #include "cql/auth/requirements.h"
 #include "cql/core/ast.h"
 #include "cql/cql.h"
+#include "model/schema/database.h"
 
 enum { TEXT_BUDGET = 1 << 20 };
 
@@ -211,6 +212,16 @@ static void record_statement(struct recorder *r, const struct auth_audit_stateme
 {
     struct authi_audit_record record = describe(r, s), probe = record;
     authi_audit_record_set_outcome(&probe, r->rc, NULL, false);
+
+    /* A failure has another category by now. The summary replaces the records of relayed reads,
+     * which say no more, and of which a lease causes several each second. */
+    const bool reads = probe.category == NODE_AUDIT_QUERY;
+    if ((reads || probe.category == NODE_AUDIT_DML) && model_is_database_table(record.table)) {
+        authi_audit_record_database(r->audit, record.client, record.keyspace, !reads);
+        if (reads && r->request->is_relayed && r->rc == BASE_OK)
+            return;
+    }
+
     if (!authi_audit_wants(r->audit, &probe))
         return;
     const bool is_child = r->heading.type != NULL;

@@ -43,7 +43,12 @@ static int open_store(void *restore, const char *staged_dir, struct node_session
     const struct cli_store *store = staged_dir ? &staged : &r->target;
     if (staged_dir)
         BASE_TRY(cli_store_parse(staged_dir, &staged, err));
-    return cli_store_open(store, r->job.options, out, err);
+    BASE_TRY(cli_store_open(store, r->job.options, out, err));
+
+    const struct node_claim claim = {NODE_CLAIM_RESTORE_BACKUP,
+                                     .text = base_slice_str(r->request.backup->id)};
+    node_send_claim(node_session_node(*out), &claim);
+    return BASE_OK;
 }
 
 /* The command. */

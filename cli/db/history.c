@@ -157,6 +157,16 @@ static int confirm(struct job *job, const char *outcome, struct base_err *err)
     return BASE_OK;
 }
 
+/* Tells the audit log what the command is about to do. */
+static void send_claim(const struct job *job, enum node_claim_kind kind)
+{
+    char text[64];
+    snprintf(text, sizeof text, "%scommit %" PRIu64, job->is_salvage ? "salvaged " : "",
+             job->chosen);
+    sqlite3_file_control(job->sql, "main", VTAB_FCNTL_SEND_CLAIM,
+                         &(struct node_claim){kind, .text = base_slice_str(text)});
+}
+
 /* Names the holder of the lock after about two seconds. */
 static bool wait_for_lock(void *db)
 {
@@ -285,6 +295,7 @@ static int run_status(struct job *job, struct base_err *err)
 
 static int write_file(struct job *job, const char *temporary, struct base_err *err)
 {
+    send_claim(job, NODE_CLAIM_EXPORT);
     BASE_TRY(copy_blocks(job, "exporting", err));
     if (fflush(job->file) != 0 || fsync(fileno(job->file)) != 0)
         return report_file_error(job, err);
@@ -370,6 +381,7 @@ static int run_restore(struct job *job, struct base_err *err)
     print(job, "The restore will undo these commits, and any that arrive before it:\n");
     BASE_TRY(list_commits(job, listed, job->chosen, err));
     BASE_TRY(confirm(job, "`ringlet db history` shows whether the restore has committed", err));
+    send_claim(job, NODE_CLAIM_RESTORE);
 
     /* The commit may have been purged while the user decided. */
     BASE_TRY(db_begin_at(job->past, (struct db_point){.sequence = job->chosen}, err));
@@ -447,6 +459,8 @@ static int salvage(struct job *job, uint64_t sequence, struct base_err *err)
     print(job, "That commit will become the present. The history and the remains of later commits "
                "will be deleted permanently.\n");
     BASE_TRY(confirm(job, "repeat the command to finish the salvage", err));
+    send_claim(job, NODE_CLAIM_RESTORE);
+    send_claim(job, NODE_CLAIM_PURGE);
     BASE_TRY(db_begin_salvage(job->db, job->past, &loss, err));
     BASE_TRY(copy_blocks(job, "salvaging", err));
     const int rc = db_purge(job->db, err);
@@ -494,6 +508,7 @@ static int run_purge(struct job *job, struct base_err *err)
     print(job, "The purge will permanently delete every state of the database but the present.\n"
                "Free pages can still hold deleted rows; to erase those too, run VACUUM first.\n");
     BASE_TRY(confirm(job, "repeat the command to finish the purge", err));
+    send_claim(job, NODE_CLAIM_PURGE);
     BASE_TRY(take_turn(job->db, err));
     BASE_TRY(db_purge(job->db, err));
     return show_commit(job, "oldest", db_get_sequence(job->db), err);

@@ -724,9 +724,11 @@ static void fill_repl_config(const struct node_cluster *cluster, struct repl_con
     config->slow_timeout_ns = s->slow_query_log_timeout_ns;
 }
 
-static void log_statement(void *cluster, const char *client, struct base_slice line)
+static void log_statement(void *ctx, const char *client, struct base_slice line)
 {
-    node_write_slow_line(((struct node_cluster *)cluster)->node, client, line);
+    struct node_cluster *cluster = ctx;
+    NODEI_EACH_SERVICE (cluster, service, log_line)
+        service->log_line(cluster, client, line);
 }
 
 void node_put_member_sizes(struct node_cluster *cluster, const struct node_size_filter *filter,

@@ -43,6 +43,8 @@ struct node_service {
     void (*repaired)(struct node_cluster *cluster, const struct repl_repair_report *report);
     /* Called when this node starts or finishes building a materialized view. */
     void (*view_built)(struct node_cluster *cluster, struct base_uuid view_id, bool built);
+    /* Called for each line in the report of a client over http://. Both texts are untrusted. */
+    void (*log_line)(struct node_cluster *cluster, const char *process, struct base_slice line);
     /* Adds the service's degraded states (base/health/degraded.h) to `report`. */
     void (*report_degraded)(struct node_cluster *cluster, struct base_degraded *report);
     /* Returns true while the service holds so many unsent responses that large reads must wait. */

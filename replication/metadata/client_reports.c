@@ -189,6 +189,10 @@ void repl_report_statement(struct repl *repl, struct base_slice line)
     base_buf_add_bytes(lines, line);
     if (base_buf_end_or_undo(lines, start) == BASE_OK)
         note_news(repl);
+
+    /* The line may be for the audit log, and the process may exit without closing. */
+    if (repli_timer_is_armed(&repl->client_reports->timer))
+        repli_timer_arm_after(repl, &repl->client_reports->timer, 0);
     repli_event_end(repl);
 }
 

@@ -23,8 +23,8 @@ struct repl_client {
  * The result is valid until the next event. */
 const struct repl_client *repl_next_client(const struct repl *repl, size_t *position);
 
-/* Copies a line of the slow-query log into the next report. The line is dropped if 64 KiB of lines
- * are already waiting. */
+/* Copies a line of the slow-query log into the next report, which is sent at once unless one is
+ * in flight. The line is dropped if 64 KiB of lines are already waiting. */
 void repl_report_statement(struct repl *repl, struct base_slice line);
 
 /* Has a size report or a failure passed to repl_ports.set_sizes. A member does so at once, from its

@@ -61,6 +61,7 @@ void serveri_audit_request(struct serveri_native_request *r, int rc, const struc
 
     struct auth_audit_request request = {
         .client = serveri_audit_describe_client(r->conn),
+        .is_relayed = r->is_relayed,
         .is_prepare = r->opcode == CQL_OPCODE_PREPARE,
         .statement = describe_statement(r->entry, r->prepared, r->text, r->keyspace),
         .get_statement = r->opcode == CQL_OPCODE_BATCH ? get_batch_statement : NULL,

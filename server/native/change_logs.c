@@ -205,13 +205,14 @@ static void relay_calls(struct serveri_native_request *r)
     count_finished_call(relay);
 }
 
-/* Writes a line of an SQL client to the slow-query log. */
+/* Writes a line of an SQL client to the slow-query log, or its claim to the audit log. */
 static void log_statement(struct serveri_native_request *r)
 {
+    const struct auth_audit_client client = serveri_audit_describe_client(r->conn);
     struct base_err err = {0};
     const int rc = auth_principal_check(r->client->principal, AUTH_RIGHTS_ORDINARY, &err);
     if (rc == BASE_OK && r->options.value_count == 1 && r->options.values[0].state == CQL_VALUE_SET)
-        node_write_slow_line(r->client->node, r->conn->client.address, r->options.values[0].bytes);
+        auth_log_client_line(r->client->node, &client, r->options.values[0].bytes);
 
     r->schema = node_schema(r->client->node);
     r->is_audited = true; /* the statement's own requests have been */

@@ -51,6 +51,7 @@ struct vtabi_file {
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
     unsigned error_count;
+    int64_t claimed_minutes[2]; /* since 1970, of the latest claims of a read and of a write */
 
     uint64_t began_ns;          /* monotonic: when SQLite asked for the SHARED lock */
     unsigned timed_error_count; /* error_count before the statement that is being timed */

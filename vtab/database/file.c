@@ -400,6 +400,22 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
     return rc;
 }
 
+static void send_claim(const struct vtabi_file *file, struct node_claim *claim)
+{
+    claim->keyspace = base_slice_str(file->config.keyspace);
+    if (file->client)
+        node_send_claim(file->config.node, claim);
+}
+
+/* Tells the audit log of the first read and the first write in each minute. */
+static void claim_access(struct vtabi_file *file, bool writes)
+{
+    const int64_t minute = node_wall_us() / 60000000;
+    if (file->claimed_minutes[writes] != minute)
+        send_claim(file, &(struct node_claim){.kind = writes ? NODE_CLAIM_WRITE : NODE_CLAIM_READ});
+    file->claimed_minutes[writes] = minute;
+}
+
 static int file_lock(sqlite3_file *handle, int lock)
 {
     struct vtabi_file *file = get_file(handle);
@@ -419,6 +435,7 @@ static int file_lock(sqlite3_file *handle, int lock)
         if (file->is_retry) /* the earlier BUSY must not explain a later error */
             vtabi_note_code(SQLITE_OK);
         file->lock = lock;
+        claim_access(file, lock > SQLITE_LOCK_SHARED);
         return SQLITE_OK;
     }
     file->is_timing = false;
@@ -545,6 +562,9 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
         return SQLITE_OK;
     case VTAB_FCNTL_GET_CONNECTION:
         *(struct db_connection **)arg = file->client ? get_connection(file) : NULL;
+        return SQLITE_OK;
+    case VTAB_FCNTL_SEND_CLAIM:
+        send_claim(file, arg);
         return SQLITE_OK;
     case SQLITE_FCNTL_PDB:
         file->db = arg;
