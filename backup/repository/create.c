@@ -334,7 +334,8 @@ static void *run_worker(void *ctx)
 {
     struct worker *w = ctx;
     struct copier *c = w->copier;
-    node_thread_lower_priority(WORKER_NICENESS); /* the source may run on this machine */
+    if (!c->copy->is_urgent)
+        node_thread_lower_priority(WORKER_NICENESS); /* the source may run on this machine */
 
     for (size_t i; !c->has_failed && (i = c->next_transfer++) < c->transfer_count;) {
         const struct transfer *t = &c->transfers[i];

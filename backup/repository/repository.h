@@ -200,7 +200,8 @@ struct backup_copy {
     int (*check)(void *ctx, struct backup_objects *store, struct base_err *err);
     void *ctx;
     struct backup_meter *meter;
-    bool is_full; /* also replace the files that the repository already has */
+    bool is_full;   /* also replace the files that the repository already has */
+    bool is_urgent; /* the workers keep the normal priority */
 
     uint64_t sent_bytes, reused_bytes; /* results; their sum is the size of the backup */
 };

@@ -93,7 +93,7 @@ static void *save_base(void *follower)
     return NULL;
 }
 
-static void begin_base(struct follower *f)
+static void begin_base(struct follower *f, bool is_urgent)
 {
     struct base_err err = {0};
     if (f->has_thread)
@@ -103,10 +103,11 @@ static void begin_base(struct follower *f)
     for (size_t i = 0; i < f->streams.count; i++)
         f->streams.items[i].continues_next = true;
 
+    const int rc = backupi_source_clone(f->source, &f->saver, &err);
+    f->saver.is_urgent = is_urgent;
     f->is_saving = true;
-    f->has_thread =
-        backupi_source_clone(f->source, &f->saver, &err) == BASE_OK &&
-        node_thread_start(&f->thread, "ringlet-backup", STACK_SIZE, save_base, f, &err) == BASE_OK;
+    f->has_thread = rc == BASE_OK && node_thread_start(&f->thread, "ringlet-backup", STACK_SIZE,
+                                                       save_base, f, &err) == BASE_OK;
     if (!f->has_thread) {
         f->options->notify("warning: cannot begin a base backup: %s", err.text);
         backup_source_close(&f->saver);
@@ -238,7 +239,7 @@ static int run_rounds(struct follower *f, struct base_err *err)
 
         report_round(f, rc, err);
         if (is_base_due(f, rc == BASE_OK))
-            begin_base(f);
+            begin_base(f, rc != BASE_OK);
         if (rc == BASE_OK)
             backupi_source_record(f->source, (unsigned)((interval_ns + SECOND_NS - 1) / SECOND_NS));
 

@@ -43,6 +43,7 @@ struct backup_source {
     struct backup_set *backup; /* these two are the results of backup_source_save() */
     struct backup_copy copy;
     bool takes_marks;    /* its checkpoints are marks in the commit logs, and have no files */
+    bool is_urgent;      /* a follower stores no points until this backup is complete */
     uint64_t renewed_ns; /* when the checkpoints' leases last began */
     struct backupi_connections *connections;
 };

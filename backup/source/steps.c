@@ -300,7 +300,8 @@ int backup_source_save(struct backup_source *s, struct backup_objects *dest,
                                    .check = s->check ? check_backup : NULL,
                                    .ctx = s,
                                    .meter = s->meter,
-                                   .is_full = is_full};
+                                   .is_full = is_full,
+                                   .is_urgent = s->is_urgent};
 
     int rc = take_checkpoints(s, dest, err);
     if (rc == BASE_OK) {
