@@ -48,7 +48,7 @@ static const struct help {
      "how far this node's clock is ahead of the cluster's (the median of the members' clocks)"},
     {"columnar_rows_read_total",
      "rows that scans in this process have read by column instead of one by one"},
-    {"commitlog_bytes", "size of live commit-log segments"},
+    {"commitlog_bytes", "size of the commit log, including what a continuous backup still needs"},
     {"commitlog_records_total", "records written to the commit log"},
     {"commitlog_segments", "commit-log segments in use"},
     {"commitlog_syncs_total", "syncs of the commit log"},

@@ -631,7 +631,7 @@ uint64_t lsmi_log_size(struct lsmi_log *log)
 
 void lsmi_log_get_stats(struct lsmi_log *log, struct lsmi_log_stats *stats)
 {
-    *stats = (struct lsmi_log_stats){.size_bytes = log->size_bytes,
+    *stats = (struct lsmi_log_stats){.size_bytes = log->size_bytes + log->retained_bytes,
                                      .segment_count = log->segment_count,
                                      .syncs = log->syncs,
                                      .records = log->records,

@@ -67,7 +67,8 @@ struct lsmi_log {
     /* Log shipping (shipping.c). */
     _Atomic uint64_t shipping_id;  /* 0 unless the log is shipped */
     struct lsmi_segment *retained; /* the discarded segments that are kept for it, oldest first */
-    uint64_t retained_bytes, retained_bytes_max;
+    _Atomic uint64_t retained_bytes;
+    uint64_t retained_bytes_max;
     uint64_t retained_from; /* readers need nothing before this position */
     uint64_t needed_lately; /* the least position that one has needed since the last expiry, or 0 */
     unsigned idle_count;    /* consecutive expiries without a reader */
