@@ -695,10 +695,12 @@ int lsm_log_copy_replay(const struct lsm_log_copy *copy, struct lsm_store *store
 /* Estimates how many bytes of the commit log a restart would replay. */
 static uint64_t estimate_replay_size(struct lsm_store *store)
 {
+    pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
     uint64_t position = lsmi_store_position(store),
              low = lsmi_find_oldest_needed_position(store, NULL, NULL);
     lsmi_unlock_exclusive(store);
+    pthread_mutex_unlock(&store->manifest_lock);
 
     const uint64_t segments = (position >> 32) - (low >> 32);
     return segments ? lsmi_log_size(store->log) + segments * SEGMENT_REPLAY_COST : position - low;

@@ -753,7 +753,8 @@ void lsmi_flush_for_space(struct lsm_store *store);
  * memtable is flushed. */
 void lsmi_flush_randomize_threshold(struct lsm_store *store);
 /* Returns the lowest commit log position that an unflushed memtable needs, ignoring the memtable
- * `except` and the table `gone` (both may be NULL). The caller holds switch_lock exclusively. */
+ * `except` and the table `gone` (both may be NULL). The caller holds manifest_lock, and
+ * switch_lock exclusively. */
 uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
                                           const struct lsmi_memtable *except,
                                           const struct lsm_table *gone);

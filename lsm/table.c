@@ -601,7 +601,11 @@ static int commit_truncation(struct lsm_table *table, const struct lsmi_version 
     lsmi_edit_unfence(&edit, &store->manifest, table->id);
     for (size_t i = 0; i < version->sstable_count; i++)
         lsmi_edit_remove(&edit, version->sstables[i]->info.id);
-    return lsmi_edit_commit(&edit, &store->manifest, NULL, err);
+
+    const int rc = lsmi_edit_commit(&edit, &store->manifest, NULL, err);
+    if (rc != BASE_OK) /* the shipped log has a truncation that did not happen */
+        (void)!lsmi_log_set_shipping(store->log, false, NULL);
+    return rc;
 }
 
 /* Disables or enables memtable switches. They are disabled while a truncation's edit is being

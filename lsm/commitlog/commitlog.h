@@ -105,6 +105,8 @@ void lsmi_log_discard(struct lsmi_log *log, uint64_t low);
 /* Durably starts or stops shipping. Calls must not overlap. */
 BASE_MUST int lsmi_log_set_shipping(struct lsmi_log *log, bool is_shipping, struct base_err *err);
 bool lsmi_log_is_shipping(struct lsmi_log *log); /* takes no lock */
+/* Returns the position before which the log is durable. */
+uint64_t lsmi_log_get_synced(struct lsmi_log *log);
 /* Appends a record of a kind that replay ignores, and sets *out to its start. Fails like
  * lsmi_log_append(). */
 BASE_MUST int lsmi_log_append_note(struct lsmi_log *log, uint32_t kind, struct base_slice payload,

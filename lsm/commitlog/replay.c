@@ -470,22 +470,20 @@ static int add_listed_segment(struct lsmi_log *log, const char *name, struct bas
     return BASE_OK;
 }
 
-/* Retains the segments before `low` of a log that is shipped. */
-static void retain_obsolete_segments(struct lsmi_log *log)
-{
-    struct replay r = {.log = log};
-    while (log->shipping_id && log->oldest && log->oldest->id < log->low >> 32 &&
-           segment_open(&r, log->oldest, NULL) == BASE_OK)
-        lsmi_log_retain_oldest(log);
-    lsmi_record_file_fini(&r.file);
-}
-
 /* Removes the segments before `low`, which remain after a crash between discarding and deleting
- * them. */
+ * them. A log that is shipped retains those that have a valid header. */
 static int remove_obsolete_segments(struct lsmi_log *log, struct base_err *err)
 {
     while (log->oldest && log->oldest->id < log->low >> 32) {
         struct lsmi_segment *segment = log->oldest;
+        struct replay r = {.log = log};
+        const bool is_retained = log->shipping_id && segment_open(&r, segment, NULL) == BASE_OK;
+        lsmi_record_file_fini(&r.file);
+        if (is_retained) {
+            lsmi_log_retain_oldest(log);
+            continue;
+        }
+
         if (!log->read_only)
             BASE_TRY(lsmi_segment_remove(log, segment->id, err));
         log->oldest = segment->next;
@@ -531,7 +529,6 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
                  : add_listed_segment(log, name, err);
     base_listing_fini(&files);
 
-    retain_obsolete_segments(log);
     if (rc == BASE_OK)
         rc = remove_obsolete_segments(log, err);
 

@@ -72,6 +72,14 @@ bool lsmi_log_is_shipping(struct lsmi_log *log)
     return log->shipping_id != 0;
 }
 
+uint64_t lsmi_log_get_synced(struct lsmi_log *log)
+{
+    pthread_mutex_lock(&log->lock);
+    const uint64_t synced = log->synced;
+    pthread_mutex_unlock(&log->lock);
+    return synced;
+}
+
 unsigned lsmi_log_expire_shipped(struct lsmi_log *log)
 {
     pthread_mutex_lock(&log->lock);

@@ -93,6 +93,14 @@ uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
                                           const struct lsm_table *except_table)
 {
     uint64_t low = lsmi_store_position(store);
+
+    /* Recovery does not examine the log before this position, so a power cut would leave a gap in a
+     * shipped log if any of that part were unsynced. */
+    if (store->replayed && lsmi_log_is_shipping(store->log)) {
+        const uint64_t synced = lsmi_log_get_synced(store->log);
+        low = synced > store->manifest.log_low ? synced : store->manifest.log_low;
+    }
+
     BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
         if (table == except_table)
             continue;

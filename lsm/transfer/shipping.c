@@ -87,9 +87,13 @@ int lsm_shipping_read(struct lsm_store *store, struct lsm_log_cursor *cursor, ui
                       uint64_t needed, struct base_buf *out, struct base_err *err)
 {
     struct base_buf changes = {.len_max = FRAME_SIZE_MAX};
-    int rc = lsmi_log_read_shipped(store->log, cursor, upto, needed, FRAME_SIZE, &changes, err);
+    struct lsm_log_cursor next = *cursor;
+    int rc = lsmi_log_read_shipped(store->log, &next, upto, needed, FRAME_SIZE, &changes, err);
     if (rc == BASE_OK && changes.len > 0)
         rc = base_err_explain(err, put_frame(out, base_buf_view(&changes)), "compress the log");
+    if (rc == BASE_OK)
+        *cursor = next;
+
     base_buf_fini(&changes);
     return rc;
 }

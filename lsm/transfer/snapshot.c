@@ -7,6 +7,8 @@
 #include "lsm/core/snapshot.h"
 
 #include "base/fs.h"
+#include "lsm/commitlog/commitlog.h"
+#include "lsm/core/shipping.h"
 #include "lsm/index/index.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/format.h"
@@ -246,6 +248,11 @@ static int write_manifest(const struct saver *s)
 int lsm_snapshot_save_store(struct lsm_snapshot *snapshot, const struct lsm_snapshot_target *target,
                             struct base_err *err)
 {
+    /* A shipped log must continue the snapshot. After a power cut, an unsynced one could lack some
+     * of the snapshot's writes, and give their positions to others. */
+    if (lsmi_log_is_shipping(snapshot->store->log) && lsm_sync(snapshot->store, NULL) != BASE_OK)
+        BASE_TRY(lsm_shipping_stop(snapshot->store, err));
+
     struct base_fs *fs = snapshot->store->options.fs;
     struct base_buf edit;
     const struct saver s = {snapshot->store, target, &edit, err};

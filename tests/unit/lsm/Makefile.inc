@@ -20,6 +20,7 @@ c_tests += \
 	tests/unit/lsm/overwrite_test \
 	tests/unit/lsm/read_snapshot_test \
 	tests/unit/lsm/repaired_test \
+	tests/unit/lsm/shipping_test \
 	tests/unit/lsm/skipping_test \
 	tests/unit/lsm/snapshot_test \
 	tests/unit/lsm/sstable/block_cache_test \
