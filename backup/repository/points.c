@@ -45,6 +45,13 @@ int backup_write_point(struct backup_objects *store, const struct backup_set *ba
     if (offset_ms > OFFSET_MAX_MS)
         return base_err_set(err, BASE_E_UNAVAILABLE, "backup %s is too old to continue", base->id);
 
+    /* A follower that is behind still ships pieces that the base covers. Prune removes those. */
+    for (struct backup_node *node = point->nodes; node < point->nodes + point->node_count; node++) {
+        const uint64_t covered = backup_find_node(base, node->host_id)->log_position;
+        for (; node->file_count && backup_get_log_end(node->files->path) <= covered; node->files++)
+            node->file_count--;
+    }
+
     point->taken_us = base->taken_us + 1000 * offset_ms;
     snprintf(point->id, sizeof point->id, "%.24s" BACKUPI_POINT_INFIX "%010" PRId64, base->id,
              offset_ms);

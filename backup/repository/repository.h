@@ -227,7 +227,8 @@ BASE_MUST int backup_write_log(struct backup_objects *store, struct base_uuid ho
 /* Returns the `end` of the piece with this path or key. */
 uint64_t backup_get_log_end(const char *path);
 /* Gives a point its ID and stores its manifest. Its nodes must be in `base`, and list only their
- * logs. Returns UNAVAILABLE if it needs a newer base. */
+ * logs, of which it drops those that the base covers. Returns UNAVAILABLE if it needs a newer
+ * base. */
 BASE_MUST int backup_write_point(struct backup_objects *store, const struct backup_set *base,
                                  struct backup_set *point, struct base_err *err);
 

@@ -28,7 +28,7 @@
 
 enum { FILE_SIZE = 1000, CATALOG_SIZE = 10 };
 
-static char dir[64];
+static char dir[256];
 static struct base_err err;
 static struct backup_objects *real;
 
@@ -104,7 +104,8 @@ static char last_id[BACKUP_ID_SIZE];
 
 static void setup(void)
 {
-    strcpy(dir, "/tmp/ringlet-backup-test-XXXXXX");
+    const char *tmp = getenv("TMPDIR");
+    snprintf(dir, sizeof dir, "%s/ringlet-backup-test-XXXXXX", tmp ? tmp : "/tmp");
     ck_assert(mkdtemp(dir));
     OK(backup_objects_open(dir, false, NULL, &real, &err));
     steps_left = -1;
@@ -247,7 +248,7 @@ static int keep_one(void)
 /* Prunes, and checks that nothing is left but one backup. */
 static void check_cleanup(void)
 {
-    char partial[128];
+    char partial[512];
     OK(keep_one());
     ck_assert_uint_eq(verify(0), 1);
     ck_assert_uint_eq(count_objects("files/"), 5);
@@ -358,7 +359,7 @@ TEST(prune_keeps_the_last_backup_of_each_source)
 /* Release 0.3.0 could give the greatest ID to an older backup. */
 TEST(prune_keeps_the_backup_that_was_stored_last)
 {
-    char path[256];
+    char path[512];
     OK(create("/a", 1, false));
     OK(create("/a", 2, false));
     snprintf(path, sizeof path, "%s/backups/%s.json", dir, last_id);
@@ -370,7 +371,7 @@ TEST(prune_keeps_the_backup_that_was_stored_last)
 TEST(prune_excludes_everything_else)
 {
     static const char remote[] = "locks/prune.0123456789abcdef.999999999.0";
-    char path[128];
+    char path[512];
     struct backup_lock *lock;
     OK(backup_lock_acquire(real, BACKUP_LOCK_CREATE, &lock, &err));
     OK(create("/a", 1, false));
@@ -383,6 +384,233 @@ TEST(prune_excludes_everything_else)
     snprintf(path, sizeof path, "%s/%s", dir, remote);
     ck_assert_int_eq(utimensat(AT_FDCWD, path, (struct timespec[2]){{1, 0}, {1, 0}}, 0), 0);
     check_cleanup();
+}
+
+/* Points. Times are in seconds from a midnight in the past, and also serve as log positions. */
+
+enum { HOUR = 3600, DAY = 24 * HOUR };
+
+static int64_t get_time_us(int time_s)
+{
+    return (INT64_C(19000) * DAY + time_s) * 1000000;
+}
+
+static struct backup_set *describe(const char *source, int time_s)
+{
+    char text[512];
+    struct backup_set *backup;
+    snprintf(text, sizeof text,
+             "{\"cluster_name\":\"c\",\"host_id\":\"" HOST "\",\"taken_us\":1,\"epoch\":0,"
+             "\"schema\":\"010000\",\"log_position\":%d,\"log_check\":\"0000000000000001\"}",
+             time_s);
+    OK(backup_new(real, source, &backup, &err));
+    OK(backup_add_node(backup, "node", base_slice_str(text), &err));
+    backup->taken_us = get_time_us(time_s);
+    backup->is_followed = true;
+    return backup;
+}
+
+/* Stores a base, and up to three points at intervals of ten seconds. Their first piece of log ends
+ * where the base does, as it may if a follower ships it after it has adopted the base. */
+static void follow(const char *source, int time_s, int point_count)
+{
+    struct backup_set *base = describe(source, time_s);
+    struct backup_log logs[4];
+    struct backup_file files[4];
+    OK(backupi_put_manifest(real, NULL, base, &err));
+    memcpy(last_id, base->id, sizeof last_id);
+
+    for (int i = 0; point_count > 0 && i <= point_count; i++) {
+        struct backup_set *point = describe(source, time_s + 10 * i);
+        struct backup_node *node = point->nodes;
+        OK(backup_write_log(real, node->host_id, node->log_position, BASE_SLICE_LIT("log"),
+                            &logs[i], &err));
+        files[i] = (struct backup_file){logs[i].path, NULL, logs[i].size_bytes, logs[i].checksum};
+        node->files = files;
+        node->file_count = (size_t)i + 1;
+        if (i > 0)
+            OK(backup_write_point(real, base, point, &err));
+        backup_free(point);
+    }
+    backup_free(base);
+}
+
+static int apply_retention(void)
+{
+    static const struct backup_retention retention = {HOUR, 2 * DAY, 7 * DAY};
+    struct backup_set *newest;
+    BASE_TRY(backup_load(real, last_id, &newest, &err));
+    const int rc = PRUNE(.retention = &retention, .newest = newest);
+    backup_free(newest);
+    return rc;
+}
+
+/* Checks that every point has its base and its logs, and returns their number. */
+static size_t check_points(void)
+{
+    struct backupi_listing listing;
+    OK(backupi_listing_read(&listing, real, BACKUPI_POINTS_PREFIX, &err));
+    const size_t count = listing.count;
+
+    for (size_t i = 0; i < count; i++) {
+        char id[BACKUP_ID_SIZE], base_id[BACKUP_ID_SIZE];
+        struct backup_set *p;
+        ck_assert(backupi_parse_point_key(listing.objects[i].key, id, base_id));
+        OK(backup_load(real, id, &p, &err));
+        ck_assert_uint_ge(10 * p->nodes->log_count,
+                          p->nodes->log_position - p->base->nodes->log_position);
+        for (size_t k = 0; k < p->nodes->file_count; k++)
+            OK(backup_fetch(real, p, p->nodes, &p->nodes->files[k], NULL, NULL, &err));
+        backup_free(p);
+    }
+    backupi_listing_fini(&listing);
+    return count;
+}
+
+static void check_choice(int64_t at_us, const struct backup_set *of, int expected_s)
+{
+    struct backup_set *backup;
+    OK(backup_load_at(real, at_us, of, &backup, &err));
+    ck_assert_int_eq(backup->taken_us, get_time_us(expected_s));
+    backup_free(backup);
+}
+
+TEST(retention_thins_out_backups_over_weeks)
+{
+    enum { DAILY = 60, HOURLY = 5 * HOUR, OTHER = HOURLY + 900 };
+    OK(create("/a", 1, false)); /* retention spares this backup and the next */
+    follow("/b", 1, 0);
+
+    for (int day = 0; day < 15; day++) {
+        follow("/a", day * DAY + DAILY, 1);
+        follow("/a", day * DAY + HOURLY, 1);
+        follow("/a", day * DAY + OTHER, 1);
+        OK(apply_retention());
+        ck_assert_uint_eq(check_points(), 2);
+    }
+
+    struct backup_set *of = describe("/a", 0);
+    for (int day = 8; day < 15; day++)
+        check_choice(get_time_us(day * DAY + DAILY + 10), of, day * DAY + DAILY);
+    check_choice(get_time_us(13 * DAY + HOURLY + 10), of, 13 * DAY + HOURLY);
+    check_choice(get_time_us(14 * DAY + HOURLY + 10), of, 14 * DAY + HOURLY + 10);
+    ck_assert_uint_eq(count_objects("backups/"), 2 + 7 + 2 + 1);
+
+    /* The last points stay at any age. */
+    follow("/a", 40 * DAY, 0);
+    OK(apply_retention());
+    ck_assert_uint_eq(check_points(), 1);
+    ck_assert_uint_eq(count_objects("backups/"), 2 + 2);
+    backup_free(of);
+}
+
+TEST(prune_with_points_can_be_killed_at_every_step)
+{
+    int step = 0;
+    for (bool is_killed = true; is_killed; step++) {
+        follow("/a", 60, 2);  /* loses its points */
+        follow("/a", 900, 1); /* is removed */
+        follow("/a", DAY, 2);
+        is_killed = run_and_kill(step, apply_retention);
+        check_points();
+
+        OK(apply_retention());
+        ck_assert_uint_eq(check_points(), 2);
+        ck_assert_uint_eq(count_objects("backups/"), 2);
+        ck_assert_uint_eq(count_objects("logs/"), 2);
+        teardown();
+        setup();
+    }
+    ck_assert_int_gt(step, 10);
+}
+
+TEST(a_time_selects_the_last_state_up_to_it)
+{
+    struct backup_set *backup, *of = describe("/a", 0);
+    EXPECT(BASE_E_NOTFOUND, backup_load_at(real, BACKUP_NEWEST, NULL, &backup, &err));
+    follow("/a", 100, 3);
+    follow("/a", 125, 1); /* the points of the first base continue during its upload */
+    check_choice(BACKUP_NEWEST, NULL, 135);
+    check_choice(get_time_us(110) - 1, NULL, 100);
+    check_choice(get_time_us(110), NULL, 110);
+    check_choice(get_time_us(129), NULL, 125);
+    check_choice(get_time_us(134), NULL, 130);
+    check_choice(get_time_us(150), NULL, 135);
+
+    follow("/a", 300, 0);
+    check_choice(BACKUP_NEWEST, NULL, 300);
+    check_choice(BACKUP_NEWEST, of, 135);
+    EXPECT(BASE_E_NOTFOUND, backup_load_at(real, get_time_us(99), NULL, &backup, &err));
+    EXPECT(BASE_E_NOTFOUND, backup_load_at(real, get_time_us(150) + 1, NULL, &backup, &err));
+    SAYS("earlier: 2022-01-08T00:02:15.000Z, later: 2022-01-08T00:05:00.000Z");
+
+    follow("/b", 101, 1);
+    EXPECT(BASE_E_INVALID, backup_load_at(real, get_time_us(112), NULL, &backup, &err));
+    check_choice(get_time_us(112), of, 110);
+    backup_free(of);
+}
+
+/* Encryption. */
+
+static int append_bytes(void *buf, struct base_slice bytes, struct base_err *e)
+{
+    (void)e;
+    return base_buf_put_slice(buf, bytes);
+}
+
+/* Stores the first `len` bytes of `sealed` as an object, and reads it back as `plain`. */
+static int unseal(const char *key, const struct base_buf *sealed, size_t len,
+                  struct base_slice plain)
+{
+    struct base_buf out = {.len_max = SIZE_MAX};
+    OK(backup_objects_put_bytes(real, key, base_slice(sealed->data, len), &err));
+    const int rc = backupi_get_sealed(real, key, plain.len, append_bytes, &out, &err);
+    if (rc == BASE_OK && real->keys->can_decrypt)
+        ck_assert(base_slice_equal(base_buf_view(&out), plain));
+    base_buf_fini(&out);
+    return rc;
+}
+
+TEST_LOOP(sealed_objects_are_authenticated_at_every_size, 0, 5)
+{
+    static const size_t sizes[] = {0, 1, 65535, 65536, 65537};
+    static uint8_t bytes[65537];
+    struct backup_keys keys[2] = {0}; /* of the job and of a restore */
+    char path[512];
+    snprintf(path, sizeof path, "%s/k", dir);
+    OK(backup_keys_generate(path, &err));
+    for (size_t i = 0; i < 2; i++) {
+        snprintf(path, sizeof path, "%s/k.%s", dir, i ? "key" : "sign");
+        OK(backup_keys_load(&keys[i], i ? BACKUP_KEY_IDENTITY : BACKUP_KEY_SIGNING, path, &err));
+    }
+    for (size_t i = 0; i < sizeof bytes; i++)
+        bytes[i] = (uint8_t)(1 + i % 251);
+
+    struct base_slice plain = base_slice(bytes, sizes[_i]), rest = plain;
+    const struct backup_object_input input = {plain.len, backupi_read_from_slice, &rest};
+    struct base_buf sealed = {.len_max = SIZE_MAX};
+    real->keys = keys;
+    OK(backupi_put_sealed(real, "a", &input, &err));
+    OK(real->ops->get(real, "a", append_bytes, &sealed, &err));
+    const size_t len = sealed.len;
+    ck_assert_uint_eq(len, backupi_get_sealed_size(plain.len));
+    ck_assert(!memmem(sealed.data, len, bytes, 16));
+    OK(base_buf_put_u8(&sealed, 0));
+
+    for (; real->keys < keys + 2; real->keys++) {
+        const size_t offsets[] = {0, len / 2, len - BACKUP_SIGNATURE_SIZE, len - 1};
+        OK(unseal("a", &sealed, len, plain));
+        EXPECT(BASE_E_CORRUPT, unseal("b", &sealed, len, plain));
+        EXPECT(BASE_E_CORRUPT, unseal("a", &sealed, len + 1, plain));
+        for (size_t i = 0; i < BASE_COUNT(offsets); i++) {
+            EXPECT(BASE_E_CORRUPT, unseal("a", &sealed, offsets[i], plain));
+            sealed.data[offsets[i]] ^= 1;
+            EXPECT(BASE_E_CORRUPT, unseal("a", &sealed, len, plain));
+            sealed.data[offsets[i]] ^= 1;
+        }
+    }
+    real->keys = NULL;
+    base_buf_fini(&sealed);
 }
 
 /* Manifests. */
