@@ -217,7 +217,14 @@ static int remove_object(struct backup_objects *store, const char *key, struct b
     BASE_TRY(get_path(store, key, path, err));
     if (unlink(path) != 0)
         return errno == ENOENT ? BASE_OK : base_err_errno(err, "remove", path);
-    return backupi_sync_parent(path, err);
+    BASE_TRY(backupi_sync_parent(path, err));
+
+    /* An emptied subdirectory goes too. The top ones stay, so that a full disk can still be
+     * locked. */
+    *strrchr(path, '/') = 0;
+    if (strchr(key, '/') != strrchr(key, '/'))
+        (void)rmdir(path);
+    return BASE_OK;
 }
 
 /* The directory itself stays, because a full disk might have no room to create it again. */

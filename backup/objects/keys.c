@@ -1,4 +1,5 @@
-/* Key files (keys.h). Each is one line: its kind, both public keys, and its secret if it has one. */
+/* Key files (keys.h). Each is one line: its kind, both public keys, and its secret if it has
+ * one. */
 #include "backup/objects/keys.h"
 
 #include <fcntl.h>

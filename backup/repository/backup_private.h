@@ -12,7 +12,6 @@
 #define BACKUPI_POINTS_PREFIX "points/"
 #define BACKUPI_POINT_INFIX "-p"
 enum {
-    BACKUPI_SKEW_MAX_S = 600, /* by which a clock may be ahead of the store's */
     BACKUPI_STACK_SIZE = 2 << 20,
     BACKUPI_KEY_SIZE = BACKUP_OBJECTS_KEY_LEN_MAX + 1,
     BACKUPI_MANIFEST_SIZE_MAX = 256 << 20, /* about two million files */
@@ -70,8 +69,8 @@ BASE_MUST int backupi_manifest_encode(const struct backup_keys *keys, const stru
                                       const struct backup_set *backup, struct base_buf *out);
 BASE_MUST int backupi_put_manifest(struct backup_objects *store, const struct backup_set *base,
                                    const struct backup_set *backup, struct base_err *err);
-/* Fills a backup that has only its ID, its base if it is a point, and an initialized arena. `keys` may be NULL.
- * Returns CORRUPT, VERSION, CONDITION or NOMEM. */
+/* Fills a backup that has only its ID, its base if it is a point, and an initialized arena. `keys`
+ * may be NULL. Returns CORRUPT, VERSION, CONDITION or NOMEM. */
 BASE_MUST int backupi_manifest_decode(struct base_slice text, const struct backup_keys *keys,
                                       struct backup_set *backup, struct base_err *err);
 /* Decodes the description of a checkpoint into `node`, and into the backup's cluster name,

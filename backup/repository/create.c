@@ -4,7 +4,8 @@
  * 2. A file's checksum sidecar is stored after the file. A file is reused only if both exist, so an
  *    interrupted run loses no more than the files that it was sending.
  * 3. A file that has a sidecar is only ever replaced by the same contents, so a source that has
- *    been corrupted cannot spoil the earlier backups that share the file. An encrypted file has no checksum, and relies on the next rule.
+ *    been corrupted cannot spoil the earlier backups that share the file. An encrypted file has no
+ *    checksum, and relies on the next rule.
  * 4. An SSTable is verified as it is sent, so a corrupt one fails before its object exists. */
 #include <ctype.h>
 #include <inttypes.h>

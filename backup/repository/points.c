@@ -105,8 +105,9 @@ int backup_count_points(struct backup_objects *store, struct backup_summary *all
 
 struct search {
     int64_t at_us;
-    struct backup_summary *base;      /* whose points are being listed */
-    struct backup_time before, after; /* the nearest ones so far; their IDs may be empty */
+    const struct backup_summary *last; /* in a search for the newest, the last backup */
+    struct backup_summary *base;       /* whose points are being listed */
+    struct backup_time before, after;  /* the nearest ones so far; their IDs may be empty */
 };
 
 static void offer(struct search *s, const struct backup_time *t)
@@ -124,6 +125,11 @@ static void offer_backup(struct search *s, const struct backup_summary *b)
     offer(s, &t);
 }
 
+static bool is_ahead(int64_t taken_us, int64_t stored_s)
+{
+    return taken_us / 1000000 > stored_s + BACKUP_SKEW_MAX_S;
+}
+
 static int offer_point(void *search, const struct backup_object_info *info)
 {
     struct search *s = search;
@@ -131,10 +137,11 @@ static int offer_point(void *search, const struct backup_object_info *info)
     if (!parse_point(info->key, s->base, &point))
         return BASE_OK;
 
-    /* A point that a wrong clock has dated ahead must not pass for the newest. */
-    if (s->at_us == BACKUP_NEWEST &&
-        point.taken_us / 1000000 > info->modified_s + BACKUPI_SKEW_MAX_S &&
-        s->before.taken_us < s->base->taken_us)
+    /* A point that a wrong clock has dated ahead must not displace a backup made after its
+     * repair. */
+    if (s->last && s->last != s->base && is_ahead(point.taken_us, info->modified_s) &&
+        !is_ahead(s->last->taken_us, s->last->stored_s) &&
+        info->modified_s <= s->last->stored_s + BACKUP_SKEW_MAX_S)
         return BASE_OK;
     s->base->point_count++;
     offer(s, &point);
@@ -142,8 +149,8 @@ static int offer_point(void *search, const struct backup_object_info *info)
 }
 
 /* Offers the points of a source around s->at_us. The points of a base continue until the next base
- * is complete, so those of the last two bases that have any suffice. A base with an unusable manifest
- * is an error if it may have the newest point. */
+ * is complete, so those of the last two bases that have any suffice. A base with an unusable
+ * manifest is an error if it may have the newest point. */
 static int search_points(struct backup_objects *store, struct backup_summary *all, size_t count,
                          uint64_t source_id, struct search *s, struct base_err *err)
 {
@@ -168,8 +175,7 @@ static int search_points(struct backup_objects *store, struct backup_summary *al
  * Release 0.3.0 did not make the IDs of later backups follow such an ID. */
 static bool is_misdated(const struct backup_summary *last, const struct backup_summary *other)
 {
-    return last->taken_us / 1000000 > last->stored_s + BACKUPI_SKEW_MAX_S &&
-           other->stored_s > last->stored_s;
+    return is_ahead(last->taken_us, last->stored_s) && other->stored_s > last->stored_s;
 }
 
 static int fail_ambiguous(const struct backup_summary *a, const struct backup_summary *b,
@@ -185,7 +191,7 @@ static int fail_ambiguous(const struct backup_summary *a, const struct backup_su
 static int find_newest(struct backup_objects *store, struct backup_summary *all, size_t count,
                        struct search *s, struct base_err *err)
 {
-    const struct backup_summary *last = &all[count - 1];
+    const struct backup_summary *last = s->last = &all[count - 1];
     offer_backup(s, last);
     if (last->error)
         return BASE_OK; /* loading it reports the error */

@@ -1,4 +1,5 @@
-/* Pruning backups (repository.h). All decisions are made first. Points are then removed before their bases, and manifests before any file, so that no backup is ever incomplete. */
+/* Pruning backups (repository.h). All decisions are made first. Points are then removed before
+ * their bases, and manifests before any file, so that no backup is ever incomplete. */
 #include <stdio.h>
 
 #include "backup/repository/backup_private.h"
@@ -142,8 +143,9 @@ static void select_by_policy(struct pruner *p)
     }
 }
 
-/* A backup that stays without its points gets a point_count of 0. Ages count from the newest backup,
- * by the earlier of its own time and the store's, so that one wrong clock removes nothing. */
+/* A backup that stays without its points gets a point_count of 0. Ages count from the newest
+ * backup, by the earlier of its own time and the store's, so that one wrong clock removes
+ * nothing. */
 static void select_by_retention(struct pruner *p)
 {
     enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };

@@ -18,7 +18,11 @@ struct ring_state;
 
 #define BACKUP_LOGS_PREFIX "logs/"
 #define BACKUP_NEWEST INT64_MAX
-enum { BACKUP_ID_SIZE = 48, BACKUP_PRECISION_S = 15 };
+enum {
+    BACKUP_ID_SIZE = 48,
+    BACKUP_PRECISION_S = 15, /* by which a restored state may precede the requested time */
+    BACKUP_SKEW_MAX_S = 600, /* a time that is further ahead of the store's clock is wrong */
+};
 
 struct backup_file {
     /* Relative to the data directory, such as "store/sst/12.sst". It is a valid object key, so it
@@ -72,7 +76,9 @@ struct backup_set {
 /* Returns NOTFOUND unless the store has a manifest, a file of a backup, or the lock of a `create`.
  * It writes nothing. */
 BASE_MUST int backup_check_repository(struct backup_objects *store, struct base_err *err);
-/* Loads and validates the manifest of the backup `id`. Returns NOTFOUND, CORRUPT, VERSION if a newer release wrote it, or CONDITION if the store has keys and the backup was made without them. A store without keys checks no signature. */
+/* Loads and validates the manifest of the backup `id`. Returns NOTFOUND, CORRUPT, VERSION if a
+ * newer release wrote it, or CONDITION if the store has keys and the backup was made without them.
+ * A store without keys checks no signature. */
 BASE_MUST int backup_load(struct backup_objects *store, const char *id, struct backup_set **out,
                           struct base_err *err);
 /* Loads the last backup or point up to the time `at_us`, of the same source as `of` unless that is
@@ -80,8 +86,8 @@ BASE_MUST int backup_load(struct backup_objects *store, const char *id, struct b
  * INVALID if there are several sources to choose from.
  *
  * BACKUP_NEWEST selects the newest of any age, or with `of` the newest point. If a wrong clock
- * leaves the order in doubt, the result is INVALID. If the newest manifest is unusable, the function
- * returns that error and does not fall back to an older backup. */
+ * leaves the order in doubt, the result is INVALID. If the newest manifest is unusable, the
+ * function returns that error and does not fall back to an older backup. */
 BASE_MUST int backup_load_at(struct backup_objects *store, int64_t at_us,
                              const struct backup_set *of, struct backup_set **out,
                              struct base_err *err);
@@ -114,7 +120,8 @@ struct backup_summary {
 };
 /* Returns the summary of a backup, whose strings it borrows. */
 struct backup_summary backup_summarize(const struct backup_set *backup);
-/* Reads the manifests of all backups but the points, and sets *out to their summaries, oldest first, allocated in `arena`. */
+/* Reads the manifests of all backups but the points, and sets *out to their summaries, oldest
+ * first, allocated in `arena`. */
 BASE_MUST int backup_list(struct backup_objects *store, struct base_arena *arena,
                           struct backup_summary **out, size_t *count, struct base_err *err);
 /* Adds their points to the summaries of backup_list(), without reading a manifest. */
@@ -132,8 +139,9 @@ struct backup_meter {
 /* Reads a file of a node of the backup, and checks its size and checksum. Unless `dir` is NULL, it
  * writes the file to dir/file->path, which must not exist, and creates the directories below `dir`.
  * Writeback is started but nothing is synced, so the caller syncs what it wants to keep. Returns
- * CORRUPT, naming the file, the node and the object, if the object is missing or differs, and CONFIG if the store lacks the necessary key. After a
- * failure the local file does not exist. `meter` may be NULL. */
+ * CORRUPT, naming the file, the node and the object, if the object is missing or differs, and
+ * CONFIG if the store lacks the necessary key. After a failure the local file does not exist.
+ * `meter` may be NULL. */
 BASE_MUST int backup_fetch(struct backup_objects *store, const struct backup_set *backup,
                            const struct backup_node *node, const struct backup_file *file,
                            const char *dir, struct backup_meter *meter, struct base_err *err);
@@ -181,7 +189,8 @@ BASE_MUST int backup_add_node(struct backup_set *backup, const char *name,
 void backup_set_time(struct backup_set *backup, int64_t end_us, int64_t duration_us);
 
 enum { BACKUP_WORKERS = 4 };
-/* Runs a function on up to BACKUP_WORKERS threads, of which the caller's is one, and waits for them. */
+/* Runs a function on up to BACKUP_WORKERS threads, of which the caller's is one, and waits for
+ * them. */
 void backupi_run_workers(const char *name, void *(*run)(void *ctx), void *ctx);
 
 struct backup_copy {
@@ -255,14 +264,15 @@ BASE_MUST int backup_verify(struct backup_objects *store, const char *id,
 
 /* Pruning. */
 
-/* For how many seconds a follower keeps all its points, the first backup of each hour, and the first
- * of each day (UTC). */
+/* For how many seconds a follower keeps all its points, the first backup of each hour, and the
+ * first of each day (UTC). */
 struct backup_retention {
     int64_t points_s, hourly_s, daily_s;
 };
 
 struct backup_prune {
-    /* If not NULL, this selects among the followed backups and the points of the source of `newest`. */
+    /* If not NULL, this selects among the followed backups and the points of the source of
+     * `newest`. */
     const struct backup_retention *retention;
     const struct backup_set *newest;
     /* If either of the next two is not 0, a backup is removed unless it is among the `keep` newest
@@ -288,10 +298,10 @@ struct backup_prune {
     size_t kept_count; /* results */
     uint64_t freed_bytes;
 };
-/* Locks the repository, and removes the selected backups with their points, and all files that no other backup uses.
- * Returns BUSY if it is locked, NOTFOUND for an unknown ID or a store that is not a repository,
- * INVALID if `is_forced` is needed, and CORRUPT if a backup that would stay has an unusable
- * manifest. Nothing is removed in those cases. */
+/* Locks the repository, and removes the selected backups with their points, and all files that no
+ * other backup uses. Returns BUSY if it is locked, NOTFOUND for an unknown ID or a store that is
+ * not a repository, INVALID if `is_forced` is needed, and CORRUPT if a backup that would stay has
+ * an unusable manifest. Nothing is removed in those cases. */
 BASE_MUST int backup_prune(struct backup_objects *store, struct backup_prune *prune,
                            struct base_err *err);
 

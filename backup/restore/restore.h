@@ -44,8 +44,8 @@ void backup_restore_close(struct backup_restore *restore);
 
 /* Fetches the files in parallel. Returns CORRUPT, naming a file that is missing or damaged. */
 BASE_MUST int backup_restore_fetch(struct backup_restore *restore, struct base_err *err);
-/* Applies the logs of a point. Then finds the mutations of the tables that were pending in batchlog entries, hints and Paxos rounds
- * (replication/core/offline.h), and sets *count to their number. */
+/* Applies the logs of a point. Then finds the mutations of the tables that were pending in batchlog
+ * entries, hints and Paxos rounds (replication/core/offline.h), and sets *count to their number. */
 BASE_MUST int backup_restore_recover(struct backup_restore *restore, uint64_t *count,
                                      struct base_err *err);
 

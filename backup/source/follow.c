@@ -1,9 +1,9 @@
 /* Continuous backups by log shipping: `ringlet backup follow` (docs/decisions/0148).
  *
- * Each round marks the commit logs of all members at one instant, ships them, and stores a point.
- * A second thread makes the base backups as `ringlet backup create` does, and prunes, so neither
- * delays a point. The follower has no files of its own: after a restart it continues from the newest
- * point in the destination.
+ * Each round marks the commit logs of all members at one instant, ships them, and stores a point. A
+ * second thread makes the base backups as `ringlet backup create` does, and prunes, so neither
+ * delays a point. The follower has no files of its own: after a restart it continues from the
+ * newest point in the destination.
  *
  * A base is adopted only between rounds, so every point is later than its base. */
 #include <pthread.h>
@@ -24,6 +24,7 @@ struct follower {
     const struct backup_follow *options;
     struct backupi_streams streams;
     struct backup_set *base; /* of the points; NULL until there is one */
+    int64_t last_us;         /* the time of the last point */
     bool has_resumed;
     uint64_t checked_ns;            /* when the base was last found in the destination */
     uint64_t reported, reported_ns; /* a hash of the last state that was reported, and when */
@@ -101,7 +102,7 @@ static void begin_base(struct follower *f, bool is_urgent)
     f->began_ns = get_now_ns();
     f->attempt_count += f->attempt_count < DOUBLINGS_MAX;
     for (size_t i = 0; i < f->streams.count; i++)
-        f->streams.items[i].continues_next = true;
+        f->streams.items[i].before_next = f->streams.items[i].mark;
 
     const int rc = backupi_source_clone(f->source, &f->saver, &err);
     f->saver.is_urgent = is_urgent;
@@ -115,22 +116,29 @@ static void begin_base(struct follower *f, bool is_urgent)
     }
 }
 
+static bool is_base_awaited(const struct follower *f)
+{
+    for (size_t i = 0; i < f->source->member_count; i++)
+        if (f->source->members[i].rc == BASE_E_STALE)
+            return true;
+    return false;
+}
+
 /* A base is due regularly, soon if a node needs one, and at once if the points stop without it. */
 static bool is_base_due(const struct follower *f, bool has_point)
 {
     const uint64_t age_ns = get_now_ns() - f->began_ns;
-    const unsigned doublings =
-        f->attempt_count < URGENT_DOUBLINGS_MAX ? f->attempt_count : URGENT_DOUBLINGS_MAX;
-    bool is_needed = false;
-    for (size_t i = 0; i < f->source->member_count; i++)
-        is_needed |= f->source->members[i].rc == BASE_E_STALE;
-
     if (f->is_saving || f->saved || !f->has_resumed)
         return false;
-    return age_ns >= f->options->base_interval_ns ||
-           (is_needed && (!f->has_thread ||
-                          age_ns >= (has_point ? f->options->interval_ns << (2 + f->attempt_count)
-                                               : SECOND_NS << doublings)));
+    if (age_ns >= f->options->base_interval_ns)
+        return true;
+
+    /* Bases that fail, or keep lacking a node, are repeated less and less often. */
+    const unsigned urgent_count =
+        f->attempt_count < URGENT_DOUBLINGS_MAX ? f->attempt_count : URGENT_DOUBLINGS_MAX;
+    const uint64_t backoff_ns =
+        has_point ? 4 * f->options->interval_ns << f->attempt_count : SECOND_NS << urgent_count;
+    return is_base_awaited(f) && (!f->has_thread || age_ns >= backoff_ns);
 }
 
 /* Adopts a new base, and gives up one that has been removed from the destination. */
@@ -140,6 +148,8 @@ static void update_base(struct follower *f)
     if (saved) {
         backup_free(f->base);
         f->base = saved;
+        if (f->last_us > saved->taken_us + BACKUP_SKEW_MAX_S * INT64_C(1000000))
+            f->last_us = 0;
         if (backupi_streams_adopt(&f->streams, saved))
             f->attempt_count = 0;
     }
@@ -166,6 +176,7 @@ static int resume(struct follower *f, struct base_err *err)
     if (rc == BASE_OK) {
         backup_free(f->base);
         f->base = point->base;
+        f->last_us = point->taken_us;
         point->base = NULL;
         f->began_ns = get_now_ns() - (uint64_t)(marks->taken_us - f->base->taken_us) * 1000;
         rc = backupi_streams_resume(&f->streams, point, err);
@@ -187,28 +198,32 @@ static int store_point(struct follower *f, struct base_err *err)
 
     BASE_TRY(backupi_streams_ship(&f->streams, s, f->dest, err));
     BASE_TRY(backup_check_coverage(s->backup, NULL, NULL, err));
-    return backup_write_point(f->dest, f->base, s->backup, err);
+
+    /* The points keep their order if the clocks are set back. */
+    if (s->backup->taken_us <= f->last_us)
+        s->backup->taken_us = f->last_us + 1;
+    const int rc = backup_write_point(f->dest, f->base, s->backup, err);
+    f->last_us = s->backup->taken_us;
+    return rc;
 }
 
-/* Reports the outcome of a round if it differs from the last, and a lasting problem every minute. */
+/* Reports the outcome of a round if it differs from the last, and a lasting problem every
+ * minute. */
 static void report_round(struct follower *f, int rc, const struct base_err *err)
 {
     const struct backup_source *s = f->source;
     uint64_t state = (uint64_t)rc;
-    size_t waiting_count = 0;
     char time[32];
-    for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++) {
+    for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
         if (m->is_left_out)
             state = base_checksum_seeded(m->name, strlen(m->name), state + (uint64_t)m->rc);
-        waiting_count += m->rc == BASE_E_STALE;
-    }
     if (f->reported_ns && state == f->reported &&
         (!state || get_now_ns() - f->reported_ns < MINUTE_NS))
         return;
     f->reported = state;
     f->reported_ns = get_now_ns();
 
-    if (!f->base && waiting_count > 0) {
+    if (!f->base && is_base_awaited(f)) {
         f->options->notify("the first point follows when the first base backup is complete");
         return;
     }

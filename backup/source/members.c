@@ -385,8 +385,8 @@ int backupi_source_clone(const struct backup_source *from, struct backup_source 
     return BASE_OK;
 }
 
-/* A change of the members always shows in their number, or in one that is left out. If no member has
- * responded, the URL may lead to new ones. Failing that, the known ones may come back. */
+/* A change of the members always shows in their number, or in one that is left out. If no member
+ * has responded, the URL may lead to new ones. Failing that, the known ones may come back. */
 int backupi_source_refresh(struct backup_source *s, struct base_err *err)
 {
     struct backup_source next;

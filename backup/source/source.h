@@ -65,8 +65,9 @@ struct backup_follow {
     void (*report_base)(const struct backup_source *saved);
 };
 /* Follows an unopened source, which must be a cluster, until it is cancelled, and then returns
- * INTERRUPTED. It reports failures and retries, except that it returns CONFIG or UNAUTHORIZED for wrong keys
- * or credentials at the start. All callbacks must be thread-safe. The caller closes the source. */
+ * INTERRUPTED. It reports failures and retries, except that it returns CONFIG or UNAUTHORIZED for
+ * wrong keys or credentials at the start. All callbacks must be thread-safe. The caller closes the
+ * source. */
 BASE_MUST int backup_source_follow(struct backup_source *source, struct backup_objects *dest,
                                    const struct backup_follow *options, struct base_err *err);
 

@@ -3,6 +3,7 @@
 #define BACKUP_SOURCE_SOURCE_PRIVATE_H
 
 #include "backup/source/source.h"
+#include "lsm/core/shipping.h"
 #include "node/client.h"
 #include "node/os/host.h"
 
@@ -41,15 +42,16 @@ bool backupi_source_authenticate(struct backup_source *source);
  * members are those that the last checkpoints have shown. Close it even after a failure. */
 BASE_MUST int backupi_source_clone(const struct backup_source *from, struct backup_source *to,
                                    struct base_err *err);
-/* Opens a cluster's source or updates its members, and gives those that were left out another try. */
+/* Opens a cluster's source or updates its members, and gives those that were left out another
+ * try. */
 BASE_MUST int backupi_source_refresh(struct backup_source *source, struct base_err *err);
 
 /* steps.c. */
 
 /* Marks the members' commit logs at one instant, and sets source->backup to their descriptions. */
 BASE_MUST int backupi_source_mark(struct backup_source *source, struct base_err *err);
-/* Sends the members the time of source->backup, which their own clocks might misstate, and unless it
- * is 0, the seconds after which they should expect the next. */
+/* Sends the members the time of source->backup, which their own clocks might misstate, and unless
+ * it is 0, the seconds after which they should expect the next. */
 void backupi_source_record(struct backup_source *source, unsigned interval_s);
 
 /* streams.c. */
@@ -57,11 +59,13 @@ void backupi_source_record(struct backup_source *source, unsigned interval_s);
 /* The stored part of one node's commit log. */
 struct backupi_stream {
     struct base_uuid host_id;
-    uint64_t position, check; /* the cursor at its end */
     struct backup_log *logs;
     size_t log_count, log_capacity;
-    bool continues_base, continues_next; /* the follower's base, and the one that it last began */
-    unsigned timeout_count;              /* of consecutive reads */
+    struct lsm_log_cursor end, mark; /* where the logs end, and the node's latest mark */
+    bool continues_base;
+    /* The last mark before the follower began its latest base, or zero if the stream is younger. */
+    struct lsm_log_cursor before_next;
+    unsigned timeout_count; /* of consecutive reads */
 };
 struct backupi_streams {
     struct backupi_stream *items;
@@ -71,12 +75,13 @@ struct backupi_streams {
 /* Sets the streams of a loaded point's nodes to their state at that point. */
 BASE_MUST int backupi_streams_resume(struct backupi_streams *streams,
                                      const struct backup_set *point, struct base_err *err);
-/* Stores the logs up to the marks in source->backup, and turns that into a point, which borrows from
- * the streams. It leaves out the nodes that fail, and with STALE those that need a new base. */
+/* Stores the logs up to the marks in source->backup, and turns that into a point, which borrows
+ * from the streams. It leaves out the nodes that fail, and with STALE those that need a new
+ * base. */
 BASE_MUST int backupi_streams_ship(struct backupi_streams *streams, struct backup_source *source,
                                    struct backup_objects *dest, struct base_err *err);
-/* Makes the streams continue the base that was last begun. Removes those of the nodes that it lacks,
- * and returns whether there were none. */
+/* Makes the streams continue the base that was last begun. Removes those of the nodes that it
+ * lacks, and returns whether there were none. */
 bool backupi_streams_adopt(struct backupi_streams *streams, const struct backup_set *base);
 void backupi_streams_clear(struct backupi_streams *streams);
 

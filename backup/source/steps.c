@@ -1,5 +1,6 @@
 /* `ringlet backup create`: takes checkpoints of one instant on all nodes, and copies them
- * (docs/decisions/0065). A checkpoint has the ID of its backup. The marks of a follower are taken by the same steps. */
+ * (docs/decisions/0065). A checkpoint has the ID of its backup. The marks of a follower are taken
+ * by the same steps. */
 #include <stdio.h>
 
 #include "backup/source/source_private.h"

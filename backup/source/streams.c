@@ -30,9 +30,9 @@ static struct backupi_stream *find_stream(const struct backupi_streams *all,
 
 static void restart_stream(struct backupi_stream *stream, const struct backup_node *at)
 {
+    const struct lsm_log_cursor mark = {at->log_position, at->log_check};
     free(stream->logs);
-    *stream = (struct backupi_stream){
-        .host_id = at->host_id, .position = at->log_position, .check = at->log_check};
+    *stream = (struct backupi_stream){.host_id = at->host_id, .end = mark, .mark = mark};
 }
 
 /* Begins a stream for each of the nodes that has none. */
@@ -101,7 +101,11 @@ bool backupi_streams_adopt(struct backupi_streams *all, const struct backup_set 
         for (size_t k = 0; k < log_count; k++)
             if (stream.logs[k].end > node->log_position)
                 stream.logs[stream.log_count++] = stream.logs[k];
-        stream.continues_base = stream.continues_next;
+
+        /* A stream that has fallen behind skips the log that the base has made unnecessary. */
+        if (stream.end.position < stream.before_next.position)
+            stream.end = stream.before_next;
+        stream.continues_base = stream.before_next.position > 0;
         all->items[all->count++] = stream;
     }
     return all->count == count;
@@ -130,9 +134,9 @@ static int read_piece(struct shipper *s, size_t worker, const struct backup_node
                       uint64_t until_ns, struct backupi_stream *next, struct base_buf *frames,
                       struct base_err *err)
 {
-    const uint64_t stored = next->position;
+    const uint64_t stored = next->end.position;
     do {
-        const uint64_t args[] = {next->position, next->check, mark->log_position, stored};
+        const uint64_t args[] = {next->end.position, next->end.check, mark->log_position, stored};
         struct base_slice response;
         BASE_TRY(backupi_source_read_log(s->source, worker, mark, args,
                                          (uint32_t)BACKUPI_MARK_TIMEOUT_MS << next->timeout_count,
@@ -141,10 +145,10 @@ static int read_piece(struct shipper *s, size_t worker, const struct backup_node
             return BASE_E_STALE;
 
         response.len -= CURSOR_SIZE;
-        next->position = base_get_le64(response.data + response.len);
-        next->check = base_get_le64(response.data + response.len + 8);
+        next->end.position = base_get_le64(response.data + response.len);
+        next->end.check = base_get_le64(response.data + response.len + 8);
         BASE_TRY(base_err_explain(err, base_buf_put_slice(frames, response), "read the log"));
-    } while (next->position != mark->log_position && frames->len < PIECE_SIZE &&
+    } while (next->end.position != mark->log_position && frames->len < PIECE_SIZE &&
              base_clock_mono(node_real_clock()).ns < until_ns);
     return BASE_OK;
 }
@@ -153,7 +157,8 @@ static int ship_stream(struct shipper *s, size_t worker, const struct backup_nod
                        struct backupi_stream *stream, struct base_buf *frames, struct base_err *err)
 {
     const uint64_t until_ns = base_clock_mono(node_real_clock()).ns + SHIPPING_NS;
-    if (!stream->continues_base && !stream->continues_next)
+    stream->mark = (struct lsm_log_cursor){mark->log_position, mark->log_check};
+    if (!stream->continues_base && !stream->before_next.position)
         return BASE_E_STALE;
 
     while (base_clock_mono(node_real_clock()).ns < until_ns) {
@@ -170,14 +175,13 @@ static int ship_stream(struct shipper *s, size_t worker, const struct backup_nod
         BASE_TRY(rc);
 
         if (frames->len > 0) {
-            BASE_TRY(backup_write_log(s->dest, mark->host_id, next.position, base_buf_view(frames),
-                                      &log, err));
+            BASE_TRY(backup_write_log(s->dest, mark->host_id, next.end.position,
+                                      base_buf_view(frames), &log, err));
             BASE_TRY(add_log(stream, &log, err));
         }
-        stream->position = next.position;
-        stream->check = next.check;
-        if (stream->position == mark->log_position)
-            return stream->check == mark->log_check ? BASE_OK : BASE_E_STALE;
+        stream->end = next.end;
+        if (stream->end.position == mark->log_position)
+            return stream->end.check == mark->log_check ? BASE_OK : BASE_E_STALE;
     }
     return base_err_set(err, BASE_E_OVERLOADED, "its commit log is still being sent");
 }

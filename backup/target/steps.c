@@ -1,7 +1,8 @@
 /* The order of the steps of a restore (target.h).
  *
- * A whole single store that goes to a new directory is copied, unless it is a point. Everything else is loaded through
- * the target's write path. In both cases nothing changes before all files have been verified. */
+ * A whole single store that goes to a new directory is copied, unless it is a point. Everything
+ * else is loaded through the target's write path. In both cases nothing changes before all files
+ * have been verified. */
 #include <inttypes.h>
 
 #include "backup/target/target_private.h"

@@ -97,7 +97,8 @@ bool lsmi_log_is_dirty(struct lsmi_log *log);
 bool lsmi_log_wants_spare(struct lsmi_log *log);
 /* Creates the next segment in advance, so that no writer has to wait for it. */
 void lsmi_log_prepare_spare(struct lsmi_log *log);
-/* Recycles or deletes the segments that end before position `low`, unless they are retained for log shipping. With a `low` of 0 it only frees those that need no longer be retained. */
+/* Recycles or deletes the segments that end before position `low`, unless they are retained for log
+ * shipping. With a `low` of 0 it only frees those that need no longer be retained. */
 void lsmi_log_discard(struct lsmi_log *log, uint64_t low);
 
 /* Log shipping (lsm/core/shipping.h). */

@@ -4,7 +4,8 @@
  * While a store ships its commit log, it logs every write and every truncation, and retains
  * segments that it no longer needs itself. A saved snapshot, followed by the log from any earlier
  * cursor up to a later mark, then has the rows of the store at that mark, except for those of
- * lsm_import_commit(). Shipping continues after a restart. The functions are thread-safe and may block. Marking, reading and applying require a store that has been replayed. */
+ * lsm_import_commit(). Shipping continues after a restart. The functions are thread-safe and may
+ * block. Marking, reading and applying require a store that has been replayed. */
 #ifndef LSM_CORE_SHIPPING_H
 #define LSM_CORE_SHIPPING_H
 
