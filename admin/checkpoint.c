@@ -18,7 +18,8 @@ static int64_t parse_seconds(const char *text, size_t digits_max)
     return len == 0 || len > digits_max || text[len] ? -1 : strtoll(text, NULL, 10);
 }
 
-/* `interval` is NULL unless the backup is a point of a continuous one. */
+/* `interval` is NULL unless the backup is a point of a continuous one. With it, 0 seconds mean that
+ * the follower has failed to store its first point. */
 static int record_backup(struct admini_call *call, const char *seconds, const char *interval)
 {
     const int64_t time_s = parse_seconds(seconds, 18),
@@ -32,7 +33,7 @@ static int record_backup(struct admini_call *call, const char *seconds, const ch
     if (interval)
         BASE_TRY(
             admini_record_following(call->node, time_s, interval_s ? interval_s : 1, call->err));
-    return backup_set_last_backup_s(call->node, time_s, call->err);
+    return time_s || !interval ? backup_set_last_backup_s(call->node, time_s, call->err) : BASE_OK;
 }
 
 int admini_unfollow(struct admini_call *call)

@@ -30,9 +30,13 @@ int admini_record_following(struct node *node, int64_t time_s, int64_t interval_
 
     /* The end must be newer than a point of the same second. */
     const int64_t now_s = node_now_s(node);
-    time_s = !interval_s ? now_s + 1 : time_s < now_s ? time_s : now_s;
+    const bool only_expects = interval_s && !time_s;
+    time_s = !interval_s ? now_s + 1 : time_s && time_s < now_s ? time_s : now_s;
+
     pthread_mutex_lock(&m->record_mutex);
-    const int rc = store(m, (struct admini_following){time_s, interval_s}, err);
+    const int rc = only_expects && m->following.interval_s
+                       ? BASE_OK
+                       : store(m, (struct admini_following){time_s, interval_s}, err);
     pthread_mutex_unlock(&m->record_mutex);
     return rc;
 }
@@ -75,7 +79,7 @@ void admini_sample_following(struct admini_monitor *m)
     m->late_count = is_late ? m->late_count + 1 : 0;
     if (m->late_count > INQUIRY_COUNT)
         base_degraded_add(&m->next.report, BASE_DEGRADED_BACKUP_STALLED,
-                          "the newest point of the continuous backup is %lld s old",
+                          "the continuous backup has stored no complete point for %lld s",
                           (long long)age_s);
 
     /* Each member goes round the others, from its own place on. */

@@ -1,6 +1,6 @@
 /* Encrypted and signed objects (keys.h). An object is a sequence of parts, whose sizes follow from
  * that of the plaintext: a random key in a sealed box together with the header of a secretstream,
- * the stream's messages, and an Ed25519ph signature of the name and all earlier parts. */
+ * the stream's messages, and a signature of the name and all earlier parts. */
 #include <sodium.h>
 
 #include "backup/objects/keys.h"
@@ -12,31 +12,47 @@ enum {
     MESSAGE_SIZE = 64 << 10,
 };
 
-/* Signatures. */
+/* Signatures are Ed25519 of a BLAKE2b-512 hash, as in Minisign. */
 
-static void begin_signature(crypto_sign_state *state, const char *name, struct base_slice text)
+static void begin_signature(crypto_generichash_state *state, const char *name,
+                            struct base_slice text)
 {
-    crypto_sign_init(state);
-    crypto_sign_update(state, (const uint8_t *)name, strlen(name) + 1);
-    crypto_sign_update(state, text.data, text.len);
+    crypto_generichash_init(state, NULL, 0, crypto_generichash_BYTES_MAX);
+    crypto_generichash_update(state, (const uint8_t *)name, strlen(name) + 1);
+    crypto_generichash_update(state, text.data, text.len);
+}
+
+static void create_signature(crypto_generichash_state *state, const struct backup_keys *keys,
+                             uint8_t *signature)
+{
+    uint8_t hash[crypto_generichash_BYTES_MAX];
+    BASE_ASSERT(keys->can_sign);
+    crypto_generichash_final(state, hash, sizeof hash);
+    crypto_sign_detached(signature, NULL, hash, sizeof hash, keys->signing_key);
+}
+
+static bool verify_signature(crypto_generichash_state *state, const struct backup_keys *keys,
+                             const uint8_t *signature)
+{
+    uint8_t hash[crypto_generichash_BYTES_MAX];
+    crypto_generichash_final(state, hash, sizeof hash);
+    return crypto_sign_verify_detached(signature, hash, sizeof hash, keys->public_keys.signer) == 0;
 }
 
 void backupi_sign(const struct backup_keys *keys, const char *name, struct base_slice text,
                   uint8_t signature[BACKUP_SIGNATURE_SIZE])
 {
-    crypto_sign_state state;
-    BASE_ASSERT(keys->can_sign);
+    crypto_generichash_state state;
     begin_signature(&state, name, text);
-    crypto_sign_final_create(&state, signature, NULL, keys->signing_key);
+    create_signature(&state, keys, signature);
 }
 
 bool backupi_is_signed(const struct backup_keys *keys, const char *name, struct base_slice text,
                        struct base_slice signature)
 {
-    crypto_sign_state state;
+    crypto_generichash_state state;
     begin_signature(&state, name, text);
-    return signature.len == BACKUP_SIGNATURE_SIZE &&
-           crypto_sign_final_verify(&state, signature.data, keys->public_keys.signer) == 0;
+    return signature.len == BACKUP_SIGNATURE_SIZE && verify_signature(&state, keys, signature.data);
 }
 
 /* The parts of an object. */
@@ -44,7 +60,7 @@ bool backupi_is_signed(const struct backup_keys *keys, const char *name, struct 
 struct codec {
     const struct backup_keys *keys;
     STREAM(state) stream;
-    crypto_sign_state signature;
+    crypto_generichash_state signature;
     enum { HEADER, MESSAGE, SIGNATURE, END } part;
     size_t part_size, part_offset; /* of the current part in `sealed` */
     uint64_t left_bytes;           /* the plaintext that follows the current part */
@@ -64,10 +80,11 @@ uint64_t backupi_get_sealed_size(uint64_t size_bytes)
 static struct codec *new_codec(const struct backup_keys *keys, const char *name,
                                uint64_t size_bytes)
 {
-    struct codec *c = calloc(1, sizeof *c);
+    struct codec *c = aligned_alloc(_Alignof(struct codec), sizeof *c);
     if (!c)
         return NULL;
 
+    memset(c, 0, sizeof *c);
     c->keys = keys;
     c->part_size = HEADER_SIZE;
     c->left_bytes = size_bytes;
@@ -79,7 +96,7 @@ static void begin_next_part(struct codec *c)
 {
     const size_t len = c->left_bytes < MESSAGE_SIZE ? (size_t)c->left_bytes : MESSAGE_SIZE;
     if (c->part != SIGNATURE)
-        crypto_sign_update(&c->signature, c->sealed, c->part_size);
+        crypto_generichash_update(&c->signature, c->sealed, c->part_size);
 
     c->part = c->part == SIGNATURE ? END : len > 0 ? MESSAGE : SIGNATURE;
     c->part_size = len > 0 ? len + STREAM(ABYTES) : BACKUP_SIGNATURE_SIZE;
@@ -103,7 +120,7 @@ static int seal_part(struct codec *c, struct base_err *err)
         BASE_TRY(c->input->read(c->input->ctx, c->plain, len, err));
         STREAM(push)(&c->stream, c->sealed, NULL, c->plain, len, NULL, 0, tag);
     } else {
-        crypto_sign_final_create(&c->signature, c->sealed, NULL, c->keys->signing_key);
+        create_signature(&c->signature, c->keys, c->sealed);
     }
     return BASE_OK;
 }
@@ -112,7 +129,7 @@ static int read_sealed(void *codec, void *buf, size_t len, struct base_err *err)
 {
     struct codec *c = codec;
     for (size_t done = 0, n; done < len; done += n) {
-        BASE_ASSERT(c->part != END && c->keys->can_sign);
+        BASE_ASSERT(c->part != END);
         if (c->part_offset == 0)
             BASE_TRY(seal_part(c, err));
 
@@ -148,7 +165,7 @@ static bool open_part(struct codec *c)
     const struct backup_keys *keys = c->keys;
     uint8_t key[STREAM(KEYBYTES)];
     if (c->part == SIGNATURE)
-        return crypto_sign_final_verify(&c->signature, c->sealed, keys->public_keys.signer) == 0;
+        return verify_signature(&c->signature, keys, c->sealed);
     if (!keys->can_decrypt)
         return true;
     if (c->part == MESSAGE)

@@ -82,6 +82,8 @@ BASE_MUST int backupi_checkpoint_decode(struct base_slice text, struct backup_se
 
 /* Returns TIMEOUT if another process could soon consider the lock expired, or ever could have. */
 BASE_MUST int backupi_lock_check(struct backup_lock *lock, struct base_err *err);
+/* Returns when the lock was acquired, in seconds since 1970 by the store's clock. */
+int64_t backupi_lock_get_time_s(const struct backup_lock *lock);
 /* Initializes a condition variable whose timeouts refer to CLOCK_MONOTONIC. */
 void backupi_init_monotonic_cond(pthread_cond_t *cond);
 

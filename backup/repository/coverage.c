@@ -70,10 +70,19 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
     return false;
 }
 
-static int check_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace,
-                          const bool *is_present, void (*warn)(void *ctx, const char *text),
-                          void *ctx, struct base_err *err)
+int backup_check_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace,
+                          void (*warn)(void *ctx, const char *text), void *ctx,
+                          struct base_err *err)
 {
+    bool is_present[RING_MEMBERS_MAX] = {false};
+    if (backup->member_count == 1)
+        return BASE_OK;
+    for (size_t i = 0; i < backup->node_count; i++) {
+        const int member = ring_member_find(backup->ring, backup->nodes[i].host_id);
+        if (member >= 0)
+            is_present[member] = true;
+    }
+
     char names[512], text[BASE_ERR_TEXT_SIZE];
     struct ring_placement *placement;
     BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
@@ -83,8 +92,9 @@ static int check_keyspace(const struct backup_set *backup, const struct model_ke
     if (find_missing_quorum(placement, is_present, NULL, names, sizeof names))
         rc = base_err_set(err, BASE_E_UNAVAILABLE,
                           "without %s, the backup could lack writes to keyspace %.*s that were "
-                          "acknowledged at QUORUM; make these nodes available and repeat it",
-                          names, BASE_SLICE_ARG(keyspace->name));
+                          "acknowledged at QUORUM%s",
+                          names, BASE_SLICE_ARG(keyspace->name),
+                          backup->is_followed ? "" : "; make these nodes available and repeat it");
 
     for (size_t i = 0; rc == BASE_OK && warn && i < placement->dc_count; i++) {
         if (!find_missing_quorum(placement, is_present, &placement->dcs[i], names, sizeof names))
@@ -104,20 +114,25 @@ int backup_check_coverage(const struct backup_set *backup,
                           void (*warn)(void *ctx, const char *text), void *ctx,
                           struct base_err *err)
 {
-    bool is_present[RING_MEMBERS_MAX] = {false};
     if (backup->node_count == 0)
         return base_err_set(err, BASE_E_UNAVAILABLE, "no node could be backed up");
-    if (backup->member_count == 1)
-        return BASE_OK;
-    for (size_t i = 0; i < backup->node_count; i++) {
-        const int member = ring_member_find(backup->ring, backup->nodes[i].host_id);
-        if (member >= 0)
-            is_present[member] = true;
-    }
+
     for (size_t i = 0; i < backup->schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &backup->schema->keyspaces[i];
         if (keyspace->table_count > 0 && !model_keyspace_is_diagnostic(keyspace->name))
-            BASE_TRY(check_keyspace(backup, keyspace, is_present, warn, ctx, err));
+            BASE_TRY(backup_check_keyspace(backup, keyspace, warn, ctx, err));
     }
     return BASE_OK;
+}
+
+bool backup_covers_any_keyspace(const struct backup_set *backup)
+{
+    for (size_t i = 0; backup->node_count > 0 && i < backup->schema->keyspace_count; i++) {
+        const struct model_keyspace *keyspace = &backup->schema->keyspaces[i];
+        if (keyspace->table_count > 0 && !model_keyspace_is_diagnostic(keyspace->name) &&
+            !base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")) &&
+            backup_check_keyspace(backup, keyspace, NULL, NULL, NULL) == BASE_OK)
+            return true;
+    }
+    return false;
 }

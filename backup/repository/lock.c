@@ -24,6 +24,7 @@ struct backup_lock {
     uint64_t machine;
     char key[96];
     _Atomic int64_t renewed_s; /* when the last successful write began, by read_clock_s() */
+    int64_t acquired_s;        /* by the store's clock */
     pthread_t renewer;
     pthread_mutex_t mutex; /* protects is_released */
     pthread_cond_t released;
@@ -67,6 +68,11 @@ int backupi_lock_check(struct backup_lock *lock, struct base_err *err)
                         "the lock on the destination could not be renewed for %d minutes; repeat "
                         "the command",
                         TRUSTED_S / 60);
+}
+
+int64_t backupi_lock_get_time_s(const struct backup_lock *lock)
+{
+    return lock->acquired_s;
 }
 
 static void *renew_lock(void *ctx)
@@ -119,7 +125,7 @@ static int check_other_lock(const struct backup_lock *lock, const struct backup_
                         command, other->key, LEASE_S / 60);
 }
 
-static int check_other_locks(const struct backup_lock *lock, struct base_err *err)
+static int check_other_locks(struct backup_lock *lock, struct base_err *err)
 {
     struct backupi_listing locks;
     int rc = backupi_listing_read(&locks, lock->store, BACKUPI_LOCKS_PREFIX, err);
@@ -132,6 +138,7 @@ static int check_other_locks(const struct backup_lock *lock, struct base_err *er
     for (size_t i = 0; own && rc == BASE_OK && i < locks.count; i++)
         if (&locks.objects[i] != own)
             rc = check_other_lock(lock, &locks.objects[i], own->modified_s, err);
+    lock->acquired_s = own ? own->modified_s : 0;
     backupi_listing_fini(&locks);
     return rc;
 }

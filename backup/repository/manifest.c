@@ -208,7 +208,8 @@ static void add_base_files(struct decoder *d, struct backup_node *node)
         files[i] = saved->files[i];
     for (size_t i = 0; i < node->file_count; i++) {
         files[saved->file_count + i] = node->files[i];
-        d->backup->log_bytes += node->files[i].size_bytes;
+        if (node < d->backup->nodes + d->backup->node_count)
+            d->backup->log_bytes += node->files[i].size_bytes;
     }
     node->files = files;
     node->log_count = node->file_count;
@@ -231,10 +232,16 @@ static void decode_backup(struct decoder *d, struct base_slice object)
     decode_metadata(d, object);
     if (has_member(object, "incomplete"))
         b->incomplete = get_text(d, object, "incomplete");
+    if (b->base && has_member(object, "complete_id"))
+        b->complete_id = get_text(d, object, "complete_id");
+    if (b->base && has_member(object, "absent"))
+        b->absent_count = get_number(d, object, "absent", RING_MEMBERS_MAX);
 
-    b->node_count = begin_array(d, object, "nodes", b->member_count, &walk);
-    b->nodes = allocate(d, b->node_count * sizeof *b->nodes);
-    for (size_t i = 0; i < b->node_count && get_next_object(d, &walk, "nodes"); i++) {
+    const size_t count = begin_array(d, object, "nodes", b->member_count + b->absent_count, &walk);
+    check_member(d, count > b->absent_count, "absent");
+    b->node_count = count - b->absent_count;
+    b->nodes = allocate(d, count * sizeof *b->nodes);
+    for (size_t i = 0; i < count && get_next_object(d, &walk, "nodes"); i++) {
         b->nodes[i].name = get_text(d, walk.value, "name");
         decode_node(d, walk.value, !b->key_id, &b->nodes[i]);
         if (b->base)
@@ -346,6 +353,10 @@ static int encode_backup(const struct backup_set *base, const struct backup_set 
     base_json_i64(&w, "taken_us", b->taken_us);
     if (b->is_followed)
         base_json_bool(&w, "followed", true);
+    if (b->complete_id)
+        base_json_str(&w, "complete_id", b->complete_id);
+    if (b->absent_count > 0)
+        base_json_u64(&w, "absent", b->absent_count);
     if (b->incomplete)
         base_json_str(&w, "incomplete", b->incomplete);
 
@@ -360,7 +371,7 @@ static int encode_backup(const struct backup_set *base, const struct backup_set 
     base_buf_fini(&bytes);
 
     base_json_open_array(&w, "nodes");
-    for (size_t i = 0; i < b->node_count; i++)
+    for (size_t i = 0; i < b->node_count + b->absent_count; i++)
         put_node(&w, &b->nodes[i], has_checksums);
     base_json_close_array(&w);
     base_json_close_object(&w);

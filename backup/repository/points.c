@@ -15,8 +15,21 @@
 
 /* Storing. */
 
+struct metered {
+    struct base_slice rest;
+    struct backup_meter *meter;
+};
+
+static int read_metered(void *ctx, void *buf, size_t len, struct base_err *err)
+{
+    struct metered *m = ctx;
+    BASE_TRY(m->meter->advance(m->meter, len, err));
+    return backupi_read_from_slice(&m->rest, buf, len, err);
+}
+
 int backup_write_log(struct backup_objects *store, struct base_uuid host_id, uint64_t end,
-                     struct base_slice frames, struct backup_log *out, struct base_err *err)
+                     struct base_slice frames, struct backup_meter *meter, struct backup_log *out,
+                     struct base_err *err)
 {
     char key[BACKUPI_KEY_SIZE];
     *out =
@@ -27,7 +40,8 @@ int backup_write_log(struct backup_objects *store, struct base_uuid host_id, uin
              base_random_u64(node_real_random()));
 
     backupi_get_log_key(host_id, out->path, key);
-    const struct backup_object_input input = {frames.len, backupi_read_from_slice, &frames};
+    const struct backup_object_input input = {frames.len, read_metered,
+                                              &(struct metered){frames, meter}};
     return backupi_put_sealed(store, key, &input, err);
 }
 
@@ -181,10 +195,11 @@ static bool is_misdated(const struct backup_summary *last, const struct backup_s
 static int fail_ambiguous(const struct backup_summary *a, const struct backup_summary *b,
                           struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID,
-                        "the destination has backups of several sources (%s and %s); choose "
-                        "one of `ringlet backup list` with --backup ID",
-                        a->source, b->source);
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "the destination has backups of several sources (%s of %s, and %s of %s); choose "
+        "one of `ringlet backup list` with --backup ID",
+        a->id, a->source, b->id, b->source);
 }
 
 /* The last backup is not chosen if it is uncertain which one the user wants. */

@@ -143,15 +143,14 @@ static void select_by_policy(struct pruner *p)
     }
 }
 
-/* A backup that stays without its points gets a point_count of 0. Ages count from the newest
- * backup, by the earlier of its own time and the store's, so that one wrong clock removes
- * nothing. */
+/* A backup that stays without its points gets a point_count of 0. Ages count from the earlier of
+ * the newest backup's time and the store's clock, so that one wrong clock removes nothing. */
 static void select_by_retention(struct pruner *p)
 {
     enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };
     const struct backup_retention *keep = p->prune->retention;
     const int64_t taken_s = p->prune->newest->taken_us / 1000000,
-                  stored_s = p->backups[p->backup_count - 1].stored_s,
+                  stored_s = backupi_lock_get_time_s(p->lock),
                   now_s = taken_s < stored_s ? taken_s : stored_s;
     int64_t previous_s = 0;
 
@@ -248,7 +247,7 @@ static int plan_removals(struct pruner *p, struct base_err *err)
     BASE_TRY(check_newest(p, err));
     BASE_TRY(select_by_id(p, err));
     select_by_policy(p);
-    if (p->prune->retention && p->backup_count > 0)
+    if (p->prune->retention && p->lock)
         select_by_retention(p);
 
     for (size_t i = 0; i < p->backup_count; i++) {

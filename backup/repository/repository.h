@@ -61,6 +61,11 @@ struct backup_set {
     size_t member_count;
     struct backup_node *nodes; /* the members that are in the backup; at least one */
     size_t node_count;
+    /* In a point, so many more entries of `nodes` only record where the logs of other nodes end. */
+    size_t absent_count;
+    /* If a point lacks the nodes for some keyspaces, the last backup or point that has all; else
+     * NULL. */
+    const char *complete_id;
     /* The keyspaces whose replicated databases lack pages, separated by ", ". It is empty if all
      * are complete, and NULL if they have not been checked. */
     const char *incomplete;
@@ -159,6 +164,13 @@ BASE_MUST int backup_get_ranges(const struct backup_set *backup, const struct ba
 BASE_MUST int backup_check_coverage(const struct backup_set *backup,
                                     void (*warn)(void *ctx, const char *text), void *ctx,
                                     struct base_err *err);
+/* Makes the same check for one keyspace of backup->schema. */
+BASE_MUST int backup_check_keyspace(const struct backup_set *backup,
+                                    const struct model_keyspace *keyspace,
+                                    void (*warn)(void *ctx, const char *text), void *ctx,
+                                    struct base_err *err);
+/* Returns whether some keyspace with tables, other than a system keyspace, passes that check. */
+bool backup_covers_any_keyspace(const struct backup_set *backup);
 
 /* Locks. Any number of processes may create and read backups at once, but prune excludes them. */
 
@@ -231,8 +243,8 @@ struct backup_log {
 };
 /* Stores frames of lsm_shipping_read() as a new object, and describes it in *out. */
 BASE_MUST int backup_write_log(struct backup_objects *store, struct base_uuid host_id, uint64_t end,
-                               struct base_slice frames, struct backup_log *out,
-                               struct base_err *err);
+                               struct base_slice frames, struct backup_meter *meter,
+                               struct backup_log *out, struct base_err *err);
 /* Returns the `end` of the piece with this path or key. */
 uint64_t backup_get_log_end(const char *path);
 /* Gives a point its ID and stores its manifest. Its nodes must be in `base`, and list only their

@@ -23,8 +23,9 @@ struct follower {
     struct backup_objects *dest;
     const struct backup_follow *options;
     struct backupi_streams streams;
-    struct backup_set *base; /* of the points; NULL until there is one */
-    int64_t last_us;         /* the time of the last point */
+    struct backup_set *base;     /* of the points; NULL until there is one */
+    int64_t last_us;             /* the time of the last point */
+    struct backup_time complete; /* the last point with all keyspaces */
     bool has_resumed;
     uint64_t checked_ns;            /* when the base was last found in the destination */
     uint64_t reported, reported_ns; /* a hash of the last state that was reported, and when */
@@ -88,6 +89,10 @@ static void *save_base(void *follower)
     } else if (rc != BASE_E_INTERRUPTED) {
         f->options->notify("warning: cannot store a base backup: %s", err.text);
     }
+
+    /* After other failures, the next attempt needs the files that pruning would remove. */
+    if (rc == BASE_E_NOSPACE && f->saver.backup)
+        prune_backups(f, f->saver.backup);
 
     backup_source_close(&f->saver);
     f->is_saving = false;
@@ -165,7 +170,15 @@ static void update_base(struct follower *f)
 
 /* Points. */
 
-/* Continues from the newest point of the source, if it has a usable one. */
+static void note_complete(struct follower *f, const struct backup_set *point)
+{
+    snprintf(f->complete.id, sizeof f->complete.id, "%s",
+             point->complete_id ? point->complete_id : point->id);
+    f->complete.taken_us = point->taken_us;
+}
+
+/* Continues from the newest point of the source, if it has a usable one. A new base follows soon,
+ * so that a restart ends the dependence on a corrupt log. */
 static int resume(struct follower *f, struct base_err *err)
 {
     const struct backup_set *marks = f->source->backup;
@@ -178,7 +191,10 @@ static int resume(struct follower *f, struct base_err *err)
         f->base = point->base;
         f->last_us = point->taken_us;
         point->base = NULL;
-        f->began_ns = get_now_ns() - (uint64_t)(marks->taken_us - f->base->taken_us) * 1000;
+        const uint64_t age_ns = (uint64_t)(marks->taken_us - f->base->taken_us) * 1000,
+                       least_ns = f->options->base_interval_ns / 16 * 15;
+        f->began_ns = get_now_ns() - (age_ns > least_ns ? age_ns : least_ns);
+        note_complete(f, point);
         rc = backupi_streams_resume(&f->streams, point, err);
     }
 
@@ -186,6 +202,34 @@ static int resume(struct follower *f, struct base_err *err)
     f->has_resumed =
         rc == BASE_OK || rc == BASE_E_NOTFOUND || rc == BASE_E_CORRUPT || rc == BASE_E_CONDITION;
     return f->has_resumed ? BASE_OK : rc;
+}
+
+/* A keyspace that lacks its nodes, as one with a single replica easily does, must not stop the
+ * backup of the others. If that lasts, the function stores partial points, but still returns the
+ * error. */
+static int write_point(struct follower *f, struct backup_set *point, struct base_err *err)
+{
+    struct base_err lack = {0};
+    const bool is_lasting = llabs(point->taken_us - f->complete.taken_us) >
+                            (int64_t)(f->options->interval_ns / 1000 * 3 / 2);
+    if (backup_check_coverage(point, NULL, NULL, &lack) != BASE_OK) {
+        if (!is_lasting || !backup_covers_any_keyspace(point))
+            return base_err_set(err, lack.code, "%s", lack.text);
+        point->complete_id =
+            f->complete.taken_us > f->base->taken_us ? f->complete.id : f->base->id;
+    }
+
+    /* The points keep their order if the clocks are set back. */
+    if (point->taken_us <= f->last_us)
+        point->taken_us = f->last_us + 1;
+    BASE_TRY(backup_write_point(f->dest, f->base, point, err));
+    f->last_us = point->taken_us;
+
+    if (point->complete_id)
+        return base_err_set(err, BASE_E_CONDITION,
+                            "%s; the keyspaces that have their nodes are still saved", lack.text);
+    note_complete(f, point);
+    return BASE_OK;
 }
 
 static int store_point(struct follower *f, struct base_err *err)
@@ -196,15 +240,8 @@ static int store_point(struct follower *f, struct base_err *err)
     if (!f->has_resumed)
         BASE_TRY(resume(f, err));
 
-    BASE_TRY(backupi_streams_ship(&f->streams, s, f->dest, err));
-    BASE_TRY(backup_check_coverage(s->backup, NULL, NULL, err));
-
-    /* The points keep their order if the clocks are set back. */
-    if (s->backup->taken_us <= f->last_us)
-        s->backup->taken_us = f->last_us + 1;
-    const int rc = backup_write_point(f->dest, f->base, s->backup, err);
-    f->last_us = s->backup->taken_us;
-    return rc;
+    BASE_TRY(backupi_streams_ship(&f->streams, s, f->dest, f->options->interval_ns / 4 * 3, err));
+    return write_point(f, s->backup, err);
 }
 
 /* Reports the outcome of a round if it differs from the last, and a lasting problem every
@@ -216,7 +253,7 @@ static void report_round(struct follower *f, int rc, const struct base_err *err)
     char time[32];
     for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
         if (m->is_left_out)
-            state = base_checksum_seeded(m->name, strlen(m->name), state + (uint64_t)m->rc);
+            state += base_checksum_seeded(m->name, strlen(m->name), (uint64_t)m->rc);
     if (f->reported_ns && state == f->reported &&
         (!state || get_now_ns() - f->reported_ns < MINUTE_NS))
         return;
@@ -255,10 +292,14 @@ static int run_rounds(struct follower *f, struct base_err *err)
         report_round(f, rc, err);
         if (is_base_due(f, rc == BASE_OK))
             begin_base(f, rc != BASE_OK);
-        if (rc == BASE_OK)
-            backupi_source_record(f->source, (unsigned)((interval_ns + SECOND_NS - 1) / SECOND_NS));
 
-        const uint64_t due_ns = began_ns + (rc == BASE_OK || interval_ns < 2 * SECOND_NS
+        /* The nodes expect points from the first one on, or once the start has met a failure. */
+        if (rc == BASE_OK || (!f->base && f->attempt_count != 1 && f->source->members))
+            backupi_source_record(f->source, rc == BASE_OK ? f->last_us : 0,
+                                  (unsigned)((interval_ns + SECOND_NS - 1) / SECOND_NS));
+
+        const uint64_t due_ns = began_ns + (rc == BASE_OK || rc == BASE_E_CONDITION ||
+                                                    interval_ns < 2 * SECOND_NS
                                                 ? interval_ns
                                                 : 2 * SECOND_NS),
                        now_ns = get_now_ns();

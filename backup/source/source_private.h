@@ -50,9 +50,10 @@ BASE_MUST int backupi_source_refresh(struct backup_source *source, struct base_e
 
 /* Marks the members' commit logs at one instant, and sets source->backup to their descriptions. */
 BASE_MUST int backupi_source_mark(struct backup_source *source, struct base_err *err);
-/* Sends the members the time of source->backup, which their own clocks might misstate, and unless
- * it is 0, the seconds after which they should expect the next. */
-void backupi_source_record(struct backup_source *source, unsigned interval_s);
+/* Sends the members the time of a backup, which their own clocks might misstate, and unless it is
+ * 0, the seconds after which they should expect the next. A time of 0 only makes them expect
+ * one. */
+void backupi_source_record(struct backup_source *source, int64_t taken_us, unsigned interval_s);
 
 /* streams.c. */
 
@@ -62,14 +63,15 @@ struct backupi_stream {
     struct backup_log *logs;
     size_t log_count, log_capacity;
     struct lsm_log_cursor end, mark; /* where the logs end, and the node's latest mark */
+    uint64_t cpu_ns;                 /* that shipping it took in the last round */
     bool continues_base;
     /* The last mark before the follower began its latest base, or zero if the stream is younger. */
     struct lsm_log_cursor before_next;
-    unsigned timeout_count; /* of consecutive reads */
 };
 struct backupi_streams {
     struct backupi_stream *items;
     size_t count, capacity;
+    unsigned timeout_count; /* of consecutive rounds that have failed for a slow node */
 };
 
 /* Sets the streams of a loaded point's nodes to their state at that point. */
@@ -77,9 +79,10 @@ BASE_MUST int backupi_streams_resume(struct backupi_streams *streams,
                                      const struct backup_set *point, struct base_err *err);
 /* Stores the logs up to the marks in source->backup, and turns that into a point, which borrows
  * from the streams. It leaves out the nodes that fail, and with STALE those that need a new
- * base. */
+ * base. It spreads the work over about `paced_ns`. */
 BASE_MUST int backupi_streams_ship(struct backupi_streams *streams, struct backup_source *source,
-                                   struct backup_objects *dest, struct base_err *err);
+                                   struct backup_objects *dest, uint64_t paced_ns,
+                                   struct base_err *err);
 /* Makes the streams continue the base that was last begun. Removes those of the nodes that it
  * lacks, and returns whether there were none. */
 bool backupi_streams_adopt(struct backupi_streams *streams, const struct backup_set *base);

@@ -211,16 +211,17 @@ static void warn_of_member(struct backup_source *s, const struct backup_member *
     s->warn(s->ctx, text);
 }
 
-void backupi_source_record(struct backup_source *s, unsigned interval_s)
+void backupi_source_record(struct backup_source *s, int64_t taken_us, unsigned interval_s)
 {
     char seconds[24], interval[16];
     snprintf(interval, sizeof interval, "%u", interval_s);
-    snprintf(seconds, sizeof seconds, "%lld", (long long)(s->backup->taken_us / 1000000));
+    snprintf(seconds, sizeof seconds, "%lld", (long long)(taken_us / 1000000));
     const struct backupi_command record = {
         .name = "checkpoint",
         .args = {"record", seconds, interval_s ? interval : NULL},
         .timeout_ms = s->takes_marks ? BACKUPI_MARK_TIMEOUT_MS : 2 * PROBE_TIMEOUT_MS,
-        .ignores_cancellation = true};
+        .ignores_cancellation = true,
+        .is_for_left_out = count_present(s) == 0};
     (void)!backupi_source_run(s, &record, NULL);
 }
 
@@ -240,7 +241,7 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
 
     char text[2 * BASE_ERR_TEXT_SIZE];
     if (is_backed_up)
-        backupi_source_record(s, 0);
+        backupi_source_record(s, s->backup->taken_us, 0);
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)
         return;

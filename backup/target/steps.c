@@ -59,6 +59,9 @@ static int fetch_files(struct restore *r, struct base_err *err)
         rc = backup_restore_fetch(r->files, err);
     if (rc == BASE_E_NOSPACE && !r->is_copy)
         base_err_set(err, rc, "%s; choose a larger disk with --work-dir", base_err_text(err));
+    if (rc == BASE_E_CORRUPT && input.backup->base)
+        base_err_set(err, rc, "%s; `ringlet backup verify` shows which earlier points are intact",
+                     base_err_text(err));
     BASE_TRY(rc);
 
     r->target->begin_phase("replaying", input.backup->log_bytes);
@@ -330,11 +333,31 @@ static int restore_by_load(struct restore *r, struct base_err *err)
     return BASE_OK;
 }
 
+/* A point that lacks the nodes of some keyspaces can still restore the others. */
+static int check_coverage(const struct restore *r, struct base_err *err)
+{
+    const struct backup_set *b = r->request.backup;
+    const struct backupi_selection *s = &r->selection;
+    if (!b->complete_id)
+        return backup_check_coverage(b, r->target->warn, r->target->ctx, err);
+
+    for (size_t i = 0; i < s->table_count + (s->roles != NULL); i++) {
+        const struct model_table *table = i < s->table_count ? s->tables[i].from : s->roles;
+        const int rc = backup_check_keyspace(b, model_schema_keyspace(b->schema, table->keyspace),
+                                             r->target->warn, r->target->ctx, err);
+        if (rc != BASE_OK)
+            return base_err_set(
+                err, rc, "%s; name only the other keyspaces, and restore this one with --backup %s",
+                base_err_text(err), b->complete_id);
+    }
+    return BASE_OK;
+}
+
 static int run_restore(struct restore *r, struct base_err *err)
 {
     const struct backup_target_request *q = &r->request;
-    BASE_TRY(backup_check_coverage(q->backup, r->target->warn, r->target->ctx, err));
     BASE_TRY(backupi_select(r->target, q, r->arena, &r->selection, err));
+    BASE_TRY(check_coverage(r, err));
     BASE_TRY(backupi_read_registry(r->arena, &r->selection, err));
     for (size_t i = 0; i < r->selection.table_count; i++) {
         const struct backup_target_table *t = &r->selection.tables[i];

@@ -29,7 +29,7 @@ BASE_MUST int lsm_shipping_mark(struct lsm_store *store, struct lsm_log_cursor *
                                 struct base_err *err);
 
 /* Syncs the log, appends the changes from *cursor toward the mark at `upto` to `out`, and advances
- * *cursor. It reads about 2 MiB at most, and appends one compressed frame (docs/formats/backup.md),
+ * *cursor. It reads about 1 MiB at most, and appends one compressed frame (docs/formats/backup.md),
  * or nothing if there was no change. The reader still needs the log from position `needed` on.
  * Returns STALE if the store cannot supply the log from *cursor on, and LIMIT if `out` is full. */
 BASE_MUST int lsm_shipping_read(struct lsm_store *store, struct lsm_log_cursor *cursor,

@@ -14,7 +14,7 @@
 #define WRITE_TIMEOUT_NS (600 * LSMI_SECOND_NS)
 enum {
     FRAME_HEADER = 8,
-    FRAME_SIZE = 2 << 20, /* before compression; the last group may exceed it */
+    FRAME_SIZE = 1 << 20, /* before compression; the last group may exceed it */
     FRAME_SIZE_MAX = 256 << 20,
     ZSTD_LEVEL = 1,
 };

@@ -32,7 +32,8 @@ class Follower:
         self.recipient, self.identity = ["--recipient", name + ".pub"], ["--identity", name + ".key"]
 
     def start(self, *options):
-        command = ["backup", "follow", self.url, self.dest, "--interval", "1s", *self.credentials, *self.recipient, *options]
+        command = ["backup", "follow", self.url, self.dest, "--interval", "1s", "--base-interval", "1d",
+                   *self.credentials, *self.recipient, *options]
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen([BUILD + "/ringlet", *command], env=self.environment, stdin=subprocess.DEVNULL,
                                             stdout=log, stderr=log)

@@ -423,7 +423,7 @@ static void follow(const char *source, int time_s, int point_count)
     for (int i = 0; point_count > 0 && i <= point_count; i++) {
         struct backup_set *point = describe(source, time_s + 10 * i);
         struct backup_node *node = point->nodes;
-        OK(backup_write_log(real, node->host_id, node->log_position, BASE_SLICE_LIT("log"),
+        OK(backup_write_log(real, node->host_id, node->log_position, BASE_SLICE_LIT("log"), &meter,
                             &logs[i], &err));
         files[i] = (struct backup_file){logs[i].path, NULL, logs[i].size_bytes, logs[i].checksum};
         node->files = files;
