@@ -16,7 +16,9 @@ enum {
     FRAME_HEADER = 8,
     FRAME_SIZE = 1 << 20, /* before compression; the last group may exceed it */
     FRAME_SIZE_MAX = 256 << 20,
+    SAMPLE_SIZE = 16 << 10,
     ZSTD_LEVEL = 1,
+    ZSTD_FAST_LEVEL = -5, /* a quarter of the time for data that hardly shrinks */
 };
 
 static int set_shipping(struct lsm_store *store, bool is_shipping, struct base_err *err)
@@ -76,9 +78,15 @@ int lsmi_ship_truncation(struct lsm_store *store, struct base_uuid table_id,
 
 static int put_frame(struct base_buf *out, struct base_slice changes)
 {
-    const size_t start = out->len;
+    const size_t start = out->len,
+                 sample_len = changes.len < SAMPLE_SIZE ? changes.len : SAMPLE_SIZE;
+    BASE_TRY(
+        base_compress(BASE_COMPRESS_ZSTD, ZSTD_LEVEL, base_slice(changes.data, sample_len), out));
+    const int level = out->len - start > sample_len * 2 / 3 ? ZSTD_FAST_LEVEL : ZSTD_LEVEL;
+    out->len = start;
+
     BASE_TRY(base_buf_put_le64(out, changes.len));
-    BASE_TRY(base_compress(BASE_COMPRESS_ZSTD, ZSTD_LEVEL, changes, out));
+    BASE_TRY(base_compress(BASE_COMPRESS_ZSTD, level, changes, out));
     base_put_le32(out->data + start + 4, (uint32_t)(out->len - start - FRAME_HEADER));
     return BASE_OK;
 }
