@@ -15,6 +15,7 @@
 #include "base/clock.h"
 
 #define SECOND_NS UINT64_C(1000000000)
+#define RETRY_NS (2 * SECOND_NS)
 #define MINUTE_NS (60 * SECOND_NS)
 enum { STACK_SIZE = 2 << 20, URGENT_DOUBLINGS_MAX = 4, DOUBLINGS_MAX = 10 };
 
@@ -191,9 +192,11 @@ static int resume(struct follower *f, struct base_err *err)
         f->base = point->base;
         f->last_us = point->taken_us;
         point->base = NULL;
+
         const uint64_t age_ns = (uint64_t)(marks->taken_us - f->base->taken_us) * 1000,
                        least_ns = f->options->base_interval_ns / 16 * 15;
         f->began_ns = get_now_ns() - (age_ns > least_ns ? age_ns : least_ns);
+
         note_complete(f, point);
         rc = backupi_streams_resume(&f->streams, point, err);
     }
@@ -205,8 +208,8 @@ static int resume(struct follower *f, struct base_err *err)
 }
 
 /* A keyspace that lacks its nodes, as one with a single replica easily does, must not stop the
- * backup of the others. If that lasts, the function stores partial points, but still returns the
- * error. */
+ * backup of the others. If that lasts, the function stores partial points, and returns
+ * CONDITION. */
 static int write_point(struct follower *f, struct backup_set *point, struct base_err *err)
 {
     struct base_err lack = {0};
@@ -284,6 +287,7 @@ static int run_rounds(struct follower *f, struct base_err *err)
     for (;;) {
         const uint64_t began_ns = get_now_ns();
         update_base(f);
+        const int64_t previous_us = f->last_us;
         const int rc = store_point(f, err);
         BASE_TRY(f->source->check_cancelled(err));
         if (!f->has_resumed && (rc == BASE_E_CONFIG || rc == BASE_E_UNAUTHORIZED))
@@ -298,10 +302,8 @@ static int run_rounds(struct follower *f, struct base_err *err)
             backupi_source_record(f->source, rc == BASE_OK ? f->last_us : 0,
                                   (unsigned)((interval_ns + SECOND_NS - 1) / SECOND_NS));
 
-        const uint64_t due_ns = began_ns + (rc == BASE_OK || rc == BASE_E_CONDITION ||
-                                                    interval_ns < 2 * SECOND_NS
-                                                ? interval_ns
-                                                : 2 * SECOND_NS),
+        const bool retries = f->last_us == previous_us && interval_ns > RETRY_NS;
+        const uint64_t due_ns = began_ns + (retries ? RETRY_NS : interval_ns),
                        now_ns = get_now_ns();
         BASE_TRY(
             backup_sleep(due_ns > now_ns ? due_ns - now_ns : 0, f->source->check_cancelled, err));
