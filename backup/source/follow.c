@@ -276,7 +276,7 @@ static void report_round(struct follower *f, int rc, const struct base_err *err)
                            s->backup->member_count,
                            backup_format_instant(s->backup->taken_us, time));
     else
-        f->options->notify("warning: cannot store a point, and will retry: %s",
+        f->options->notify("warning: cannot store a complete point, and will retry: %s",
                            base_err_message(err, rc));
 }
 

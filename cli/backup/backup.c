@@ -344,11 +344,11 @@ static int verify_backups(struct request *r, struct base_err *err)
     base_json_u64(json, "damaged", verify.bad_count);
     base_json_u64(json, "read_bytes", verify.read_bytes);
     if (verify.bad_count > 0)
-        return base_err_set(
-            err, BASE_E_CORRUPT,
-            "damaged backups: %zu of %zu; run `ringlet backup create --full`, so "
-            "that new backups do not reuse the damaged files, and restart any `backup follow`",
-            verify.bad_count, verify.backup_count);
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "damaged backups: %zu of %zu; run `ringlet backup create --full`, so "
+                            "that new backups do not reuse the damaged files, and restart any "
+                            "`backup follow`, which then makes a new base in about a minute",
+                            verify.bad_count, verify.backup_count);
     if (verify.incomplete_count > 0)
         return base_err_set(
             err, BASE_E_CORRUPT,
