@@ -29,11 +29,13 @@ static struct backupi_stream *find_stream(const struct backupi_streams *all,
     return NULL;
 }
 
+/* This must not write the host ID, which other workers may be reading. */
 static void restart_stream(struct backupi_stream *stream, const struct backup_node *at)
 {
-    const struct lsm_log_cursor mark = {at->log_position, at->log_check};
-    free(stream->logs);
-    *stream = (struct backupi_stream){.host_id = at->host_id, .end = mark, .mark = mark};
+    stream->end = stream->mark = (struct lsm_log_cursor){at->log_position, at->log_check};
+    stream->before_next = (struct lsm_log_cursor){0};
+    stream->continues_base = false;
+    stream->log_count = 0;
 }
 
 /* Begins a stream for each of the nodes that has none. */
@@ -48,7 +50,7 @@ static int add_streams(struct backupi_streams *all, const struct backup_set *at,
     for (size_t i = 0; i < count; i++) {
         if (find_stream(all, at->nodes[i].host_id))
             continue;
-        all->items[all->count].logs = NULL;
+        all->items[all->count] = (struct backupi_stream){.host_id = at->nodes[i].host_id};
         restart_stream(&all->items[all->count++], &at->nodes[i]);
     }
     return BASE_OK;
