@@ -172,7 +172,7 @@ void admini_sample_database(struct admini_monitor *m, const struct model_schema 
     sample_head(m, head, k);
     sample_history(m, k);
 
-    /* A damaged database may be neither collected nor measured. */
+    /* A corrupt database may be neither collected nor measured. */
     struct base_degraded *report = &m->next.report;
     const double history_bytes = k->database.has_failed ? k->disk_bytes : k->database.history_bytes;
     if (k->collection_overdue_s >= OVERDUE_S && history_bytes >= LARGE_HISTORY_BYTES)

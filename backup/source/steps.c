@@ -14,8 +14,7 @@
 #define RENEW_NS (60000 * MILLISECOND_NS)
 enum {
     ATTEMPTS_MAX = 10,
-    FOLLOWER_ATTEMPTS =
-        5, /* after these, a follower leaves out the nodes that are busy or behind */
+    BUSY_COUNT_MAX = 5, /* a follower leaves out a node that is busy or behind this often */
     BACKOFF_FIRST_MS = 50,
     BACKOFF_MAX_MS = 4000,
     HOLD_TIMEOUT_MS = 900, /* less than the time for which the other nodes hold their writes */
@@ -67,7 +66,7 @@ static int probe_members(struct backup_source *s, struct base_err *err)
             m->rc = base_err_set(&m->err, BASE_E_TIMEOUT,
                                  "it took over %d ms to begin a checkpoint, %d times",
                                  HOLD_TIMEOUT_MS, HOLD_TIMEOUTS_MAX);
-        else if (m->rc == BASE_OK && s->is_followed && m->busy_count >= FOLLOWER_ATTEMPTS)
+        else if (m->rc == BASE_OK && s->is_followed && m->busy_count >= BUSY_COUNT_MAX)
             m->rc = base_err_set(&m->err, BASE_E_BUSY,
                                  "it has not yet applied a change of the schema or the members");
         m->is_left_out = m->rc != BASE_OK;
@@ -106,14 +105,14 @@ static uint64_t get_epoch(const struct backup_member *m)
 /* Sets the outcome of the members whose checkpoints lack a change of the metadata to BUSY. */
 static void compare_epochs(struct backup_source *s)
 {
-    const struct backup_member *first = s->members;
+    const struct backup_member *newest = s->members;
     for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
-        first = get_epoch(m) > get_epoch(first) ? m : first;
+        newest = get_epoch(m) > get_epoch(newest) ? m : newest;
 
     for (struct backup_member *m = s->members; m < s->members + s->member_count; m++)
-        if (!m->is_left_out && m->rc == BASE_OK && get_epoch(m) < get_epoch(first))
+        if (!m->is_left_out && m->rc == BASE_OK && get_epoch(m) < get_epoch(newest))
             m->rc = base_err_set(&m->err, BASE_E_BUSY, "it and %s have different metadata epochs",
-                                 first->name);
+                                 newest->name);
 }
 
 /* Makes one attempt, and returns BUSY if another may succeed. Writes may then still be held. */
@@ -216,6 +215,8 @@ void backupi_source_record(struct backup_source *s, int64_t taken_us, unsigned i
     char seconds[24], interval[16];
     snprintf(interval, sizeof interval, "%u", interval_s);
     snprintf(seconds, sizeof seconds, "%lld", (long long)(taken_us / 1000000));
+
+    /* Before the first base, all members are left out, but must still learn of the follower. */
     const struct backupi_command record = {
         .name = "checkpoint",
         .args = {"record", seconds, interval_s ? interval : NULL},

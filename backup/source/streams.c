@@ -266,6 +266,8 @@ static void *run_worker(void *shipper)
             &m->err);
         if (m->rc == BASE_E_STALE)
             restart_stream(stream, mark);
+
+        /* A failure of the destination fails the round, and is not attributed to the node. */
         if ((m->rc == BASE_OK || m->rc == BASE_E_STALE) && !stream->continues_base)
             m->rc = base_err_set(&m->err, BASE_E_STALE, "it awaits a new base backup");
         m->is_left_out = m->rc != BASE_OK && s->store_rc == BASE_OK;
@@ -329,6 +331,7 @@ int backupi_streams_ship(struct backupi_streams *all, struct backup_source *sour
                         .source = source,
                         .dest = dest,
                         .err = err};
+
     BASE_TRY(add_streams(all, source->backup, err));
     backupi_run_workers("ringlet-ship", run_worker, &s);
     BASE_TRY(s.store_rc);

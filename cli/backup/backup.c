@@ -179,7 +179,7 @@ static int log_in_briefly(void *job, const char *url, char *token, struct base_e
     return cli_log_in(&options, url, token, err);
 }
 
-/* A service that is told to stop has not failed. */
+/* A signal ends the service with success. */
 static int follow_source(struct request *r, struct backup_source *source, struct base_err *err)
 {
     const struct backup_follow follow = {(uint64_t)r->interval_s * SECOND_NS,
