@@ -37,9 +37,9 @@ include base/Makefile.inc
 include model/Makefile.inc
 include ring/Makefile.inc
 include lsm/Makefile.inc
-include catalog/Makefile.inc
+include lsm/catalog/Makefile.inc
 include cql/Makefile.inc
-include sql/Makefile.inc
+include model/sql/text/Makefile.inc
 include net/Makefile.inc
 include replication/Makefile.inc
 include node/Makefile.inc

@@ -3,7 +3,7 @@
 
 #include "arrow/store.h"
 #include "cdc/cdc.h"
-#include "sql/times.h"
+#include "model/sql/text/times.h"
 
 #define EVENT_BYTES_MAX ((size_t)1 << 30)
 

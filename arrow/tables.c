@@ -5,7 +5,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/schema/system_keyspaces.h"
 #include "node/query/owned_tables.h"
-#include "sql/alter.h"
+#include "model/sql/text/alter.h"
 
 #define TEXT_SIZE_MAX (16u << 20)
 

@@ -9,7 +9,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
 #include "model/type/arith.h"
-#include "sql/times.h"
+#include "model/sql/text/times.h"
 
 /* The limits of a dictionary in the schema and in a scan, which repeats it in every batch. */
 enum { STORED_DICTIONARY_SIZE_MAX = 16 << 10, DICTIONARY_SIZE_MAX = 4 << 20 };

@@ -73,7 +73,7 @@ BASE_MUST int repl_view_progress_read(struct model_source *source, int64_t now_s
                                       void *ctx, struct base_err *err);
 
 /* Encode and decode one metadata log entry with its epoch, in the format of the metadata port
- * (catalog/). */
+ * (lsm/catalog/). */
 
 BASE_MUST int repl_entry_put(struct base_buf *out, uint64_t epoch, struct base_slice entry);
 BASE_MUST bool repl_entry_get(struct base_reader *in, uint64_t *epoch, struct base_slice *entry);

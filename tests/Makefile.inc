@@ -15,7 +15,7 @@ include tests/unit/base/Makefile.inc
 include tests/unit/model/Makefile.inc
 include tests/unit/ring/Makefile.inc
 include tests/unit/lsm/Makefile.inc
-include tests/unit/catalog/Makefile.inc
+include tests/unit/lsm/catalog/Makefile.inc
 include tests/unit/cql/Makefile.inc
 include tests/unit/net/Makefile.inc
 include tests/unit/replication/Makefile.inc

@@ -11,7 +11,7 @@
 #include "base/checksum.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
-#include "catalog/lmdb_file.h"
+#include "lsm/catalog/lmdb_file.h"
 #include "lsm/inspect/inspect.h"
 #include "model/schema/schema.h"
 #include "node/os/host.h"

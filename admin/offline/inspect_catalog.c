@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "admin/offline/offline_private.h"
-#include "catalog/catalog.h"
-#include "catalog/lmdb_file.h"
+#include "lsm/catalog/catalog.h"
+#include "lsm/catalog/lmdb_file.h"
 #include "cql/cql.h"
 #include "node/os/host.h"
 #include "ring/members.h"

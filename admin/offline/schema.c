@@ -1,5 +1,5 @@
 /* Finds the schema and the members for the offline tools in the catalog of the enclosing data
- * directory. The catalog is read without LMDB (catalog/lmdb_file.h), so a running node is not
+ * directory. The catalog is read without LMDB (lsm/catalog/lmdb_file.h), so a running node is not
  * disturbed. */
 #include <fcntl.h>
 #include <stdio.h>
@@ -8,8 +8,8 @@
 
 #include "admin/offline/offline.h"
 #include "admin/offline/offline_private.h"
-#include "catalog/catalog.h"
-#include "catalog/lmdb_file.h"
+#include "lsm/catalog/catalog.h"
+#include "lsm/catalog/lmdb_file.h"
 #include "node/os/host.h"
 #include "ring/members.h"
 
@@ -82,7 +82,7 @@ static struct model_schema *load_schema(const char *file)
 
 struct model_schema *admini_load_enclosing_schema(const char *path)
 {
-    /* `path` may be in the data directory itself, in its store/ or catalog/, or in store/sst/. */
+    /* `path` may be in the data directory itself, in its store/ or lsm/catalog/, or in store/sst/. */
     static const char *const parent_suffixes[] = {"", "/..", "/../.."};
     const char *slash = strrchr(path, '/');
     int len = admini_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;

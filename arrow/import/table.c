@@ -11,8 +11,8 @@
 #include "model/sql/column.h"
 #include "model/type/key.h"
 #include "node/query/create_table.h"
-#include "sql/definition.h"
-#include "sql/token.h"
+#include "model/sql/text/definition.h"
+#include "model/sql/text/token.h"
 
 #define STATEMENT_SIZE_MAX (16u << 20)
 

@@ -16,7 +16,7 @@
 #include "cli/core/wait.h"
 #include "node/client.h"
 #include "push/request.h"
-#include "sql/pushed.h"
+#include "model/sql/text/pushed.h"
 
 enum { SLEEP_SLICE_MS = 100, LINE_LEN_MAX = 1 << 24 };
 

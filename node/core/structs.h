@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/message.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "cql/core/execution.h"
 #include "model/guardrail/size_watch.h"
 #include "model/row/transaction.h"

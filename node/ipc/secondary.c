@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "base/fs.h"
-#include "catalog/lmdb_file.h"
+#include "lsm/catalog/lmdb_file.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "lsm/read/log_copy.h"

@@ -6,7 +6,7 @@
 #include <pthread.h>
 #include <stdio.h>
 
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 
 struct entry {
     uint8_t *key, *value;

@@ -6,7 +6,7 @@
 #ifndef TESTS_LIB_MEM_CATALOG_H
 #define TESTS_LIB_MEM_CATALOG_H
 
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 
 struct mem_catalog;
 

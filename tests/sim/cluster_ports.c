@@ -1,4 +1,4 @@
-/* Simulated store and metadata ports: lsm/ on the node's simulated disk, and catalog/ over
+/* Simulated store and metadata ports: lsm/ on the node's simulated disk, and lsm/catalog/ over
  * mem_catalog. Events take the place of the threads of node/. A PENDING operation executes in one
  * event and completes in a later one.
  *
@@ -11,7 +11,7 @@
 #include "base/checksum.h"
 
 #include "base/compress.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"

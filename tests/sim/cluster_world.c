@@ -14,7 +14,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "model/schema/change.h"

@@ -19,7 +19,7 @@
 
 #include "base/log.h"
 #include "base/timestamp/timestamp.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "lsm/lsm.h"
 #include "replication/replication.h"
 #include "tests/lib/mem_catalog.h"

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/schema/table.h"
 #include "vtab/sqlite/slow_line.h"
 #include "vtab/sqlite/statement.h"

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "node/client.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/database/database_private.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/slow_line.h"

@@ -2,7 +2,7 @@
  * of a table's change feed (docs/cdc.md). A scan is one pass over the feed, so it ends even if the
  * statement writes to the table. A column is formatted only when SQLite asks for it. */
 #include "cdc/cdc.h"
-#include "sql/times.h"
+#include "model/sql/text/times.h"
 #include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"
 #include "vtab/schema/owned.h"

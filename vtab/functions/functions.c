@@ -8,7 +8,7 @@
 #include "base/scoped.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
-#include "sql/times.h"
+#include "model/sql/text/times.h"
 #include "vtab/backup/backup.h"
 #include "vtab/database/vfs.h"
 #include "vtab/schema/partitioned.h"

@@ -2,7 +2,7 @@
 #include "vtab/functions/functions.h"
 
 #include "push/request.h"
-#include "sql/pushed.h"
+#include "model/sql/text/pushed.h"
 
 /* The target that a connection has used last, which stays connected. */
 struct cached_target {

@@ -3,7 +3,7 @@
  * sqlite_schema lacks the changes that CQL or another database file has made. */
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/functions/functions.h"
 #include "vtab/schema/alter.h"
 

@@ -7,7 +7,7 @@
  * query. It ignores whatever else it meets, because a wrong refusal would break a valid
  * statement. */
 #include "model/sql/time.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/plan/terms.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"

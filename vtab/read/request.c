@@ -16,7 +16,7 @@
 #include <stdio.h>
 
 #include "model/type/key.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 

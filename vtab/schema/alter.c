@@ -11,7 +11,7 @@
 #include "model/schema/legacy.h"
 #include "model/schema/sql_definition.h"
 #include "node/session/ddl.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/connection/txn.h"
 #include "vtab/sqlite/statement.h"
 

@@ -3,7 +3,7 @@
 #define VTAB_SCHEMA_ALTER_H
 
 #include "node/query/alter_table.h"
-#include "sql/alter.h"
+#include "model/sql/text/alter.h"
 #include "vtab/schema/table.h"
 
 /* A table of the connection. The list is in the order in which SQLite resolves a name. */

@@ -8,7 +8,7 @@
 #include "admin/admin.h"
 #include "base/checksum.h"
 #include "model/schema/sql_definition.h"
-#include "sql/times.h"
+#include "model/sql/text/times.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/table.h"

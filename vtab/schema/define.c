@@ -1,5 +1,5 @@
 /* Declares a table's columns to SQLite, applies and stores the definition that its CQL table keeps
- * (docs/decisions/0084), and keeps the shadow table of the attach form. sql/ parses
+ * (docs/decisions/0084), and keeps the shadow table of the attach form. model/sql/text/ parses
  * definitions.
  *
  * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would
@@ -8,8 +8,8 @@
 #include "model/schema/legacy.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
-#include "sql/alter.h"
-#include "sql/times.h"
+#include "model/sql/text/alter.h"
+#include "model/sql/text/times.h"
 #include "vtab/schema/table.h"
 #include "vtab/sqlite/peek.h"
 

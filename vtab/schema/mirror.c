@@ -11,7 +11,7 @@
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/keyspace.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/schema/partitioned.h"
 
 /* Names. */

@@ -20,7 +20,7 @@
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "push/push.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/ownership.h"

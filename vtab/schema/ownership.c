@@ -3,7 +3,7 @@
 
 #include "node/client.h"
 #include "node/query/owned_tables.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

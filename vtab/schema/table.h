@@ -20,7 +20,7 @@
 #include "model/sql/column.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
-#include "sql/definition.h"
+#include "model/sql/text/definition.h"
 #include "vtab/connection/host.h"
 #include "vtab/connection/slow_log.h"
 #include "vtab/sqlite/collation.h"

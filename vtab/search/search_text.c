@@ -5,7 +5,7 @@
  * does not understand leads to a scan, or to the refusal of k. */
 #include "vtab/search/search_text.h"
 
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/sqlite/statement.h"
 
 #include <ctype.h>

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 #include "model/sql/column.h"
-#include "sql/definition.h"
+#include "model/sql/text/definition.h"
 
 /* What a comparison does with the values that equal its operand. */
 enum vtabi_comparison {

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "node/client.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

@@ -3,7 +3,7 @@
 #include "vtab/sqlite/statement.h"
 
 #include "base/checksum.h"
-#include "sql/token.h"
+#include "model/sql/text/token.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

@@ -12,7 +12,7 @@
 
 #include "base/consistency.h"
 #include "base/message.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "model/row/read.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"

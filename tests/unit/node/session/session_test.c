@@ -10,7 +10,7 @@
 #include "tests/unit/node/node_fixture.h"
 
 #include "base/consistency.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "model/row/read.h"
 #include "node/client.h"
 #include "tests/lib/ck.h"

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/row/row.h"

@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "catalog/catalog.h"
+#include "lsm/catalog/catalog.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 #include "tests/lib/ck.h"
