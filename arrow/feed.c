@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "arrow/store.h"
-#include "cdc/cdc.h"
+#include "features/cdc/cdc.h"
 #include "model/sql/text/times.h"
 
 #define EVENT_BYTES_MAX ((size_t)1 << 30)

@@ -9,12 +9,12 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "base/scoped.h"
 #include "node/query/keyspace.h"
 #include "server/server.h"
-#include "vtab/database/link.h"
+#include "vtab/pages/link.h"
 
 #define STORE_SUFFIX "-ringlet"
 

@@ -28,15 +28,15 @@ ringlet_SOURCES = \
 	cli/core/files.c \
 	cli/core/wait.c \
 	cli/core/wait.h \
-	database/backup_check.c \
-	database/backup_check.h \
+	features/pages/backup_check.c \
+	features/pages/backup_check.h \
 	cli/core/database.c \
 	cli/core/database.h \
-	cli/db/db.c \
-	cli/db/db_private.h \
-	cli/db/history.c \
-	cli/db/link.c \
-	cli/db/move.c \
+	cli/pages/pages.c \
+	cli/pages/pages_private.h \
+	cli/pages/history.c \
+	cli/pages/link.c \
+	cli/pages/move.c \
 	cli/help.c \
 	cli/log.c \
 	cli/log.h \

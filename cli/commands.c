@@ -1,8 +1,8 @@
 /* The command table: the help and the function of each of the program's own commands and
- * subcommands. The nodetool commands come from the table in admin/commands.c. */
+ * subcommands. The nodetool commands come from the table in features/admin/commands.c. */
 #include <string.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "cli/command_table.h"
 
 /* Help texts that several commands share. */

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "cli/command_table.h"
 
 enum { TIMEOUT_S_MAX = 2000000 };

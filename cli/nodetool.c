@@ -5,7 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/arena.h"
 #include "base/json.h"
 #include "cli/command_table.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/err.h"
 #include "cli/command_table.h"
 

@@ -1,7 +1,7 @@
 /* `ringlet sstable` and `ringlet inspect`, the offline tools that read files without a node. */
 #include <stdio.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "cli/command_table.h"
 
 static int print(void *ctx, struct base_slice text)

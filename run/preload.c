@@ -1,5 +1,5 @@
 /* The library that `ringlet run` preloads. It wraps the VFS "unix" of each copy of SQLite in the
- * process (vtab/database/wrapper.h). README.md explains the design.
+ * process (vtab/pages/wrapper.h). README.md explains the design.
  *
  * 1. No routine of SQLite is interposed, so a call never reaches the wrong copy.
  * 2. Until the program opens a link, no routine of SQLite is called, no VFS is registered, the
@@ -10,8 +10,8 @@
 #include <link.h>
 #include <stdlib.h>
 
-#include "vtab/database/link.h"
-#include "vtab/database/wrapper.h"
+#include "vtab/pages/link.h"
+#include "vtab/pages/wrapper.h"
 
 #pragma weak dlvsym
 

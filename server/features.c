@@ -1,8 +1,8 @@
 /* The list of features, which all front ends share. */
-#include "admin/admin.h"
-#include "auth/auth.h"
-#include "cassandra/cassandra.h"
-#include "database/client.h"
+#include "features/admin/admin.h"
+#include "features/auth/auth.h"
+#include "features/driver/driver.h"
+#include "features/pages/client.h"
 #include "node/query/statements.h"
 #include "server/http/http.h"
 #include "server/native/native.h"

@@ -23,20 +23,20 @@ libvtab_la_SOURCES = \
 	vtab/connection/slow_log.h \
 	vtab/connection/txn.c \
 	vtab/connection/txn.h \
-	vtab/database/database_private.h \
-	vtab/database/dispatch.c \
-	vtab/database/dispatch.h \
-	vtab/database/file.c \
-	vtab/database/journal.c \
-	vtab/database/link.c \
-	vtab/database/link.h \
-	vtab/database/pragmas.c \
-	vtab/database/scan.c \
-	vtab/database/timing.c \
-	vtab/database/vfs.c \
-	vtab/database/vfs.h \
-	vtab/database/wrapper.c \
-	vtab/database/wrapper.h \
+	vtab/pages/pages_private.h \
+	vtab/pages/dispatch.c \
+	vtab/pages/dispatch.h \
+	vtab/pages/file.c \
+	vtab/pages/journal.c \
+	vtab/pages/link.c \
+	vtab/pages/link.h \
+	vtab/pages/pragmas.c \
+	vtab/pages/scan.c \
+	vtab/pages/timing.c \
+	vtab/pages/vfs.c \
+	vtab/pages/vfs.h \
+	vtab/pages/wrapper.c \
+	vtab/pages/wrapper.h \
 	vtab/functions/changes.c \
 	vtab/functions/cql_names.c \
 	vtab/functions/eponymous.c \
@@ -125,7 +125,7 @@ libvtab_la_SOURCES = \
 EXTRA_DIST += \
 	vtab/README.md \
 	vtab/connection/README.md \
-	vtab/database/README.md \
+	vtab/pages/README.md \
 	vtab/plan/README.md \
 	vtab/read/README.md \
 	vtab/schema/README.md \

@@ -14,8 +14,8 @@ SQLITE_EXTENSION_INIT1
 
 #include "vtab/connection/open.h"
 #include "vtab/connection/txn.h"
-#include "vtab/database/dispatch.h"
-#include "vtab/database/link.h"
+#include "vtab/pages/dispatch.h"
+#include "vtab/pages/link.h"
 #include "vtab/extension.h"
 #include "vtab/functions/functions.h"
 #include "vtab/module.h"

@@ -14,7 +14,7 @@
  *    definition or the shadow table records. Columns that were added later follow
  *    (vtabi_list_columns). */
 #include "vtab/module.h"
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "model/schema/database.h"
 #include "node/query/alter_table.h"
 #include "node/query/create_table.h"
@@ -24,7 +24,7 @@
 #include "vtab/backup/backup.h"
 #include "vtab/connection/mixed.h"
 #include "vtab/connection/txn.h"
-#include "vtab/database/vfs.h"
+#include "vtab/pages/vfs.h"
 #include "vtab/plan/cost.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/mirror.h"

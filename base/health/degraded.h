@@ -68,7 +68,7 @@ enum base_degraded_state {
     BASE_DEGRADED_TIMESTAMPS_AHEAD, /* A table was written under a clock that was far ahead. */
     /* Requests wait for a listener or for memory, and none has advanced for BASE_STALLED_NS. */
     BASE_DEGRADED_REQUESTS_STALLED,
-    /* The monitor (admin/monitor.h) reports the next five. */
+    /* The monitor (features/admin/monitor.h) reports the next five. */
     BASE_DEGRADED_DISK_NEARLY_FULL,
     BASE_DEGRADED_WRITER_STUCK,
     BASE_DEGRADED_WRITERS_QUEUED,

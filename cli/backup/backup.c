@@ -4,10 +4,10 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "cli/backup/backup_private.h"
 #include "cli/core/http.h"
-#include "database/backup_check.h"
+#include "features/pages/backup_check.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 enum { KEEP_MAX = 1000000, AGE_MAX = 1000000000, DAY_S = 86400, FOLLOWER_LOGIN_TIMEOUT_S = 3 };

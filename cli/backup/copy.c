@@ -1,4 +1,4 @@
-/* The arguments and the output of `ringlet copy`. backup/copy/ does the work. */
+/* The arguments and the output of `ringlet copy`. features/backup/copy/ does the work. */
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
@@ -12,7 +12,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "cli/backup/copy.h"
 #include "cli/core/command.h"

@@ -2,7 +2,7 @@
 #ifndef CLI_BACKUP_PROGRESS_H
 #define CLI_BACKUP_PROGRESS_H
 
-#include "backup/backup.h"
+#include "features/backup/backup.h"
 #include "base/json.h"
 #include "cli/core/command.h"
 

@@ -1,11 +1,11 @@
-/* The arguments and the output of `ringlet restore`. backup/target/ does the work. */
+/* The arguments and the output of `ringlet restore`. features/backup/target/ does the work. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "cli/backup/backup_private.h"
-#include "database/point.h"
+#include "features/pages/point.h"
 
 struct restore {
     struct cli_backup_job job; /* its JSON is in the array `warnings` while the restore runs */

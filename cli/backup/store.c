@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 #include "cli/backup/backup_private.h"
-#include "vtab/database/link.h"
+#include "vtab/pages/link.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 

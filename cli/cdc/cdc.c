@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cdc/cdc.h"
+#include "features/cdc/cdc.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "node/client.h"

@@ -1,5 +1,5 @@
 /* Definitions shared by all commands. A command is a function and an entry in a table
- * (cli/commands.c, or admin/commands.c for the nodetool commands). */
+ * (cli/commands.c, or features/admin/commands.c for the nodetool commands). */
 #ifndef CLI_CORE_COMMAND_H
 #define CLI_CORE_COMMAND_H
 

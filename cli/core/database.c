@@ -4,7 +4,7 @@
 #include <strings.h>
 
 #include "node/client.h"
-#include "vtab/database/link.h"
+#include "vtab/pages/link.h"
 #include "vtab/extension.h"
 
 static void add_escaped(sqlite3_str *uri, const char *prefix, const char *text)

@@ -11,7 +11,7 @@
 
 #include "base/err.h"
 #include "cli/core/command.h"
-#include "vtab/database/link.h"
+#include "vtab/pages/link.h"
 
 int cli_prepare_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_err *err)
 {

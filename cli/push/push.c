@@ -1,4 +1,4 @@
-/* The arguments and the output of `ringlet push`. push/ does the work.
+/* The arguments and the output of `ringlet push`. features/push/ does the work.
  *
  * The store is open only during a round of passes. The application therefore becomes its owner and
  * writes at full speed, whichever program has started first. The target stays connected. */
@@ -9,13 +9,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/backup.h"
+#include "features/backup/backup.h"
 #include "base/checksum.h"
 #include "base/json.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "node/client.h"
-#include "push/request.h"
+#include "features/push/request.h"
 #include "model/sql/text/pushed.h"
 
 enum { SLEEP_SLICE_MS = 100, LINE_LEN_MAX = 1 << 24 };

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "cassandra/cassandra.h"
+#include "features/driver/driver.h"
 #include "cli/core/wait.h"
 #include "cli/text/table.h"
 

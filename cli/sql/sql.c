@@ -22,7 +22,7 @@
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
-#include "vtab/database/link.h"
+#include "vtab/pages/link.h"
 #include "vtab/extension.h"
 
 enum { BUSY_TIMEOUT_MS = 5000 };

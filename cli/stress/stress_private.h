@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
-#include "cassandra/cassandra.h"
+#include "features/driver/driver.h"
 #include "cli/stress/histogram.h"
 #include "net/net.h"
 

@@ -9,7 +9,7 @@
 #ifndef CLI_STRESS_WORKER_H
 #define CLI_STRESS_WORKER_H
 
-#include "cassandra/cassandra.h"
+#include "features/driver/driver.h"
 #include "cli/stress/stress_private.h"
 
 enum { CLI_STRESS_TIMEOUT_S = 12 }; /* request timeout, as in cassandra-stress's driver */

@@ -295,7 +295,7 @@ void node_pages_release_stream(struct node_stream *stream);
 
 /* A thread-safe connection pool. A thread has exclusive use of a connection for one request and
  * then returns it. The pool is used for connections to the process that owns the data directory
- * (node/ipc/) and to a cluster over the native protocol (cassandra/). */
+ * (node/ipc/) and to a cluster over the native protocol (features/driver/). */
 
 struct node_pool_entry {          /* embedded in a connection */
     struct node_pool_entry *next; /* link in the idle list */
@@ -318,7 +318,7 @@ bool node_pool_put(struct node_pool *pool, struct node_pool_entry *connection);
 
 /* Change logs over the native protocol. A client that has only a role cannot reach the members'
  * logs, so the node that it has contacted relays its requests and checks its permissions.
- * cassandra/change_logs.c is the client, and server/native/change_logs.c the server.
+ * features/driver/change_logs.c is the client, and server/native/change_logs.c the server.
  *
  * A request is a QUERY message with one of the texts below. They are not CQL, so any other server
  * responds with a syntax error. The result has one column of type blob. */
@@ -334,7 +334,7 @@ enum { NODE_RELAY_CALLS_MAX = 16 };
 #define NODE_RELAY_SIZES "RINGLET SIZES"
 /* The only bound value is a line for the node's slow-query log. The result has no rows. */
 #define NODE_RELAY_STATEMENT "RINGLET SLOW STATEMENT"
-/* Runs a nodetool command for a superuser (cassandra/commands.c, server/native/commands.c). The
+/* Runs a nodetool command for a superuser (features/driver/commands.c, server/native/commands.c). The
  * three bound values are its name, its arguments (net_api_join_arguments()), and the address or
  * host ID of the member that runs it, or nothing for this node. The result is one row: a BASE_E_*
  * code (u8), and the command's JSON or the error message. */

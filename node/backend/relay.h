@@ -1,6 +1,6 @@
 /* Relayed requests: the requests of node/backend/backend.h, sent over the native protocol to a
  * Ringlet node, which checks the role's rights and coordinates them (docs/decisions/0146).
- * backend_relayed.c is the client, cassandra/relay.c its transport, and node/relay/ the server.
+ * backend_relayed.c is the client, features/driver/relay.c its transport, and node/relay/ the server.
  *
  * A request is a QUERY message with the text NODE_RELAY_REQUEST. Its only bound value is an enum
  * node_relay_kind (u8), the epoch of the client's schema (le64) and a body. The result has one row

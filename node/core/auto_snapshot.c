@@ -1,5 +1,5 @@
 /* Decides which tables get a snapshot before a schema change removes their rows, and what happens
- * if that fails (backups.h). backup/local/snapshots.c writes the snapshots. */
+ * if that fails (backups.h). features/backup/local/snapshots.c writes the snapshots. */
 #include "base/log.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"

@@ -226,7 +226,7 @@ struct node {
     struct base_executor *executor;
     struct cat_catalog *catalog;
     struct lsm_store *store;
-    struct node_backups *backups; /* backup/local/shared.h; set in the owner */
+    struct node_backups *backups; /* features/backup/local/shared.h; set in the owner */
     /* These are set once the process has had a standalone store open (node/serial/conflict/). */
     struct nodei_conflicts *conflicts;
     const struct node_backend *store_backend; /* equals `backend` while it still has */

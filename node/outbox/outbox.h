@@ -2,7 +2,7 @@
  * (docs/decisions/0124-push.md).
  *
  * An outbox is a partitioned table (model/schema/outbox.h). Each commit to the pushed table appends
- * entries to it, in the same commit log record or load. push/ reads and removes them.
+ * entries to it, in the same commit log record or load. features/push/ reads and removes them.
  * docs/formats/outbox.md specifies the rows.
  *
  * Invariants:
@@ -34,7 +34,7 @@ enum node_outbox_part {
 enum node_outbox_header_row {
     NODE_OUTBOX_TAIL,
     NODE_OUTBOX_GATE,
-    NODE_OUTBOX_FIRST_FREE_ROW /* the rows from here on belong to push/ */
+    NODE_OUTBOX_FIRST_FREE_ROW /* the rows from here on belong to features/push/ */
 };
 
 #define NODE_OUTBOX_LIMIT_DEFAULT (INT64_C(1) << 30) /* bytes of entries that may be unsent */

@@ -16,7 +16,7 @@
 
 #include <stdio.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
 #include "net/api_client.h"

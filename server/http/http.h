@@ -2,7 +2,7 @@
 #ifndef SERVER_HTTP_HTTP_H
 #define SERVER_HTTP_HTTP_H
 
-#include "auth/auth.h"
+#include "features/auth/auth.h"
 #include "node/cluster/service.h"
 
 /* Handles every request that reaches it, so it must be last in the table of services. */

@@ -7,8 +7,8 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
-#include "admin/admin.h"
-#include "auth/auth.h"
+#include "features/admin/admin.h"
+#include "features/auth/auth.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "server/http/http.h"

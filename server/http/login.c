@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "auth/auth.h"
+#include "features/auth/auth.h"
 #include "base/json.h"
 #include "node/cluster/service.h"
 #include "server/http/http_private.h"

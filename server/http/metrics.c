@@ -4,7 +4,7 @@
  * then keep working. */
 #include <stdio.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "net/net.h"
 #include "server/http/http_private.h"
 

@@ -6,7 +6,7 @@
  * or cell values. */
 #include <stdlib.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
 #include "node/cluster/service.h"

@@ -1,4 +1,4 @@
-/* Describes the requests of the native protocol to the audit log (auth/audit/audit.h). */
+/* Describes the requests of the native protocol to the audit log (features/auth/audit/audit.h). */
 #include "cql/exec.h"
 #include "server/native/native_private.h"
 

@@ -1,4 +1,4 @@
-/* Verifies and issues the receipts of pushed batches (push/receipt.h).
+/* Verifies and issues the receipts of pushed batches (features/push/receipt.h).
  *
  * The table system_distributed.push_receipts has the latest sequence number of each issuer. It is
  * replicated data, so whatever takes the cluster back in time takes it back too.
@@ -14,7 +14,7 @@
 #include "cql/cql.h"
 #include "node/client.h"
 #include "node/outbox/outbox.h"
-#include "push/batch.h"
+#include "features/push/batch.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "server/native/native_private.h"

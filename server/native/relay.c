@@ -2,7 +2,7 @@
  * (request.c), which supplies admission, the offload thread, retries and cancellation. */
 #include "node/relay/relay.h"
 
-#include "auth/auth.h"
+#include "features/auth/auth.h"
 #include "base/checksum.h"
 #include "model/schema/schema.h"
 #include "node/client.h"

@@ -26,7 +26,7 @@
 #include "node/client.h"
 #include "node/query/statements.h"
 #include "node/relay/relay.h"
-#include "push/batch.h"
+#include "features/push/batch.h"
 
 enum { POOL_MAX = 256, KEEP_BYTES = 64 << 10, LARGE_BYTES = 1 << 20, TRIES_MAX = 5 };
 /* Estimated memory per byte of a long request, for text once it is parsed and prepared (based on a

@@ -1,4 +1,4 @@
-/* Fuzz target: responses and events on the driver's control connection (cassandra/driver/), which
+/* Fuzz target: responses and events on the driver's control connection (features/driver/client/), which
  * carry the cluster metadata. The metadata is then used to route requests, which must never go to a
  * nonexistent node.
  *
@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "cassandra/driver/control.h"
+#include "features/driver/client/control.h"
 #include "tests/fuzz/fuzz_lib.h"
 
 enum { VERSION = 4, EVENT = 7 };

@@ -1,4 +1,4 @@
-/* Calls a store (database/store.h) for database_store_test.
+/* Calls a store (features/pages/store.h) for database_store_test.
  *
  *   database_store_client URL/KEYSPACE [unchecked]
  *
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <sys/wait.h>
 
-#include "database/store.h"
+#include "features/pages/store.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
 #include "server/server.h"

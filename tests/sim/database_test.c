@@ -1,7 +1,7 @@
 /* Scripted cases of the replicated database's protocol on the simulated store: its costs, its
  * limits, and the situations that database_sim rarely draws. All times are virtual. The file is not
  * split, because its cases are independent, and all share one world and its two clients. */
-#include "database/protocol/protocol_private.h"
+#include "features/pages/protocol/protocol_private.h"
 #include "tests/lib/ck.h"
 #include "tests/sim/database/process.h"
 #include "tests/sim/database/store.h"

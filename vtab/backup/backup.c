@@ -6,7 +6,7 @@
  * the backup starts again. */
 #include "vtab/backup/backup.h"
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/json.h"
 #include "node/client.h"
 #include "vtab/schema/ownership.h"

@@ -9,7 +9,7 @@
  * that the application executes are trusted, and what they name is recorded on the link (see enum
  * vtabi_origin). Access only grows during the life of a connection, so callers may cache a positive
  * result. */
-#include "vtab/database/vfs.h"
+#include "vtab/pages/vfs.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"

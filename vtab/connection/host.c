@@ -9,8 +9,8 @@
  * 2. A child of fork() keeps its links, except that it must not touch a temporary node that the
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
-#include "admin/admin.h"
-#include "backup/backup.h"
+#include "features/admin/admin.h"
+#include "features/backup/backup.h"
 #include "base/consistency.h"
 #include "base/scoped.h"
 #include "model/row/multicell.h"
@@ -18,8 +18,8 @@
 #include "server/server.h"
 #include "vtab/connection/forecaster.h"
 #include "vtab/connection/txn.h"
-#include "vtab/database/dispatch.h"
-#include "vtab/database/vfs.h"
+#include "vtab/pages/dispatch.h"
+#include "vtab/pages/vfs.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/peek.h"

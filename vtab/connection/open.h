@@ -1,9 +1,9 @@
-/* The opening of replicated databases (vtab/database/vfs.h): their URIs, who may use them, and the
+/* The opening of replicated databases (vtab/pages/vfs.h): their URIs, who may use them, and the
  * clients that they share. docs/security.md states the rules. */
 #ifndef VTAB_CONNECTION_OPEN_H
 #define VTAB_CONNECTION_OPEN_H
 
-#include "vtab/database/vfs.h"
+#include "vtab/pages/vfs.h"
 #include "vtab/schema/table.h"
 
 /* Connects the host's main database, which is replicated and has not been used. Its cluster becomes

@@ -1,7 +1,7 @@
 /* The table-valued function ringlet_changes('KEYSPACE.TABLE' [, cursor]), which returns the events
  * of a table's change feed (docs/cdc.md). A scan is one pass over the feed, so it ends even if the
  * statement writes to the table. A column is formatted only when SQLite asks for it. */
-#include "cdc/cdc.h"
+#include "features/cdc/cdc.h"
 #include "model/sql/text/times.h"
 #include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"

@@ -10,11 +10,11 @@
 
 #include <stdio.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/json.h"
 #include "cql/cql.h"
 #include "model/schema/system_keyspaces.h"
-#include "push/request.h"
+#include "features/push/request.h"
 
 struct listing {
     struct vtabi_table_function function; /* must be first */

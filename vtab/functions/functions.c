@@ -10,7 +10,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/times.h"
 #include "vtab/backup/backup.h"
-#include "vtab/database/vfs.h"
+#include "vtab/pages/vfs.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/time.h"
 
@@ -20,9 +20,9 @@
 
 #include "config.h"
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/consistency.h"
-#include "cdc/cdc.h"
+#include "features/cdc/cdc.h"
 #include "cql/cql.h"
 #include "node/query/keyspace.h"
 #include "vtab/connection/open.h"

@@ -1,7 +1,7 @@
 /* ringlet_push() and ringlet_push_forget(). eponymous.c has the tables that show their state. */
 #include "vtab/functions/functions.h"
 
-#include "push/request.h"
+#include "features/push/request.h"
 #include "model/sql/text/pushed.h"
 
 /* The target that a connection has used last, which stays connected. */

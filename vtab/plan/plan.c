@@ -28,7 +28,7 @@
  * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
  *    if values of these columns are equal in SQL only when they are the same key. */
 #include "vtab/plan/plan.h"
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "model/row/index_terms.h"
 #include "model/row/rank.h"
 #include "vtab/plan/cost.h"

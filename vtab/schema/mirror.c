@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#include "backup/backup.h"
+#include "features/backup/backup.h"
 #include "base/checksum.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"

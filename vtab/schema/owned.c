@@ -19,7 +19,7 @@
 #include "model/schema/outbox.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
-#include "push/push.h"
+#include "features/push/push.h"
 #include "model/sql/text/token.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/drops.h"

@@ -5,7 +5,7 @@
 #include "vtab/schema/partitioned.h"
 
 #include "vtab/connection/txn.h"
-#include "vtab/database/vfs.h"
+#include "vtab/pages/vfs.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/sqlite/header.h"
 #include "vtab/sqlite/peek.h"

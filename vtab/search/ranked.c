@@ -305,7 +305,7 @@ static int read_round(struct cursor *c, uint64_t rows_max, struct base_err *err)
 }
 
 /* Over cassandra://, a search that returns too few rows may have missed others
- * (cassandra/nearest.c). Such a round is read again without its limit. */
+ * (features/driver/nearest.c). Such a round is read again without its limit. */
 static int complete_round(struct cursor *c, struct base_err *err)
 {
     struct model_top *top = &c->ranked->ranking.top;

@@ -4,7 +4,7 @@
 #ifndef TESTS_SIM_DATABASE_PROCESS_H
 #define TESTS_SIM_DATABASE_PROCESS_H
 
-#include "database/protocol/protocol.h"
+#include "features/pages/protocol/protocol.h"
 #include "tests/sim/database/coroutine.h"
 
 /* The time of a correct clock when the world begins. */

@@ -1,7 +1,7 @@
 /* See store.h. A request travels, takes effect at one instant, and travels back. */
 #include "tests/sim/database/store.h"
 
-#include "database/protocol/format.h"
+#include "features/pages/protocol/format.h"
 
 /* A write, with its own copy of the arguments. */
 struct dbs_write {

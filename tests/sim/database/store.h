@@ -1,4 +1,4 @@
-/* A model of the store port that does the worst that database/protocol/ports.h allows. It has three
+/* A model of the store port that does the worst that features/pages/protocol/ports.h allows. It has three
  * replicas, of which a write may reach only two. Any number of coroutines may use it at once. */
 #ifndef TESTS_SIM_DATABASE_STORE_H
 #define TESTS_SIM_DATABASE_STORE_H

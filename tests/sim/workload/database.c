@@ -1,6 +1,6 @@
 /* The clients of the replicated database (tests/sim/database/clients.h) on the simulated cluster.
  *
- * This file implements the store port with the requests that database/store.c makes of a node:
+ * This file implements the store port with the requests that features/pages/store.c makes of a node:
  * calls of the keeper and conditional writes for the head, and synced plain writes for objects.
  * Each request goes to a random coordinator. The clients are coroutines, so they need none of the
  * mix's clients. */

@@ -1,4 +1,4 @@
-/* Consumers of a change feed, which run the production reader (cdc/merge.h) over the simulated
+/* Consumers of a change feed, which run the production reader (features/cdc/merge.h) over the simulated
  * network.
  *
  * The clients write distinct numbers at QUORUM. A pass of a consumer must either fail, or leave it
@@ -6,7 +6,7 @@
  * happens between their passes, and in most passes some members seem to be down. */
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "cdc/merge.h"
+#include "features/cdc/merge.h"
 #include "model/row/mutation.h"
 #include "replication/replication.h"
 #include "tests/sim/cluster_members.h"

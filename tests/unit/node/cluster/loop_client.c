@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "auth/auth.h"
+#include "features/auth/auth.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/exec.h"

@@ -11,7 +11,7 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "model/row/read.h"
 #include "node/client.h"

@@ -3,7 +3,7 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "cql/exec.h"
 #include "node/client.h"

@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "admin/admin.h"
-#include "admin/offline/offline.h"
+#include "features/admin/admin.h"
+#include "features/admin/offline/offline.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 

@@ -4,7 +4,7 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/system/system_rows.h"
 
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"

@@ -1,6 +1,6 @@
 /* Tests that every HTTP route and nodetool command declares who may use it. Without these tests, a
  * new one could be refused to everybody, or show data to anybody. */
-#include "admin/admin.h"
+#include "features/admin/admin.h"
 #include "node/client.h"
 #include "server/http/http_private.h"
 #include "tests/lib/ck.h"

@@ -1,0 +1,138 @@
+/* Which token ranges the nodes of a backup own, and whether they are enough (repository.h).
+ *
+ * A write is acknowledged only when it meets its consistency level in the read set of its range,
+ * even while the range is moving (ring/members.h). The read sets therefore decide. */
+#include <stdio.h>
+
+#include "features/backup/repository/repository.h"
+#include "model/schema/schema.h"
+#include "ring/members.h"
+
+int backup_get_ranges(const struct backup_set *backup, const struct backup_node *node,
+                      const struct model_keyspace *keyspace, int64_t **bounds, size_t *count,
+                      struct base_err *err)
+{
+    struct ring_placement *placement = NULL;
+    *bounds = NULL;
+    *count = 0;
+
+    if (backup->member_count != 1)
+        BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
+                                    node->host_id, &placement, err));
+
+    *bounds = calloc(placement ? placement->range_count + 1 : 1, 2 * sizeof **bounds);
+    int rc = BASE_OK;
+    if (!*bounds) {
+        rc = base_err_no_memory(err, "compute token ranges");
+    } else if (!placement) {
+        (*bounds)[0] = INT64_MIN;
+        (*bounds)[1] = INT64_MAX;
+        *count = 1;
+    } else {
+        const int member = ring_member_find(backup->ring, node->host_id);
+        if (member >= 0 && !backup->ring->members[member].excluded)
+            *count = ring_placement_get_read_ranges(placement, node->host_id, *bounds);
+    }
+
+    ring_placement_release(placement);
+    return rc;
+}
+
+/* Returns true if the backup lacks a whole quorum of the replicas that some range has in `dc`, or
+ * in all data centres if `dc` is NULL. In that case `names` lists those that it lacks. A replica
+ * that was excluded from repair may have acknowledged writes, but its rows cannot be used. */
+static bool find_missing_quorum(const struct ring_placement *placement, const bool *is_present,
+                                const struct ring_dc_rf *dc, char *names, size_t size)
+{
+    for (size_t i = 0; i < placement->range_count; i++) {
+        const struct ring_range *range = &placement->ranges[i];
+        unsigned replicas = 0, missing = 0;
+        names[0] = 0;
+
+        for (uint16_t k = 0; k < range->write.count; k++) {
+            const uint16_t index = range->write.members[k];
+            const struct ring_member *m = &placement->state->members[index];
+            if ((dc && !base_slice_equal(m->dc, dc->dc)) ||
+                (!m->excluded && !ring_set_has(&range->read, index)))
+                continue;
+            replicas++;
+            if (is_present[index] && !m->excluded)
+                continue;
+            const size_t len = strlen(names);
+            snprintf(names + len, size - len, "%s%.*s%s", missing++ ? ", " : "",
+                     BASE_SLICE_ARG(m->address), m->excluded ? " (excluded from repair)" : "");
+        }
+
+        const unsigned rf = dc ? dc->rf : placement->rf_total;
+        if (missing > (replicas < rf ? replicas : rf) / 2)
+            return true;
+    }
+    return false;
+}
+
+int backup_check_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace,
+                          void (*warn)(void *ctx, const char *text), void *ctx,
+                          struct base_err *err)
+{
+    bool is_present[RING_MEMBERS_MAX] = {false};
+    if (backup->member_count == 1)
+        return BASE_OK;
+    for (size_t i = 0; i < backup->node_count; i++) {
+        const int member = ring_member_find(backup->ring, backup->nodes[i].host_id);
+        if (member >= 0)
+            is_present[member] = true;
+    }
+
+    char names[512], text[BASE_ERR_TEXT_SIZE];
+    struct ring_placement *placement;
+    BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
+                                backup->nodes[0].host_id, &placement, err));
+
+    int rc = BASE_OK;
+    if (find_missing_quorum(placement, is_present, NULL, names, sizeof names))
+        rc = base_err_set(err, BASE_E_UNAVAILABLE,
+                          "without %s, the backup could lack writes to keyspace %.*s that were "
+                          "acknowledged at QUORUM%s",
+                          names, BASE_SLICE_ARG(keyspace->name),
+                          backup->is_followed ? "" : "; make these nodes available and repeat it");
+
+    for (size_t i = 0; rc == BASE_OK && warn && i < placement->dc_count; i++) {
+        if (!find_missing_quorum(placement, is_present, &placement->dcs[i], names, sizeof names))
+            continue;
+        snprintf(text, sizeof text,
+                 "without %s, the backup may lack recent writes to keyspace %.*s that were "
+                 "acknowledged at LOCAL_QUORUM in %.*s",
+                 names, BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(placement->dcs[i].dc));
+        warn(ctx, text);
+    }
+
+    ring_placement_release(placement);
+    return rc;
+}
+
+int backup_check_coverage(const struct backup_set *backup,
+                          void (*warn)(void *ctx, const char *text), void *ctx,
+                          struct base_err *err)
+{
+    if (backup->node_count == 0)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "no node could be backed up");
+
+    for (size_t i = 0; i < backup->schema->keyspace_count; i++) {
+        const struct model_keyspace *keyspace = &backup->schema->keyspaces[i];
+        if (keyspace->table_count > 0 && !model_keyspace_is_diagnostic(keyspace->name))
+            BASE_TRY(backup_check_keyspace(backup, keyspace, warn, ctx, err));
+    }
+    return BASE_OK;
+}
+
+bool backup_covers_any_keyspace(const struct backup_set *backup)
+{
+    for (size_t i = 0; backup->node_count > 0 && i < backup->schema->keyspace_count; i++) {
+        const struct model_keyspace *keyspace = &backup->schema->keyspaces[i];
+        if (keyspace->table_count > 0 && !model_keyspace_is_diagnostic(keyspace->name) &&
+            !base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")) &&
+            backup_check_keyspace(backup, keyspace, NULL, NULL, NULL) == BASE_OK)
+            return true;
+    }
+    return false;
+}

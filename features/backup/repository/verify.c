@@ -1,0 +1,149 @@
+/* Verifying backups (repository.h). */
+#include "features/backup/repository/backup_private.h"
+
+struct verifier {
+    struct backup_objects *store;
+    struct backup_verify *verify;
+    struct backupi_listing files;
+    struct {
+        bool is_known;
+        uint64_t checksum;
+    } * read; /* for each entry of `files`, what reading it has shown */
+};
+
+static int verify_file(struct verifier *v, const struct backup_set *backup,
+                       const struct backup_node *node, const struct backup_file *file,
+                       struct base_err *err)
+{
+    char key[BACKUPI_KEY_SIZE];
+    backupi_get_file_key(backup, node, file, key);
+    const struct backup_object_info *object = backupi_listing_find(&v->files, key);
+    const size_t index = object ? (size_t)(object - v->files.objects) : 0;
+    if (object && v->read[index].is_known && v->read[index].checksum == file->checksum)
+        return BASE_OK;
+    const int rc = backup_fetch(v->store, backup, node, file, NULL, v->verify->meter, err);
+    if (rc == BASE_OK && object) {
+        v->read[index].is_known = true;
+        v->read[index].checksum = file->checksum;
+    }
+    v->verify->read_bytes += rc == BASE_OK ? file->size_bytes : 0;
+    return rc;
+}
+
+/* Returns whether an error concerns one object, so that the others are worth reading. */
+static bool is_problem(int rc)
+{
+    return rc == BASE_E_CORRUPT || rc == BASE_E_VERSION || rc == BASE_E_IO;
+}
+
+static bool has_been_pruned(struct backup_objects *store, const char *id)
+{
+    struct backup_set *backup;
+    const int rc = backup_load(store, id, &backup, NULL);
+    backup_free(backup);
+    return rc == BASE_E_NOTFOUND;
+}
+
+/* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. Of a follower's
+ * many backups, only one that `is_chosen` has its databases checked. Of any other point, only the
+ * logs are read, because its base is verified by itself. */
+static int verify_backup(struct verifier *v, const char *id, bool is_chosen, struct base_err *err)
+{
+    struct backup_verify *verify = v->verify;
+    struct backup_set *backup;
+    struct base_err cause = {0};
+    int rc = backup_load(v->store, id, &backup, &cause);
+    bool is_bad = is_problem(rc) || rc == BASE_E_CONDITION;
+    if (is_bad) {
+        verify->report(verify->ctx, id, cause.text);
+        rc = BASE_OK;
+    }
+
+    for (size_t i = 0; backup && i < backup->node_count; i++) {
+        const struct backup_node *node = &backup->nodes[i];
+        const size_t first = backup->base && !is_chosen ? node->file_count - node->log_count : 0;
+        for (size_t k = first; rc == BASE_OK && k < node->file_count; k++) {
+            if (!is_problem(rc = verify_file(v, backup, node, &node->files[k], &cause)))
+                continue;
+            if (!is_bad && has_been_pruned(v->store, id)) {
+                rc = base_err_set(&cause, BASE_E_NOTFOUND, "backup %s has been pruned", id);
+            } else {
+                verify->report(verify->ctx, id, cause.text);
+                is_bad = true;
+                rc = BASE_OK;
+            }
+        }
+    }
+
+    if (rc == BASE_OK && !is_bad && !backup->incomplete && verify->check &&
+        (is_chosen || !backup->is_followed))
+        rc = verify->check(v->store, backup, verify->meter, &cause);
+    if (rc == BASE_OK && !is_bad && backup->incomplete && backup->incomplete[0]) {
+        base_err_set(&cause, BASE_E_CORRUPT, BACKUP_INCOMPLETE_FORMAT, id, backup->incomplete);
+        verify->report(verify->ctx, id, cause.text);
+        verify->incomplete_count++;
+    }
+
+    backup_free(backup);
+    if (rc != BASE_OK)
+        base_err_copy(err, &cause);
+    verify->backup_count += rc == BASE_OK;
+    verify->bad_count += rc == BASE_OK && is_bad;
+    return rc;
+}
+
+/* Returns an estimate of the bytes to read. */
+static uint64_t estimate_size(const struct verifier *v, const struct backup_summary *all,
+                              size_t count, const char *id)
+{
+    uint64_t listed = 0, stored = 0;
+    for (size_t i = 0; i < count; i++)
+        listed += !id || strcmp(id, all[i].id) == 0 ? all[i].size_bytes : 0;
+    for (size_t i = 0; i < v->files.count; i++)
+        stored += v->files.objects[i].size_bytes;
+    return listed < stored ? listed : stored;
+}
+
+/* Verifies the backup `id`, or all backups if it is NULL. The caller frees v->read. */
+static int verify_backups(struct verifier *v, const char *id, struct base_err *err)
+{
+    struct backup_summary *all;
+    size_t count;
+    BASE_TRY(backup_list(v->store, &v->files.arena, &all, &count, err));
+    if (!(v->read = calloc(v->files.count + 1, sizeof *v->read)))
+        return base_err_no_memory(err, "verify the backups");
+
+    v->verify->meter->expect(v->verify->meter, estimate_size(v, all, count, id));
+    if (id)
+        return verify_backup(v, id, true, err);
+
+    for (size_t i = 0; i < count; i++) {
+        const int rc = verify_backup(v, all[i].id, i == count - 1, err);
+        BASE_TRY(rc == BASE_E_NOTFOUND ? BASE_OK : rc); /* it was pruned after the listing */
+    }
+
+    char point_id[BACKUP_ID_SIZE], base_id[BACKUP_ID_SIZE];
+    for (size_t i = 0; i < v->files.count; i++) {
+        if (!backupi_parse_point_key(v->files.objects[i].key, point_id, base_id))
+            continue;
+        const int rc = verify_backup(v, point_id, false, err);
+        BASE_TRY(rc == BASE_E_NOTFOUND ? BASE_OK : rc);
+    }
+
+    if (v->verify->backup_count == 0)
+        return base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
+    return BASE_OK;
+}
+
+int backup_verify(struct backup_objects *store, const char *id, struct backup_verify *verify,
+                  struct base_err *err)
+{
+    struct verifier v = {.store = store, .verify = verify};
+    int rc = backupi_listing_read_contents(&v.files, store, err);
+    if (rc == BASE_OK)
+        rc = verify_backups(&v, id, err);
+
+    free(v.read);
+    backupi_listing_fini(&v.files);
+    return rc;
+}

@@ -1,0 +1,55 @@
+/* The state of a restore (restore.h).
+ *
+ * The staging directory has a data directory for each node of the backup, named by its index, and
+ * the store `recovered`. */
+#ifndef FEATURES_BACKUP_RESTORE_RESTORE_PRIVATE_H
+#define FEATURES_BACKUP_RESTORE_RESTORE_PRIVATE_H
+
+#include "features/backup/local/shared.h"
+#include "features/backup/restore/restore.h"
+
+struct lsm_store;
+
+/* Token ranges, as backup_get_ranges() returns them. */
+struct backupi_ranges {
+    int64_t *bounds;
+    size_t count;
+};
+
+struct backupi_staged_node {
+    char dir[NODE_PATH_LEN_MAX];
+    struct lsm_store *store;      /* NULL until the recovery */
+    struct backupi_ranges *owned; /* for each keyspace of the backup's schema */
+};
+
+struct backup_restore {
+    struct backup_restore_input input;
+    bool *is_selected;                 /* for each entry of tables_by_id in the backup's schema */
+    char staging[NODE_PATH_LEN_MAX];   /* its length leaves space for all names below it */
+    int staging_fd;                    /* holds a lock on `staging`, or is -1 */
+    struct backupi_staged_node *nodes; /* of input.backup->nodes */
+
+    /* For a copy only; otherwise `target` is empty. */
+    char target[NODE_PATH_LEN_MAX];
+    struct stat target_stat;
+    bool has_created_target, is_published;
+
+    struct base_executor *executor;
+    struct lsm_store *recovered; /* the recovered mutations; NULL if there are none */
+    uint64_t recovered_count;
+};
+
+/* Returns whether the table with this ID is one of input.tables. */
+bool backupi_restore_is_selected(const struct backup_restore *restore, struct base_uuid table_id);
+
+/* The tables that the recovery reads (read.c). */
+struct backupi_internal_table {
+    const struct base_uuid *id;
+    const char *name;
+};
+enum { BACKUPI_INTERNAL_TABLE_COUNT = 4 };
+extern const struct backupi_internal_table backupi_internal_tables[BACKUPI_INTERNAL_TABLE_COUNT];
+/* Closes the stores that the recovery has opened. It may be called again. */
+void backupi_restore_close_stores(struct backup_restore *restore);
+
+#endif

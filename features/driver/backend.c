@@ -1,0 +1,122 @@
+/* Implements the session backend (node/backend/backend.h) for a foreign cluster. */
+#include "features/driver/driver_private.h"
+#include "cql/cql.h"
+#include "node/backend/relay.h"
+#include "node/client.h"
+
+/* Processes the cluster's events. There is nothing to wait for. */
+static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
+{
+    (void)session, (void)err;
+    cassi_poll_events(node->foreign);
+    return BASE_OK;
+}
+
+/* Reports every table as durable. The server checks that the table exists. */
+static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
+                       struct base_err *err)
+{
+    (void)table;
+    *durable = true;
+    return wait_ready(node_session_node(session), session, err);
+}
+
+/* Describes a new table as part of a snapshot, which gives its columns their order. */
+static int describe_new_table(struct node *node, const struct model_change *change,
+                              struct base_buf *out, struct base_err *err)
+{
+    struct model_schema *before = node_schema(node), *after = NULL;
+    int rc = model_schema_apply(before, change, &after, err);
+    if (rc == BASE_OK)
+        rc = cql_describe_table(model_schema_table(after, change->keyspace, change->name), out);
+    model_schema_release(after);
+    model_schema_release(before);
+    return rc;
+}
+
+/* Renders a schema change as CQL. It comes from CREATE VIRTUAL TABLE, or from a CQL statement that
+ * was not forwarded because the transaction has buffered writes. Returns INVALID unless it creates
+ * a keyspace, or a table without indexes, in a single statement. */
+static int format_change_as_cql(struct node *node, const struct model_change *change,
+                                struct base_buf *out, struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (change->kind == MODEL_CHANGE_KEYSPACE_CREATE)
+        rc = cql_describe_keyspace(change->keyspace_new, out);
+    else if (change->kind == MODEL_CHANGE_TABLE_CREATE && !change->table_new->index_count)
+        rc = describe_new_table(node, change, out, err);
+    if (rc == BASE_OK && (!out->len || cql_split(base_buf_view(out)) < out->len))
+        return base_err_set(err, BASE_E_INVALID,
+                            "this schema change cannot run over cassandra:// in a transaction that "
+                            "has written; commit first");
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "cannot format the schema change as CQL");
+}
+
+static bool creates_checks(const struct model_change *change)
+{
+    for (size_t i = 0;
+         change->kind == MODEL_CHANGE_TABLE_CREATE && i < change->table_new->column_count; i++)
+        if (change->table_new->columns[i].check.len)
+            return true;
+    return false;
+}
+
+static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
+{
+    struct base_buf text;
+    struct base_arena arena;
+    struct cass_reply reply;
+    base_buf_init(&text, NODE_CHANGE_SIZE_MAX);
+    base_arena_init(&arena);
+
+    int rc = format_change_as_cql(node, change, &text, err);
+    const struct cql_query query = {.text = base_buf_view(&text)};
+    if (rc == BASE_OK)
+        rc = cassi_run_ddl(node->foreign, NULL, &query, "", &arena, &reply, err);
+    if ((rc == BASE_E_SYNTAX || rc == BASE_E_INVALID) && creates_checks(change))
+        rc = base_err_wrap(err, rc,
+                           "the server refused a table with a CHECK (remove it for Cassandra 5, "
+                           "and avoid length() and REGEXP for Cassandra 6)");
+
+    if (rc == BASE_OK)
+        rc = cassi_refresh_after_ddl(node, NULL, err);
+    base_arena_fini(&arena);
+    base_buf_fini(&text);
+    return rc;
+}
+
+/* The operations that do not depend on whether requests are relayed. */
+#define SHARED_OPERATIONS                                                                          \
+    .reads_ahead = 16, .evaluates_remotely = true, .wait = wait_ready, .check_table = check_table, \
+    .release_stream = node_pages_release_stream, .refresh_schema = cassi_refresh_schema,           \
+    .change = change_schema, .call_logs = cassi_call_logs,                                         \
+    .fetch_log_schema = cassi_fetch_log_schema, .query = cassi_query, .prepare = cassi_prepare,    \
+    .relay_statement = cassi_relay_statement, .request_sizes = cassi_request_sizes,                \
+    .discover_table = cassi_discover_table, .read_time = cassi_read_time
+
+const struct node_backend cassi_backend = {
+    SHARED_OPERATIONS,
+    .find_index = cassi_find_server_index,
+    .keys_ahead = CASSI_KEYS_AHEAD,
+    .check_available = cassi_check_available,
+    .availability_ttl_ns = 0, /* write_checks.c has its own cache */
+    .check_batch = cassi_check_batch,
+    .check_conditional = cassi_check_conditional,
+    .write = cassi_write,
+    .read = cassi_read,
+    .next = cassi_next,
+    .convert_page = cassi_convert_page,
+    .check_durability = cassi_check_durability,
+};
+
+/* For the nodes of a cluster that serves relayed requests. */
+const struct node_backend cassi_relayed_backend = {
+    SHARED_OPERATIONS,
+    .check_available = node_relay_check_available,
+    .availability_ttl_ns = UINT64_C(100000000),
+    .write = node_relay_write,
+    .transact = node_relay_transact,
+    .read = node_relay_read,
+    .relay = cassi_relay,
+    .call_keeper = node_relay_call_keeper,
+};

@@ -1,0 +1,127 @@
+/* Liveness probes for native protocol servers (probes.h). */
+#include "features/driver/client/probes.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "cql/wire/wire.h"
+#include "net/fork.h"
+#include "net/tls_client.h"
+
+static bool probe_address(struct cass_probes *probes, const struct addrinfo *address, uint16_t host,
+                          uint64_t until_ms)
+{
+    int fd = probes->count < CASS_PROBES_MAX
+                 ? net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK)
+                 : -1;
+    if (fd < 0)
+        return false;
+    if (connect(fd, address->ai_addr, address->ai_addrlen) != 0 && errno != EINPROGRESS) {
+        close(fd);
+        return false;
+    }
+    probes->items[probes->count++] =
+        (struct cass_probe){.fd = fd, .host = host, .until_ms = until_ms};
+    return true;
+}
+
+bool cass_probes_begin(struct cass_probes *probes, uint16_t host, const char *name, uint16_t port,
+                       uint64_t until_ms)
+{
+    char service[8];
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
+    bool begun = false;
+    snprintf(service, sizeof service, "%u", port);
+    if (getaddrinfo(name, service, &hints, &list) != 0)
+        return false;
+    for (const struct addrinfo *a = list; a; a = a->ai_next)
+        begun |= probe_address(probes, a, host, until_ms);
+    freeaddrinfo(list);
+    return begun;
+}
+
+static bool has_other_probe(const struct cass_probes *probes, uint16_t host)
+{
+    for (size_t i = 0; i < probes->count; i++)
+        if (probes->items[i].host == host)
+            return true;
+    return false;
+}
+
+static void cancel_probes(struct cass_probes *probes, uint16_t host)
+{
+    for (size_t i = probes->count; i-- > 0;)
+        if (probes->items[i].host == host) {
+            close(probes->items[i].fd);
+            probes->items[i] = probes->items[--probes->count];
+        }
+}
+
+#define UNDECIDED (-1)
+
+/* Advances a probe according to its poll() events. Returns 0 if the host is reachable, an errno if
+ * it is not, or UNDECIDED. */
+static int advance_probe(struct cass_probe *probe, short events, bool is_tls)
+{
+    static const uint8_t options[CQL_WIRE_HEADER_LEN] = {CQL_WIRE_VERSION_MIN, 0, 0, 0,
+                                                         CQL_OPCODE_OPTIONS};
+    int error = 0;
+    socklen_t len = sizeof error;
+    char byte;
+    if (!events)
+        return UNDECIDED;
+
+    if (probe->is_request_sent) {
+        ssize_t n = recv(probe->fd, &byte, 1, 0);
+        return n == 1 ? 0 : n == 0 ? ECONNRESET : errno;
+    }
+
+    if (getsockopt(probe->fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
+        return errno;
+    if (error)
+        return error;
+
+    probe->is_request_sent =
+        is_tls ? net_tls_send_hello(probe->fd)
+               : send(probe->fd, options, sizeof options, MSG_NOSIGNAL) == sizeof options;
+    return probe->is_request_sent ? UNDECIDED : EPIPE;
+}
+
+bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
+                      int *error)
+{
+    struct pollfd fds[CASS_PROBES_MAX];
+    for (size_t i = 0; i < probes->count; i++)
+        fds[i] = (struct pollfd){.fd = probes->items[i].fd,
+                                 .events = probes->items[i].is_request_sent ? POLLIN : POLLOUT};
+    if (!probes->count || poll(fds, probes->count, wait_ms) < 0)
+        return false;
+
+    for (size_t i = 0; i < probes->count; i++) {
+        struct cass_probe *probe = &probes->items[i];
+        *error = advance_probe(probe, fds[i].revents, probes->is_tls);
+        if (*error == UNDECIDED && now_ms < probe->until_ms)
+            continue;
+
+        *error = *error == UNDECIDED ? ETIMEDOUT : *error;
+        *host = probe->host;
+        close(probe->fd);
+        *probe = probes->items[--probes->count];
+        /* A host has one result: it is reachable as soon as one of its addresses responds, and
+         * unreachable when the last of them has failed. */
+        if (!*error)
+            cancel_probes(probes, *host);
+        return !has_other_probe(probes, *host) || cass_probes_next(probes, now_ms, 0, host, error);
+    }
+    return false;
+}
+
+void cass_probes_end(struct cass_probes *probes)
+{
+    while (probes->count)
+        close(probes->items[--probes->count].fd);
+}

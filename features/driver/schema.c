@@ -1,0 +1,548 @@
+/* Builds a schema snapshot for a foreign cluster by parsing the output of DESCRIBE SCHEMA.
+ * Unsupported objects (functions, triggers) are skipped.
+ *
+ * Ids are assigned locally: a table's id is derived from its name, and its columns are numbered.
+ * Both are stable across snapshots, because a transaction's buffered writes refer to them.
+ *
+ * The server cannot tell that a statement was built from an outdated snapshot. Such a statement
+ * could encode values with the wrong type, or move a row without one of its columns. The snapshot
+ * is therefore used only for a short time after the server has confirmed its schema_version, which
+ * acts as a lease. The lease is longer while the server's events (topology.c) can end it early. */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/checksum.h"
+#include "base/consistency.h"
+#include "base/log.h"
+#include "features/driver/driver_private.h"
+#include "cql/cql.h"
+#include "cql/ddl/annotation.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
+
+#define LEASE_NS UINT64_C(1000000)
+#define LEASE_WITH_EVENTS_NS UINT64_C(1000000000)
+#define LOCK_SLEEP_US 200
+#define DESCRIBE_TRIES 5
+#define DESCRIBE_PAGES_MAX 1000 /* of 500 statements each */
+#define DESCRIBE_SIZE_MAX_MIB 256u
+#define AGREE_SLEEP_US 50000
+#define AGREE_TRIES 200 /* 10 s, as in the Cassandra drivers */
+
+_Static_assert(sizeof(struct base_uuid) == BASE_DIGEST_LEN, "a digest serves as a table id");
+
+/* Derives a table id from the digest of "keyspace.name". */
+static struct base_uuid derive_table_id(struct base_slice keyspace, struct base_slice name)
+{
+    char text[1024];
+    struct base_uuid id;
+    snprintf(text, sizeof text, "%.*s.%.*s", BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
+    base_digest(text, strlen(text), id.bytes);
+    return id;
+}
+
+/* Returns true if `after` is `before`, or results from adding and renaming fields of user-defined
+ * types in it. Values of `before` then keep their meaning. A field that has moved is no rename. */
+static bool is_evolved_type(const struct model_type *before, const struct model_type *after)
+{
+    const bool is_udt = before->kind == MODEL_TYPE_UDT;
+    if (before->kind != after->kind || before->frozen != after->frozen ||
+        before->dimension != after->dimension || !base_slice_equal(before->name, after->name) ||
+        (is_udt ? before->param_count > after->param_count
+                : before->param_count != after->param_count))
+        return false;
+    for (uint32_t i = 0; i < before->param_count; i++) {
+        if (!is_evolved_type(before->params[i], after->params[i]))
+            return false;
+        if (!is_udt || base_slice_equal(before->field_names[i], after->field_names[i]))
+            continue;
+        for (uint32_t k = 0; k < after->param_count; k++)
+            if (base_slice_equal(before->field_names[i], after->field_names[k]))
+                return false;
+    }
+    return true;
+}
+
+/* Returns true if `column` can keep the id of `old`. Only a non-key column's type may evolve. */
+static bool is_same_column(const struct model_column *old, const struct model_column *column)
+{
+    if (old->kind != column->kind || old->position != column->position ||
+        old->descending != column->descending)
+        return false;
+    return column->kind >= MODEL_COLUMN_STATIC ? is_evolved_type(old->type, column->type)
+                                               : model_type_equal(old->type, column->type);
+}
+
+/* Gives a table and its unchanged columns the ids that they had in the snapshot `before`. The
+ * columns of a view keep the ids of its base table. A table whose primary key has changed gets a
+ * new id. In a table with an SQL definition, the ids follow the order of the statement. */
+static int reuse_previous_ids(const struct model_schema *before, struct base_arena *arena,
+                              struct model_change *change)
+{
+    const struct model_table *old = before && change->kind == MODEL_CHANGE_TABLE_CREATE
+                                        ? model_schema_table(before, change->keyspace, change->name)
+                                        : NULL;
+    if (!old)
+        return BASE_OK;
+
+    const struct model_table *parsed_table = change->table_new;
+    struct model_table *table = base_arena_alloc(arena, sizeof *table);
+    struct model_column *columns =
+        base_arena_alloc(arena, parsed_table->column_count * sizeof *columns);
+    if (!table || !columns)
+        return BASE_E_NOMEM;
+
+    bool same_key = parsed_table->partition_key_count == old->partition_key_count &&
+                    parsed_table->clustering_count == old->clustering_count;
+    *table = *parsed_table;
+    table->columns = columns;
+    table->id = old->id;
+    if (!parsed_table->view)
+        table->next_column_id = old->next_column_id;
+
+    const bool keeps_order = !parsed_table->view && model_table_has_column_order(parsed_table);
+    uint32_t last_id = 0;
+    for (size_t n = 0; n < parsed_table->column_count; n++) {
+        size_t i = keeps_order ? 0 : n;
+        while (keeps_order && parsed_table->columns[i].id != n + 1)
+            i++;
+        const struct model_column *old_column =
+            model_table_column(old, parsed_table->columns[i].name);
+        columns[i] = parsed_table->columns[i];
+        const bool same = old_column && is_same_column(old_column, &columns[i]);
+        if (!parsed_table->view)
+            last_id = columns[i].id = same && (!keeps_order || old_column->id > last_id)
+                                          ? old_column->id
+                                          : table->next_column_id++;
+        same_key = same_key && (same || columns[i].kind >= MODEL_COLUMN_STATIC);
+    }
+
+    if (!same_key)
+        base_digest(old->id.bytes, sizeof old->id.bytes, table->id.bytes);
+    change->table_new = table;
+    return BASE_OK;
+}
+
+/* Moves the comments and labels at the start of *script into the change that creates their
+ * object. */
+static void take_annotations(struct base_arena *arena, struct base_slice *script,
+                             struct model_change *change)
+{
+    struct cql_statement *statement;
+    struct base_err ignored = {0}; /* The caller parses a faulty statement again. */
+    size_t len;
+    while ((len = cql_split(*script)) > 0 &&
+           cql_parse(arena, base_slice(script->data, len), &statement, &ignored) == BASE_OK &&
+           cql_annotate_new_object(statement, change))
+        *script = base_slice(script->data + len, script->len - len);
+}
+
+/* Applies one CREATE statement to *schema, replacing it with the new snapshot. Consumes the
+ * object's annotations from *rest, which holds the statements after `text`. */
+static int apply_create_statement(const struct model_schema *before, struct model_schema **schema,
+                                  struct base_arena *arena, struct base_slice keyspace,
+                                  struct base_uuid id, struct base_slice text,
+                                  struct base_slice *rest, struct base_err *err)
+{
+    struct cql_statement *statement;
+    struct cql_ddl ddl;
+    struct model_schema *after;
+    const struct cql_context context = {.schema = *schema, .new_id = id, .keyspace = keyspace};
+    BASE_TRY(cql_parse(arena, text, &statement, err));
+    BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
+    if (ddl.nothing)
+        return BASE_OK;
+    take_annotations(arena, rest, &ddl.change);
+    if (reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
+        return base_err_no_memory(err, "load the schema");
+    BASE_TRY(model_schema_apply(*schema, &ddl.change, &after, err));
+    model_schema_release(*schema);
+    *schema = after;
+    return BASE_OK;
+}
+
+int cass_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
+                           struct base_uuid id, struct base_slice text, struct base_err *err)
+{
+    struct base_arena arena;
+    struct base_slice rest = {0};
+    base_arena_init(&arena);
+    const int rc = apply_create_statement(NULL, schema, &arena, keyspace, id,
+                                          base_slice(text.data, cql_split(text)), &rest, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+/* Applies one row of DESCRIBE, which may hold several statements: a table and then its indexes.
+ * Statements that fail are logged and skipped; only NOMEM is returned. */
+static int apply_describe_row(struct node *node, struct model_schema **schema,
+                              const struct cql_value *cells)
+{
+    struct base_slice rest = cells[3].bytes;
+    int rc = BASE_OK;
+    for (size_t n; rc != BASE_E_NOMEM && rest.len && (n = cql_split(rest)) > 0;) {
+        const struct base_slice text = base_slice(rest.data, n);
+        rest = base_slice(rest.data + n, rest.len - n);
+
+        struct base_arena arena;
+        struct base_err err = {0};
+        base_arena_init(&arena);
+        rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes,
+                                    derive_table_id(cells[0].bytes, cells[2].bytes), text, &rest,
+                                    &err);
+
+        if (rc != BASE_OK)
+            base_logf(node->log, BASE_LOG_INFO,
+                      "%s: skipped %.*s %.*s.%.*s while loading the schema: %s", node->dir,
+                      BASE_SLICE_ARG(cells[1].bytes), BASE_SLICE_ARG(cells[0].bytes),
+                      BASE_SLICE_ARG(cells[2].bytes), err.text);
+        base_arena_fini(&arena);
+    }
+    return rc == BASE_E_NOMEM ? rc : BASE_OK;
+}
+
+/* Returns the number of live hosts with the address `name`, or of all live hosts if it is NULL. */
+static size_t count_live_hosts(struct cassi_client *f, const char *name)
+{
+    size_t count = 0;
+    pthread_mutex_lock(&f->pool.mutex);
+    for (size_t i = 0; i < f->cluster.host_count; i++)
+        count +=
+            f->cluster.hosts[i].is_up && (!name || strcmp(f->cluster.hosts[i].name, name) == 0);
+    pthread_mutex_unlock(&f->pool.mutex);
+    return count;
+}
+
+/* Implements cassi_run_on_schema_host(). The node that responds becomes the schema host, so
+ * that the next query does not go to one that is further behind. While other nodes are up, a node
+ * is given up after `failover_ms`, or after the request timeout if that is 0. */
+static int run_with_failover(struct cassi_client *f, const struct cql_query *query, int failover_ms,
+                             const struct node_session *session, struct base_arena *arena,
+                             struct cass_reply *reply, struct base_err *err)
+{
+    int rc = BASE_E_CLOSED;
+    for (int tries = 0; tries < CASS_TRIES_MAX; tries++) {
+        size_t host = atomic_load(&f->schema_host);
+        const bool has_other_host = count_live_hosts(f, NULL) > 1;
+        struct cassi_connection_spec wanted = {
+            .route = {.has_first = host != CASS_NO_HOST, .first = (uint16_t)host},
+            .session = session,
+            .timeout_ms = has_other_host ? failover_ms : 0};
+        rc = cassi_run_on_any_host(f, &wanted, query, "", true, arena, reply, err);
+        if (rc == BASE_OK)
+            atomic_compare_exchange_strong(&f->schema_host, &host,
+                                           wanted.route.tried[wanted.route.tried_count - 1]);
+        if (rc != BASE_E_CLOSED && !(rc == BASE_E_TIMEOUT && has_other_host))
+            return rc;
+    }
+    return base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost");
+}
+
+int cassi_run_on_schema_host(struct cassi_client *f, const struct cql_query *query,
+                             const struct node_session *session, struct base_arena *arena,
+                             struct cass_reply *reply, struct base_err *err)
+{
+    return run_with_failover(f, query, 0, session, arena, reply, err);
+}
+
+/* Other threads may be waiting for this check, among them a writer that must renew its turn. */
+int cassi_run_schema_check(struct cassi_client *f, const struct cql_query *query,
+                           const struct node_session *session, struct base_arena *arena,
+                           struct cass_reply *reply, struct base_err *err)
+{
+    const int failover_ms = (int)(f->location->speculative_ms + 1) / 2;
+    return run_with_failover(f, query, failover_ms, session, arena, reply, err);
+}
+
+/* Returns a query for the first page of `text`. */
+static struct cql_query make_query(const char *text)
+{
+    return (struct cql_query){.text = base_slice_str(text),
+                              .options = {.consistency = BASE_CL_ONE,
+                                          .has_page_size = true,
+                                          .page_size = 500,
+                                          .serial_consistency = CQL_SERIAL_DEFAULT}};
+}
+
+/* Builds a new snapshot from all pages of DESCRIBE SCHEMA, which are allocated in `arena`. The
+ * caller releases *out, even after a failure. */
+static int read_schema(struct node *node, const struct node_session *session,
+                       struct base_arena *arena, struct model_schema **out, struct base_err *err)
+{
+    struct cql_query query = make_query("DESCRIBE SCHEMA");
+    struct cass_reply reply;
+    int page_count = 0;
+    *out = model_schema_new();
+    if (!*out)
+        return base_err_no_memory(err, "load the schema");
+
+    do {
+        if (page_count++ == DESCRIBE_PAGES_MAX || arena->size_bytes > DESCRIBE_SIZE_MAX_MIB << 20)
+            return base_err_set(err, BASE_E_LIMIT,
+                                "read the schema: the server's DESCRIBE SCHEMA has more than %d "
+                                "pages or %u MiB",
+                                DESCRIBE_PAGES_MAX, DESCRIBE_SIZE_MAX_MIB);
+
+        const int rc = cassi_run_on_schema_host(node->foreign, &query, session, arena, &reply, err);
+        if (rc != BASE_OK)
+            return base_err_wrap(err, rc,
+                                 "read the schema (requires Apache Cassandra 4.0 or later)");
+
+        struct base_reader rows = base_reader(reply.result.rows);
+        struct cql_value cells[4];
+        while (reply.result.column_count == BASE_COUNT(cells) &&
+               cql_next_row(&rows, cells, BASE_COUNT(cells)))
+            BASE_TRY(apply_describe_row(node, out, cells));
+        query.options.paging_state = reply.result.paging_state;
+    } while (reply.result.has_more);
+    return BASE_OK;
+}
+
+/* Returns the UUID in `cell`, or the zero UUID if it holds none. */
+static struct base_uuid uuid_of(const struct cql_value *cell)
+{
+    struct base_uuid id = {0};
+    if (cell->state == CQL_VALUE_SET && cell->bytes.len == sizeof id.bytes)
+        memcpy(id.bytes, cell->bytes.data, sizeof id.bytes);
+    return id;
+}
+
+/* Reads the server's schema version, and its serialized map from table IDs to their last TRUNCATE,
+ * which is allocated in `arena`. */
+static int read_version(struct cassi_client *f, const struct node_session *session,
+                        struct base_arena *arena, struct base_uuid *version,
+                        struct base_slice *truncations, struct base_err *err)
+{
+    struct cass_reply reply;
+    struct cql_value cells[2] = {0};
+    const struct cql_query query =
+        make_query("SELECT schema_version, truncated_at FROM system.local");
+    int rc = cassi_run_schema_check(f, &query, session, arena, &reply, err);
+    struct base_reader rows = base_reader(reply.result.rows);
+    if (rc == BASE_OK && !(reply.result.column_count == 2 && cql_next_row(&rows, cells, 2)))
+        rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");
+    *version = uuid_of(&cells[0]);
+    *truncations = cells[1].bytes;
+    return rc;
+}
+
+/* Returns the entry for a table in the `truncations` of read_version(), or an empty slice. */
+static struct base_slice find_truncation(struct base_slice truncations, struct base_slice id)
+{
+    static const struct model_type map_type = {.kind = MODEL_TYPE_MAP};
+    struct model_elements it;
+    struct base_slice key, value;
+    bool is_null;
+    if (truncations.len && model_elements_begin(&it, &map_type, truncations))
+        while (it.left > 0 && model_elements_next(&it, &key, &is_null) &&
+               model_elements_next(&it, &value, &is_null))
+            if (base_slice_equal(key, id))
+                return value;
+    return (struct base_slice){0};
+}
+
+/* Adds a hash of `event` to the `truncated_us` of a table and its views, which are not published
+ * yet. The order of the calls does not matter. */
+static void add_to_history(const struct model_table *table, struct base_slice event)
+{
+    for (size_t i = 0; i <= table->view_count; i++) {
+        struct model_table *each = (void *)(uintptr_t)(i ? table->views[i - 1] : table);
+        each->truncated_us =
+            (int64_t)((uint64_t)each->truncated_us + base_checksum(event.data, event.len));
+    }
+}
+
+/* DESCRIBE does not show that a table was truncated or created again, or that a column was dropped
+ * and added again. This makes each of those events change the table's `truncated_us`, which then
+ * has no other meaning, so that node_check_table_intact() notices them. */
+static int read_histories(struct cassi_client *f, const struct node_session *session,
+                          struct base_arena *arena, const struct model_schema *schema,
+                          struct base_slice truncations, struct base_err *err)
+{
+    static const char *const texts[] = {
+        "SELECT keyspace_name, table_name, id FROM system_schema.tables",
+        "SELECT keyspace_name, table_name, dropped_time FROM system_schema.dropped_columns"};
+
+    for (size_t i = 0; i < BASE_COUNT(texts); i++) {
+        struct cql_query query = make_query(texts[i]);
+        struct cass_reply reply;
+        struct cql_value cells[3];
+        query.options.has_page_size = false;
+        BASE_TRY(cassi_run_on_schema_host(f, &query, session, arena, &reply, err));
+
+        struct base_reader rows = base_reader(reply.result.rows);
+        while (reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
+            const struct model_table *table =
+                model_schema_table(schema, cells[0].bytes, cells[1].bytes);
+            if (!table)
+                continue;
+            add_to_history(table, cells[2].bytes);
+            add_to_history(table, find_truncation(truncations, cells[2].bytes));
+        }
+    }
+    return BASE_OK;
+}
+
+/* Reads the schema, and starts over if the server rejects a page of DESCRIBE because the schema
+ * changed between pages. *out must be NULL, and the caller releases it in any case. */
+static int read_schema_with_retries(struct node *node, const struct node_session *session,
+                                    struct model_schema **out, struct base_err *err)
+{
+    int rc = BASE_E_INVALID;
+    for (int tries = 0; rc == BASE_E_INVALID && tries < DESCRIBE_TRIES; tries++) {
+        struct base_arena arena;
+        base_arena_init(&arena);
+        model_schema_release(*out);
+        rc = read_schema(node, session, &arena, out, err);
+        base_arena_fini(&arena);
+    }
+    return rc;
+}
+
+/* Returns true if the snapshot may be used by a statement that began at `begun_ns`. */
+static bool has_lease(struct cassi_client *f, uint64_t begun_ns)
+{
+    const bool has_events = atomic_load(&f->schema_asked_ms) >= atomic_load(&f->events_reliable_ms);
+    return begun_ns <
+           atomic_load(&f->schema_polled_ns) + (has_events ? LEASE_WITH_EVENTS_NS : LEASE_NS);
+}
+
+/* Reads the server's version, and sets *out to a new snapshot if that differs. The caller releases
+ * it in any case. */
+static int describe_changed_schema(struct cassi_client *f, const struct node_session *session,
+                                   struct base_arena *arena, uint64_t *verified_ns,
+                                   struct model_schema **out, struct base_err *err)
+{
+    struct base_uuid version;
+    struct base_slice truncations;
+    BASE_TRY(read_version(f, session, arena, &version, &truncations, err));
+    *verified_ns = base_clock_mono(f->node->clock).ns;
+
+    /* Apache Cassandra keeps its schema version at a TRUNCATE. */
+    base_put_be64(version.bytes,
+                  base_get_be64(version.bytes) ^ base_checksum(truncations.data, truncations.len));
+    if (base_uuid_equal(version, f->version))
+        return BASE_OK;
+
+    BASE_TRY(read_schema_with_retries(f->node, session, out, err));
+    BASE_TRY(read_histories(f, session, arena, *out, truncations, err));
+    (*out)->epoch = atomic_load(&f->node->schema_epoch) + 1; /* private until it is published */
+    f->version = version;
+    return BASE_OK;
+}
+
+/* Publishes a new snapshot if the server's schema has changed, and renews the lease. The caller
+ * holds ddl_mutex. */
+static int check_schema(struct node *node, const struct node_session *session, struct base_err *err)
+{
+    struct cassi_client *f = node->foreign;
+    struct model_schema *schema = NULL;
+    struct base_arena arena;
+    uint64_t verified_ns = 0;
+    base_arena_init(&arena);
+
+    const uint64_t asked_ms = cassi_now_ms(f);
+    const int rc = f->relays
+                       ? cassi_fetch_schema(f, session, &arena, &schema, err)
+                       : describe_changed_schema(f, session, &arena, &verified_ns, &schema, err);
+    if (rc != BASE_OK)
+        model_schema_release(schema);
+
+    base_arena_fini(&arena);
+    if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
+        return base_err_wrap(err, BASE_E_UNAVAILABLE, "check the schema");
+    BASE_TRY(rc);
+
+    if (schema)
+        node_schema_publish(node, schema);
+    atomic_store(&f->schema_asked_ms, asked_ms);
+    atomic_store(&f->schema_polled_ns, verified_ns ? verified_ns : base_clock_mono(node->clock).ns);
+    return BASE_OK;
+}
+
+/* Calls check_schema(), unless a check has just failed. One statement asks several times, and other
+ * threads may be waiting for ddl_mutex. They share the error instead of each waiting for a
+ * timeout. */
+static int check_schema_once(struct node *node, const struct node_session *session,
+                             uint64_t begun_ns, struct base_err *err)
+{
+    struct cassi_client *f = node->foreign;
+    if (begun_ns >= f->schema_failed_ns + LEASE_NS) {
+        base_err_clear(&f->schema_error);
+        const int rc = check_schema(node, session, &f->schema_error);
+        if (rc == BASE_OK)
+            return rc;
+        f->schema_error.code = rc;
+        f->schema_failed_ns = rc == BASE_E_INTERRUPTED ? 0 : base_clock_mono(node->clock).ns;
+    }
+    base_err_copy(err, &f->schema_error);
+    return base_err_code(&f->schema_error);
+}
+
+int cassi_refresh_schema(struct node *node, const struct node_session *session, bool force,
+                         struct base_err *err)
+{
+    struct cassi_client *f = node->foreign;
+    const uint64_t begun_ns = base_clock_mono(node->clock).ns;
+    cassi_poll_events(f);
+
+    for (;;) {
+        if (BASE_LIKELY(!force && has_lease(f, begun_ns)))
+            return BASE_OK;
+        if (pthread_mutex_trylock(&node->ddl_mutex) == 0)
+            break;
+        if (session && node_interrupted(session))
+            return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        usleep(LOCK_SLEEP_US); /* another thread is checking */
+    }
+
+    const int rc = check_schema_once(node, session, begun_ns, err);
+    pthread_mutex_unlock(&node->ddl_mutex);
+    if (rc == BASE_OK && session)
+        cassi_note_response(f);
+    return rc;
+}
+
+/* Schema agreement. */
+
+/* Sets *out if all live nodes have the same schema version as the node that is queried. */
+static int check_agreement(struct cassi_client *f, const struct node_session *session, bool *out,
+                           struct base_err *err)
+{
+    struct base_uuid version;
+    struct base_arena arena;
+    struct cass_reply reply;
+    struct cql_value cells[2];
+    char name[64];
+
+    base_arena_init(&arena);
+    struct base_slice truncations;
+    int rc = read_version(f, session, &arena, &version, &truncations, err);
+    const struct cql_query query =
+        make_query("SELECT rpc_address, schema_version FROM system.peers");
+    if (rc == BASE_OK)
+        rc = cassi_run_on_schema_host(f, &query, session, &arena, &reply, err);
+
+    *out = rc == BASE_OK;
+    struct base_reader rows =
+        base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
+    while (*out && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2))
+        *out = base_uuid_equal(uuid_of(&cells[1]), version) ||
+               !cass_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
+
+    base_arena_fini(&arena);
+    return rc;
+}
+
+int cassi_refresh_after_ddl(struct node *node, const struct node_session *session,
+                            struct base_err *err)
+{
+    struct cassi_client *f = node->foreign;
+    bool done = count_live_hosts(f, NULL) <= 1;
+    for (int tries = 0; !done && tries < AGREE_TRIES; tries++) {
+        if (tries)
+            usleep(AGREE_SLEEP_US);
+        BASE_TRY(check_agreement(f, session, &done, err));
+    }
+    return cassi_refresh_schema(node, session, true, err);
+}

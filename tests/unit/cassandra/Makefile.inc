@@ -1,5 +1,0 @@
-# The unit tests of cassandra/.
-c_tests += \
-	tests/unit/cassandra/cluster_test \
-	tests/unit/cassandra/server_error_test \
-	tests/unit/cassandra/token_map_test

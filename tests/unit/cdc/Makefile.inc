@@ -1,2 +1,0 @@
-# The unit tests of cdc/.
-c_tests += tests/unit/cdc/merge_test

@@ -1,0 +1,716 @@
+/* A replicated database as an SQLite file. The SHARED lock takes a snapshot, RESERVED waits for the
+ * turn, and the stronger locks do nothing. README.md explains the traps that this code avoids. */
+#include <sys/stat.h>
+
+#include "features/pages/point.h"
+#include "node/client.h"
+#include "vtab/pages/pages_private.h"
+#include "vtab/pages/link.h"
+#include "vtab/sqlite/header.h"
+#include "vtab/sqlite/peek.h"
+
+enum { PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 65536 };
+
+/* The file whose xLock is calling the busy handler on this thread. xSleep has no such argument. */
+static _Thread_local struct vtabi_file *waiting_file;
+
+static _Thread_local char last_error[BASE_ERR_TEXT_SIZE];
+static _Thread_local int last_code;
+
+static struct vtabi_file *get_file(sqlite3_file *handle)
+{
+    return ((struct vtabi_file_handle *)handle)->file;
+}
+
+static struct db_connection *get_connection(const struct vtabi_file *file)
+{
+    return db_client_get_connection(file->client);
+}
+
+/* Returns the file's name in SQL. It is NULL during ATTACH. */
+static const char *find_schema(const struct vtabi_file *file)
+{
+    const char *schema;
+    for (int i = 0; (schema = vtabi_get_schema_name(*file->db, i)); i++)
+        if (sqlite3_db_filename(*file->db, schema) == file->path)
+            break;
+    return schema;
+}
+
+/* Returns true if a statement that the connection is executing satisfies `matches`. */
+static bool has_statement(const struct vtabi_file *file, bool (*matches)(sqlite3_stmt *))
+{
+    for (sqlite3_stmt *each = NULL; (each = sqlite3_next_stmt(*file->db, each));)
+        if (sqlite3_stmt_busy(each) && matches(each))
+            return true;
+    return false;
+}
+
+static bool is_write(sqlite3_stmt *statement)
+{
+    return !sqlite3_stmt_readonly(statement);
+}
+
+static bool is_integrity_check(sqlite3_stmt *statement)
+{
+    const char *column = sqlite3_column_name(statement, 0);
+    return !sqlite3_stricmp(column, "integrity_check") || !sqlite3_stricmp(column, "quick_check");
+}
+
+/* Errors. */
+
+const char *vtabi_vfs_get_last_error(void)
+{
+    return last_error;
+}
+
+const char *vtabi_describe_error(sqlite3 *db)
+{
+    /* ATTACH and VACUUM may reduce the code to the primary one. */
+    const int code = sqlite3_extended_errcode(db);
+    return last_code && (code == last_code || code == (last_code & 0xff)) ? last_error
+                                                                          : sqlite3_errmsg(db);
+}
+
+/* Returns SQLITE_FULL or a kind of SQLITE_IOERR. After any other code, SQLite would continue to use
+ * the pages of a failed commit. */
+static int get_io_code(int rc)
+{
+    switch (rc) {
+    case BASE_E_NOSPACE:
+    case BASE_E_LIMIT:
+        return SQLITE_FULL;
+    case BASE_E_NOMEM:
+        return SQLITE_IOERR_NOMEM;
+    case BASE_E_CORRUPT:
+        return SQLITE_IOERR_DATA;
+    case BASE_E_UNAUTHORIZED:
+        return SQLITE_IOERR_AUTH;
+    case BASE_E_UNAVAILABLE:
+        return VTABI_IOERR_UNAVAILABLE;
+    case BASE_E_UNKNOWN:
+        return VTABI_IOERR_UNKNOWN_OUTCOME;
+    case BASE_E_CONFLICT:
+        return VTABI_IOERR_TURN_LOST;
+    case BASE_E_STALE:
+        return VTABI_IOERR_SNAPSHOT_TOO_OLD;
+    case BASE_E_EXISTS:
+        return VTABI_IOERR_NAME_COLLISION;
+    case BASE_E_CLOSED:
+        return VTABI_IOERR_REPLACED;
+    default:
+        return SQLITE_IOERR;
+    }
+}
+
+int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *err)
+{
+    if (rc == BASE_OK)
+        return SQLITE_OK;
+
+    file->error_count++;
+    base_err_set(&file->error, rc, "%s", base_err_message(err, rc));
+    memcpy(last_error, file->error.text, sizeof last_error);
+    if (rc != BASE_E_BUSY && rc != BASE_E_INTERRUPTED)
+        vtabi_vfs_log(get_io_code(rc), last_error);
+    return last_code = vtabi_note_code(get_io_code(rc));
+}
+
+int vtabi_refuse_open(const char *reason)
+{
+    snprintf(last_error, sizeof last_error, "%s", reason);
+    vtabi_vfs_log(SQLITE_CANTOPEN, last_error);
+    return last_code = vtabi_note_code(SQLITE_CANTOPEN);
+}
+
+/* Connecting. */
+
+/* The parser notices an interrupt even in an empty statement, which runs nothing. But it also
+ * restarts the busy timeout, so a wait under the busy handler cannot be interrupted, as on a
+ * file. */
+static bool is_interrupted(void *ctx)
+{
+    const struct vtabi_file *file = ctx;
+    sqlite3_stmt *none;
+    return !file->is_timing &&
+           sqlite3_prepare_v2(*file->db, " ", -1, &none, NULL) == SQLITE_INTERRUPT;
+}
+
+int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struct base_err *err)
+{
+    if (file->link_error.code)
+        return base_err_set(err, BASE_E_INVALID, "%s: %s", file->path, file->link_error.text);
+
+    const char *schema = file->db ? find_schema(file) : NULL;
+    if (!file->db || (schema && !vtabi_file_find(*file->db, schema)))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s: another VFS cannot wrap a replicated database; use vfs=ringlet",
+                            file->path);
+
+    struct db_store_config config = {0};
+    const struct vtabi_file_request request = {file, *file->db, file->name,
+                                               file->name != file->path ? file->path : NULL};
+    BASE_TRY(resolve(&request, &config, err));
+
+    /* In shared-cache mode, another connection may have connected the file. */
+    const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
+    if (!file->client)
+        file->config = config;
+    const int rc = file->client ? BASE_OK : db_client_open(&config, callbacks, &file->client, err);
+    node_release(config.node);
+    return rc;
+}
+
+void vtabi_file_restrict(struct vtabi_file *file)
+{
+    file->is_restricted = true;
+}
+
+int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err)
+{
+    return file->client ? BASE_OK : vtabi_file_connect(file, vtabi_vfs_get_resolver(), err);
+}
+
+/* Reading and writing. */
+
+/* An integrity check would report a page that is merely unavailable as damaged, and would then wait
+ * for the next one. Only an interrupt makes it fail. */
+static int report_read(struct vtabi_file *file, int rc, const struct base_err *err)
+{
+    if (rc != BASE_E_CORRUPT && has_statement(file, is_integrity_check)) {
+        sqlite3_interrupt(*file->db);
+        file->has_stopped_check = true;
+    }
+    return vtabi_file_report(file, rc, err);
+}
+
+static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 position)
+{
+    struct vtabi_file *file = get_file(handle);
+    const uint64_t offset = (uint64_t)position;
+    struct base_err err;
+    base_err_clear(&err);
+
+    file->has_stopped_check = file->has_stopped_check && is_interrupted(file);
+    if (file->has_stopped_check)
+        return get_io_code(file->error.code);
+
+    /* While it opens the file, SQLite reads the header without a lock to guess the page size. */
+    const uint64_t size = file->lock ? db_get_size(get_connection(file)) : 0;
+    size_t len = (size_t)amount;
+    if (offset + len > size) {
+        memset(out, 0, len);
+        if (offset >= size)
+            return SQLITE_IOERR_SHORT_READ;
+        len = size - offset;
+    }
+
+    const int rc = db_read(get_connection(file), offset, out, len, &err);
+    if (rc != BASE_OK)
+        return report_read(file, rc, &err);
+    if (len >= PAGE_SIZE_MIN)
+        vtabi_scan_note_page(&file->scan, get_connection(file), offset, base_slice(out, len));
+    return len == (size_t)amount ? SQLITE_OK : SQLITE_IOERR_SHORT_READ;
+}
+
+/* Reports a failure of a write or a commit. The rollback that follows must not hide its cause. */
+static int report_write(struct vtabi_file *file, int rc, struct base_err *err)
+{
+    if (rc == BASE_OK)
+        return SQLITE_OK;
+    if (file->has_failed)
+        return get_io_code(rc);
+
+    file->has_failed = !db_is_locked(get_connection(file));
+    if (!file->has_committed_rows)
+        return vtabi_file_report(file, rc, err);
+
+    /* The remedy after the semicolon would apply the partitioned writes twice. */
+    base_err_set(err, rc,
+                 "partial commit: the changes of partitioned tables are stored, so do not repeat "
+                 "them; check the ordinary tables, whose commit has failed: %.*s",
+                 (int)strcspn(base_err_text(err), ";"), base_err_text(err));
+    vtabi_file_report(file, rc, err);
+    return last_code = vtabi_note_code(VTABI_IOERR_PARTIAL_COMMIT);
+}
+
+/* Lets a transaction that frees pages commit on full disks. `header` is about to be written. */
+static void watch_free_pages(struct db_connection *db, const uint8_t *header, int len)
+{
+    uint8_t before[4];
+    if (len >= VTAB_HEADER_SIZE && db_get_size(db) >= VTAB_HEADER_SIZE &&
+        db_read(db, VTAB_HEADER_FREE_PAGES_AT, before, sizeof before, NULL) == BASE_OK &&
+        base_get_be32(header + VTAB_HEADER_FREE_PAGES_AT) > base_get_be32(before))
+        db_note_freed_space(db);
+}
+
+static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite3_int64 offset)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    base_err_clear(&err);
+    if (offset == 0)
+        watch_free_pages(get_connection(file), data, amount);
+    const int rc = db_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
+    return report_write(file, rc, &err);
+}
+
+static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    base_err_clear(&err);
+    return report_write(file, db_truncate(get_connection(file), (uint64_t)size, &err), &err);
+}
+
+/* Without a lock, this is the size in the latest snapshot. VACUUM INTO relies on that. */
+static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    base_err_clear(&err);
+    const int rc = vtabi_file_ensure_connected(file, &err);
+    *size = rc == BASE_OK ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
+    return vtabi_file_report(file, rc, &err);
+}
+
+/* Locking. */
+
+void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check)
+{
+    file->check = check;
+}
+
+/* Calls the file's check, if any. That reads through SQLite, which loses the cause of a failure. */
+static int run_check(sqlite3_file *handle, bool is_commit, struct base_err *err)
+{
+    struct vtabi_file *file = get_file(handle);
+    const unsigned error_count = file->error_count;
+    const int rc = file->check ? file->check(*file->db, handle, is_commit, err) : BASE_OK;
+    if (rc == BASE_E_IO && file->error_count != error_count)
+        return base_err_set(err, file->error.code, "%s", file->error.text);
+    return rc;
+}
+
+/* Completes the SHARED lock of a file that has a new snapshot. */
+static int check_snapshot(sqlite3_file *handle, struct base_err *err)
+{
+    struct vtabi_file *file = get_file(handle);
+    file->lock = SQLITE_LOCK_SHARED;
+    const int rc = run_check(handle, false, err);
+    file->lock = SQLITE_LOCK_NONE;
+    return rc;
+}
+
+/* A time is resolved only once, because "today" changes. */
+static int take_past_snapshot(struct vtabi_file *file, struct base_err *err)
+{
+    if (!file->point.sequence)
+        BASE_TRY(db_parse_point(sqlite3_uri_parameter(file->name, "commit"),
+                                sqlite3_uri_parameter(file->name, "at"), &file->point, err));
+
+    BASE_TRY(db_begin_at(get_connection(file), file->point, err));
+    file->point = (struct db_point){.sequence = db_get_sequence(get_connection(file))};
+    return BASE_OK;
+}
+
+static bool call_busy_handler(void *ctx)
+{
+    struct vtabi_file *file = ctx, *outer = waiting_file;
+    file->is_timing = true;
+    waiting_file = file;
+    const bool continues = file->busy_handler.invoke(file->busy_handler.arg);
+    waiting_file = outer;
+    return continues;
+}
+
+static bool stop_waiting(void *ctx)
+{
+    (void)ctx;
+    return false;
+}
+
+bool vtabi_file_sleep(int microseconds)
+{
+    struct vtabi_file *file = waiting_file;
+    if (file)
+        db_wait(get_connection(file), (uint64_t)microseconds * 1000);
+    return file != NULL;
+}
+
+/* Every snapshot comes from a lease or from a read of the head during this call. A likely writer
+ * waits for its turn first, because any commit until then would outdate the snapshot. */
+static int take_snapshot(struct vtabi_file *file, struct base_err *err)
+{
+    vtabi_timing_begin(file);
+    file->is_retry = file->was_refused;
+    file->was_refused = false;
+    BASE_TRY(vtabi_file_ensure_connected(file, err));
+
+    /* An unqualified pragma applies to all files, but is offered only to the main database. */
+    if (sqlite3_db_filename(*file->db, "main") != file->path)
+        BASE_TRY(vtabi_check_default_locking_mode(*file->db, err));
+    if (file->is_past)
+        return take_past_snapshot(file, err);
+
+    struct db_connection *connection = get_connection(file);
+    if (!(file->is_retry || db_expects_write(connection)) || !has_statement(file, is_write))
+        return db_begin(connection, err);
+
+    file->is_timing = file->is_retry;
+    return db_begin_in_turn(connection, file->is_retry ? call_busy_handler : stop_waiting, file,
+                            err);
+}
+
+/* Returns true if the path of a link now has the size of a database (link.h). A deployment may
+ * remove a link or write it again, which does not count. */
+static bool has_become_local(const struct vtabi_file *file)
+{
+    struct stat st;
+    return file->name != file->path && stat(file->path, &st) == 0 &&
+           st.st_size >= 2 * PAGE_SIZE_MIN && st.st_size % PAGE_SIZE_MIN == 0;
+}
+
+/* SQLite has read the header before it asks for the lock. If there has been a commit since, BUSY
+ * makes it call the busy handler, take a new snapshot and ask again. It cannot do that in a
+ * transaction that has read. The first refusal leaves the handler to SQLite, so that it is called
+ * only as often as another writer is found. */
+static int take_turn(struct vtabi_file *file, struct base_err *err)
+{
+    const char *schema = find_schema(file);
+    const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
+    file->has_committed = file->has_failed = false;
+    file->has_committed_rows = file->is_only_creating = false;
+    if (!file->has_stopped_check) /* an earlier transaction's error must not explain this one's */
+        base_err_clear(&file->error);
+    if (has_become_local(file))
+        return base_err_set(err, BASE_E_CLOSED,
+                            "a local database has replaced the link %s; open it again", file->path);
+
+    memset(file->first_header, 0, sizeof file->first_header);
+    if (!(file->was_empty = db_get_size(get_connection(file)) < VTAB_HEADER_SIZE))
+        BASE_TRY(
+            db_read(get_connection(file), 0, file->first_header, sizeof file->first_header, err));
+
+    bool (*on_busy)(void *) = file->is_retry ? call_busy_handler : stop_waiting;
+    const int rc = db_lock(get_connection(file), has_read ? NULL : on_busy, file, err);
+    file->was_refused =
+        !has_read && (rc == BASE_E_CONFLICT || (rc == BASE_E_BUSY && !file->is_retry));
+    file->is_timing = false;
+    return rc;
+}
+
+static void send_claim(const struct vtabi_file *file, struct node_claim *claim)
+{
+    claim->keyspace = base_slice_str(file->config.keyspace);
+    if (file->client)
+        node_send_claim(file->config.node, claim);
+}
+
+/* Tells the audit log of the first read and the first write in each minute. */
+static void claim_access(struct vtabi_file *file, bool writes)
+{
+    const int64_t minute = node_wall_us() / 60000000;
+    if (file->claimed_minutes[writes] != minute)
+        send_claim(file, &(struct node_claim){.kind = writes ? NODE_CLAIM_WRITE : NODE_CLAIM_READ});
+    file->claimed_minutes[writes] = minute;
+}
+
+static int file_lock(sqlite3_file *handle, int lock)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err;
+    int rc = BASE_OK;
+    base_err_clear(&err);
+    if (lock <= file->lock)
+        return SQLITE_OK;
+
+    if (file->lock == SQLITE_LOCK_NONE)
+        rc = take_snapshot(file, &err);
+    else if (file->lock == SQLITE_LOCK_SHARED)
+        rc = take_turn(file, &err);
+    if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE)
+        rc = check_snapshot(handle, &err);
+    if (rc == BASE_OK) {
+        if (file->is_retry) /* the earlier BUSY must not explain a later error */
+            vtabi_note_code(SQLITE_OK);
+        file->lock = lock;
+        claim_access(file, lock > SQLITE_LOCK_SHARED);
+        return SQLITE_OK;
+    }
+    file->is_timing = false;
+
+    /* No page has changed yet, so the codes on which applications act are safe here. */
+    const int code = vtabi_file_report(file, rc == BASE_E_CONFLICT ? BASE_E_BUSY : rc, &err);
+    if (file->lock == SQLITE_LOCK_NONE)
+        vtabi_timing_end(file);
+    if (rc == BASE_E_UNAUTHORIZED && lock > SQLITE_LOCK_SHARED)
+        return last_code = vtabi_note_code(SQLITE_READONLY);
+    if (rc == BASE_E_BUSY || rc == BASE_E_CONFLICT || rc == BASE_E_INTERRUPTED)
+        return last_code = vtabi_note_code(vtabi_sqlite_code(rc));
+    return code;
+}
+
+static int file_unlock(sqlite3_file *handle, int lock)
+{
+    struct vtabi_file *file = get_file(handle);
+    if (file->lock > SQLITE_LOCK_SHARED)
+        db_unlock(get_connection(file));
+    if (file->lock && lock == SQLITE_LOCK_NONE)
+        vtabi_timing_end(file);
+    if (lock < file->lock)
+        file->lock = lock;
+    file->is_timing = false;
+    return SQLITE_OK;
+}
+
+static int file_check_reserved_lock(sqlite3_file *handle, int *is_reserved)
+{
+    *is_reserved = get_file(handle)->lock > SQLITE_LOCK_SHARED;
+    return SQLITE_OK;
+}
+
+/* Committing. */
+
+/* Returns INVALID for a first page that Ringlet could not read again, or would damage. Another
+ * layer has encrypted it, or keeps checksums in the pages. `before` is the snapshot's header. */
+static int check_header(const uint8_t *header, const uint8_t *before, struct base_err *err)
+{
+    static const uint8_t zeros[VTAB_HEADER_UNUSED_SIZE];
+    const uint8_t *unused = header + VTAB_HEADER_UNUSED_AT;
+    if (memcmp(header, VTAB_HEADER_MAGIC, sizeof VTAB_HEADER_MAGIC) != 0 ||
+        (memcmp(unused, zeros, sizeof zeros) != 0 &&
+         memcmp(unused, before + VTAB_HEADER_UNUSED_AT, sizeof zeros) != 0))
+        return base_err_set(err, BASE_E_INVALID,
+                            "a replicated database cannot be encrypted by its program, as with "
+                            "SQLCipher, so nothing was committed; remove the key, and use TLS and "
+                            "encrypted disks instead");
+
+    if (vtab_header_has_checksums(header) && !vtab_header_has_checksums(before))
+        return base_err_set(err, BASE_E_INVALID, VTAB_CHECKSUMS_REFUSAL);
+    return BASE_OK;
+}
+
+/* Gives the file the size that its header states, if SQLite has yet to truncate it. Also clears the
+ * mark of WAL mode, which the backup API copies from its source. */
+static int finish_file(const struct vtabi_file *file, bool truncates, struct base_err *err)
+{
+    struct db_connection *connection = get_connection(file);
+    static const uint8_t rollback_mode[] = {1, 1};
+    uint8_t header[VTAB_HEADER_SIZE];
+    if (db_get_size(connection) < sizeof header)
+        return BASE_OK;
+    BASE_TRY(db_read(connection, 0, header, sizeof header, err));
+    BASE_TRY(check_header(header, file->first_header, err));
+
+    const uint64_t page_size = base_get_be16(header + VTAB_HEADER_PAGE_SIZE_AT);
+    const uint64_t size = base_get_be32(header + VTAB_HEADER_PAGE_COUNT_AT) *
+                          (page_size == 1 ? PAGE_SIZE_MAX : page_size);
+    if (truncates && size > 0)
+        BASE_TRY(db_truncate(connection, size, err));
+
+    if (memcmp(header + VTAB_HEADER_VERSIONS_AT, rollback_mode, sizeof rollback_mode) == 0)
+        return BASE_OK;
+
+    /* An unexpected change counter makes SQLite drop its own copy of the header. */
+    const uint32_t counter = base_get_be32(header + VTAB_HEADER_COUNTER_AT) + 1;
+    base_put_be32(header + VTAB_HEADER_COUNTER_AT, counter);
+    base_put_be32(header + VTAB_HEADER_VALID_FOR_AT, counter);
+    memcpy(header + VTAB_HEADER_VERSIONS_AT, rollback_mode, sizeof rollback_mode);
+    return db_write(connection, 0, header, sizeof header, err);
+}
+
+static int commit(sqlite3_file *handle, bool truncates)
+{
+    struct vtabi_file *file = get_file(handle);
+    struct base_err err = {0};
+    if (file->has_committed)
+        return SQLITE_OK;
+
+    int rc = finish_file(file, truncates, &err);
+    if (rc == BASE_OK)
+        rc = run_check(handle, true, &err);
+    if (rc == BASE_OK)
+        rc = db_commit(get_connection(file), &err);
+    db_unlock(get_connection(file));
+    file->has_committed = rc == BASE_OK;
+    return report_write(file, rc, &err);
+}
+
+/* Returns true if a sync is the first phase of a commit that also has a local file. In WAL mode
+ * that file would commit before our second phase. A rollback syncs too, but with the old
+ * counter. */
+static bool precedes_local_commit(struct vtabi_file *file)
+{
+    const char *schema;
+    bool has_local_write = false;
+    for (int i = 0; (schema = vtabi_get_schema_name(*file->db, i)); i++)
+        has_local_write |= sqlite3_txn_state(*file->db, schema) == SQLITE_TXN_WRITE &&
+                           vtabi_get_path(*file->db, schema) != NULL;
+
+    uint8_t counter[4];
+    return has_local_write && db_get_size(get_connection(file)) >= VTAB_HEADER_SIZE &&
+           db_read(get_connection(file), VTAB_HEADER_COUNTER_AT, counter, 4, NULL) == BASE_OK &&
+           memcmp(counter, file->first_header + VTAB_HEADER_COUNTER_AT, 4) != 0;
+}
+
+static int file_control(sqlite3_file *handle, int operation, void *arg)
+{
+    struct vtabi_file *file = get_file(handle);
+    switch (operation) {
+    case VTABI_FCNTL_IS_REPLICATED:
+        return SQLITE_OK;
+    case VTAB_FCNTL_GET_CONNECTION:
+        *(struct db_connection **)arg = file->client ? get_connection(file) : NULL;
+        return SQLITE_OK;
+    case VTAB_FCNTL_SEND_CLAIM:
+        send_claim(file, arg);
+        return SQLITE_OK;
+    case SQLITE_FCNTL_PDB:
+        file->db = arg;
+        return SQLITE_OK;
+    case SQLITE_FCNTL_BUSYHANDLER:
+        memcpy(&file->busy_handler, arg, sizeof file->busy_handler);
+        return SQLITE_OK;
+    case SQLITE_FCNTL_VFSNAME:
+        *(char **)arg = sqlite3_mprintf("ringlet");
+        return SQLITE_OK;
+    case SQLITE_FCNTL_MMAP_SIZE:
+        *(sqlite3_int64 *)arg = 0;
+        return SQLITE_OK;
+    case SQLITE_FCNTL_PRAGMA:
+        return vtabi_file_run_pragma(file, arg);
+    case SQLITE_FCNTL_SYNC: /* with a super-journal, SQLite ignores errors of the second phase */
+        return arg || precedes_local_commit(file) ? commit(handle, true) : SQLITE_OK;
+    case SQLITE_FCNTL_COMMIT_PHASETWO:
+        return commit(handle, false);
+    default:
+        return SQLITE_NOTFOUND;
+    }
+}
+
+bool vtabi_file_has_changes(const struct vtabi_file *file, uint32_t schema_cookie)
+{
+    sqlite3_file *journal = NULL;
+    sqlite3_file_control(*file->db, find_schema(file), SQLITE_FCNTL_JOURNAL_POINTER, &journal);
+    if (schema_cookie != base_get_be32(file->first_header + VTAB_HEADER_COOKIE_AT))
+        return true;
+    if (!file->was_empty && !file->is_only_creating)
+        return journal && journal->pMethods;
+
+    /* The first page is in the journal already, so a change of it has left no trace there. */
+    char version[16];
+    snprintf(version, sizeof version, "%d",
+             (int)base_get_be32(file->first_header + VTAB_HEADER_USER_VERSION_AT));
+    return !vtabi_pragma_contains(*file->db, find_schema(file), "user_version", 0, version);
+}
+
+bool vtabi_file_checks_durability(const struct vtabi_file *file)
+{
+    return !sqlite3_uri_parameter(file->name, "durability");
+}
+
+int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err)
+{
+    return db_confirm_turn(get_connection(file), err);
+}
+
+void vtabi_file_note_committed_rows(struct vtabi_file *file)
+{
+    file->has_committed_rows = true;
+}
+
+/* Opening and closing. */
+
+int vtabi_file_skip_sync(sqlite3_file *handle, int flags)
+{
+    (void)handle, (void)flags;
+    return SQLITE_OK;
+}
+
+int vtabi_file_get_sector_size(sqlite3_file *handle)
+{
+    (void)handle;
+    return PAGE_SIZE_MIN;
+}
+
+int vtabi_file_get_characteristics(sqlite3_file *handle)
+{
+    (void)handle;
+    return SQLITE_IOCAP_SAFE_APPEND | SQLITE_IOCAP_SEQUENTIAL | SQLITE_IOCAP_POWERSAFE_OVERWRITE;
+}
+
+static int file_close(sqlite3_file *handle)
+{
+    struct vtabi_file *file = get_file(handle);
+    db_client_close(file->client);
+    if (file->name && file->name != file->path)
+        vtabi_vfs_remove_link(file);
+    sqlite3_free(file);
+    return SQLITE_OK;
+}
+
+static const sqlite3_io_methods methods = {
+    .iVersion = 1,
+    .xClose = file_close,
+    .xRead = file_read,
+    .xWrite = file_write,
+    .xTruncate = file_truncate,
+    .xSync = vtabi_file_skip_sync,
+    .xFileSize = file_get_size,
+    .xLock = file_lock,
+    .xUnlock = file_unlock,
+    .xCheckReservedLock = file_check_reserved_lock,
+    .xFileControl = file_control,
+    .xSectorSize = vtabi_file_get_sector_size,
+    .xDeviceCharacteristics = vtabi_file_get_characteristics,
+};
+
+int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_file_handle *handle)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    if (!link && vtab_link_refuse_marked(name, &err) != BASE_OK)
+        return vtabi_refuse_open(err.text);
+    if (!link && !node_is_url(base_slice_str(name)))
+        return vtabi_refuse_open("vfs=ringlet needs a link or a keyspace's URL, as in "
+                                 "file:http://10.0.0.1:7000/shop?vfs=ringlet");
+    if (sqlite3_uri_boolean(name, "nolock", 0) || sqlite3_uri_boolean(name, "immutable", 0))
+        return vtabi_refuse_open("a replicated database cannot be opened with nolock or immutable, "
+                                 "which would hide other clients' commits; use mode=ro instead");
+    if (!(handle->file = sqlite3_malloc64(sizeof *handle->file)))
+        return SQLITE_NOMEM;
+
+    *handle->file = (struct vtabi_file){.path = name,
+                                        .name = name,
+                                        .handle = &handle->base,
+                                        .is_read_only = flags & SQLITE_OPEN_READONLY};
+    handle->base.pMethods = &methods; /* SQLite now calls xClose even after a failure */
+    if (link)
+        BASE_TRY(vtabi_vfs_add_link(handle->file, link));
+
+    struct vtabi_file *file = handle->file;
+    file->is_past =
+        sqlite3_uri_parameter(file->name, "at") || sqlite3_uri_parameter(file->name, "commit");
+    file->is_read_only |= file->is_past;
+    if (file->is_past && sqlite3_stricmp(sqlite3_uri_parameter(name, "cache"), "shared") == 0)
+        base_err_set(&file->link_error, BASE_E_INVALID, "a past commit needs cache=private");
+    return SQLITE_OK;
+}
+
+bool vtabi_file_has_checked_schema(const struct vtabi_file *file)
+{
+    return file && file->lock && db_is_vouched_for(get_connection(file));
+}
+
+bool vtabi_file_is_past(const struct vtabi_file *file)
+{
+    return file->is_past;
+}
+
+struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema)
+{
+    sqlite3_file *handle = NULL;
+    sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &handle);
+    return handle && handle->pMethods == &methods ? get_file(handle) : NULL;
+}

@@ -1,0 +1,129 @@
+/* The open files of the VFS (vfs.h). */
+#ifndef VTAB_PAGES_PAGES_PRIVATE_H
+#define VTAB_PAGES_PAGES_PRIVATE_H
+
+#include "features/pages/client.h"
+#include "features/pages/protocol/scratch.h"
+#include "vtab/pages/vfs.h"
+
+SQLITE_EXTENSION_INIT3
+
+/* The children of the interior page of a B-tree that SQLite has read last. */
+struct vtabi_scan {
+    uint32_t pages[1024];
+    size_t count;
+    size_t visited;   /* how many have been read since, in order */
+    size_t announced; /* the end of those that have been announced */
+};
+
+struct vtabi_file {
+    const char *path; /* SQLite's own string, which the parameters of the URI follow */
+    const char *name; /* the same, or for a link its URL with the parameters of both */
+    struct vtabi_file *_Atomic next_link; /* in the list of vfs.c */
+    struct base_err link_error;           /* why the link cannot be used, which xOpen cannot say */
+    sqlite3 **db; /* the connection that is using the file; NULL while SQLite opens it */
+    struct {
+        int (*invoke)(void *arg);
+        void *arg;
+    } busy_handler;
+    bool is_read_only;
+    bool is_past;                  /* the URI has at= or commit= */
+    struct db_point point;         /* the number of that commit, once it has been found */
+    bool is_restricted;            /* see vtabi_file_restrict() */
+    struct db_client *client;      /* NULL until the file is connected */
+    struct db_store_config config; /* of `client`, which holds the reference to the node */
+    sqlite3_file *handle;          /* SQLite's, which owns this struct */
+
+    int lock;                /* SQLITE_LOCK_* */
+    bool was_refused;        /* the latest lock was RESERVED, and SQLite may try it again */
+    bool is_retry;           /* that was so when it took the SHARED lock */
+    bool is_timing;          /* the busy handler is counting this wait for the turn */
+    bool has_stopped_check;  /* its interrupt of an integrity check may still be pending */
+    bool has_committed;      /* since SQLite took the RESERVED lock */
+    bool has_failed;         /* its turn has ended with an error since then */
+    bool has_committed_rows; /* see vtabi_file_note_committed_rows() */
+    vtabi_check_fn *check;   /* may be NULL */
+    /* When the turn began, the file had this header, or was empty. */
+    uint8_t first_header[100];
+    bool was_empty;
+    bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
+    struct db_scratch journal; /* the contents of the open journal */
+    struct vtabi_scan scan;
+    struct base_err error; /* of the latest failure */
+    unsigned error_count;
+    int64_t claimed_minutes[2]; /* since 1970, of the latest claims of a read and of a write */
+
+    uint64_t began_ns;          /* monotonic: when SQLite asked for the SHARED lock */
+    unsigned timed_error_count; /* error_count before the statement that is being timed */
+    bool is_profiled; /* the profile callback has reported a statement of this transaction */
+};
+
+/* What SQLite allocates for a replicated database, and for a journal. Both are much smaller than
+ * the files of its own VFS, whose memory they use. */
+struct vtabi_file_handle {
+    sqlite3_file base;
+    struct vtabi_file *file;
+};
+struct vtabi_journal {
+    sqlite3_file base;
+    struct vtabi_file *file; /* NULL for a super-journal, which stores nothing */
+    uint64_t size;
+};
+
+/* The functions that take no base_err return SQLite result codes. */
+
+/* vfs.c */
+
+/* Implements db_callbacks.open_temporary with SQLite's temporary files. */
+BASE_MUST int vtabi_vfs_open_temporary(struct base_file **out, struct base_err *err);
+vtabi_resolve_fn *vtabi_vfs_get_resolver(void);
+/* Writes to SQLite's log. Under `ringlet run` it also writes to stderr, because an unmodified
+ * application reports only SQLite's text for the code. */
+void vtabi_vfs_log(int code, const char *message);
+/* Sets file->name from the text of a link, and hides the journals of file->path from SQLite until
+ * the second function is called. */
+int vtabi_vfs_add_link(struct vtabi_file *file, const char *text);
+void vtabi_vfs_remove_link(struct vtabi_file *file);
+
+/* file.c */
+
+/* `link` is the text of the file if it is a link, or else NULL. */
+int vtabi_file_open(const char *name, const char *link, int flags,
+                    struct vtabi_file_handle *handle);
+/* Records why xOpen fails, and returns SQLITE_CANTOPEN. */
+int vtabi_refuse_open(const char *reason);
+/* Connects an attached file at its first use. */
+BASE_MUST int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err);
+/* Implements vtabi_replicated_ops.sleep. */
+bool vtabi_file_sleep(int microseconds);
+/* Records the error unless `rc` is BASE_OK, and returns SQLite's code for it. */
+int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *err);
+/* These methods serve both kinds of file. */
+int vtabi_file_skip_sync(sqlite3_file *handle, int flags);
+int vtabi_file_get_sector_size(sqlite3_file *handle);
+int vtabi_file_get_characteristics(sqlite3_file *handle);
+
+/* journal.c */
+
+void vtabi_journal_open(struct vtabi_file *file, struct vtabi_journal *journal);
+
+/* pragmas.c */
+
+/* Implements SQLITE_FCNTL_PRAGMA. */
+int vtabi_file_run_pragma(struct vtabi_file *file, char **arguments);
+/* Returns INVALID if an unqualified PRAGMA has set locking_mode=EXCLUSIVE. */
+BASE_MUST int vtabi_check_default_locking_mode(sqlite3 *db, struct base_err *err);
+
+/* scan.c */
+
+/* Notes that SQLite has read a whole page, and announces the next ones if it is scanning. */
+void vtabi_scan_note_page(struct vtabi_scan *scan, struct db_connection *connection,
+                          uint64_t offset, struct base_slice page);
+
+/* timing.c */
+
+/* Call these before the file takes its SHARED lock, and when that fails or is about to end. */
+void vtabi_timing_begin(struct vtabi_file *file);
+void vtabi_timing_end(struct vtabi_file *file);
+
+#endif
