@@ -51,9 +51,9 @@ include features/pages/Makefile.inc
 include features/backup/Makefile.inc
 include features/admin/Makefile.inc
 include server/Makefile.inc
-include arrow/Makefile.inc
+include bindings/c/Makefile.inc
 include vtab/Makefile.inc
-include run/Makefile.inc
+include bindings/preload/Makefile.inc
 include cli/Makefile.inc
 
 include tests/Makefile.inc
@@ -61,14 +61,14 @@ include bench/Makefile.inc
 include docs/Makefile.inc
 include examples/Makefile.inc
 include packaging/Makefile.inc
-include python/Makefile.inc
+include bindings/python/Makefile.inc
 
 if SLOW_TESTS
 TESTS += $(slow_tests) $(extended_tests)
 endif
 
 # `./runtests` runs the scripts that start real processes beside the other tests.
-process_tests = $(filter tests/authorization/% tests/proc/% tests/run/% tests/transactions/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
+process_tests = $(filter tests/authorization/% tests/proc/% tests/preload/% tests/transactions/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
 unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
 long_process_tests = $(filter tests/proc/%,$(extended_tests))
 simulation_tests = $(filter-out $(long_process_tests),$(extended_tests))

@@ -1,4 +1,4 @@
-/* `ringlet run`, which executes a command with the library of run/ preloaded. */
+/* `ringlet run`, which executes a command with the library of bindings/preload/ preloaded. */
 #include <dlfcn.h>
 #include <err.h>
 #include <errno.h>

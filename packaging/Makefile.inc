@@ -5,10 +5,10 @@ $(packaged_native): ringlet$(EXEEXT) ringlet.so packaging/native/build packaging
 	$(AM_V_GEN)CC='$(CC)' RUN='$(run_flags)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a .libs/libsql.a .libs/liboffline.a .libs/librepository.a $(NODE_LIBS:%.la=.libs/%.a)' \
 	    $(srcdir)/packaging/native/build packages/native
 
-packages/python/tools/.complete: $(srcdir)/python/build
-	$(AM_V_GEN)$(srcdir)/python/build tools packages/python
+packages/python/tools/.complete: $(srcdir)/bindings/python/build
+	$(AM_V_GEN)$(srcdir)/bindings/python/build tools packages/python
 wheel: $(packaged_native) packages/python/tools/.complete
-	@$(srcdir)/python/build packages/native packages/python
+	@$(srcdir)/bindings/python/build packages/native packages/python
 npm-package: wheel
 	@$(srcdir)/packaging/npm/build packages/python packages/npm $(VERSION)
 debian_files = \

@@ -24,7 +24,7 @@ include tests/unit/features/driver/Makefile.inc
 include tests/unit/features/auth/Makefile.inc
 include tests/unit/features/cdc/Makefile.inc
 include tests/unit/features/push/Makefile.inc
-include tests/unit/arrow/Makefile.inc
+include tests/unit/bindings/c/Makefile.inc
 include tests/unit/features/backup/Makefile.inc
 include tests/unit/features/admin/Makefile.inc
 include tests/unit/server/Makefile.inc
@@ -33,7 +33,7 @@ include tests/unit/cli/Makefile.inc
 include tests/sim/Makefile.inc
 include tests/sql/Makefile.inc
 include tests/proc/Makefile.inc
-include tests/run/Makefile.inc
+include tests/preload/Makefile.inc
 include tests/authorization/Makefile.inc
 include tests/upgrade/Makefile.inc
 include tests/drivers/Makefile.inc

@@ -89,7 +89,7 @@ PARTS = {
         "docs/reference/metrics",
         "docs/reference/options",
         "docs/reference/sql-functions",
-        "python/README",
+        "bindings/python/README",
         "packaging/npm/README",
         "docs/security",
         "docs/performance",

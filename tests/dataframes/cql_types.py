@@ -1,4 +1,4 @@
-"""Random CQL types and values, with their CQL literals and their Arrow form as arrow/README.md specifies it.
+"""Random CQL types and values, with their CQL literals and their Arrow form as bindings/c/README.md specifies it.
 
 A value is what pyarrow.array() takes for the type's storage, so times are integers and maps are lists of pairs.
 """

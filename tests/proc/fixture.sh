@@ -189,7 +189,7 @@ use_django() {
 create_django_6() { micromamba create -q -y -p "$PWD/env" -c conda-forge python=3.12 pip && env/bin/pip install -q "Django==$1"; }
 # assemble_package: puts the Python package in $tmp as the wheel has it, with the binaries of this build.
 assemble_package() {
-    cp -r "$source/python/ringlet" "$tmp" && rm -rf "$tmp/ringlet/native" &&
+    cp -r "$source/bindings/python/ringlet" "$tmp" && rm -rf "$tmp/ringlet/native" &&
         mkdir -p "$tmp"/ringlet/native/{bin,lib/ringlet} && ln -s "$ringlet" "$tmp/ringlet/native/bin" &&
         ln -s "$build/ringlet.so" "$tmp/ringlet/native/lib/ringlet"
 }

@@ -7,7 +7,7 @@ SQLITE_EXTENSION_INIT3
 
 /* The beginning of a connection in SQLite 3.38. That version has no routine that lists the
  * databases, and PRAGMA database_list cannot run inside a VFS. It will never change again, and
- * tests/run/oldest_sqlite runs on it. */
+ * tests/preload/oldest_sqlite runs on it. */
 struct connection_3_38 {
     void *vfs, *statements, *default_collation, *mutex;
     struct {

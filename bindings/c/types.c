@@ -1,0 +1,547 @@
+/* Stores Arrow types with their table, converts values to them, and widens them (types.h). */
+#include "bindings/c/types.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#include "base/checksum.h"
+#include "base/json.h"
+#include "model/schema/sql_definition.h"
+#include "model/sql/column.h"
+#include "model/type/arith.h"
+#include "model/sql/text/times.h"
+
+/* The limits of a dictionary in the schema and in a scan, which repeats it in every batch. */
+enum { STORED_DICTIONARY_SIZE_MAX = 16 << 10, DICTIONARY_SIZE_MAX = 4 << 20 };
+enum { DIGITS_128 = 38, SCALE_MAX = 1000 };
+
+enum fit { FITS, TOO_FINE, TOO_LARGE };
+
+/* Magnitudes of decimals, least significant limb first. */
+
+/* Multiplies by `factor` and adds `carry`. Returns false on overflow. */
+static bool multiply(uint32_t *limbs, uint32_t factor, uint64_t carry)
+{
+    for (size_t i = 0; i < ARROWI_LIMBS; i++, carry >>= 32)
+        limbs[i] = (uint32_t)(carry += (uint64_t)limbs[i] * factor);
+    return carry == 0;
+}
+
+/* Returns false if there is a remainder. */
+static bool divide_by_ten(uint32_t *limbs)
+{
+    uint64_t rest = 0;
+    for (size_t i = ARROWI_LIMBS; i-- > 0; rest %= 10)
+        limbs[i] = (uint32_t)((rest = rest << 32 | limbs[i]) / 10);
+    return rest == 0;
+}
+
+static void negate(uint32_t *limbs)
+{
+    for (size_t i = 0; i < ARROWI_LIMBS; i++)
+        limbs[i] = ~limbs[i];
+    multiply(limbs, 1, 1);
+}
+
+/* Types. */
+
+int arrowi_type_init(struct arrowi_type *type, struct base_arena *arena,
+                     const struct model_type *cql)
+{
+    *type = (struct arrowi_type){.cql = cql};
+    if (cql->param_count &&
+        !(type->children = base_arena_alloc(arena, cql->param_count * sizeof *type)))
+        return BASE_E_NOMEM;
+
+    for (uint32_t i = 0; i < cql->param_count; i++)
+        BASE_TRY(arrowi_type_init(&type->children[i], arena, cql->params[i]));
+    return BASE_OK;
+}
+
+/* Returns true if the values of a format differ from those that are stored for the type. */
+static bool needs_encoding(const struct arrowi_format *f, const struct model_type *type)
+{
+    switch (f->family) {
+    case ARROWI_DECIMAL:
+        return f->precision > 0 && f->precision <= f->width * 12 / 5 && f->scale >= -SCALE_MAX &&
+               f->scale <= SCALE_MAX;
+    case ARROWI_FLOAT:
+        return f->width == 2;
+    case ARROWI_BINARY:
+        return f->layout == ARROWI_FIXED && f->width > 0;
+    case ARROWI_INSTANT:
+        return f->inferred == MODEL_TYPE_DATE ? f->width == 8
+                                              : f->unit_ns != arrowi_get_timestamp_unit_ns(type);
+    case ARROWI_TIME:
+        return f->unit_ns != 1;
+    default:
+        return f->family == ARROWI_UNSIGNED || f->inferred == MODEL_TYPE_DURATION;
+    }
+}
+
+void arrowi_type_set_format(struct arrowi_type *type, const char *code)
+{
+    const enum model_type_kind kind = type->cql->kind == MODEL_TYPE_SET      ? MODEL_TYPE_LIST
+                                      : type->cql->kind == MODEL_TYPE_VARINT ? MODEL_TYPE_DECIMAL
+                                                                             : type->cql->kind;
+    struct arrowi_format f;
+    /* Only polars reads its own format for 128-bit integers. */
+    const bool is_suitable =
+        arrowi_parse_format(strcmp(code, "_pli128") ? code : "d:38,0", &f) && f.inferred == kind;
+
+    type->is_encoded = is_suitable && needs_encoding(&f, type->cql);
+    const bool differs =
+        type->is_encoded ||
+        (is_suitable && ((f.layout == ARROWI_OFFSETS && f.width == 8) ||
+                         (kind == MODEL_TYPE_TIMESTAMP && strcmp(code, "tsm:UTC"))));
+    type->format = differs ? f : (struct arrowi_format){0};
+
+    memset(type->limit, 0, sizeof type->limit);
+    for (int i = 0; type->format.family == ARROWI_DECIMAL && i <= f.precision; i++)
+        multiply(type->limit, 10, i == 0);
+}
+
+static int set_decimal(struct arrowi_type *type, struct base_arena *arena, int precision, int scale,
+                       int bits)
+{
+    char text[48];
+    snprintf(text, sizeof text, bits == 128 ? "d:%d,%d" : "d:%d,%d,%d", precision, scale, bits);
+    const char *code = base_arena_strdup(arena, base_slice_str(text));
+    if (code)
+        arrowi_type_set_format(type, code);
+    return code ? BASE_OK : BASE_E_NOMEM;
+}
+
+int arrowi_type_add_dictionary(struct arrowi_type *type, struct base_arena *arena,
+                               const char *index, bool is_ordered)
+{
+    struct arrowi_dictionary d = {.is_ordered = is_ordered, .table.arena = arena};
+    if (type->cql->kind != MODEL_TYPE_TEXT || !arrowi_parse_format(index, &d.index) ||
+        (d.index.family != ARROWI_SIGNED && d.index.family != ARROWI_UNSIGNED))
+        return BASE_OK;
+    if (!(type->dictionary = base_arena_alloc(arena, sizeof d)))
+        return BASE_E_NOMEM;
+
+    *type->dictionary = d;
+    base_buf_init_in_arena(&type->dictionary->values, arena, INT32_MAX);
+    type->is_encoded = true;
+    return BASE_OK;
+}
+
+bool arrowi_type_is_default(const struct arrowi_type *type)
+{
+    bool is_default = !type->format.code && !type->dictionary;
+    for (uint32_t i = 0; is_default && i < type->cql->param_count; i++)
+        is_default = arrowi_type_is_default(&type->children[i]);
+    return is_default;
+}
+
+/* Values. */
+
+struct category {
+    struct base_hash_entry entry;
+    struct base_slice text;
+    uint64_t index;
+};
+
+/* Sets *index to the position of `text` in the dictionary, and appends it if it is new. */
+static int find_category(struct arrowi_dictionary *d, struct base_slice text, uint64_t *index)
+{
+    const uint64_t hash = base_checksum(text.data, text.len);
+    BASE_HASH_FOREACH_MATCH (struct category, known, &d->table, hash, entry) {
+        *index = known->index;
+        if (base_slice_equal(known->text, text))
+            return BASE_OK;
+    }
+
+    struct category *added = base_arena_alloc(d->table.arena, sizeof *added);
+    if (!added)
+        return BASE_E_NOMEM;
+    added->text = BASE_SLICE_LIT("");
+    if (text.len)
+        BASE_TRY(base_arena_copy(d->table.arena, text, &added->text));
+    BASE_TRY(base_buf_put(&d->values, &added->text, sizeof text));
+
+    *index = added->index = d->table.count;
+    d->size_bytes += text.len + sizeof(int32_t);
+    base_hash_insert(&d->table, &added->entry, hash);
+    return BASE_OK;
+}
+
+/* Writes an integer in a format, unless `out` is NULL. */
+static enum fit encode_integer(const struct arrowi_format *format, __int128 n, uint8_t *out)
+{
+    const bool is_signed = format->family != ARROWI_UNSIGNED && format->family != ARROWI_FLOAT;
+    const __int128 end = (__int128)1 << (8 * format->width - is_signed);
+    if (out)
+        memcpy(out, &n, (size_t)format->width);
+    return n < end && n >= (is_signed ? -end : 0) ? FITS : TOO_LARGE;
+}
+
+static enum fit encode_decimal(const struct arrowi_type *type, struct base_slice value,
+                               uint8_t *out)
+{
+    const size_t start = type->cql->kind == MODEL_TYPE_DECIMAL ? sizeof(int32_t) : 0;
+    int64_t shift = (int64_t)type->format.scale - (start ? (int32_t)base_get_be32(value.data) : 0);
+    uint32_t limbs[ARROWI_LIMBS];
+    if (value.len <= start || value.len - start > sizeof limbs)
+        return TOO_LARGE;
+
+    const bool is_negative = value.data[start] & 0x80;
+    memset(limbs, is_negative ? 0xff : 0, sizeof limbs);
+    for (size_t i = 0; i < value.len - start; i++)
+        ((uint8_t *)limbs)[i] = value.data[value.len - 1 - i];
+    if (is_negative)
+        negate(limbs);
+
+    /* Any number but zero ends these loops within a hundred steps. */
+    shift = shift > 100 ? 100 : shift < -100 ? -100 : shift;
+    for (; shift < 0; shift++)
+        if (!divide_by_ten(limbs))
+            return TOO_FINE;
+    for (; shift > 0; shift--)
+        if (!multiply(limbs, 10, 0))
+            return TOO_LARGE;
+
+    size_t top = ARROWI_LIMBS - 1;
+    while (top > 0 && limbs[top] == type->limit[top])
+        top--;
+    if (limbs[top] >= type->limit[top])
+        return TOO_LARGE;
+
+    if (is_negative)
+        negate(limbs);
+    if (out)
+        memcpy(out, limbs, (size_t)type->format.width);
+    return FITS;
+}
+
+static enum fit encode_half(const struct arrowi_format *format, float value, uint8_t *out)
+{
+    const int sign = signbit(value) ? 0x8000 : 0;
+    if (!isfinite(value))
+        return encode_integer(format, sign | (isnan(value) ? 0x7e00 : 0x7c00), out);
+
+    const int exponent = fabsf(value) < 0x1p-14f ? -14 : ilogbf(value);
+    const float significand = ldexpf(fabsf(value), 10 - exponent);
+    return exponent > 15 || significand != floorf(significand)
+               ? TOO_LARGE
+               : encode_integer(format, sign | ((exponent + 14) * 1024 + (int)significand), out);
+}
+
+/* Implements arrowi_encode() for a type without a dictionary. `out` may be NULL. */
+static enum fit encode_value(const struct arrowi_type *type, struct base_slice value, uint8_t *out)
+{
+    const struct arrowi_format *format = &type->format;
+    struct model_duration duration = {0};
+    __int128 ns;
+
+    switch (type->cql->kind) {
+    case MODEL_TYPE_DECIMAL:
+    case MODEL_TYPE_VARINT:
+        return encode_decimal(type, value, out);
+    case MODEL_TYPE_FLOAT:
+        return encode_half(format, model_float_get(value), out);
+    case MODEL_TYPE_BLOB:
+        if (out && value.len == (size_t)format->width)
+            memcpy(out, value.data, value.len);
+        return value.len == (size_t)format->width ? FITS : TOO_LARGE;
+
+    case MODEL_TYPE_TIMESTAMP:
+        ns = (__int128)(int64_t)base_get_be64(value.data) * arrowi_get_timestamp_unit_ns(type->cql);
+        break;
+    case MODEL_TYPE_DATE:
+        ns = (__int128)(base_get_be32(value.data) - MODEL_DATE_OF_1970) * MODEL_DAY_MS * 1000000;
+        break;
+    case MODEL_TYPE_TIME:
+        ns = (int64_t)base_get_be64(value.data);
+        break;
+
+    case MODEL_TYPE_DURATION:
+        if (!model_duration_decode(value, &duration))
+            return TOO_LARGE;
+        if (format->family == ARROWI_INTERVAL) {
+            if (out)
+                memcpy(out, &duration, sizeof duration); /* it has Arrow's layout */
+            return FITS;
+        }
+        if (duration.months || duration.days)
+            return TOO_LARGE;
+        ns = duration.ns;
+        break;
+
+    default:
+        return encode_integer(format, model_varint_to_i64(value), out);
+    }
+
+    return ns % format->unit_ns ? TOO_FINE : encode_integer(format, ns / format->unit_ns, out);
+}
+_Static_assert(sizeof(struct model_duration) == 16, "a duration is an interval of Arrow");
+
+int arrowi_encode(struct arrowi_type *type, struct base_slice value, uint8_t *out)
+{
+    const size_t size = model_type_traits[type->cql->kind]->size;
+    if (!value.len && !model_type_is_string(type->cql))
+        return BASE_E_INVALID;
+    if ((size && value.len != size) || (type->cql->kind == MODEL_TYPE_DECIMAL && value.len <= 4))
+        return BASE_E_CORRUPT;
+    if (!type->dictionary)
+        return encode_value(type, value, out) == FITS ? BASE_OK : BASE_E_CONDITION;
+
+    uint64_t index;
+    BASE_TRY(find_category(type->dictionary, value, &index));
+    return type->dictionary->size_bytes <= DICTIONARY_SIZE_MAX &&
+                   encode_integer(&type->dictionary->index, index, out) == FITS
+               ? BASE_OK
+               : BASE_E_CONDITION;
+}
+
+/* Widening. */
+
+static int widen_dictionary(struct arrowi_type *type, struct base_slice value, bool *has_changed)
+{
+    struct arrowi_dictionary *d = type->dictionary;
+    const size_t count = d->table.count;
+    uint64_t index;
+    BASE_TRY(find_category(d, value, &index));
+    *has_changed |= index == count;
+
+    if (d->size_bytes > STORED_DICTIONARY_SIZE_MAX) {
+        type->dictionary = NULL;
+        type->is_encoded = false;
+    } else if (encode_integer(&d->index, index, NULL) != FITS) {
+        (void)!arrowi_parse_format("i", &d->index);
+    }
+    return BASE_OK;
+}
+
+/* Replaces a scalar format by the next wider one. A timestamp keeps its zone, or the lack of
+ * one. */
+static int widen_once(struct arrowi_type *type, struct base_arena *arena, enum fit fit)
+{
+    const struct arrowi_format f = type->format;
+    if (f.family == ARROWI_DECIMAL)
+        return set_decimal(type, arena, f.precision + 1, f.scale + (fit == TOO_FINE),
+                           f.precision < DIGITS_128 && f.width <= 16 ? 128 : 256);
+    if (f.inferred != MODEL_TYPE_TIMESTAMP) {
+        arrowi_type_set_format(type, f.family == ARROWI_DURATION && fit == TOO_FINE ? "tDn" : "");
+        return BASE_OK;
+    }
+
+    char *code = base_arena_strdup(arena, base_slice_str(f.code));
+    if (!code)
+        return BASE_E_NOMEM;
+    code[2] = type->cql == &model_sql_datetime_us ? 'u' : 'm';
+    arrowi_type_set_format(type, code);
+    return BASE_OK;
+}
+
+int arrowi_widen(struct arrowi_type *type, struct base_arena *arena, struct base_slice value,
+                 bool *has_changed)
+{
+    if (type->dictionary)
+        return widen_dictionary(type, value, has_changed);
+    if (!value.len && !model_type_is_string(type->cql))
+        return BASE_OK;
+
+    for (enum fit fit; type->is_encoded && (fit = encode_value(type, value, NULL)) != FITS;) {
+        BASE_TRY(type->is_declared ? BASE_E_CONDITION : widen_once(type, arena, fit));
+        *has_changed = true;
+    }
+
+    struct model_elements it;
+    struct base_slice element;
+    bool is_null;
+    if (!type->children || !model_elements_begin(&it, type->cql, value))
+        return BASE_OK;
+    for (uint32_t i = 0; it.left && model_elements_next(&it, &element, &is_null); i++)
+        if (!is_null)
+            BASE_TRY(arrowi_widen(&type->children[i % type->cql->param_count], arena, element,
+                                  has_changed));
+    return BASE_OK;
+}
+
+/* The stored form. A type is an array of its format, which is empty for the default, and of either
+ * its children or its dictionary: the format of an index, whether it is ordered, and the values. */
+
+static void write_node(struct base_json_writer *w, const struct arrowi_type *type)
+{
+    const struct arrowi_dictionary *d = type->dictionary;
+    base_json_open_array(w, NULL);
+    base_json_str(w, NULL, type->format.code ? type->format.code : "");
+    for (uint32_t i = 0; i < type->cql->param_count; i++)
+        write_node(w, &type->children[i]);
+
+    if (d) {
+        base_json_str(w, NULL, d->index.code);
+        base_json_bool(w, NULL, d->is_ordered);
+    }
+    for (size_t i = 0; d && i < d->table.count; i++)
+        base_json_string(w, NULL, ((const struct base_slice *)(const void *)d->values.data)[i]);
+    base_json_close_array(w);
+}
+
+void arrowi_write_type(struct base_json_writer *w, struct base_arena *arena, struct base_slice name,
+                       size_t key_position, const struct arrowi_type *type)
+{
+    if (type->is_declared || arrowi_type_is_default(type))
+        return;
+
+    /* CQL can rename a key column, so that is identified by its position. */
+    struct base_buf key;
+    base_buf_init_in_arena(&key, arena, INT32_MAX);
+    const int rc = key_position ? base_buf_printf(&key, "%zu", key_position)
+                                : base_buf_printf(&key, ".%.*s", BASE_SLICE_ARG(name));
+    w->rc = w->rc == BASE_OK ? rc : w->rc;
+    base_json_key_slice(w, base_buf_view(&key));
+    write_node(w, type);
+}
+
+/* Sets *out to the text of a string or a key, which is followed by a NUL. */
+static int unescape(struct base_arena *arena, const struct base_json_token *token,
+                    struct base_slice *out)
+{
+    struct base_buf text;
+    base_buf_init_in_arena(&text, arena, INT32_MAX);
+    BASE_TRY(base_json_unescape(token, &text));
+    BASE_TRY(base_buf_put_u8(&text, 0));
+    *out = base_slice(text.data, text.len - 1);
+    return BASE_OK;
+}
+
+static bool has_next(struct base_json_walk *walk)
+{
+    bool more;
+    return base_json_walk_next(walk, &more, NULL) == BASE_OK && more;
+}
+
+static int read_node(struct base_arena *arena, struct base_slice json, struct arrowi_type *type)
+{
+    struct base_json_walk walk;
+    struct base_slice text = BASE_SLICE_LIT("");
+    uint64_t index;
+    base_json_walk_begin(&walk, json);
+    for (uint32_t i = 0; has_next(&walk); i++) {
+        if (walk.first.kind == BASE_JSON_STRING)
+            BASE_TRY(unescape(arena, &walk.first, &text));
+
+        if (i == 0)
+            arrowi_type_set_format(type, (const char *)text.data);
+        else if (i <= type->cql->param_count)
+            BASE_TRY(read_node(arena, walk.value, &type->children[i - 1]));
+        else if (type->dictionary)
+            BASE_TRY(find_category(type->dictionary, text, &index));
+        else if (i == 2)
+            BASE_TRY(arrowi_type_add_dictionary(type, arena, (const char *)text.data,
+                                                walk.first.kind == BASE_JSON_TRUE));
+    }
+    return BASE_OK;
+}
+
+/* Returns the column of a stored key, or NULL. One that was dropped and added again is new. */
+static const struct model_column *find_column(const struct model_table *table,
+                                              struct base_slice key)
+{
+    if (key.data[0] != '.') {
+        const size_t i = strtoul((const char *)key.data, NULL, 10) - 1;
+        return i < table->partition_key_count + table->clustering_count ? &table->columns[i] : NULL;
+    }
+
+    const struct base_slice name = base_slice(key.data + 1, key.len - 1);
+    for (size_t i = 0; i < table->dropped_count; i++)
+        if (base_slice_equal(table->dropped[i].name, name))
+            return NULL;
+    return model_table_column(table, name);
+}
+
+/* Applies DECIMAL(p,s) and DECIMAL(p), as far as DuckDB and polars can read them. */
+static int read_declared_sizes(struct base_arena *arena, const struct model_table *table,
+                               struct arrowi_type *types)
+{
+    struct sql_definition definition;
+    if (sql_definition_parse_stored(arena, table, &definition, NULL) == BASE_E_NOMEM)
+        return BASE_E_NOMEM;
+
+    for (size_t i = 0; i < table->column_count; i++) {
+        const struct model_column *column = &table->columns[i];
+        if (column->type->kind != MODEL_TYPE_DECIMAL || types[i].format.code)
+            continue;
+        const struct sql_declared_column *declared = sql_definition_find_column(
+            &definition, column->name, sql_get_key_position(table, column));
+        char text[64];
+        int precision, scale = 0;
+        snprintf(text, sizeof text, "%.*s",
+                 BASE_SLICE_ARG(declared ? declared->source_type : BASE_SLICE_LIT("")));
+        if (sscanf(text, "%*[^(](%3d ,%3d", &precision, &scale) < 1 || precision > DIGITS_128 ||
+            scale > precision)
+            continue;
+
+        BASE_TRY(set_decimal(&types[i], arena, precision, scale, 128));
+        types[i].is_declared = true;
+    }
+    return BASE_OK;
+}
+
+int arrowi_read_types(struct base_arena *arena, const struct model_schema *schema,
+                      const struct model_table *table, struct arrowi_type **types)
+{
+    const struct model_table *base =
+        table->view ? model_schema_table_by_id(schema, table->view->table_id) : NULL;
+    struct arrowi_type *inherited = NULL;
+    const struct model_type **sql_types;
+    BASE_TRY(sql_list_types(arena, schema, table, &sql_types));
+    if (base)
+        BASE_TRY(arrowi_read_types(arena, schema, base, &inherited));
+    if (!(*types = base_arena_alloc(arena, table->column_count * sizeof **types)))
+        return BASE_E_NOMEM;
+
+    for (size_t i = 0; i < table->column_count; i++) {
+        const struct model_column *origin =
+            base ? model_table_column(base, table->columns[i].name) : NULL;
+        if (origin)
+            (*types)[i] = inherited[origin - base->columns];
+        else
+            BASE_TRY(arrowi_type_init(&(*types)[i], arena, sql_types[table->columns[i].id]));
+    }
+
+    struct base_json_walk walk;
+    const struct base_slice json = model_table_get_arrow_types(table);
+    for (base_json_walk_begin(&walk, json); json.len && json.data[0] == '{' && has_next(&walk);) {
+        struct base_slice key;
+        BASE_TRY(unescape(arena, &walk.key, &key));
+        const struct model_column *column = find_column(table, key);
+        if (column && arrowi_type_is_default(&(*types)[column - table->columns]))
+            BASE_TRY(read_node(arena, walk.value, &(*types)[column - table->columns]));
+    }
+
+    /* A frame may have widened its own time to the default. */
+    for (struct arrowi_type *type = *types; type < *types + table->column_count; type++)
+        if (!type->format.code && (type->cql == &model_sql_datetime_us ||
+                                   (type->cql == &model_sql_time_us && !json.len && !base))) {
+            arrowi_type_set_format(type, type->cql == &model_sql_time_us ? "ttu" : "tsu:UTC");
+            type->is_declared = true;
+        }
+    return read_declared_sizes(arena, table, *types);
+}
+
+/* Time zones. */
+
+const char *arrowi_get_zone(const struct arrowi_format *format)
+{
+    return format->inferred == MODEL_TYPE_TIMESTAMP ? format->code + strlen("tsm:")
+           : format->family == ARROWI_INSTANT       ? ""
+                                                    : "UTC";
+}
+
+int arrowi_check_zone(const struct arrowi_type *type, struct base_slice column, const char *given,
+                      struct base_err *err)
+{
+    const char *stored = type->cql->kind == MODEL_TYPE_DATE ? "" : arrowi_get_zone(&type->format);
+    if (!given[0] == !stored[0] || strcmp(given[0] ? given : stored, "UTC") == 0)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "column %.*s has the time zone %s in the %s, and none in the %s: add or "
+                        "remove the zone of the values",
+                        BASE_SLICE_ARG(column), given[0] ? given : stored,
+                        given[0] ? "values" : "table", given[0] ? "table" : "values");
+}
