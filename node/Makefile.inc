@@ -182,7 +182,7 @@ libnode_la_SOURCES = \
 	node/query/statements.h \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
-	node/relay/keeper.c \
+	node/relay/leader.c \
 	node/relay/reads.c \
 	node/relay/relay.c \
 	node/relay/relay.h \

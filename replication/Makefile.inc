@@ -51,13 +51,13 @@ libreplication_la_SOURCES = \
 	replication/gossip/info.c \
 	replication/gossip/pick.c \
 	replication/gossip/snitch.c \
-	replication/keeper/calls.c \
-	replication/keeper/keeper.c \
-	replication/keeper/keeper.h \
-	replication/keeper/keeper_private.h \
-	replication/keeper/leases.c \
-	replication/keeper/queue.c \
-	replication/keeper/rows.c \
+	replication/leader/calls.c \
+	replication/leader/leader.c \
+	replication/leader/leader.h \
+	replication/leader/leader_private.h \
+	replication/leader/leases.c \
+	replication/leader/queue.c \
+	replication/leader/rows.c \
 	replication/lwt/evaluate.c \
 	replication/lwt/evaluate.h \
 	replication/lwt/lwt.h \
@@ -183,7 +183,7 @@ EXTRA_DIST += \
 	replication/core/README.md \
 	replication/counter/README.md \
 	replication/gossip/README.md \
-	replication/keeper/README.md \
+	replication/leader/README.md \
 	replication/lwt/README.md \
 	replication/metadata/README.md \
 	replication/paxos/README.md \

@@ -11,7 +11,7 @@
 #include "replication/core/sync.h"
 #include "replication/counter/counter.h"
 #include "replication/gossip/gossip.h"
-#include "replication/keeper/keeper.h"
+#include "replication/leader/leader.h"
 #include "replication/lwt/lwt.h"
 #include "replication/metadata/metadata.h"
 #include "replication/paxos/paxos.h"

@@ -21,7 +21,7 @@ libdbprotocol_la_SOURCES = \
 	features/pages/protocol/format.h \
 	features/pages/protocol/head.c \
 	features/pages/protocol/history.c \
-	features/pages/protocol/keeper.c \
+	features/pages/protocol/leader.c \
 	features/pages/protocol/lost.c \
 	features/pages/protocol/objects.c \
 	features/pages/protocol/past.c \

@@ -1,5 +1,5 @@
 /* The head of a replicated database (docs/formats/database.md). Clients
- * (features/pages/protocol/) and the keeper (replication/keeper/) share this format.
+ * (features/pages/protocol/) and the keeper (replication/leader/) share this format.
  *
  * Every struct here consists of words and names, and is stored as it lies in the memory of a
  * little-endian machine. All functions are pure. */

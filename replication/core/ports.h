@@ -300,7 +300,7 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_KEEPER,    /* replication/keeper/ */
+    REPL_FEATURE_KEEPER,    /* replication/leader/ */
     REPL_FEATURE_RELAY,     /* node/backend/relay.h */
     REPL_FEATURE_TEST_ONLY, /* for tests */
     REPL_FEATURE_COUNT,

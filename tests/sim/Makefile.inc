@@ -29,7 +29,7 @@ test_helpers += \
 	tests/sim/cluster_end.h \
 	tests/sim/cluster_fault.c \
 	tests/sim/cluster_fault.h \
-	tests/sim/cluster_keeper.c \
+	tests/sim/cluster_leader.c \
 	tests/sim/cluster_load.c \
 	tests/sim/cluster_load.h \
 	tests/sim/cluster_members.c \

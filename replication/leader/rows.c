@@ -3,7 +3,7 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/row.h"
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader_private.h"
 
 /* Beyond this, the keepers of a node drop the commits that readers can fetch from the table. */
 #define CACHED_BYTES_MAX ((size_t)32 << 20)

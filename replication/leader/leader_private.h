@@ -1,7 +1,7 @@
 /* The state of a keeper, and the functions that the files of this directory share. README.md has
  * the invariants. All times are from repli_uptime(). */
-#ifndef REPLICATION_KEEPER_KEEPER_PRIVATE_H
-#define REPLICATION_KEEPER_KEEPER_PRIVATE_H
+#ifndef REPLICATION_LEADER_LEADER_PRIVATE_H
+#define REPLICATION_LEADER_LEADER_PRIVATE_H
 
 #include "model/database/messages.h"
 #include "model/database/rows.h"

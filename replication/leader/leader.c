@@ -4,7 +4,7 @@
 
 #include "model/row/read.h"
 #include "replication/core/space.h"
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

@@ -1,6 +1,6 @@
 /* The keepers of replicated databases. repl_keeper_call_start() is their entry point. */
-#ifndef REPLICATION_KEEPER_KEEPER_H
-#define REPLICATION_KEEPER_KEEPER_H
+#ifndef REPLICATION_LEADER_LEADER_H
+#define REPLICATION_LEADER_LEADER_H
 
 #include "replication/core/subsystem.h"
 

@@ -6,7 +6,7 @@
 #include "model/row/mutation.h"
 #include "model/schema/change.h"
 #include "model/schema/database.h"
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader_private.h"
 #include "replication/paxos/paxos_private.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/lib/make_table.h"

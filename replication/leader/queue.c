@@ -5,7 +5,7 @@
  * writer thus gives the turn to the next, and writers of plain CQL alternate with them. A renewal
  * names the successor of a long transaction in advance, so that readers of the table can show
  * it. */
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader_private.h"
 
 /* For how long a writer is remembered after its request has become due. This covers the time
  * between two renewals of a turn. */

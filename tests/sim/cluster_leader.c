@@ -1,6 +1,6 @@
 /* Finds keepers for the faults, and plants the canaries that no port can. Each of those erases
  * what a keeper or an acceptor must remember. */
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader_private.h"
 #include "replication/paxos/paxos_private.h"
 #include "tests/sim/cluster_world.h"
 

@@ -1,5 +1,5 @@
 /* The leases that a keeper grants to readers. Each is a part of the keeper's own lease. */
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader_private.h"
 #include "replication/replication.h"
 
 /* A transaction that lasts longer than this renews its turn, and readers get leases again. */

@@ -6,8 +6,8 @@
 
 #include "model/schema/database.h"
 #include "model/schema/schema.h"
-#include "replication/keeper/keeper.h"
-#include "replication/keeper/keeper_private.h"
+#include "replication/leader/leader.h"
+#include "replication/leader/leader_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
