@@ -2,8 +2,8 @@
  * subcommands. The nodetool commands come from the table in features/admin/commands.c. */
 #include <string.h>
 
-#include "features/admin/admin.h"
 #include "cli/command_table.h"
+#include "features/admin/admin.h"
 
 /* Help texts that several commands share. */
 #define NODE_HELP "A NODE can be written as node2, 2 or 127.0.0.2."

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "features/admin/admin.h"
 #include "cli/command_table.h"
+#include "features/admin/admin.h"
 
 enum { TIMEOUT_S_MAX = 2000000 };
 

@@ -5,12 +5,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "features/admin/admin.h"
 #include "base/arena.h"
 #include "base/json.h"
 #include "cli/command_table.h"
 #include "cli/core/http.h"
 #include "cli/core/wait.h"
+#include "features/admin/admin.h"
 #include "net/api_client.h"
 #include "node/client.h"
 #include "server/server.h"

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "features/admin/admin.h"
 #include "base/err.h"
 #include "cli/command_table.h"
+#include "features/admin/admin.h"
 
 enum { JOBS_MAX = 1024 };
 

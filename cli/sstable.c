@@ -1,8 +1,8 @@
 /* `ringlet sstable` and `ringlet inspect`, the offline tools that read files without a node. */
 #include <stdio.h>
 
-#include "features/admin/admin.h"
 #include "cli/command_table.h"
+#include "features/admin/admin.h"
 
 static int print(void *ctx, struct base_slice text)
 {

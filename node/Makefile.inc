@@ -240,8 +240,8 @@ libnode_la_SOURCES = \
 libnode_la_CPPFLAGS = $(AM_CPPFLAGS) $(YAML_CFLAGS)
 libnode_la_LIBADD = $(YAML_LIBS)
 # Libraries for a program that contains a node.
-NODE_LIBS = libserver.la libdatabase.la libdbprotocol.la \
-	libadmin.la libpush.la libbackup.la libcdc.la libauth.la libcassandra.la libnode.la \
+NODE_LIBS = libserver.la libpages.la libpagesprotocol.la \
+	libadmin.la libpush.la libbackup.la libcdc.la libauth.la libdriver.la libnode.la \
 	libreplication.la libnet.la libcql.la libcatalog.la liblsm.la libring.la libmodel.la libbase.la
 EXTRA_DIST += \
 	node/README.md \

@@ -2,7 +2,7 @@
 # The results are in packages/ of the build directory.
 packaged_native = packages/native/ringlet.so
 $(packaged_native): ringlet$(EXEEXT) ringlet.so packaging/native/build packaging/native/newer.c
-	$(AM_V_GEN)CC='$(CC)' RUN='$(run_flags)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a .libs/libsql.a .libs/liboffline.a .libs/librepository.a $(NODE_LIBS:%.la=.libs/%.a)' \
+	$(AM_V_GEN)CC='$(CC)' RUN='$(preload_flags)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a .libs/libsql.a .libs/liboffline.a .libs/librepository.a $(NODE_LIBS:%.la=.libs/%.a)' \
 	    $(srcdir)/packaging/native/build packages/native
 
 packages/python/tools/.complete: $(srcdir)/bindings/python/build

@@ -265,11 +265,11 @@ void repl_change_start(struct repl *repl, struct repl_change *change);
  * a release without change feeds. */
 void repl_log_call_start(struct repl *repl, struct repl_log_call *call);
 
-/* Passes a request to the keeper of a replicated database, which this node may become. */
-void repl_keeper_call_start(struct repl *repl, struct repl_keeper_call *call);
+/* Passes a request to the leader of a replicated database, which this node may become. */
+void repl_leader_call_start(struct repl *repl, struct repl_leader_call *call);
 /* Returns the number of writers that wait in this node's memory, and not yet in the registers of
  * the head with this table ID. Returns -1 if this node is not a replica of such a head. */
-int repl_keeper_count_waiters(struct repl *repl, struct base_uuid head_id);
+int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id);
 
 /* Registers a trace observer. The caller must keep it valid until repl_trace_observer_end(), after
  * which it receives no more calls. */

@@ -29,10 +29,10 @@ const struct node_features server_features = {
     .services = services,
     .member_services = member_services,
     .run_admin = admin_run,
-    .measure_history = db_measure_on_member,
+    .measure_history = pages_measure_on_member,
     .backup = {.check_directory = backup_snapshots_check_none_copied,
                .open = backup_local_open,
                .release_store = backup_checkpoints_abandon,
                .close = backup_local_close},
-    .cassandra = &cass_foreign_ops,
+    .cassandra = &driver_foreign_ops,
 };

@@ -14,11 +14,11 @@ SQLITE_EXTENSION_INIT1
 
 #include "vtab/connection/open.h"
 #include "vtab/connection/txn.h"
-#include "vtab/pages/dispatch.h"
-#include "vtab/pages/link.h"
 #include "vtab/extension.h"
 #include "vtab/functions/functions.h"
 #include "vtab/module.h"
+#include "vtab/pages/dispatch.h"
+#include "vtab/pages/link.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/time.h"

@@ -7,9 +7,9 @@
 #include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
+#include "model/sql/text/token.h"
 #include "node/query/create_table.h"
 #include "node/query/keyspace.h"
-#include "model/sql/text/token.h"
 #include "vtab/schema/mirror.h"
 
 /* The plan's schema is not shared, so its parts may be changed. */

@@ -1,7 +1,7 @@
 # bindings/c/: the C API, which exchanges tables as Apache Arrow streams. It is part of ringlet.so.
-noinst_LTLIBRARIES += libarrow.la
+noinst_LTLIBRARIES += libcapi.la
 include_HEADERS = bindings/c/ringlet.h
-libarrow_la_SOURCES = \
+libcapi_la_SOURCES = \
 	bindings/c/export/builder.c \
 	bindings/c/export/builder.h \
 	bindings/c/export/plan.c \

@@ -8,7 +8,7 @@
 #define EVENT_BYTES_MAX ((size_t)1 << 30)
 
 struct ringlet_feed {
-    struct arrowi_operation op;
+    struct capi_operation op;
     struct cdc_events *events;
     const struct model_event *pending; /* has been read, but not yet returned */
     struct base_buf json;
@@ -24,10 +24,10 @@ int ringlet_feed_open(struct ringlet_store *store, const char *table, const char
 
     struct ringlet_feed *feed = calloc(1, sizeof *feed);
     if (!feed)
-        return arrowi_report(BASE_E_NOMEM, NULL, error);
+        return capi_report(BASE_E_NOMEM, NULL, error);
     base_buf_init(&feed->json, EVENT_BYTES_MAX);
 
-    int rc = arrowi_begin(store, &feed->op, &err);
+    int rc = capi_begin(store, &feed->op, &err);
     if (rc == BASE_OK)
         rc = cdc_events_open(feed->op.session, base_slice_str(name),
                              base_slice_str(cursor ? cursor : ""), &feed->events, &err);
@@ -37,7 +37,7 @@ int ringlet_feed_open(struct ringlet_store *store, const char *table, const char
     } else {
         ringlet_feed_close(feed);
     }
-    return arrowi_report(rc, &err, error);
+    return capi_report(rc, &err, error);
 }
 
 /* Appends `prefix` and a form of the pending event. */
@@ -76,7 +76,7 @@ int ringlet_feed_next(struct ringlet_feed *feed, const char **event, struct ring
 {
     struct base_err err = {0};
     *event = NULL;
-    int rc = arrowi_check(&feed->op, &err);
+    int rc = capi_check(&feed->op, &err);
     if (rc == BASE_OK && !feed->pending) {
         const struct model_event *next;
         rc = cdc_events_next(feed->events, &next, &err);
@@ -86,17 +86,17 @@ int ringlet_feed_next(struct ringlet_feed *feed, const char **event, struct ring
         *event = (const char *)feed->json.data;
         feed->pending = NULL;
     }
-    return arrowi_report(rc, &err, error);
+    return capi_report(rc, &err, error);
 }
 
 void ringlet_feed_close(struct ringlet_feed *feed)
 {
     if (!feed)
         return;
-    if (!arrowi_is_inherited(&feed->op)) {
+    if (!capi_is_inherited(&feed->op)) {
         cdc_events_close(feed->events);
         base_buf_fini(&feed->json);
     }
-    arrowi_end(&feed->op);
+    capi_end(&feed->op);
     free(feed);
 }

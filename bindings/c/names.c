@@ -21,8 +21,8 @@ static bool parse_part(struct base_slice text, bool folds, char out[MODEL_NAME_L
     return true;
 }
 
-static bool parse_name(const struct arrowi_operation *op, const char *text, bool folds,
-                       struct arrowi_name *name)
+static bool parse_name(const struct capi_operation *op, const char *text, bool folds,
+                       struct capi_name *name)
 {
     const char *dot = strchr(text, '.');
     const char *keyspace = op->keyspace[0] ? op->keyspace : NODE_DEFAULT_KEYSPACE;
@@ -32,16 +32,16 @@ static bool parse_name(const struct arrowi_operation *op, const char *text, bool
 }
 
 static const struct model_table *look_up(const struct model_schema *schema,
-                                         const struct arrowi_name *name)
+                                         const struct capi_name *name)
 {
     return model_schema_table(schema, base_slice_str(name->keyspace), base_slice_str(name->table));
 }
 
-int arrowi_find_table(const struct arrowi_operation *op, const struct model_schema *schema,
-                      const char *text, const struct model_table **table, struct arrowi_name *name,
-                      struct base_err *err)
+int capi_find_table(const struct capi_operation *op, const struct model_schema *schema,
+                    const char *text, const struct model_table **table, struct capi_name *name,
+                    struct base_err *err)
 {
-    struct arrowi_name folded = {0}, exact;
+    struct capi_name folded = {0}, exact;
     const bool is_valid =
         parse_name(op, text, true, &folded) && parse_name(op, text, false, &exact);
     *table = NULL;
@@ -80,23 +80,23 @@ int ringlet_find_table(struct ringlet_store *store, const char *table, char out[
                        struct ringlet_error *error)
 {
     struct base_err err = {0};
-    struct arrowi_operation op;
+    struct capi_operation op;
     const struct model_table *found;
-    BASE_TRY(arrowi_report(arrowi_begin(store, &op, &err), &err, error));
+    BASE_TRY(capi_report(capi_begin(store, &op, &err), &err, error));
 
     struct model_schema *schema = node_schema(op.node);
-    int rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
+    int rc = capi_find_table(&op, schema, table, &found, NULL, &err);
     /* Another client may have created the table a moment ago. */
     if (rc == BASE_E_NOTFOUND && (rc = node_refresh_schema(op.session, true, &err)) == BASE_OK) {
         model_schema_release(schema);
         schema = node_schema(op.node);
-        rc = arrowi_find_table(&op, schema, table, &found, NULL, &err);
+        rc = capi_find_table(&op, schema, table, &found, NULL, &err);
     }
 
     if (rc == BASE_OK)
         snprintf(out, RINGLET_NAME_SIZE, "\"%.*s\".\"%.*s\"", BASE_SLICE_ARG(found->keyspace),
                  BASE_SLICE_ARG(found->name));
     model_schema_release(schema);
-    arrowi_end(&op);
-    return arrowi_report(rc, &err, error);
+    capi_end(&op);
+    return capi_report(rc, &err, error);
 }

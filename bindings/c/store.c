@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "base/scoped.h"
+#include "features/admin/admin.h"
 #include "node/query/keyspace.h"
 #include "server/server.h"
 #include "vtab/pages/link.h"
@@ -27,7 +27,7 @@ struct ringlet_store {
     char keyspace[MODEL_NAME_LEN_MAX + 3]; /* as the caller wrote it, perhaps in quotes, or "" */
 };
 
-int arrowi_report(int rc, const struct base_err *err, struct ringlet_error *error)
+int capi_report(int rc, const struct base_err *err, struct ringlet_error *error)
 {
     static const int codes[] = {
         [BASE_E_NOMEM] = ENOMEM,        [BASE_E_INVALID] = EINVAL,     [BASE_E_SYNTAX] = EINVAL,
@@ -102,7 +102,7 @@ static unsigned count_interrupts(const struct ringlet_store *store)
 
 static bool is_interrupted(void *ctx)
 {
-    const struct arrowi_operation *op = ctx;
+    const struct capi_operation *op = ctx;
     return count_interrupts(op->store) != op->interrupt_count;
 }
 
@@ -113,23 +113,23 @@ static int refuse_write(void *node, struct base_err *err)
                         node_dir(node));
 }
 
-int arrowi_begin(struct ringlet_store *store, struct arrowi_operation *op, struct base_err *err)
+int capi_begin(struct ringlet_store *store, struct capi_operation *op, struct base_err *err)
 {
     struct node_session *session;
-    *op = (struct arrowi_operation){0};
+    *op = (struct capi_operation){0};
 
     if (store->stops_on_sigint)
         watch_sigint();
     BASE_TRY(node_session_new(store->node, &session, err));
     store->refs++;
 
-    *op = (struct arrowi_operation){.store = store,
-                                    .node = store->node,
-                                    .session = session,
-                                    .consistency = store->consistency,
-                                    .keyspace = store->keyspace,
-                                    .interrupt_count = count_interrupts(store),
-                                    .pid = getpid()};
+    *op = (struct capi_operation){.store = store,
+                                  .node = store->node,
+                                  .session = session,
+                                  .consistency = store->consistency,
+                                  .keyspace = store->keyspace,
+                                  .interrupt_count = count_interrupts(store),
+                                  .pid = getpid()};
 
     node_session_on_interrupt(session, is_interrupted, op);
     if (store->is_read_only)
@@ -141,18 +141,18 @@ int arrowi_begin(struct ringlet_store *store, struct arrowi_operation *op, struc
     if (rc == BASE_OK)
         rc = node_refresh_schema(session, false, err);
     if (rc != BASE_OK)
-        arrowi_end(op);
+        capi_end(op);
     return rc;
 }
 
-bool arrowi_is_inherited(const struct arrowi_operation *op)
+bool capi_is_inherited(const struct capi_operation *op)
 {
     return op->store && op->pid != getpid();
 }
 
-int arrowi_check(const struct arrowi_operation *op, struct base_err *err)
+int capi_check(const struct capi_operation *op, struct base_err *err)
 {
-    if (arrowi_is_inherited(op))
+    if (capi_is_inherited(op))
         return base_err_set(err, BASE_E_CLOSED,
                             "the operation began before fork(); start it again in the child");
     if (op->store->stops_on_sigint)
@@ -162,13 +162,13 @@ int arrowi_check(const struct arrowi_operation *op, struct base_err *err)
     return BASE_OK;
 }
 
-void arrowi_end(struct arrowi_operation *op)
+void capi_end(struct capi_operation *op)
 {
     /* Another thread of the parent may have been changing an inherited session. */
-    if (op->session && !arrowi_is_inherited(op))
+    if (op->session && !capi_is_inherited(op))
         node_session_free(op->session);
     ringlet_close(op->store);
-    *op = (struct arrowi_operation){0};
+    *op = (struct capi_operation){0};
 }
 
 /* Opening. */
@@ -241,7 +241,7 @@ static int open_url(struct ringlet_store *store, const char *url,
 static int open_node(struct ringlet_store *store, const char *location,
                      const struct ringlet_open_options *options, struct base_err *err)
 {
-    struct arrowi_operation op;
+    struct capi_operation op;
     struct stat st;
     if (node_is_url(base_slice_str(location))) {
         BASE_TRY(open_url(store, location, options, err));
@@ -251,8 +251,8 @@ static int open_node(struct ringlet_store *store, const char *location,
             stat(location, &st) == 0 && S_ISREG(st.st_mode) && eaccess(location, W_OK) != 0;
         BASE_TRY(open_path(location, store->is_read_only, &store->node, err));
     }
-    BASE_TRY(arrowi_begin(store, &op, err));
-    arrowi_end(&op);
+    BASE_TRY(capi_begin(store, &op, err));
+    capi_end(&op);
     return BASE_OK;
 }
 
@@ -294,7 +294,7 @@ int ringlet_open(const char *location, const struct ringlet_open_options *option
     *out = rc == BASE_OK ? store : NULL;
     if (rc != BASE_OK)
         ringlet_close(store);
-    return arrowi_report(rc, &err, error);
+    return capi_report(rc, &err, error);
 }
 
 const char *ringlet_get_location(const struct ringlet_store *store)

@@ -7,7 +7,7 @@
 #include "node/client.h"
 
 /* One scan, import or feed. It keeps its store open, and must not move in memory. */
-struct arrowi_operation {
+struct capi_operation {
     struct ringlet_store *store;
     struct node *node;
     struct node_session *session; /* its own; polls for interrupts and enforces read_only */
@@ -18,32 +18,31 @@ struct arrowi_operation {
 };
 
 /* Begins an operation, and brings the node's schema up to date. After a failure *op is zeroed. */
-BASE_MUST int arrowi_begin(struct ringlet_store *store, struct arrowi_operation *op,
-                           struct base_err *err);
+BASE_MUST int capi_begin(struct ringlet_store *store, struct capi_operation *op,
+                         struct base_err *err);
 /* Frees the session, which rolls back its transaction. It does nothing if *op is zeroed. */
-void arrowi_end(struct arrowi_operation *op);
+void capi_end(struct capi_operation *op);
 /* Returns INTERRUPTED, or CLOSED in a forked child. It makes a system call, so call it once for
  * each batch or for every few thousand rows examined. */
-BASE_MUST int arrowi_check(const struct arrowi_operation *op, struct base_err *err);
+BASE_MUST int capi_check(const struct capi_operation *op, struct base_err *err);
 /* Returns true in a forked child, which must abandon the session's reads instead of freeing them.
- * It still calls arrowi_end(). */
-bool arrowi_is_inherited(const struct arrowi_operation *op);
+ * It still calls capi_end(). */
+bool capi_is_inherited(const struct capi_operation *op);
 
 /* The exact CQL name of a table. It has only letters, digits and underscores. */
-struct arrowi_name {
+struct capi_name {
     char keyspace[MODEL_NAME_LEN_MAX + 1], table[MODEL_NAME_LEN_MAX + 1];
 };
 
 /* Finds the table that the user calls `text` in `schema`, and sets *name, which readers omit.
  * Returns NOTFOUND if there is none; *name is then the name under which to create it. Returns
  * INVALID if the text cannot name a table. */
-BASE_MUST int arrowi_find_table(const struct arrowi_operation *op,
-                                const struct model_schema *schema, const char *text,
-                                const struct model_table **table, struct arrowi_name *name,
-                                struct base_err *err);
+BASE_MUST int capi_find_table(const struct capi_operation *op, const struct model_schema *schema,
+                              const char *text, const struct model_table **table,
+                              struct capi_name *name, struct base_err *err);
 
 /* Returns the errno value for `rc`, or 0 for BASE_OK, and copies the message to `error`, which may
  * be NULL. */
-int arrowi_report(int rc, const struct base_err *err, struct ringlet_error *error);
+int capi_report(int rc, const struct base_err *err, struct ringlet_error *error);
 
 #endif

@@ -4,8 +4,8 @@
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/system_keyspaces.h"
-#include "node/query/owned_tables.h"
 #include "model/sql/text/alter.h"
+#include "node/query/owned_tables.h"
 
 #define TEXT_SIZE_MAX (16u << 20)
 
@@ -64,8 +64,8 @@ int ringlet_list_tables(struct ringlet_store *store,
                         void *context, struct ringlet_error *error)
 {
     struct base_err err = {0};
-    struct arrowi_operation op;
-    BASE_TRY(arrowi_report(arrowi_begin(store, &op, &err), &err, error));
+    struct capi_operation op;
+    BASE_TRY(capi_report(capi_begin(store, &op, &err), &err, error));
     int rc = node_refresh_schema(op.session, true, &err);
 
     struct model_schema *schema = node_schema(op.node);
@@ -78,16 +78,16 @@ int ringlet_list_tables(struct ringlet_store *store,
     }
 
     model_schema_release(schema);
-    arrowi_end(&op);
-    return arrowi_report(rc, &err, error);
+    capi_end(&op);
+    return capi_report(rc, &err, error);
 }
 
-static int drop_table(struct arrowi_operation *op, const struct model_schema *schema,
+static int drop_table(struct capi_operation *op, const struct model_schema *schema,
                       const char *text, struct base_err *err)
 {
     const struct model_table *table;
-    struct arrowi_name name;
-    BASE_TRY(arrowi_find_table(op, schema, text, &table, &name, err));
+    struct capi_name name;
+    BASE_TRY(capi_find_table(op, schema, text, &table, &name, err));
     if (is_owned(op->node, table) && !model_table_is_dropping(table))
         return base_err_set(err, BASE_E_INVALID,
                             "cannot drop table %s, because it belongs to a database file: run DROP "
@@ -104,12 +104,12 @@ static int drop_table(struct arrowi_operation *op, const struct model_schema *sc
 int ringlet_drop_table(struct ringlet_store *store, const char *table, struct ringlet_error *error)
 {
     struct base_err err = {0};
-    struct arrowi_operation op;
-    BASE_TRY(arrowi_report(arrowi_begin(store, &op, &err), &err, error));
+    struct capi_operation op;
+    BASE_TRY(capi_report(capi_begin(store, &op, &err), &err, error));
 
     struct model_schema *schema = node_schema(op.node);
     const int rc = drop_table(&op, schema, table, &err);
     model_schema_release(schema);
-    arrowi_end(&op);
-    return arrowi_report(rc, &err, error);
+    capi_end(&op);
+    return capi_report(rc, &err, error);
 }

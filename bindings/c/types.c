@@ -8,8 +8,8 @@
 #include "base/json.h"
 #include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
-#include "model/type/arith.h"
 #include "model/sql/text/times.h"
+#include "model/type/arith.h"
 
 /* The limits of a dictionary in the schema and in a scan, which repeats it in every batch. */
 enum { STORED_DICTIONARY_SIZE_MAX = 16 << 10, DICTIONARY_SIZE_MAX = 4 << 20 };
@@ -22,7 +22,7 @@ enum fit { FITS, TOO_FINE, TOO_LARGE };
 /* Multiplies by `factor` and adds `carry`. Returns false on overflow. */
 static bool multiply(uint32_t *limbs, uint32_t factor, uint64_t carry)
 {
-    for (size_t i = 0; i < ARROWI_LIMBS; i++, carry >>= 32)
+    for (size_t i = 0; i < CAPI_LIMBS; i++, carry >>= 32)
         limbs[i] = (uint32_t)(carry += (uint64_t)limbs[i] * factor);
     return carry == 0;
 }
@@ -31,93 +31,92 @@ static bool multiply(uint32_t *limbs, uint32_t factor, uint64_t carry)
 static bool divide_by_ten(uint32_t *limbs)
 {
     uint64_t rest = 0;
-    for (size_t i = ARROWI_LIMBS; i-- > 0; rest %= 10)
+    for (size_t i = CAPI_LIMBS; i-- > 0; rest %= 10)
         limbs[i] = (uint32_t)((rest = rest << 32 | limbs[i]) / 10);
     return rest == 0;
 }
 
 static void negate(uint32_t *limbs)
 {
-    for (size_t i = 0; i < ARROWI_LIMBS; i++)
+    for (size_t i = 0; i < CAPI_LIMBS; i++)
         limbs[i] = ~limbs[i];
     multiply(limbs, 1, 1);
 }
 
 /* Types. */
 
-int arrowi_type_init(struct arrowi_type *type, struct base_arena *arena,
-                     const struct model_type *cql)
+int capi_type_init(struct capi_type *type, struct base_arena *arena, const struct model_type *cql)
 {
-    *type = (struct arrowi_type){.cql = cql};
+    *type = (struct capi_type){.cql = cql};
     if (cql->param_count &&
         !(type->children = base_arena_alloc(arena, cql->param_count * sizeof *type)))
         return BASE_E_NOMEM;
 
     for (uint32_t i = 0; i < cql->param_count; i++)
-        BASE_TRY(arrowi_type_init(&type->children[i], arena, cql->params[i]));
+        BASE_TRY(capi_type_init(&type->children[i], arena, cql->params[i]));
     return BASE_OK;
 }
 
 /* Returns true if the values of a format differ from those that are stored for the type. */
-static bool needs_encoding(const struct arrowi_format *f, const struct model_type *type)
+static bool needs_encoding(const struct capi_format *f, const struct model_type *type)
 {
     switch (f->family) {
-    case ARROWI_DECIMAL:
+    case CAPI_DECIMAL:
         return f->precision > 0 && f->precision <= f->width * 12 / 5 && f->scale >= -SCALE_MAX &&
                f->scale <= SCALE_MAX;
-    case ARROWI_FLOAT:
+    case CAPI_FLOAT:
         return f->width == 2;
-    case ARROWI_BINARY:
-        return f->layout == ARROWI_FIXED && f->width > 0;
-    case ARROWI_INSTANT:
+    case CAPI_BINARY:
+        return f->layout == CAPI_FIXED && f->width > 0;
+    case CAPI_INSTANT:
         return f->inferred == MODEL_TYPE_DATE ? f->width == 8
-                                              : f->unit_ns != arrowi_get_timestamp_unit_ns(type);
-    case ARROWI_TIME:
+                                              : f->unit_ns != capi_get_timestamp_unit_ns(type);
+    case CAPI_TIME:
         return f->unit_ns != 1;
     default:
-        return f->family == ARROWI_UNSIGNED || f->inferred == MODEL_TYPE_DURATION;
+        return f->family == CAPI_UNSIGNED || f->inferred == MODEL_TYPE_DURATION;
     }
 }
 
-void arrowi_type_set_format(struct arrowi_type *type, const char *code)
+void capi_type_set_format(struct capi_type *type, const char *code)
 {
     const enum model_type_kind kind = type->cql->kind == MODEL_TYPE_SET      ? MODEL_TYPE_LIST
                                       : type->cql->kind == MODEL_TYPE_VARINT ? MODEL_TYPE_DECIMAL
                                                                              : type->cql->kind;
-    struct arrowi_format f;
+    struct capi_format f;
     /* Only polars reads its own format for 128-bit integers. */
     const bool is_suitable =
-        arrowi_parse_format(strcmp(code, "_pli128") ? code : "d:38,0", &f) && f.inferred == kind;
+        capi_parse_format(strcmp(code, "_pli128") ? code : "d:38,0", &f) && f.inferred == kind;
 
     type->is_encoded = is_suitable && needs_encoding(&f, type->cql);
     const bool differs =
         type->is_encoded ||
-        (is_suitable && ((f.layout == ARROWI_OFFSETS && f.width == 8) ||
+        (is_suitable && ((f.layout == CAPI_OFFSETS && f.width == 8) ||
                          (kind == MODEL_TYPE_TIMESTAMP && strcmp(code, "tsm:UTC"))));
-    type->format = differs ? f : (struct arrowi_format){0};
+    type->format = differs ? f : (struct capi_format){0};
 
     memset(type->limit, 0, sizeof type->limit);
-    for (int i = 0; type->format.family == ARROWI_DECIMAL && i <= f.precision; i++)
+    for (int i = 0; type->format.family == CAPI_DECIMAL && i <= f.precision; i++)
         multiply(type->limit, 10, i == 0);
 }
 
-static int set_decimal(struct arrowi_type *type, struct base_arena *arena, int precision, int scale,
+static int set_decimal(struct capi_type *type, struct base_arena *arena, int precision, int scale,
                        int bits)
 {
     char text[48];
     snprintf(text, sizeof text, bits == 128 ? "d:%d,%d" : "d:%d,%d,%d", precision, scale, bits);
     const char *code = base_arena_strdup(arena, base_slice_str(text));
     if (code)
-        arrowi_type_set_format(type, code);
+        capi_type_set_format(type, code);
     return code ? BASE_OK : BASE_E_NOMEM;
 }
 
-int arrowi_type_add_dictionary(struct arrowi_type *type, struct base_arena *arena,
-                               const char *index, bool is_ordered)
+int capi_type_add_dictionary(struct capi_type *type, struct base_arena *arena, const char *index,
+                             bool is_ordered)
 {
-    struct arrowi_dictionary d = {.is_ordered = is_ordered, .table.arena = arena};
-    if (type->cql->kind != MODEL_TYPE_TEXT || !arrowi_parse_format(index, &d.index) ||
-        (d.index.family != ARROWI_SIGNED && d.index.family != ARROWI_UNSIGNED))
+    struct capi_dictionary d = {.is_ordered = is_ordered, .table.arena = arena};
+    if (type->cql->kind != MODEL_TYPE_TEXT || !capi_parse_format(index, &d.index) ||
+        (d.index.family != CAPI_SIGNED && d.index.family != CAPI_UNSIGNED))
         return BASE_OK;
     if (!(type->dictionary = base_arena_alloc(arena, sizeof d)))
         return BASE_E_NOMEM;
@@ -128,11 +127,11 @@ int arrowi_type_add_dictionary(struct arrowi_type *type, struct base_arena *aren
     return BASE_OK;
 }
 
-bool arrowi_type_is_default(const struct arrowi_type *type)
+bool capi_type_is_default(const struct capi_type *type)
 {
     bool is_default = !type->format.code && !type->dictionary;
     for (uint32_t i = 0; is_default && i < type->cql->param_count; i++)
-        is_default = arrowi_type_is_default(&type->children[i]);
+        is_default = capi_type_is_default(&type->children[i]);
     return is_default;
 }
 
@@ -145,7 +144,7 @@ struct category {
 };
 
 /* Sets *index to the position of `text` in the dictionary, and appends it if it is new. */
-static int find_category(struct arrowi_dictionary *d, struct base_slice text, uint64_t *index)
+static int find_category(struct capi_dictionary *d, struct base_slice text, uint64_t *index)
 {
     const uint64_t hash = base_checksum(text.data, text.len);
     BASE_HASH_FOREACH_MATCH (struct category, known, &d->table, hash, entry) {
@@ -169,21 +168,20 @@ static int find_category(struct arrowi_dictionary *d, struct base_slice text, ui
 }
 
 /* Writes an integer in a format, unless `out` is NULL. */
-static enum fit encode_integer(const struct arrowi_format *format, __int128 n, uint8_t *out)
+static enum fit encode_integer(const struct capi_format *format, __int128 n, uint8_t *out)
 {
-    const bool is_signed = format->family != ARROWI_UNSIGNED && format->family != ARROWI_FLOAT;
+    const bool is_signed = format->family != CAPI_UNSIGNED && format->family != CAPI_FLOAT;
     const __int128 end = (__int128)1 << (8 * format->width - is_signed);
     if (out)
         memcpy(out, &n, (size_t)format->width);
     return n < end && n >= (is_signed ? -end : 0) ? FITS : TOO_LARGE;
 }
 
-static enum fit encode_decimal(const struct arrowi_type *type, struct base_slice value,
-                               uint8_t *out)
+static enum fit encode_decimal(const struct capi_type *type, struct base_slice value, uint8_t *out)
 {
     const size_t start = type->cql->kind == MODEL_TYPE_DECIMAL ? sizeof(int32_t) : 0;
     int64_t shift = (int64_t)type->format.scale - (start ? (int32_t)base_get_be32(value.data) : 0);
-    uint32_t limbs[ARROWI_LIMBS];
+    uint32_t limbs[CAPI_LIMBS];
     if (value.len <= start || value.len - start > sizeof limbs)
         return TOO_LARGE;
 
@@ -203,7 +201,7 @@ static enum fit encode_decimal(const struct arrowi_type *type, struct base_slice
         if (!multiply(limbs, 10, 0))
             return TOO_LARGE;
 
-    size_t top = ARROWI_LIMBS - 1;
+    size_t top = CAPI_LIMBS - 1;
     while (top > 0 && limbs[top] == type->limit[top])
         top--;
     if (limbs[top] >= type->limit[top])
@@ -216,7 +214,7 @@ static enum fit encode_decimal(const struct arrowi_type *type, struct base_slice
     return FITS;
 }
 
-static enum fit encode_half(const struct arrowi_format *format, float value, uint8_t *out)
+static enum fit encode_half(const struct capi_format *format, float value, uint8_t *out)
 {
     const int sign = signbit(value) ? 0x8000 : 0;
     if (!isfinite(value))
@@ -229,10 +227,10 @@ static enum fit encode_half(const struct arrowi_format *format, float value, uin
                : encode_integer(format, sign | ((exponent + 14) * 1024 + (int)significand), out);
 }
 
-/* Implements arrowi_encode() for a type without a dictionary. `out` may be NULL. */
-static enum fit encode_value(const struct arrowi_type *type, struct base_slice value, uint8_t *out)
+/* Implements capi_encode() for a type without a dictionary. `out` may be NULL. */
+static enum fit encode_value(const struct capi_type *type, struct base_slice value, uint8_t *out)
 {
-    const struct arrowi_format *format = &type->format;
+    const struct capi_format *format = &type->format;
     struct model_duration duration = {0};
     __int128 ns;
 
@@ -248,7 +246,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
         return value.len == (size_t)format->width ? FITS : TOO_LARGE;
 
     case MODEL_TYPE_TIMESTAMP:
-        ns = (__int128)(int64_t)base_get_be64(value.data) * arrowi_get_timestamp_unit_ns(type->cql);
+        ns = (__int128)(int64_t)base_get_be64(value.data) * capi_get_timestamp_unit_ns(type->cql);
         break;
     case MODEL_TYPE_DATE:
         ns = (__int128)(base_get_be32(value.data) - MODEL_DATE_OF_1970) * MODEL_DAY_MS * 1000000;
@@ -260,7 +258,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
     case MODEL_TYPE_DURATION:
         if (!model_duration_decode(value, &duration))
             return TOO_LARGE;
-        if (format->family == ARROWI_INTERVAL) {
+        if (format->family == CAPI_INTERVAL) {
             if (out)
                 memcpy(out, &duration, sizeof duration); /* it has Arrow's layout */
             return FITS;
@@ -278,7 +276,7 @@ static enum fit encode_value(const struct arrowi_type *type, struct base_slice v
 }
 _Static_assert(sizeof(struct model_duration) == 16, "a duration is an interval of Arrow");
 
-int arrowi_encode(struct arrowi_type *type, struct base_slice value, uint8_t *out)
+int capi_encode(struct capi_type *type, struct base_slice value, uint8_t *out)
 {
     const size_t size = model_type_traits[type->cql->kind]->size;
     if (!value.len && !model_type_is_string(type->cql))
@@ -298,9 +296,9 @@ int arrowi_encode(struct arrowi_type *type, struct base_slice value, uint8_t *ou
 
 /* Widening. */
 
-static int widen_dictionary(struct arrowi_type *type, struct base_slice value, bool *has_changed)
+static int widen_dictionary(struct capi_type *type, struct base_slice value, bool *has_changed)
 {
-    struct arrowi_dictionary *d = type->dictionary;
+    struct capi_dictionary *d = type->dictionary;
     const size_t count = d->table.count;
     uint64_t index;
     BASE_TRY(find_category(d, value, &index));
@@ -310,21 +308,21 @@ static int widen_dictionary(struct arrowi_type *type, struct base_slice value, b
         type->dictionary = NULL;
         type->is_encoded = false;
     } else if (encode_integer(&d->index, index, NULL) != FITS) {
-        (void)!arrowi_parse_format("i", &d->index);
+        (void)!capi_parse_format("i", &d->index);
     }
     return BASE_OK;
 }
 
 /* Replaces a scalar format by the next wider one. A timestamp keeps its zone, or the lack of
  * one. */
-static int widen_once(struct arrowi_type *type, struct base_arena *arena, enum fit fit)
+static int widen_once(struct capi_type *type, struct base_arena *arena, enum fit fit)
 {
-    const struct arrowi_format f = type->format;
-    if (f.family == ARROWI_DECIMAL)
+    const struct capi_format f = type->format;
+    if (f.family == CAPI_DECIMAL)
         return set_decimal(type, arena, f.precision + 1, f.scale + (fit == TOO_FINE),
                            f.precision < DIGITS_128 && f.width <= 16 ? 128 : 256);
     if (f.inferred != MODEL_TYPE_TIMESTAMP) {
-        arrowi_type_set_format(type, f.family == ARROWI_DURATION && fit == TOO_FINE ? "tDn" : "");
+        capi_type_set_format(type, f.family == CAPI_DURATION && fit == TOO_FINE ? "tDn" : "");
         return BASE_OK;
     }
 
@@ -332,12 +330,12 @@ static int widen_once(struct arrowi_type *type, struct base_arena *arena, enum f
     if (!code)
         return BASE_E_NOMEM;
     code[2] = type->cql == &model_sql_datetime_us ? 'u' : 'm';
-    arrowi_type_set_format(type, code);
+    capi_type_set_format(type, code);
     return BASE_OK;
 }
 
-int arrowi_widen(struct arrowi_type *type, struct base_arena *arena, struct base_slice value,
-                 bool *has_changed)
+int capi_widen(struct capi_type *type, struct base_arena *arena, struct base_slice value,
+               bool *has_changed)
 {
     if (type->dictionary)
         return widen_dictionary(type, value, has_changed);
@@ -356,17 +354,17 @@ int arrowi_widen(struct arrowi_type *type, struct base_arena *arena, struct base
         return BASE_OK;
     for (uint32_t i = 0; it.left && model_elements_next(&it, &element, &is_null); i++)
         if (!is_null)
-            BASE_TRY(arrowi_widen(&type->children[i % type->cql->param_count], arena, element,
-                                  has_changed));
+            BASE_TRY(capi_widen(&type->children[i % type->cql->param_count], arena, element,
+                                has_changed));
     return BASE_OK;
 }
 
 /* The stored form. A type is an array of its format, which is empty for the default, and of either
  * its children or its dictionary: the format of an index, whether it is ordered, and the values. */
 
-static void write_node(struct base_json_writer *w, const struct arrowi_type *type)
+static void write_node(struct base_json_writer *w, const struct capi_type *type)
 {
-    const struct arrowi_dictionary *d = type->dictionary;
+    const struct capi_dictionary *d = type->dictionary;
     base_json_open_array(w, NULL);
     base_json_str(w, NULL, type->format.code ? type->format.code : "");
     for (uint32_t i = 0; i < type->cql->param_count; i++)
@@ -381,10 +379,10 @@ static void write_node(struct base_json_writer *w, const struct arrowi_type *typ
     base_json_close_array(w);
 }
 
-void arrowi_write_type(struct base_json_writer *w, struct base_arena *arena, struct base_slice name,
-                       size_t key_position, const struct arrowi_type *type)
+void capi_write_type(struct base_json_writer *w, struct base_arena *arena, struct base_slice name,
+                     size_t key_position, const struct capi_type *type)
 {
-    if (type->is_declared || arrowi_type_is_default(type))
+    if (type->is_declared || capi_type_is_default(type))
         return;
 
     /* CQL can rename a key column, so that is identified by its position. */
@@ -415,7 +413,7 @@ static bool has_next(struct base_json_walk *walk)
     return base_json_walk_next(walk, &more, NULL) == BASE_OK && more;
 }
 
-static int read_node(struct base_arena *arena, struct base_slice json, struct arrowi_type *type)
+static int read_node(struct base_arena *arena, struct base_slice json, struct capi_type *type)
 {
     struct base_json_walk walk;
     struct base_slice text = BASE_SLICE_LIT("");
@@ -426,14 +424,14 @@ static int read_node(struct base_arena *arena, struct base_slice json, struct ar
             BASE_TRY(unescape(arena, &walk.first, &text));
 
         if (i == 0)
-            arrowi_type_set_format(type, (const char *)text.data);
+            capi_type_set_format(type, (const char *)text.data);
         else if (i <= type->cql->param_count)
             BASE_TRY(read_node(arena, walk.value, &type->children[i - 1]));
         else if (type->dictionary)
             BASE_TRY(find_category(type->dictionary, text, &index));
         else if (i == 2)
-            BASE_TRY(arrowi_type_add_dictionary(type, arena, (const char *)text.data,
-                                                walk.first.kind == BASE_JSON_TRUE));
+            BASE_TRY(capi_type_add_dictionary(type, arena, (const char *)text.data,
+                                              walk.first.kind == BASE_JSON_TRUE));
     }
     return BASE_OK;
 }
@@ -456,7 +454,7 @@ static const struct model_column *find_column(const struct model_table *table,
 
 /* Applies DECIMAL(p,s) and DECIMAL(p), as far as DuckDB and polars can read them. */
 static int read_declared_sizes(struct base_arena *arena, const struct model_table *table,
-                               struct arrowi_type *types)
+                               struct capi_type *types)
 {
     struct sql_definition definition;
     if (sql_definition_parse_stored(arena, table, &definition, NULL) == BASE_E_NOMEM)
@@ -482,16 +480,16 @@ static int read_declared_sizes(struct base_arena *arena, const struct model_tabl
     return BASE_OK;
 }
 
-int arrowi_read_types(struct base_arena *arena, const struct model_schema *schema,
-                      const struct model_table *table, struct arrowi_type **types)
+int capi_read_types(struct base_arena *arena, const struct model_schema *schema,
+                    const struct model_table *table, struct capi_type **types)
 {
     const struct model_table *base =
         table->view ? model_schema_table_by_id(schema, table->view->table_id) : NULL;
-    struct arrowi_type *inherited = NULL;
+    struct capi_type *inherited = NULL;
     const struct model_type **sql_types;
     BASE_TRY(sql_list_types(arena, schema, table, &sql_types));
     if (base)
-        BASE_TRY(arrowi_read_types(arena, schema, base, &inherited));
+        BASE_TRY(capi_read_types(arena, schema, base, &inherited));
     if (!(*types = base_arena_alloc(arena, table->column_count * sizeof **types)))
         return BASE_E_NOMEM;
 
@@ -501,7 +499,7 @@ int arrowi_read_types(struct base_arena *arena, const struct model_schema *schem
         if (origin)
             (*types)[i] = inherited[origin - base->columns];
         else
-            BASE_TRY(arrowi_type_init(&(*types)[i], arena, sql_types[table->columns[i].id]));
+            BASE_TRY(capi_type_init(&(*types)[i], arena, sql_types[table->columns[i].id]));
     }
 
     struct base_json_walk walk;
@@ -510,15 +508,15 @@ int arrowi_read_types(struct base_arena *arena, const struct model_schema *schem
         struct base_slice key;
         BASE_TRY(unescape(arena, &walk.key, &key));
         const struct model_column *column = find_column(table, key);
-        if (column && arrowi_type_is_default(&(*types)[column - table->columns]))
+        if (column && capi_type_is_default(&(*types)[column - table->columns]))
             BASE_TRY(read_node(arena, walk.value, &(*types)[column - table->columns]));
     }
 
     /* A frame may have widened its own time to the default. */
-    for (struct arrowi_type *type = *types; type < *types + table->column_count; type++)
+    for (struct capi_type *type = *types; type < *types + table->column_count; type++)
         if (!type->format.code && (type->cql == &model_sql_datetime_us ||
                                    (type->cql == &model_sql_time_us && !json.len && !base))) {
-            arrowi_type_set_format(type, type->cql == &model_sql_time_us ? "ttu" : "tsu:UTC");
+            capi_type_set_format(type, type->cql == &model_sql_time_us ? "ttu" : "tsu:UTC");
             type->is_declared = true;
         }
     return read_declared_sizes(arena, table, *types);
@@ -526,17 +524,17 @@ int arrowi_read_types(struct base_arena *arena, const struct model_schema *schem
 
 /* Time zones. */
 
-const char *arrowi_get_zone(const struct arrowi_format *format)
+const char *capi_get_zone(const struct capi_format *format)
 {
     return format->inferred == MODEL_TYPE_TIMESTAMP ? format->code + strlen("tsm:")
-           : format->family == ARROWI_INSTANT       ? ""
+           : format->family == CAPI_INSTANT         ? ""
                                                     : "UTC";
 }
 
-int arrowi_check_zone(const struct arrowi_type *type, struct base_slice column, const char *given,
-                      struct base_err *err)
+int capi_check_zone(const struct capi_type *type, struct base_slice column, const char *given,
+                    struct base_err *err)
 {
-    const char *stored = type->cql->kind == MODEL_TYPE_DATE ? "" : arrowi_get_zone(&type->format);
+    const char *stored = type->cql->kind == MODEL_TYPE_DATE ? "" : capi_get_zone(&type->format);
     if (!given[0] == !stored[0] || strcmp(given[0] ? given : stored, "UTC") == 0)
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,

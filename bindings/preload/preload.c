@@ -209,7 +209,7 @@ static int wrap_object(struct dl_phdr_info *object, size_t size, void *arg)
 }
 
 /* Wraps the copies of SQLite that have been loaded since the previous call. It is not inlined,
- * because its variables would prevent the jump at the end of run_dlsym(). */
+ * because its variables would prevent the jump at the end of preload_dlsym(). */
 __attribute__((constructor, noinline)) static void wrap_new_copies(void)
 {
     struct census census = {0};
@@ -250,9 +250,9 @@ static dlsym_fn *get_real_dlsym(void)
 /* A program reaches a library without that startup code through dlsym(), which this function
  * interposes. glibc resolves RTLD_NEXT relative to the return address, so the last call must be a
  * jump (Makefile.inc). musl ignores symbols whose version is not the default. */
-__attribute__((visibility("default"))) dlsym_fn run_dlsym;
-__asm__(".symver run_dlsym, dlsym@" FIRST_GLIBC "; .symver run_dlsym, dlsym@GLIBC_2.34");
-void *run_dlsym(void *handle, const char *name)
+__attribute__((visibility("default"))) dlsym_fn preload_dlsym;
+__asm__(".symver preload_dlsym, dlsym@" FIRST_GLIBC "; .symver preload_dlsym, dlsym@GLIBC_2.34");
+void *preload_dlsym(void *handle, const char *name)
 {
     /* A sanitizer or an allocator may call this while it starts, before other calls are safe. */
     if (handle != RTLD_NEXT && examined_additions)

@@ -4,9 +4,9 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "features/admin/admin.h"
 #include "cli/backup/backup_private.h"
 #include "cli/core/http.h"
+#include "features/admin/admin.h"
 #include "features/pages/backup_check.h"
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -200,19 +200,19 @@ static int run_on_source(struct request *r, bool follows, struct base_err *err)
     const struct cli_options *o = r->job.options;
     const struct net_tls_config tls = {.certificate = o->cert, .key = o->key, .ca = o->cacert};
     struct cli_store store;
-    struct backup_source source = {.dir = store.dir,
-                                   .location = &store.location,
-                                   .tls = &tls,
-                                   .secret_file = o->secret_file,
-                                   .log_in = o->username ? log_in : NULL,
-                                   .log_out = o->username ? log_out : NULL,
-                                   .check_cancelled = cli_backup_check_cancelled,
-                                   .meter = &cli_progress_meter,
-                                   .begin_phase = cli_progress_begin,
-                                   .warn = report_warning,
-                                   .check =
-                                       r->skips_check || r->keys.recipient ? NULL : db_check_backup,
-                                   .ctx = &r->job};
+    struct backup_source source = {
+        .dir = store.dir,
+        .location = &store.location,
+        .tls = &tls,
+        .secret_file = o->secret_file,
+        .log_in = o->username ? log_in : NULL,
+        .log_out = o->username ? log_out : NULL,
+        .check_cancelled = cli_backup_check_cancelled,
+        .meter = &cli_progress_meter,
+        .begin_phase = cli_progress_begin,
+        .warn = report_warning,
+        .check = r->skips_check || r->keys.recipient ? NULL : pages_check_backup,
+        .ctx = &r->job};
 
     BASE_TRY(cli_store_parse(r->source, &store, err));
     if (!node_is_url(base_slice_str(r->dest)) && strncmp(r->dest, "s3:", 3) != 0) {
@@ -325,7 +325,7 @@ static int verify_backups(struct request *r, struct base_err *err)
     char size[16];
     struct backup_verify verify = {
         .report = report_problem,
-        .check = r->job.dest->keys && !r->keys.identity ? NULL : db_check_backup,
+        .check = r->job.dest->keys && !r->keys.identity ? NULL : pages_check_backup,
         .ctx = r,
         .meter = &cli_progress_meter};
 
@@ -377,7 +377,7 @@ static int prune_backups(struct request *r, struct base_err *err)
     struct base_json_writer *json = &r->job.json;
     char size[16];
     struct backup_prune prune = r->prune;
-    prune.check = db_check_backup;
+    prune.check = pages_check_backup;
     prune.report = report_removal;
     prune.ctx = r;
     prune.meter = &cli_progress_meter;

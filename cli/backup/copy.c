@@ -12,11 +12,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "cli/backup/copy.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
+#include "features/admin/admin.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"

@@ -2,9 +2,9 @@
 #ifndef CLI_BACKUP_PROGRESS_H
 #define CLI_BACKUP_PROGRESS_H
 
-#include "features/backup/backup.h"
 #include "base/json.h"
 #include "cli/core/command.h"
+#include "features/backup/backup.h"
 
 /* The life of a command. */
 

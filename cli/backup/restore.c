@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "features/admin/admin.h"
 #include "cli/backup/backup_private.h"
+#include "features/admin/admin.h"
 #include "features/pages/point.h"
 
 struct restore {
@@ -56,9 +56,9 @@ static int open_store(void *restore, const char *staged_dir, struct node_session
 /* Together with --at, --backup only names the source. */
 static int choose_backup(struct restore *r, struct backup_set **out, struct base_err *err)
 {
-    struct db_point at = {.time_us = BACKUP_NEWEST};
+    struct pages_point at = {.time_us = BACKUP_NEWEST};
     if (r->time)
-        BASE_TRY(db_parse_point(NULL, r->time, &at, err));
+        BASE_TRY(pages_parse_point(NULL, r->time, &at, err));
     if (r->backup_id)
         BASE_TRY(backup_load(r->job.dest, r->backup_id, out, err));
     if (r->backup_id && !r->time)

@@ -11,9 +11,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "features/cdc/cdc.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
+#include "features/cdc/cdc.h"
 #include "node/client.h"
 
 enum { POLL_INTERVAL_MS = 100, RETRY_INTERVAL_MS = 500 };

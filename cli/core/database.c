@@ -4,8 +4,8 @@
 #include <strings.h>
 
 #include "node/client.h"
-#include "vtab/pages/link.h"
 #include "vtab/extension.h"
+#include "vtab/pages/link.h"
 
 static void add_escaped(sqlite3_str *uri, const char *prefix, const char *text)
 {

@@ -28,12 +28,12 @@ struct job {
     const char *commit, *at;   /* NULL unless the option was given */
     unsigned limit;
     bool is_confirmed;
-    bool is_salvage; /* `past` has the result of db_find_complete(), and `db` has no snapshot */
+    bool is_salvage; /* `past` has the result of pages_find_complete(), and `db` has no snapshot */
 
     sqlite3 *sql, *past_sql;
-    struct db_connection *db, *past; /* these belong to the two above */
-    uint64_t chosen;                 /* the commit that the options select, or else the latest */
-    FILE *file;                      /* of an export */
+    struct pages_connection *db, *past; /* these belong to the two above */
+    uint64_t chosen;                    /* the commit that the options select, or else the latest */
+    FILE *file;                         /* of an export */
 };
 
 /* Output. */
@@ -49,9 +49,9 @@ BASE_PRINTF(2, 3) static void print(const struct job *job, const char *format, .
 }
 
 /* Copies a client's name with only printable ASCII, and returns `out`. */
-static const char *sanitize_name(const char *name, char out[DB_NAME_SIZE])
+static const char *sanitize_name(const char *name, char out[MODEL_DB_NAME_SIZE])
 {
-    snprintf(out, DB_NAME_SIZE, "%.*s", DB_NAME_SIZE - 1, name);
+    snprintf(out, MODEL_DB_NAME_SIZE, "%.*s", MODEL_DB_NAME_SIZE - 1, name);
     for (char *c = out; *c; c++)
         *c = *c >= ' ' && *c <= '~' ? *c : '?';
     return out;
@@ -60,10 +60,10 @@ static const char *sanitize_name(const char *name, char out[DB_NAME_SIZE])
 /* Reports a commit as the member `key` or, if that is NULL, as a row of a list. */
 static int show_commit(struct job *job, const char *key, uint64_t sequence, struct base_err *err)
 {
-    struct db_commit_info info;
-    BASE_TRY(db_describe_commit(job->is_salvage ? job->past : job->db, sequence, &info, err));
+    struct pages_commit_info info;
+    BASE_TRY(pages_describe_commit(job->is_salvage ? job->past : job->db, sequence, &info, err));
 
-    char zone[8], when[64], client[DB_NAME_SIZE], written[16], size[16];
+    char zone[8], when[64], client[MODEL_DB_NAME_SIZE], written[16], size[16];
     const time_t seconds = (time_t)(info.stamp.time_us / 1000000);
     strftime(zone, sizeof zone, "%z", localtime(&seconds));
     const size_t len = strftime(when, sizeof when, "%F %T", localtime(&seconds));
@@ -171,20 +171,20 @@ static void send_claim(const struct job *job, enum node_claim_kind kind)
 static bool wait_for_lock(void *db)
 {
     static unsigned count;
-    char name[DB_NAME_SIZE];
-    if (++count == 20 && db_get_holder_name(db))
+    char name[MODEL_DB_NAME_SIZE];
+    if (++count == 20 && pages_get_holder_name(db))
         cli_backup_print_notice("%s holds the lock; `ringlet db unlock` can end its turn",
-                                sanitize_name(db_get_holder_name(db), name));
-    db_wait(db, 100000000);
+                                sanitize_name(pages_get_holder_name(db), name));
+    pages_wait(db, 100000000);
     return true;
 }
 
-static int take_turn(struct db_connection *db, struct base_err *err)
+static int take_turn(struct pages_connection *db, struct base_err *err)
 {
     int rc;
-    BASE_TRY(db_begin(db, err));
-    while ((rc = db_lock(db, wait_for_lock, db, err)) == BASE_E_CONFLICT)
-        BASE_TRY(db_begin_again(db, err));
+    BASE_TRY(pages_begin(db, err));
+    while ((rc = pages_lock(db, wait_for_lock, db, err)) == BASE_E_CONFLICT)
+        BASE_TRY(pages_begin_again(db, err));
     return rc;
 }
 
@@ -198,41 +198,41 @@ static int open_past(struct job *job, struct base_err *err)
 
     BASE_TRY(show_commit(job, "chosen", job->chosen, err));
     BASE_TRY(list_partitioned(job, err));
-    return db_begin_at(job->past, (struct db_point){.sequence = job->chosen}, err);
+    return pages_begin_at(job->past, (struct pages_point){.sequence = job->chosen}, err);
 }
 
 /* Copies the past to the exported file, or the blocks in which it differs to the present. Without
  * the turn, it only brings those into the cache. */
 static int copy_blocks(struct job *job, const char *verb, struct base_err *err)
 {
-    const uint64_t size = db_get_size(job->past);
+    const uint64_t size = pages_get_size(job->past);
     cli_progress_begin(verb, size);
 
-    for (uint64_t next = 0; next * DB_BLOCK_SIZE < size;) {
-        uint32_t blocks[DB_PREFETCH_MAX];
+    for (uint64_t next = 0; next * PAGES_BLOCK_SIZE < size;) {
+        uint32_t blocks[PAGES_PREFETCH_MAX];
         uint64_t first = next, count = 0;
-        for (; count < DB_PREFETCH_MAX && next * DB_BLOCK_SIZE < size; next++) {
+        for (; count < PAGES_PREFETCH_MAX && next * PAGES_BLOCK_SIZE < size; next++) {
             blocks[count] = (uint32_t)next;
             /* The checksum of a last, partial block also covers bytes beyond the file. */
             bool is_equal = false;
-            if (!job->file && next < db_get_size(job->db) / DB_BLOCK_SIZE)
-                BASE_TRY(db_compare_block(job->db, job->past, blocks[count], &is_equal, err));
+            if (!job->file && next < pages_get_size(job->db) / PAGES_BLOCK_SIZE)
+                BASE_TRY(pages_compare_block(job->db, job->past, blocks[count], &is_equal, err));
             count += !is_equal;
         }
 
-        db_announce_reads(job->past, blocks, count);
+        pages_announce_reads(job->past, blocks, count);
         for (size_t i = 0; i < count; i++) {
-            uint8_t data[DB_BLOCK_SIZE];
-            const uint64_t offset = (uint64_t)blocks[i] * DB_BLOCK_SIZE;
+            uint8_t data[PAGES_BLOCK_SIZE];
+            const uint64_t offset = (uint64_t)blocks[i] * PAGES_BLOCK_SIZE;
             const size_t len = size - offset < sizeof data ? size - offset : sizeof data;
-            BASE_TRY(db_read(job->past, offset, data, len, err));
+            BASE_TRY(pages_read(job->past, offset, data, len, err));
             if (job->file && fwrite(data, len, 1, job->file) != 1)
                 return report_file_error(job, err);
-            if (db_is_locked(job->db))
-                BASE_TRY(db_write(job->db, offset, data, len, err));
+            if (pages_is_locked(job->db))
+                BASE_TRY(pages_write(job->db, offset, data, len, err));
         }
-        BASE_TRY(
-            cli_progress_meter.advance(&cli_progress_meter, (next - first) * DB_BLOCK_SIZE, err));
+        BASE_TRY(cli_progress_meter.advance(&cli_progress_meter, (next - first) * PAGES_BLOCK_SIZE,
+                                            err));
     }
     return BASE_OK;
 }
@@ -241,21 +241,21 @@ static int copy_blocks(struct job *job, const char *verb, struct base_err *err)
 
 static int run_history(struct job *job, struct base_err *err)
 {
-    return list_commits(job, job->chosen, db_get_oldest(job->db) - 1, err);
+    return list_commits(job, job->chosen, pages_get_oldest(job->db) - 1, err);
 }
 
 /* Reads the queue of writers, and reports it. */
 static int show_writers(struct job *job, struct base_err *err)
 {
-    char name[DB_NAME_SIZE];
+    char name[MODEL_DB_NAME_SIZE];
     struct base_buf names;
     base_buf_init(&names, SIZE_MAX / 2);
-    const int rc = db_list_writers(job->db, &names, err);
+    const int rc = pages_list_writers(job->db, &names, err);
     if (rc == BASE_OK && !names.len)
         print(job, "No writer holds the lock.\n");
 
     base_json_open_array(&job->output.json, "writers");
-    for (size_t at = 0; at < names.len; at += DB_NAME_SIZE) {
+    for (size_t at = 0; at < names.len; at += MODEL_DB_NAME_SIZE) {
         base_json_str(&job->output.json, NULL, sanitize_name((char *)names.data + at, name));
         print(job, "%s %s the lock.\n", name, at ? "waits for" : "holds");
     }
@@ -268,21 +268,21 @@ static int run_status(struct job *job, struct base_err *err)
 {
     uint32_t retention_s;
     uint64_t history_bytes;
-    BASE_TRY(db_measure_history(job->db, &history_bytes, err));
-    BASE_TRY(db_get_retention(job->db, &retention_s, err));
-    job->chosen = db_get_sequence(job->db);
-    base_json_u64(&job->output.json, "size_bytes", db_get_size(job->db));
+    BASE_TRY(pages_measure_history(job->db, &history_bytes, err));
+    BASE_TRY(pages_get_retention(job->db, &retention_s, err));
+    job->chosen = pages_get_sequence(job->db);
+    base_json_u64(&job->output.json, "size_bytes", pages_get_size(job->db));
     base_json_u64(&job->output.json, "retention_seconds", retention_s);
     print(job, "The database has %s, and keeps its history for at least %u s.\n",
-          cli_backup_format_size(db_get_size(job->db), (char[16]){0}), retention_s);
+          cli_backup_format_size(pages_get_size(job->db), (char[16]){0}), retention_s);
     base_json_u64(&job->output.json, "history_bytes", history_bytes);
     print(job, "The history takes about %s on each replica, before compression.\n",
           cli_backup_format_size(history_bytes, (char[16]){0}));
 
     /* The oldest commit can expire meanwhile. */
     int rc = job->chosen ? show_commit(job, "latest", job->chosen, err) : BASE_OK;
-    for (uint64_t tried = 0; job->chosen && tried != db_get_oldest(job->db) && (!tried || rc);)
-        rc = show_commit(job, "oldest", tried = db_get_oldest(job->db), err);
+    for (uint64_t tried = 0; job->chosen && tried != pages_get_oldest(job->db) && (!tried || rc);)
+        rc = show_commit(job, "oldest", tried = pages_get_oldest(job->db), err);
     if (rc == BASE_E_CORRUPT)
         cli_backup_print_notice("a part of the history is lost, so the oldest commits cannot be "
                                 "opened; they expire as usual, or with `ringlet db purge`");
@@ -354,10 +354,10 @@ static int run_export(struct job *job, struct base_err *err)
 static int commit_past(struct job *job, struct base_err *err)
 {
     uint8_t present[VTAB_HEADER_SIZE], header[VTAB_HEADER_SIZE];
-    if (db_get_size(job->db) < VTAB_HEADER_SIZE || db_get_size(job->past) < VTAB_HEADER_SIZE)
+    if (pages_get_size(job->db) < VTAB_HEADER_SIZE || pages_get_size(job->past) < VTAB_HEADER_SIZE)
         return base_err_set(err, BASE_E_CORRUPT, "the database has no header; restore a backup");
-    BASE_TRY(db_read(job->db, 0, present, VTAB_HEADER_SIZE, err));
-    BASE_TRY(db_read(job->past, 0, header, VTAB_HEADER_SIZE, err));
+    BASE_TRY(pages_read(job->db, 0, present, VTAB_HEADER_SIZE, err));
+    BASE_TRY(pages_read(job->past, 0, header, VTAB_HEADER_SIZE, err));
     base_put_be32(header + VTAB_HEADER_COOKIE_AT,
                   base_get_be32(present + VTAB_HEADER_COOKIE_AT) + 1);
     base_put_be32(header + VTAB_HEADER_COUNTER_AT,
@@ -365,16 +365,16 @@ static int commit_past(struct job *job, struct base_err *err)
     memcpy(header + VTAB_HEADER_VALID_FOR_AT, header + VTAB_HEADER_COUNTER_AT, 4);
 
     BASE_TRY(copy_blocks(job, "restoring", err));
-    BASE_TRY(db_truncate(job->db, db_get_size(job->past), err));
-    BASE_TRY(db_write(job->db, 0, header, VTAB_HEADER_SIZE, err));
-    return db_commit(job->db, err);
+    BASE_TRY(pages_truncate(job->db, pages_get_size(job->past), err));
+    BASE_TRY(pages_write(job->db, 0, header, VTAB_HEADER_SIZE, err));
+    return pages_commit(job->db, err);
 }
 
 static int run_restore(struct job *job, struct base_err *err)
 {
     BASE_TRY(open_past(job, err));
-    BASE_TRY(db_begin(job->db, err));
-    const uint64_t listed = db_get_sequence(job->db);
+    BASE_TRY(pages_begin(job->db, err));
+    const uint64_t listed = pages_get_sequence(job->db);
     if (listed == job->chosen)
         return base_err_set(err, BASE_E_INVALID, "there is no later commit to undo");
 
@@ -384,11 +384,11 @@ static int run_restore(struct job *job, struct base_err *err)
     send_claim(job, NODE_CLAIM_RESTORE);
 
     /* The commit may have been purged while the user decided. */
-    BASE_TRY(db_begin_at(job->past, (struct db_point){.sequence = job->chosen}, err));
-    BASE_TRY(db_begin(job->db, err));
+    BASE_TRY(pages_begin_at(job->past, (struct pages_point){.sequence = job->chosen}, err));
+    BASE_TRY(pages_begin(job->db, err));
     BASE_TRY(copy_blocks(job, "comparing", err));
     BASE_TRY(take_turn(job->db, err));
-    const uint64_t last = db_get_sequence(job->db);
+    const uint64_t last = pages_get_sequence(job->db);
     BASE_TRY(commit_past(job, err));
     cli_progress_end();
 
@@ -407,16 +407,16 @@ static int run_restore(struct job *job, struct base_err *err)
 /* salvage. */
 
 /* Finds the newest complete commit, or the one that --commit names, and reports what is lost. */
-static int find_complete(struct job *job, uint64_t sequence, struct db_loss *loss,
+static int find_complete(struct job *job, uint64_t sequence, struct pages_loss *loss,
                          struct base_err *err)
 {
     sqlite3_close(job->past_sql);
     BASE_TRY(
         cli_open_database(job->output.options, job->target, OPEN_IF_CORRUPT, &job->past_sql, err));
     sqlite3_file_control(job->past_sql, "main", VTAB_FCNTL_GET_CONNECTION, &job->past);
-    BASE_TRY(db_find_complete(job->past, sequence ? sequence : DB_NEWEST, loss, err));
+    BASE_TRY(pages_find_complete(job->past, sequence ? sequence : PAGES_NEWEST, loss, err));
     job->is_salvage = true;
-    job->chosen = db_get_sequence(job->past);
+    job->chosen = pages_get_sequence(job->past);
 
     BASE_TRY(show_commit(job, "salvaged", job->chosen, err));
     base_json_u64(&job->output.json, "lost_commits", loss->latest - job->chosen);
@@ -447,9 +447,9 @@ static void mark_checked(const struct job *job)
 /* Exports a commit of a corrupt database, or makes it the present. `sequence` may be 0. */
 static int salvage(struct job *job, uint64_t sequence, struct base_err *err)
 {
-    struct db_loss loss;
+    struct pages_loss loss;
     cli_progress_end();
-    db_unlock(job->db);
+    pages_unlock(job->db);
     print(job, "The cluster has lost a part of the database; searching all that remains.\n");
     base_err_clear(err);
     BASE_TRY(find_complete(job, sequence, &loss, err));
@@ -461,9 +461,9 @@ static int salvage(struct job *job, uint64_t sequence, struct base_err *err)
     BASE_TRY(confirm(job, "repeat the command to finish the salvage", err));
     send_claim(job, NODE_CLAIM_RESTORE);
     send_claim(job, NODE_CLAIM_PURGE);
-    BASE_TRY(db_begin_salvage(job->db, job->past, &loss, err));
+    BASE_TRY(pages_begin_salvage(job->db, job->past, &loss, err));
     BASE_TRY(copy_blocks(job, "salvaging", err));
-    const int rc = db_purge(job->db, err);
+    const int rc = pages_purge(job->db, err);
     if (rc == BASE_E_NOSPACE)
         return base_err_set(err, rc,
                             "the nodes need room for a copy of the database; free or add some "
@@ -481,8 +481,8 @@ static int salvage(struct job *job, uint64_t sequence, struct base_err *err)
 /* Returns CORRUPT if the present is incomplete. A restore must not delete one that is complete. */
 static int require_corrupt_present(struct job *job, struct base_err *err)
 {
-    db_unlock(job->db);
-    BASE_TRY(db_check(job->db, false, err));
+    pages_unlock(job->db);
+    BASE_TRY(pages_check(job->db, false, err));
     return base_err_set(err, BASE_E_INVALID,
                         "the present is complete, but a part of the history is lost; try `ringlet "
                         "db export` with that commit, or `ringlet db salvage`");
@@ -490,8 +490,8 @@ static int require_corrupt_present(struct job *job, struct base_err *err)
 
 static int run_salvage(struct job *job, struct base_err *err)
 {
-    BASE_TRY(db_check(job->db, true, err));
-    BASE_TRY(show_commit(job, "latest", db_get_sequence(job->db), err));
+    BASE_TRY(pages_check(job->db, true, err));
+    BASE_TRY(show_commit(job, "latest", pages_get_sequence(job->db), err));
     print(job, "The database is complete, and needs no salvage.\n");
     if (job->path || job->commit)
         return base_err_set(
@@ -510,19 +510,19 @@ static int run_purge(struct job *job, struct base_err *err)
     BASE_TRY(confirm(job, "repeat the command to finish the purge", err));
     send_claim(job, NODE_CLAIM_PURGE);
     BASE_TRY(take_turn(job->db, err));
-    BASE_TRY(db_purge(job->db, err));
-    return show_commit(job, "oldest", db_get_sequence(job->db), err);
+    BASE_TRY(pages_purge(job->db, err));
+    return show_commit(job, "oldest", pages_get_sequence(job->db), err);
 }
 
 static int run_unlock(struct job *job, struct base_err *err)
 {
     BASE_TRY(show_writers(job, err));
-    if (!db_get_holder_name(job->db))
+    if (!pages_get_holder_name(job->db))
         return BASE_OK;
 
     print(job, "The holder will lose its turn and its uncommitted changes.\n");
     BASE_TRY(confirm(job, "`ringlet db status` shows the holder of the lock", err));
-    return db_end_turn(job->db, err);
+    return pages_end_turn(job->db, err);
 }
 
 /* The command line. */
@@ -538,7 +538,7 @@ static const struct subcommand {
 };
 
 /* Opens the database at `point`, or at the present if no option has set that. */
-static int run_job(struct job *job, const struct subcommand *subcommand, struct db_point point,
+static int run_job(struct job *job, const struct subcommand *subcommand, struct pages_point point,
                    struct base_err *err)
 {
     BASE_TRY(cli_open_database(job->output.options, job->target, OPEN_IF_CORRUPT, &job->sql, err));
@@ -547,18 +547,18 @@ static int run_job(struct job *job, const struct subcommand *subcommand, struct 
                             "the URL must not have mode=ro, at= or commit=; use --at or --commit");
 
     sqlite3_file_control(job->sql, "main", VTAB_FCNTL_GET_CONNECTION, &job->db);
-    BASE_TRY(db_get_retention(job->db, &(uint32_t){0}, err));
+    BASE_TRY(pages_get_retention(job->db, &(uint32_t){0}, err));
     BASE_TRY((job->commit || job->at) && subcommand->run != run_salvage
-                 ? db_begin_at(job->db, point, err)
-                 : db_begin(job->db, err));
-    job->chosen = db_get_sequence(job->db);
+                 ? pages_begin_at(job->db, point, err)
+                 : pages_begin(job->db, err));
+    job->chosen = pages_get_sequence(job->db);
     if (!job->chosen && subcommand->run != run_status && subcommand->run != run_unlock)
         return base_err_set(err, BASE_E_NOTFOUND, "the database has no commits; check its name");
     return subcommand->run(job, err);
 }
 
-int cli_db_history(const struct cli_options *options, const struct cli_command *command, int argc,
-                   char **argv)
+int cli_pages_history(const struct cli_options *options, const struct cli_command *command,
+                      int argc, char **argv)
 {
     static const struct option flags[] = {{"at", required_argument, NULL, 'a'},
                                           {"commit", required_argument, NULL, 'c'},
@@ -584,13 +584,13 @@ int cli_db_history(const struct cli_options *options, const struct cli_command *
     }
 
     struct base_err err = {0};
-    struct db_point point = {0};
+    struct pages_point point = {0};
     const bool has_path =
         subcommand->run == run_export || (subcommand->run == run_salvage && argc - optind == 2);
     if (argc - optind != 1 + has_path)
         return cli_usage(command, "wrong number of arguments");
     if ((job.commit || job.at || subcommand->run == run_restore) &&
-        db_parse_point(job.commit, job.at, &point, &err) != BASE_OK)
+        pages_parse_point(job.commit, job.at, &point, &err) != BASE_OK)
         return cli_usage(command, "%s", base_err_text(&err));
     job.target = argv[optind];
     job.path = argv[optind + 1];

@@ -12,10 +12,11 @@
 #include "node/allow_list.h"
 #include "vtab/extension.h"
 
-int cli_db_parse_destination(const char *url, struct cli_db_destination *out, struct base_err *err)
+int cli_pages_parse_destination(const char *url, struct cli_pages_destination *out,
+                                struct base_err *err)
 {
     struct vtab_link_options split;
-    *out = (struct cli_db_destination){0};
+    *out = (struct cli_pages_destination){0};
     if (!node_is_url(base_slice_str(url)) || strlen(url) >= sizeof out->link.url)
         return base_err_set(err, BASE_E_INVALID,
                             "the destination must be a URL, such as http://HOST:PORT/KEYSPACE or "
@@ -48,8 +49,8 @@ static int make_absolute(const char *path, char out[NODE_GRANT_PATH_SIZE], struc
     return BASE_OK;
 }
 
-int cli_db_allow(const struct cli_options *options, const struct cli_db_destination *to,
-                 bool is_admin, bool is_system, struct base_err *err)
+int cli_pages_allow(const struct cli_options *options, const struct cli_pages_destination *to,
+                    bool is_admin, bool is_system, struct base_err *err)
 {
     const enum node_allow_list list = is_system ? NODE_ALLOW_SYSTEM : NODE_ALLOW_USER;
     const char *const files[NODE_GRANT_FILES] = {
@@ -83,7 +84,7 @@ int cli_db_allow(const struct cli_options *options, const struct cli_db_destinat
     return BASE_OK;
 }
 
-void cli_db_explain_backups(const char *path)
+void cli_pages_explain_backups(const char *path)
 {
     printf("Copying a link backs up nothing, even if an application's own backup command reports "
            "success. Back up with `ringlet db export %s COPY` or `ringlet backup create`.\n",
@@ -167,7 +168,7 @@ static int create_link(const struct cli_options *options, const char *path, cons
                        bool is_admin, bool is_system, struct base_err *err)
 {
     struct vtab_link_file existing;
-    struct cli_db_destination to;
+    struct cli_pages_destination to;
     const int rc = vtab_link_read(path, &existing, err);
     const bool exists = rc == BASE_OK;
     if (rc == BASE_E_NOTFOUND && !url)
@@ -176,7 +177,7 @@ static int create_link(const struct cli_options *options, const char *path, cons
         return rc;
 
     base_err_clear(err);
-    BASE_TRY(cli_db_parse_destination(url ? url : existing.url, &to, err));
+    BASE_TRY(cli_pages_parse_destination(url ? url : existing.url, &to, err));
     if (exists && strcmp(existing.url, to.link.url) != 0)
         return base_err_set(err, BASE_E_EXISTS,
                             "%s is a link to %s; to change that, create another link and rename it",
@@ -184,7 +185,7 @@ static int create_link(const struct cli_options *options, const char *path, cons
     if (!exists)
         BASE_TRY(check_unused(path, err));
 
-    BASE_TRY(cli_db_allow(options, &to, is_admin, is_system, err));
+    BASE_TRY(cli_pages_allow(options, &to, is_admin, is_system, err));
     if (!exists) {
         BASE_TRY(write_link(path, &to.link, err));
         BASE_TRY(vtab_link_mark(path, err));
@@ -192,12 +193,12 @@ static int create_link(const struct cli_options *options, const char *path, cons
 
     describe_database(options, path);
     if (!options->json)
-        cli_db_explain_backups(path);
+        cli_pages_explain_backups(path);
     return BASE_OK;
 }
 
-int cli_db_link(const struct cli_options *options, const struct cli_command *command, int argc,
-                char **argv)
+int cli_pages_link(const struct cli_options *options, const struct cli_command *command, int argc,
+                   char **argv)
 {
     int is_admin = false, is_system = false;
     const struct option flags[] = {
@@ -247,8 +248,8 @@ static int remove_link(const char *name, struct base_err *err)
     return remove_file(path, VTAB_LINK_MARK_SUFFIX, err);
 }
 
-int cli_db_unlink(const struct cli_options *options, const struct cli_command *command, int argc,
-                  char **argv)
+int cli_pages_unlink(const struct cli_options *options, const struct cli_command *command, int argc,
+                     char **argv)
 {
     struct base_err err = {0};
     optind = 0;

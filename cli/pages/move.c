@@ -48,10 +48,10 @@ struct move {
     int has_consent, keeps_timestamps, undoes, is_system; /* the flags */
     char paths[PATHS][PATH_MAX + 32];
     int fd, directory_fd, store_lock_fd; /* the end of the process closes these */
-    struct cli_db_destination to;        /* link.is_moving is set while FILE is unfinished */
+    struct cli_pages_destination to;     /* link.is_moving is set while FILE is unfinished */
     sqlite3 *source, *image, *target;
-    struct db_connection *db; /* that of `target` */
-    int waits;                /* the calls of wait_for_turn() */
+    struct pages_connection *db; /* that of `target` */
+    int waits;                   /* the calls of wait_for_turn() */
     struct vtab_move_plan plan;
     bool has_other_rows; /* a table of the target has rows that the store lacks */
     bool was_open;       /* another process had FILE open for writing when the command began */
@@ -158,20 +158,20 @@ static int connect_to_target(struct move *m)
 {
     sqlite3_close(m->target);
     if (m->db) {
-        db_cache_set_limit(db_get_process_cache(), 0);
-        db_cache_set_limit(db_get_process_cache(), DB_CACHE_BYTES_DEFAULT);
+        pages_cache_set_limit(pages_get_process_cache(), 0);
+        pages_cache_set_limit(pages_get_process_cache(), PAGES_CACHE_BYTES_DEFAULT);
     }
 
     BASE_TRY(cli_open_database(m->options, m->to.link.url, NULL, &m->target, &m->err));
     sqlite3_file_control(m->target, "main", VTAB_FCNTL_GET_CONNECTION, &m->db);
-    return db_begin(m->db, &m->err);
+    return pages_begin(m->db, &m->err);
 }
 
 /* A move that was killed keeps its turn for a few seconds. */
 static bool wait_for_turn(void *ctx)
 {
     struct move *m = ctx;
-    db_wait(m->db, TURN_WAIT_NS);
+    pages_wait(m->db, TURN_WAIT_NS);
     return ++m->waits < TURN_WAITS_MAX;
 }
 
@@ -202,7 +202,7 @@ static int transfer(struct move *m, enum action action, sqlite3 *from, int fd)
     BASE_TRY(check_code(m, in->pMethods->xFileSize(in, &file_size)));
 
     const uint64_t size = (uint64_t)file_size;
-    bool is_equal = action != VERIFY || db_get_size(m->db) == size;
+    bool is_equal = action != VERIFY || pages_get_size(m->db) == size;
     fprintf(stderr, "%s: %lld KiB\n", steps[action], file_size / 1024);
 
     for (uint64_t at = 0; is_equal && at < size; at += CHUNK_SIZE) {
@@ -218,9 +218,9 @@ static int transfer(struct move *m, enum action action, sqlite3 *from, int fd)
         if (action == SAVE)
             BASE_TRY(check_call(m, write(fd, chunk, len) == (ssize_t)len, "copy", MAIN));
         else if (action == STAGE)
-            BASE_TRY(db_write(m->db, at, chunk, len, &m->err));
+            BASE_TRY(pages_write(m->db, at, chunk, len, &m->err));
         else
-            BASE_TRY(db_read(m->db, at, found, len, &m->err));
+            BASE_TRY(pages_read(m->db, at, found, len, &m->err));
         is_equal = action != VERIFY || memcmp(chunk, found, len) == 0;
     }
     return is_equal ? BASE_OK : refuse_target(m);
@@ -386,7 +386,7 @@ static int upload(struct move *m, bool is_resumed)
     }
 
     sqlite3 *pages = m->plan.has_definitions ? m->image : m->source;
-    const bool is_committed = db_get_size(m->db) != 0;
+    const bool is_committed = pages_get_size(m->db) != 0;
     bool is_equal = false;
     if (is_resumed)
         BASE_TRY(copy_tables(m, true, &is_equal));
@@ -401,8 +401,8 @@ static int upload(struct move *m, bool is_resumed)
     if (!is_committed) {
         BASE_TRY(transfer(m, STAGE, pages, -1));
         fputs("Uploading the ordinary tables\n", stderr);
-        db_watch_uploads(m->db, show_progress);
-        BASE_TRY(db_commit(m->db, &m->err));
+        pages_watch_uploads(m->db, show_progress);
+        BASE_TRY(pages_commit(m->db, &m->err));
     }
 
     node_pause_point("move-verify");
@@ -429,19 +429,19 @@ static int undo(struct move *m)
 static int begin(struct move *m, bool is_resumed)
 {
     BASE_TRY(connect_to_target(m));
-    if (db_get_size(m->db) != 0)
+    if (pages_get_size(m->db) != 0)
         return is_resumed ? BASE_OK : refuse_target(m);
     if (!is_resumed)
         BASE_TRY(check_source(m));
 
     /* This tests the rights and the durability, and fails if there has been a commit since. */
-    const int rc = db_lock(m->db, wait_for_turn, m, &m->err);
+    const int rc = pages_lock(m->db, wait_for_turn, m, &m->err);
     if (rc == BASE_E_CONFLICT || rc == BASE_E_BUSY)
         return refuse(m, MAIN,
                       "another client is writing to the target; choose an unused keyspace");
     BASE_TRY(rc);
 
-    BASE_TRY(cli_db_allow(m->options, &m->to, false, m->is_system, &m->err));
+    BASE_TRY(cli_pages_allow(m->options, &m->to, false, m->is_system, &m->err));
     return is_resumed ? BASE_OK : freeze(m);
 }
 
@@ -451,7 +451,7 @@ static int check_finished(struct move *m)
     struct stat kept;
     fputs("The file is a link already, so nothing is moved.\n", stderr);
     BASE_TRY(connect_to_target(m));
-    if (db_get_size(m->db) == 0 && stat(m->paths[KEPT], &kept) == 0 && kept.st_size > 0)
+    if (pages_get_size(m->db) == 0 && stat(m->paths[KEPT], &kept) == 0 && kept.st_size > 0)
         return refuse(m, KEPT, "the target has no database, so keep this file, and move it again");
     return BASE_OK;
 }
@@ -459,7 +459,7 @@ static int check_finished(struct move *m)
 static int run(struct move *m, const char *file, const char *url)
 {
     char path[PATH_MAX];
-    BASE_TRY(cli_db_parse_destination(url, &m->to, &m->err));
+    BASE_TRY(cli_pages_parse_destination(url, &m->to, &m->err));
     if (strstr(url, "commit="))
         return base_err_set(&m->err, BASE_E_INVALID, "the target cannot be a past commit");
 
@@ -502,8 +502,8 @@ static int run(struct move *m, const char *file, const char *url)
     return vtab_link_mark(m->paths[MAIN], &m->err);
 }
 
-int cli_db_move(const struct cli_options *options, const struct cli_command *command, int argc,
-                char **argv)
+int cli_pages_move(const struct cli_options *options, const struct cli_command *command, int argc,
+                   char **argv)
 {
     struct move m = {.options = options, .store_lock_fd = -1};
     const struct option flags[] = {{"yes", no_argument, &m.has_consent, true},
@@ -540,6 +540,6 @@ int cli_db_move(const struct cli_options *options, const struct cli_command *com
     if (!options->json && !m.undoes && get_type(&m, KEPT))
         printf("The old database is kept as %s.\n", m.paths[KEPT]);
     if (!options->json && !m.undoes)
-        cli_db_explain_backups(m.paths[MAIN]);
+        cli_pages_explain_backups(m.paths[MAIN]);
     return CLI_OK;
 }

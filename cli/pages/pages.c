@@ -8,10 +8,11 @@ int cli_db(const struct cli_options *options, const struct cli_command *command,
         const char *name;
         cli_command_fn *run;
     } subcommands[] = {
-        {"link", cli_db_link},       {"history", cli_db_history}, {"export", cli_db_history},
-        {"restore", cli_db_history}, {"status", cli_db_history},  {"purge", cli_db_history},
-        {"unlock", cli_db_history},  {"move", cli_db_move},       {"unlink", cli_db_unlink},
-        {"salvage", cli_db_history},
+        {"link", cli_pages_link},      {"history", cli_pages_history},
+        {"export", cli_pages_history}, {"restore", cli_pages_history},
+        {"status", cli_pages_history}, {"purge", cli_pages_history},
+        {"unlock", cli_pages_history}, {"move", cli_pages_move},
+        {"unlink", cli_pages_unlink},  {"salvage", cli_pages_history},
     };
 
     for (size_t i = 0; argc > 0 && i < BASE_COUNT(subcommands); i++)

@@ -9,14 +9,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "features/backup/backup.h"
 #include "base/checksum.h"
 #include "base/json.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
-#include "node/client.h"
+#include "features/backup/backup.h"
 #include "features/push/request.h"
 #include "model/sql/text/pushed.h"
+#include "node/client.h"
 
 enum { SLEEP_SLICE_MS = 100, LINE_LEN_MAX = 1 << 24 };
 

@@ -157,7 +157,7 @@ static bool parse_ring_token(const struct cli_token *word, int64_t *out)
 }
 
 /* Prints the replicas' addresses as a Python list: ['127.0.0.1', '127.0.0.2']. */
-static void print_replicas(const struct cass_ring *ring, const uint16_t *replicas, size_t count)
+static void print_replicas(const struct driver_ring *ring, const uint16_t *replicas, size_t count)
 {
     putchar('[');
     for (size_t i = 0; i < count; i++)
@@ -170,8 +170,8 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
 {
     struct base_arena arena;
     struct base_buf keyspace;
-    struct cass_ring ring;
-    struct cass_replication replication;
+    struct driver_ring ring;
+    struct driver_replication replication;
     struct base_err err = {0};
     int64_t token;
 
@@ -190,21 +190,21 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
     int rc = w->count == 4 ? cli_token_identifier(&w->at[3], &keyspace) : BASE_OK;
     const char *name = w->count == 4 ? (const char *)keyspace.data : shell->keyspace;
     if (rc == BASE_OK)
-        rc = cass_ring_load(&ring, &arena, &shell->cql, &err);
+        rc = driver_ring_load(&ring, &arena, &shell->cql, &err);
     if (rc == BASE_OK)
-        rc = cass_replication_load(&replication, &arena, &shell->cql, name, &err);
+        rc = driver_replication_load(&replication, &arena, &shell->cql, name, &err);
 
     if (rc == BASE_E_INVALID) { /* server error; the connection is still usable */
         cli_shell_fail(shell, "%s", err.text);
     } else if (rc != BASE_OK) {
         cli_shell_report_request_failure(shell, rc, &err);
-    } else if (replication.kind == CASS_REPLICATION_NONE) {
+    } else if (replication.kind == DRIVER_REPLICATION_NONE) {
         cli_shell_fail(shell, "SHOW REPLICAS: keyspace %s does not exist or has no replicas", name);
     } else {
         uint16_t *replicas = base_arena_alloc(&arena, ring.node_count * sizeof *replicas);
         BASE_ASSERT(replicas);
         print_replicas(&ring, replicas,
-                       cass_ring_replicas(&ring, &replication, token, replicas, ring.node_count));
+                       driver_ring_replicas(&ring, &replication, token, replicas, ring.node_count));
     }
 
     base_arena_fini(&arena);

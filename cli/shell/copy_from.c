@@ -208,7 +208,7 @@ static int prepare_insert(struct import *im, struct base_err *err)
 {
     struct cli_copy *c = im->copy;
     struct base_buf text;
-    struct cass_reply reply;
+    struct driver_reply reply;
 
     for (size_t i = 0; i < c->column_count; i++)
         im->has_counter = im->has_counter || c->columns[i].is_counter;
@@ -219,7 +219,7 @@ static int prepare_insert(struct import *im, struct base_err *err)
     base_buf_init_in_arena(&text, &im->arena, 1 << 20);
     const size_t used = put_statement(im, &text);
     BASE_TRY(base_buf_end(&text));
-    BASE_TRY(cass_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err));
+    BASE_TRY(driver_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err));
 
     if (reply.is_error)
         return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
@@ -454,7 +454,7 @@ static int add_delete(const struct import *im, struct base_arena *arena, bool is
  * unset. */
 static int put_batch(const struct import *im, const struct cql_execute *insert)
 {
-    struct cass_connection *cql = &im->copy->shell->cql;
+    struct driver_connection *cql = &im->copy->shell->cql;
     struct cql_batch_statement statements[3] = {{.id = insert->id,
                                                  .values = insert->options.values,
                                                  .value_count = insert->options.value_count}};
@@ -478,7 +478,7 @@ static int put_batch(const struct import *im, const struct cql_execute *insert)
 static int send_row(struct import *im, int16_t index, struct base_err *err)
 {
     struct row_slot *f = &im->slots[index];
-    struct cass_connection *cql = &im->copy->shell->cql;
+    struct driver_connection *cql = &im->copy->shell->cql;
     struct cql_value values[CLI_COPY_COLUMNS_MAX];
     size_t at = 0;
     bool needs_batch = false;
@@ -503,7 +503,7 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
                                               .serial_consistency = CQL_SERIAL_DEFAULT}};
 
     int rc = cql_wire_begin(&cql->out, needs_batch ? CQL_OPCODE_BATCH : CQL_OPCODE_EXECUTE,
-                            (int16_t)(CASS_CALL_STREAM_MAX + 1 + index), 0);
+                            (int16_t)(DRIVER_CALL_STREAM_MAX + 1 + index), 0);
     if (rc == BASE_OK) {
         rc = needs_batch ? put_batch(im, &execute)
                          : cql_put_execute(&cql->out.bytes, cql->version, &execute);
@@ -570,7 +570,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
     struct cql_prefix prefix;
     struct cql_error error;
 
-    int index = m->stream - (CASS_CALL_STREAM_MAX + 1);
+    int index = m->stream - (DRIVER_CALL_STREAM_MAX + 1);
     if (index < 0 || (size_t)index >= im->slot_count || !im->slots[index].busy)
         return BASE_OK; /* an event, or a late response to an abandoned request */
 
@@ -597,7 +597,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
     }
 
     char why[512];
-    snprintf(why, sizeof why, "%s: %.*s", cass_error_description(error.code),
+    snprintf(why, sizeof why, "%s: %.*s", driver_error_description(error.code),
              BASE_SLICE_ARG(error.message));
     count_insert_error(im, "Error", why, base_buf_view(&f->raw));
     release_slot(im, (int16_t)index);
@@ -645,8 +645,8 @@ static int poll_connection(struct import *im, struct base_err *err)
 {
     BASE_TRY(resend_due_rows(im, err));
 
-    struct cass_connection *cql = &im->copy->shell->cql;
-    int rc = cass_write(cql, err);
+    struct driver_connection *cql = &im->copy->shell->cql;
+    int rc = driver_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)
         return rc;
 
@@ -658,10 +658,10 @@ static int poll_connection(struct import *im, struct base_err *err)
     if (!(p.revents & ~POLLOUT))
         return BASE_OK;
 
-    rc = cass_read(cql, err);
+    rc = driver_read(cql, err);
     while (rc == BASE_OK) {
         struct cql_message message;
-        enum cql_wire_step step = cass_next_message(cql, &message, err);
+        enum cql_wire_step step = driver_next_message(cql, &message, err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
         rc = step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(im, &message, err);

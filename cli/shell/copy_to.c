@@ -121,12 +121,12 @@ static int make_query(const struct cli_copy *c, struct base_buf *text)
 
 /* Fetches one page. Retries transient errors, for up to MAXATTEMPTS attempts in total. */
 static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct cql_query *query,
-                      struct cass_reply *reply, struct base_err *err)
+                      struct driver_reply *reply, struct base_err *err)
 {
     for (int64_t attempt = 1;; attempt++) {
         base_arena_reset(arena);
         base_err_clear(err);
-        int rc = cass_query(&c->shell->cql, arena, query, false, reply, err);
+        int rc = driver_query(&c->shell->cql, arena, query, false, reply, err);
         if (rc == BASE_OK && !reply->is_error)
             return BASE_OK;
 
@@ -153,7 +153,7 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
 {
     struct base_arena arena;
     struct base_buf text, paging_state_copy;
-    struct cass_reply reply;
+    struct driver_reply reply;
 
     c->format.float_digits = (unsigned)c->float_digits;
     c->format.double_digits = (unsigned)c->double_digits;

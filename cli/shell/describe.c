@@ -44,7 +44,7 @@ static void describe_keyspaces(const struct cql_value *cells, size_t columns, si
 
 /* Prints the result of DESCRIBE CLUSTER. Its columns are cluster, partitioner and snitch, followed
  * by range_ownership (map<text, list<text>>) if a keyspace is in use. */
-static void describe_cluster(const struct cass_reply *reply, const struct cql_value *cells)
+static void describe_cluster(const struct driver_reply *reply, const struct cql_value *cells)
 {
     struct model_elements ranges, hosts;
     struct base_slice token, list, host;
@@ -74,7 +74,7 @@ static void describe_cluster(const struct cass_reply *reply, const struct cql_va
 
 /* Prints the result in the layout for `object_kind`, the word that follows DESCRIBE. */
 static void show_rows(struct cli_shell *shell, struct base_arena *arena,
-                      const struct cli_token *object_kind, const struct cass_reply *reply)
+                      const struct cli_token *object_kind, const struct driver_reply *reply)
 {
     const struct cql_result_info *r = &reply->result;
     size_t columns = r->column_count, count = 0;
@@ -111,7 +111,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena,
 void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct base_err err = {0};
     struct base_slice rest = statement;
 
@@ -127,7 +127,7 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     query.options.has_page_size = false; /* fetch the whole result without paging */
 
     base_arena_init(&arena);
-    int rc = cass_query(&shell->cql, &arena, &query, false, &reply, &err);
+    int rc = driver_query(&shell->cql, &arena, &query, false, &reply, &err);
     if (rc != BASE_OK)
         cli_shell_report_request_failure(shell, rc, &err);
     else if (reply.is_error)

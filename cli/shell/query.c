@@ -25,12 +25,12 @@ int cli_shell_select(struct cli_shell *shell, struct base_arena *arena, size_t w
                      struct base_reader *rows, struct base_err *err, const char *fmt, ...)
 {
     char text[1024];
-    struct cass_reply reply;
+    struct driver_reply reply;
     va_list ap;
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
-    const int rc = cass_simple_query(&shell->cql, arena, text, &reply, err);
+    const int rc = driver_simple_query(&shell->cql, arena, text, &reply, err);
     const bool has_rows = rc == BASE_OK && reply.result.column_count == width;
     *rows = base_reader(has_rows ? reply.result.rows : BASE_SLICE_LIT(""));
     return rc;
@@ -160,7 +160,7 @@ static void report_server_error(struct cli_shell *shell, const struct cql_error 
     else
         cli_shell_fail(shell, "%s: Error from server: code=%04x [%s] message=\"%.*s\"%s",
                        error_class_name(error->code), (unsigned)error->code,
-                       cass_error_description(error->code), BASE_SLICE_ARG(error->message), info);
+                       driver_error_description(error->code), BASE_SLICE_ARG(error->message), info);
 
     if (shell->tty) /* The output of scripts is the same as in cqlsh. */
         print_hint(shell, error->message);
@@ -171,10 +171,10 @@ static void report_server_error(struct cli_shell *shell, const struct cql_error 
 
 /* Runs a query. Returns false after reporting a failure or an error response. */
 static bool fetch_page(struct cli_shell *shell, struct base_arena *arena,
-                       const struct cql_query *query, bool tracing, struct cass_reply *reply)
+                       const struct cql_query *query, bool tracing, struct driver_reply *reply)
 {
     struct base_err err = {0};
-    const int rc = cass_query(&shell->cql, arena, query, tracing, reply, &err);
+    const int rc = driver_query(&shell->cql, arena, query, tracing, reply, &err);
     if (rc != BASE_OK)
         cli_shell_report_request_failure(shell, rc, &err);
     else if (reply->is_error)
@@ -271,7 +271,7 @@ static bool prompt_next_page(struct cli_shell *shell)
 
 /* Prints all pages of a result. `reply` holds the first page on entry. */
 static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct cql_query *query,
-                      struct cass_reply *reply)
+                      struct driver_reply *reply)
 {
     size_t rows = 0;
     putc('\n', shell->out);
@@ -312,7 +312,7 @@ static bool begins_with(struct base_slice s, const char *word)
 void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_query query = cli_shell_make_query(shell, statement);
     bool in_traces = shell->keyspace && strcmp(shell->keyspace, "system_traces") == 0;
 

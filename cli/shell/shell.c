@@ -117,10 +117,10 @@ static int set_up_connection(struct cli_shell *shell, struct base_arena *arena,
 
 int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
 {
-    cass_close(&shell->cql);
+    driver_close(&shell->cql);
     shell->config.user = shell->user;
     shell->config.password = shell->password;
-    int rc = cass_open(&shell->cql, &shell->config, err);
+    int rc = driver_open(&shell->cql, &shell->config, err);
     if (rc == BASE_E_UNAUTHORIZED && !shell->config.user && !shell->config.ssl)
         return base_err_wrap(err, rc, "log in with -u and -p");
     if (rc != BASE_OK)
@@ -130,7 +130,7 @@ int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
     rc = set_up_connection(shell, &arena, err);
     base_arena_fini(&arena);
     if (rc != BASE_OK)
-        cass_close(&shell->cql);
+        driver_close(&shell->cql);
     shell->lost = rc != BASE_OK;
     return rc;
 }
@@ -511,7 +511,7 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
 }
 
 /* Adds the likeliest remedy to the error of the first connection, and returns `rc`. */
-static int explain_connect_failure(const struct cass_config *config, int rc, struct base_err *err)
+static int explain_connect_failure(const struct driver_config *config, int rc, struct base_err *err)
 {
     const char *colon = strchr(config->host, ':'), *remedy;
     if (rc == BASE_E_UNAUTHORIZED || rc == BASE_E_INTERRUPTED)
@@ -632,7 +632,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
     }
 
     cli_editor_close(shell.editor);
-    cass_close(&shell.cql);
+    driver_close(&shell.cql);
     if (shell.capture && !cli_shell_end_capture(&shell) && rc == CLI_OK)
         rc = 2;
     free(a.execute);

@@ -6,9 +6,9 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "features/driver/driver.h"
 #include "cli/core/wait.h"
 #include "cli/text/table.h"
+#include "features/driver/driver.h"
 
 #define CLI_SHELL_PAGE_SIZE 100 /* cqlsh's default, in rows */
 
@@ -25,8 +25,8 @@ struct cli_shell_input {
 };
 
 struct cli_shell {
-    struct cass_config config;
-    struct cass_connection cql;
+    struct driver_config config;
+    struct driver_connection cql;
     struct cli_shell_input *input; /* the innermost input being read */
     struct cli_editor *editor;     /* NULL if the shell is not interactive */
     bool tty, colours;     /* `tty` selects terminal behaviour, such as the ---MORE--- prompt. */
@@ -70,8 +70,8 @@ void cli_shell_set_string(char **string, struct base_slice s);
 
 /* Execution of CQL statements (query.c). */
 
-/* Formats and runs a statement for the shell's own use, as cass_simple_query() does. Sets *rows to
- * its rows in `arena`. There are none after a failure, or unless they have `width` columns. The
+/* Formats and runs a statement for the shell's own use, as driver_simple_query() does. Sets *rows
+ * to its rows in `arena`. There are none after a failure, or unless they have `width` columns. The
  * statement is truncated to 1,023 bytes. */
 int cli_shell_select(struct cli_shell *shell, struct base_arena *arena, size_t width,
                      struct base_reader *rows, struct base_err *err, const char *fmt, ...)

@@ -22,8 +22,8 @@
 #include "cli/sql/sql_private.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
-#include "vtab/pages/link.h"
 #include "vtab/extension.h"
+#include "vtab/pages/link.h"
 
 enum { BUSY_TIMEOUT_MS = 5000 };
 

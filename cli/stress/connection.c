@@ -40,7 +40,7 @@ static int open_connection(struct cli_stress_worker *w, struct cli_stress_connec
     BASE_TRY(cli_stress_open(w->run->options, node->host, node->port, &w->stopping, &c->cql, err));
     int rc = cli_stress_workload_prepare(w->run->workload, &c->cql, err);
     if (rc != BASE_OK)
-        cass_close(&c->cql);
+        driver_close(&c->cql);
     return rc;
 }
 
@@ -115,7 +115,7 @@ void cli_stress_fail_connection(struct cli_stress_worker *w, struct cli_stress_c
     target->open--;
     if (--w->open == 0)
         w->disconnected_ns = cli_now_ns();
-    cass_close(&c->cql);
+    driver_close(&c->cql);
     if (atomic_fetch_sub(&node->open, 1) == 1)
         report_node_lost(node, w->err.text);
     base_err_clear(&w->err);
@@ -230,7 +230,7 @@ void cli_stress_disconnect(struct cli_stress_worker *w)
         pthread_join(w->reconnector, NULL);
     for (unsigned i = 0; w->connections && i < w->connection_count; i++) {
         if (atomic_load(&w->connections[i].state) != CLI_STRESS_LOST)
-            cass_close(&w->connections[i].cql);
+            driver_close(&w->connections[i].cql);
         free(w->connections[i].slots);
     }
     free(w->connections);

@@ -22,15 +22,15 @@ static const char *take_statement(struct cli_stress_workload *w, struct base_buf
 }
 
 /* Executes `text`, which is NULL if it could not be allocated. */
-static int execute_cql(struct cli_stress_workload *w, struct cass_connection *cql, const char *text,
-                       struct base_err *err)
+static int execute_cql(struct cli_stress_workload *w, struct driver_connection *cql,
+                       const char *text, struct base_err *err)
 {
-    struct cass_reply reply;
-    return text ? cass_simple_query(cql, &w->arena, text, &reply, err)
+    struct driver_reply reply;
+    return text ? driver_simple_query(cql, &w->arena, text, &reply, err)
                 : base_err_set(err, BASE_E_NOMEM, "a statement");
 }
 
-static int make_default_table(struct cli_stress_workload *w, struct cass_connection *cql,
+static int make_default_table(struct cli_stress_workload *w, struct driver_connection *cql,
                               struct base_err *err)
 {
     const struct cli_stress_options *o = w->options;
@@ -74,7 +74,7 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
 
 /* Executes a file of statements separated by semicolons. The final semicolon is optional. */
 static int run_schema_file(struct cli_stress_workload *w, const char *path,
-                           struct cass_connection *cql, struct base_err *err)
+                           struct driver_connection *cql, struct base_err *err)
 {
     struct base_buf text;
     struct base_slice statement;
@@ -101,18 +101,18 @@ struct columns {
     size_t count;
 };
 
-static int load_columns(const struct cli_stress_options *o, struct cass_connection *cql,
+static int load_columns(const struct cli_stress_options *o, struct driver_connection *cql,
                         struct base_arena *arena, struct columns *columns, struct base_err *err)
 {
     char text[512];
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[2];
 
     snprintf(text, sizeof text,
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%s' AND "
              "table_name = '%s'",
              o->keyspace, o->table);
-    BASE_TRY(cass_simple_query(cql, arena, text, &reply, err));
+    BASE_TRY(driver_simple_query(cql, arena, text, &reply, err));
     if (reply.result.row_count == 0 || reply.result.column_count != 2)
         return base_err_set(err, BASE_E_NOTFOUND, "table %s.%s does not exist", o->keyspace,
                             o->table);
@@ -258,11 +258,11 @@ static void set_routing_key(const struct cli_stress_workload *w, struct cli_stre
 }
 
 static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_statement *s,
-                             const struct columns *columns, struct cass_connection *cql,
+                             const struct columns *columns, struct driver_connection *cql,
                              struct base_err *err)
 {
-    struct cass_reply reply;
-    BASE_TRY(cass_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err));
+    struct driver_reply reply;
+    BASE_TRY(driver_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err));
     if (reply.is_error)
         return base_err_set(err, BASE_E_INVALID, "%s: %.*s", s->name,
                             BASE_SLICE_ARG(reply.error.message));
@@ -279,17 +279,17 @@ static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_st
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", s->name);
 }
 
-int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct cass_connection *cql,
+int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct driver_connection *cql,
                                 struct base_err *err)
 {
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     int rc = BASE_OK;
 
     base_arena_init(&arena);
     for (size_t i = 0; rc == BASE_OK && i < w->statement_count; i++) {
         const struct cli_stress_statement *s = &w->statements[i];
-        rc = cass_prepare(cql, &arena, base_slice_str(s->text), &reply, err);
+        rc = driver_prepare(cql, &arena, base_slice_str(s->text), &reply, err);
         if (rc == BASE_OK && reply.is_error)
             rc = base_err_set(err, BASE_E_INVALID, "%s: %.*s", s->name,
                               BASE_SLICE_ARG(reply.error.message));
@@ -329,7 +329,7 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
 }
 
 int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_stress_options *o,
-                             struct cass_connection *cql, struct base_err *err)
+                             struct driver_connection *cql, struct base_err *err)
 {
     struct columns columns = {0};
     bool is_user = strcmp(o->command, "user") == 0;

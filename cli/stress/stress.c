@@ -344,13 +344,13 @@ static int run_on_cluster(struct cli_stress_run *r, struct result *result, struc
 /* Sets up the workload and discovers the cluster through one contact node. */
 static int prepare_run(struct cli_stress_run *r, struct result *result, struct base_err *err)
 {
-    struct cass_connection contact;
+    struct driver_connection contact;
     BASE_TRY(cli_stress_open_contact_node(r->options, &contact, err));
     result->version = contact.version;
     int rc = cli_stress_workload_init(r->workload, r->options, &contact, err);
     if (rc == BASE_OK)
         rc = cli_stress_cluster_init(r->cluster, r->options, &contact, err);
-    cass_close(&contact);
+    driver_close(&contact);
     return rc;
 }
 

@@ -7,13 +7,13 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
-#include "features/driver/driver.h"
 #include "cli/stress/histogram.h"
+#include "features/driver/driver.h"
 #include "net/net.h"
 
 struct model_type;
 struct cli_command;
-struct cass_connection;
+struct driver_connection;
 struct cli_options;
 
 enum {
@@ -137,11 +137,11 @@ struct cli_stress_workload {
  * table if requested, and prepares the statements. The caller frees w->arena in any case. */
 BASE_MUST int cli_stress_workload_init(struct cli_stress_workload *w,
                                        const struct cli_stress_options *o,
-                                       struct cass_connection *cql, struct base_err *err);
+                                       struct driver_connection *cql, struct base_err *err);
 /* Prepares all statements on another connection. Returns INVALID if the node rejects one or returns
  * a different statement id. */
 BASE_MUST int cli_stress_workload_prepare(const struct cli_stress_workload *w,
-                                          struct cass_connection *cql, struct base_err *err);
+                                          struct driver_connection *cql, struct base_err *err);
 
 uint64_t cli_stress_mix(uint64_t x); /* pseudo-random bijection (splitmix64) */
 /* Appends a serialized value of `type` that is derived from `seed`. Equal arguments give equal
@@ -166,7 +166,7 @@ struct cli_stress_cluster {
     struct base_arena arena;
     struct cli_stress_node *nodes; /* the nodes that receive requests */
     size_t node_count;
-    struct cass_ring ring;
+    struct driver_ring ring;
     /* The replicas of each token of the ring, as `route_len` indexes into `nodes`, padded with
      * CLI_STRESS_NO_NODE. */
     uint16_t *routes;
@@ -177,19 +177,19 @@ struct cli_stress_cluster {
 /* Opens a connection with the credentials, TLS and compression of the options. Setting *interrupted
  * cancels its waits; `interrupted` may be NULL. */
 BASE_MUST int cli_stress_open(const struct cli_stress_options *o, const char *host, uint16_t port,
-                              volatile sig_atomic_t *interrupted, struct cass_connection *cql,
+                              volatile sig_atomic_t *interrupted, struct driver_connection *cql,
                               struct base_err *err);
 /* Opens a connection to the first reachable node of -node. Earlier failures are reported on
  * stderr. */
 BASE_MUST int cli_stress_open_contact_node(const struct cli_stress_options *o,
-                                           struct cass_connection *cql, struct base_err *err);
+                                           struct driver_connection *cql, struct base_err *err);
 /* Selects the nodes that receive requests (those of the contact's data centre, or of -node
  * whitelist) and computes the keyspace's replicas for each token. If the ring cannot be read, the
  * function still succeeds, and the nodes of -node are used in rotation. The caller frees
  * cluster->arena in any case. */
 BASE_MUST int cli_stress_cluster_init(struct cli_stress_cluster *cluster,
                                       const struct cli_stress_options *o,
-                                      struct cass_connection *contact, struct base_err *err);
+                                      struct driver_connection *contact, struct base_err *err);
 /* Returns the `route_len` replicas of a token, or NULL if they are unknown. */
 const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluster, int64_t token);
 

@@ -11,25 +11,25 @@
 enum { ROUTE_LEN_MAX = 16 };
 
 int cli_stress_open(const struct cli_stress_options *o, const char *host, uint16_t port,
-                    volatile sig_atomic_t *interrupted, struct cass_connection *cql,
+                    volatile sig_atomic_t *interrupted, struct driver_connection *cql,
                     struct base_err *err)
 {
-    struct cass_config config = {.host = host,
-                                 .port = port,
-                                 .version = (int)o->version,
-                                 .lz4 = o->lz4,
-                                 .user = o->user,
-                                 .password = o->password,
-                                 .ssl = o->ssl,
-                                 .tls = o->tls,
-                                 .interrupted = interrupted ? cass_is_flagged : NULL,
-                                 .interrupted_ctx = (void *)interrupted,
-                                 .connect_timeout_ms = 20000,
-                                 .request_timeout_ms = 60000};
-    return cass_open(cql, &config, err);
+    struct driver_config config = {.host = host,
+                                   .port = port,
+                                   .version = (int)o->version,
+                                   .lz4 = o->lz4,
+                                   .user = o->user,
+                                   .password = o->password,
+                                   .ssl = o->ssl,
+                                   .tls = o->tls,
+                                   .interrupted = interrupted ? driver_is_flagged : NULL,
+                                   .interrupted_ctx = (void *)interrupted,
+                                   .connect_timeout_ms = 20000,
+                                   .request_timeout_ms = 60000};
+    return driver_open(cql, &config, err);
 }
 
-int cli_stress_open_contact_node(const struct cli_stress_options *o, struct cass_connection *cql,
+int cli_stress_open_contact_node(const struct cli_stress_options *o, struct driver_connection *cql,
                                  struct base_err *err)
 {
     int rc = BASE_E_UNAVAILABLE;
@@ -47,7 +47,7 @@ int cli_stress_open_contact_node(const struct cli_stress_options *o, struct cass
 /* Matching the addresses of -node to ring members. */
 
 /* Returns the ring index of the member with this host id, or -1. */
-static int find_member_by_host_id(const struct cass_ring *ring, struct base_slice id)
+static int find_member_by_host_id(const struct driver_ring *ring, struct base_slice id)
 {
     for (size_t i = 0; i < ring->node_count && id.len == sizeof ring->nodes[i].host_id.bytes; i++)
         if (memcmp(ring->nodes[i].host_id.bytes, id.data, id.len) == 0)
@@ -57,11 +57,11 @@ static int find_member_by_host_id(const struct cass_ring *ring, struct base_slic
 
 /* Queries the host id of the node at `host` and returns its index in the ring. Returns -1 if it is
  * unreachable or not a member. */
-static int identify_member(const struct cli_stress_options *o, const struct cass_ring *ring,
+static int identify_member(const struct cli_stress_options *o, const struct driver_ring *ring,
                            const char *host)
 {
-    struct cass_connection cql;
-    struct cass_reply reply;
+    struct driver_connection cql;
+    struct driver_reply reply;
     struct cql_value id;
     struct base_arena arena;
     struct base_err err = {0};
@@ -74,21 +74,21 @@ static int identify_member(const struct cli_stress_options *o, const struct cass
     }
 
     base_arena_init(&arena);
-    rc = cass_simple_query(&cql, &arena, "SELECT host_id FROM system.local WHERE key = 'local'",
-                           &reply, &err);
+    rc = driver_simple_query(&cql, &arena, "SELECT host_id FROM system.local WHERE key = 'local'",
+                             &reply, &err);
     struct base_reader rows =
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     if (rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &id, 1))
         member = find_member_by_host_id(ring, id.bytes);
 
     base_arena_fini(&arena);
-    cass_close(&cql);
+    driver_close(&cql);
     return member;
 }
 
 /* Returns the ring index of the member whose reported address is `host`, or -1. */
-static int find_member_by_address(const struct cass_ring *ring, const struct cli_stress_options *o,
-                                  const char *host)
+static int find_member_by_address(const struct driver_ring *ring,
+                                  const struct cli_stress_options *o, const char *host)
 {
     for (size_t i = 0; i < ring->node_count; i++)
         if (strcmp(ring->nodes[i].host, host) == 0 &&
@@ -108,9 +108,9 @@ static int add_node(struct cli_stress_cluster *cluster, const char *host, uint16
 /* Selects the nodes that receive requests. Sets index[member] to the member's position in
  * cluster->nodes, or to CLI_STRESS_NO_NODE. */
 static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_stress_options *o,
-                        const struct cass_connection *contact, uint16_t *index)
+                        const struct driver_connection *contact, uint16_t *index)
 {
-    struct cass_ring *ring = &cluster->ring;
+    struct driver_ring *ring = &cluster->ring;
     const char **listed = base_arena_zalloc(&cluster->arena, ring->node_count * sizeof *listed);
     if (!listed)
         return BASE_E_NOMEM;
@@ -130,7 +130,7 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
 
     struct base_slice dc = o->datacenter ? base_slice_str(o->datacenter) : ring->nodes[0].dc;
     for (size_t i = 0; i < ring->node_count; i++) {
-        const struct cass_ring_node *m = &ring->nodes[i];
+        const struct driver_ring_node *m = &ring->nodes[i];
         bool is_in_dc = base_slice_equal(m->dc, dc);
         index[i] = CLI_STRESS_NO_NODE;
         if (!(listed[i] && (is_in_dc || !o->datacenter)) && (o->whitelist || !is_in_dc))
@@ -147,9 +147,9 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
 /* Fills `cluster->routes` with the replicas of each token that receive requests. `index` maps ring
  * members to positions in `cluster->nodes`. */
 static int make_routes(struct cli_stress_cluster *cluster,
-                       const struct cass_replication *replication, const uint16_t *index)
+                       const struct driver_replication *replication, const uint16_t *index)
 {
-    const struct cass_ring *ring = &cluster->ring;
+    const struct driver_ring *ring = &cluster->ring;
     uint16_t *members = base_arena_alloc(&cluster->arena, ring->node_count * sizeof *members);
     size_t len = cluster->node_count < ROUTE_LEN_MAX ? cluster->node_count : ROUTE_LEN_MAX;
     cluster->routes =
@@ -159,8 +159,8 @@ static int make_routes(struct cli_stress_cluster *cluster,
 
     bool any = false;
     for (size_t t = 0; t < ring->token_count; t++) {
-        size_t n =
-            cass_ring_replicas(ring, replication, ring->tokens[t].token, members, ring->node_count);
+        size_t n = driver_ring_replicas(ring, replication, ring->tokens[t].token, members,
+                                        ring->node_count);
         uint16_t *route = &cluster->routes[t * len];
         size_t kept = 0;
         for (size_t i = 0; i < n && kept < len; i++)
@@ -179,17 +179,17 @@ const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluste
 {
     if (cluster->route_len == 0)
         return NULL;
-    return &cluster->routes[cass_ring_find_token(&cluster->ring, token) * cluster->route_len];
+    return &cluster->routes[driver_ring_find_token(&cluster->ring, token) * cluster->route_len];
 }
 
 int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli_stress_options *o,
-                            struct cass_connection *contact, struct base_err *err)
+                            struct driver_connection *contact, struct base_err *err)
 {
-    struct cass_replication replication;
+    struct driver_replication replication;
     memset(cluster, 0, sizeof *cluster);
     base_arena_init(&cluster->arena);
 
-    int rc = cass_ring_load(&cluster->ring, &cluster->arena, contact, err);
+    int rc = driver_ring_load(&cluster->ring, &cluster->arena, contact, err);
     bool has_ring = rc == BASE_OK;
     if (rc == BASE_E_INVALID) { /* the system tables are missing or have an unexpected format */
         fprintf(stderr, "ringlet: cannot load the token ring: %s\n", base_err_text(err));
@@ -197,7 +197,7 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
         cluster->ring.node_count = 0;
     } else {
         BASE_TRY(rc);
-        BASE_TRY(cass_replication_load(&replication, &cluster->arena, contact, o->keyspace, err));
+        BASE_TRY(driver_replication_load(&replication, &cluster->arena, contact, o->keyspace, err));
     }
 
     size_t capacity = cluster->ring.node_count + o->node_count;

@@ -343,7 +343,7 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
         struct cql_error error;
         char text[256];
         BASE_TRY(cql_get_error(&w->arena, c->cql.version, message->body, &error, &w->err));
-        snprintf(text, sizeof text, "%s: %s: %.*s", s->name, cass_error_description(error.code),
+        snprintf(text, sizeof text, "%s: %s: %.*s", s->name, driver_error_description(error.code),
                  BASE_SLICE_ARG(error.message));
         cli_stress_count_errors(w, 1, text);
         reply->failed = true;
@@ -414,7 +414,7 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
  * connection but does not fail the worker. */
 static int flush_connection(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
-    int rc = cass_write(&c->cql, &w->err);
+    int rc = driver_write(&c->cql, &w->err);
     bool wants = rc == BASE_E_BUSY;
     if (rc != BASE_OK && !wants) {
         cli_stress_fail_connection(w, c);
@@ -430,7 +430,7 @@ static int flush_connection(struct cli_stress_worker *w, struct cli_stress_conne
  * does not fail the worker. */
 static int read_responses(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
-    int rc = cass_read(&c->cql, &w->err);
+    int rc = driver_read(&c->cql, &w->err);
     if (rc == BASE_E_BUSY)
         return BASE_OK;
     if (rc != BASE_OK) {
@@ -440,7 +440,7 @@ static int read_responses(struct cli_stress_worker *w, struct cli_stress_connect
     uint64_t now_ns = cli_now_ns();
     for (;;) {
         struct cql_message message;
-        enum cql_wire_step step = cass_next_message(&c->cql, &message, &w->err);
+        enum cql_wire_step step = driver_next_message(&c->cql, &message, &w->err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
         BASE_TRY(step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(w, c, &message, now_ns));

@@ -9,8 +9,8 @@
 #ifndef CLI_STRESS_WORKER_H
 #define CLI_STRESS_WORKER_H
 
-#include "features/driver/driver.h"
 #include "cli/stress/stress_private.h"
+#include "features/driver/driver.h"
 
 enum { CLI_STRESS_TIMEOUT_S = 12 }; /* request timeout, as in cassandra-stress's driver */
 #define CLI_STRESS_SECOND_NS 1000000000u
@@ -25,7 +25,7 @@ struct cli_stress_slot {
 };
 enum cli_stress_connection_state { CLI_STRESS_LOST, CLI_STRESS_READY, CLI_STRESS_OPEN };
 struct cli_stress_connection {
-    struct cass_connection cql;
+    struct driver_connection cql;
     struct cli_stress_slot *slots; /* indexed by stream id */
     int16_t free;                  /* first free slot, or -1 */
     unsigned slot_count, in_flight;

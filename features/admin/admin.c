@@ -7,10 +7,10 @@
  * of any table. Commands that query or wait for the cluster run outside that section and therefore
  * block nothing. */
 #include "features/admin/admin.h"
+#include "base/scoped.h"
 #include "features/admin/admin_private.h"
 #include "features/admin/commands.h"
 #include "features/admin/render/render.h"
-#include "base/scoped.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/service.h"

@@ -1,5 +1,5 @@
-/* The public API of features/admin/: the nodetool commands, metrics, the placement of replicas, and the
- * offline tools, which only the program links. */
+/* The public API of features/admin/: the nodetool commands, metrics, the placement of replicas, and
+ * the offline tools, which only the program links. */
 #ifndef FEATURES_ADMIN_ADMIN_H
 #define FEATURES_ADMIN_ADMIN_H
 

@@ -7,10 +7,10 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "features/admin/admin.h"
-#include "features/admin/admin_private.h"
 #include "base/scoped.h"
 #include "config.h"
+#include "features/admin/admin.h"
+#include "features/admin/admin_private.h"
 #include "lsm/lsm.h"
 #include "model/schema/database.h"
 #include "model/schema/schema.h"

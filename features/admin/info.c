@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "config.h"
 #include "features/admin/admin_private.h"
 #include "features/admin/monitor.h"
 #include "features/admin/render/render.h"
 #include "features/backup/backup.h"
-#include "config.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/client.h"

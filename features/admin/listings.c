@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/scoped.h"
 #include "features/admin/admin_private.h"
 #include "features/admin/render/render.h"
-#include "base/scoped.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"

@@ -5,10 +5,10 @@
  * different moments. */
 #include <stdio.h>
 
+#include "config.h"
 #include "features/admin/admin.h"
 #include "features/admin/admin_private.h"
 #include "features/admin/monitor.h"
-#include "config.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
 #include "model/schema/schema.h"

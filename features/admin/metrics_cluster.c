@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/scoped.h"
 #include "features/admin/admin_private.h"
 #include "features/auth/auth.h"
-#include "base/scoped.h"
 
 /* The exported latency histograms use every third bucket bound of `base_histogram`, so each bound
  * is 1.73 times the previous one. The bounds do not depend on the observed values, and end at

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
-#include "features/admin/render/render.h"
 #include "base/log.h"
+#include "features/admin/render/render.h"
 #include "node/os/host.h"
 
 #define INTERVAL_NS UINT64_C(1000000000)

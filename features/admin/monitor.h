@@ -21,7 +21,7 @@
 struct admini_database {
     struct base_uuid head_id;
     uint64_t observed_changes; /* the keyspace's `changes` when the registers were last read */
-    struct dbi_ticket holder;
+    struct model_db_ticket holder;
     uint64_t writer_count, sequence, state_version, history_version, turn_began_at, active_until;
     int64_t collection_due_s; /* since 1970; 0 if there is nothing to collect */
 

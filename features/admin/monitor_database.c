@@ -2,8 +2,8 @@
  * its own copy of the registers, which costs no message and covers writers of every kind. */
 #include <math.h>
 
-#include "features/admin/monitor.h"
 #include "base/scoped.h"
+#include "features/admin/monitor.h"
 #include "model/database/rows.h"
 #include "model/row/read.h"
 #include "replication/replication.h"
@@ -23,27 +23,27 @@ enum {
 
 struct head {
     struct base_uuid id;
-    int waiter_count;            /* from repl_keeper_count_waiters() */
-    struct dbi_state state, all; /* `all` has admitted the arrivals */
-    struct dbi_arrivals arrivals;
-    struct dbi_history history;
+    int waiter_count;                 /* from repl_leader_count_waiters() */
+    struct model_db_state state, all; /* `all` has admitted the arrivals */
+    struct model_db_arrivals arrivals;
+    struct model_db_history history;
 };
 
 static void count_waiters(void *ctx, struct repl *repl)
 {
     struct head *head = ctx;
     head->waiter_count =
-        repl_stage(repl) == REPL_MEMBER ? repl_keeper_count_waiters(repl, head->id) : -1;
+        repl_stage(repl) == REPL_MEMBER ? repl_leader_count_waiters(repl, head->id) : -1;
 }
 
 /* The caller has entered the store. */
 static int read_registers(struct node *node, const struct model_table *table, struct head *head)
 {
-    void *const registers[DB_SLOT_LOG] = {&head->state, &head->arrivals, &head->history};
+    void *const registers[MODEL_DB_SLOT_LOG] = {&head->state, &head->arrivals, &head->history};
     struct model_db_key keys[3];
     const struct model_range range = {
-        .lo = model_db_encode_key(table, DB_SLOT_STATE, MODEL_KEY_BEFORE, &keys[0]),
-        .hi = model_db_encode_key(table, DB_SLOT_HISTORY, MODEL_KEY_AFTER, &keys[1])};
+        .lo = model_db_encode_key(table, MODEL_DB_SLOT_STATE, MODEL_KEY_BEFORE, &keys[0]),
+        .hi = model_db_encode_key(table, MODEL_DB_SLOT_HISTORY, MODEL_KEY_AFTER, &keys[1])};
     struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table->id;
     cmd.pkey = model_db_encode_key(table, 0, 0, &keys[2]);
@@ -62,8 +62,9 @@ static int read_registers(struct node *node, const struct model_table *table, st
     int rc = source->ops->partition(source, &partition, NULL);
     while (rc == BASE_OK && partition.pkey.len &&
            (rc = source->ops->next(source, &item, NULL)) == BASE_OK && item.kind == MODEL_ITEM_ROW)
-        if (model_db_decode_row(table, item.ckey, item.row, &slot, &data) && slot < DB_SLOT_LOG)
-            rc = model_db_register_decode((enum db_slot)slot, data, registers[slot]);
+        if (model_db_decode_row(table, item.ckey, item.row, &slot, &data) &&
+            slot < MODEL_DB_SLOT_LOG)
+            rc = model_db_register_decode((enum model_db_slot)slot, data, registers[slot]);
     source->ops->close(source);
     return rc;
 }
@@ -73,10 +74,11 @@ static void observe(struct admini_monitor *m, struct head *head, struct admini_d
 {
     head->all = head->state;
     if (model_db_queues_agree(&head->state, &head->arrivals))
-        model_db_draft_state(&head->state, &head->arrivals, (struct dbi_ticket){0}, &head->all);
+        model_db_draft_state(&head->state, &head->arrivals, (struct model_db_ticket){0},
+                             &head->all);
 
     /* A lone writer keeps its ticket from one commit to the next. */
-    const struct dbi_state *state = &head->all;
+    const struct model_db_state *state = &head->all;
     if (!model_db_is_same_ticket(&db->holder, state->queue.tickets) ||
         db->sequence != state->tip.sequence)
         db->turn_began_at = m->next.number;
@@ -88,7 +90,7 @@ static void observe(struct admini_monitor *m, struct head *head, struct admini_d
     db->state_version = state->version;
 
     /* A step that has no time of its own is due as soon as the previous one has been recorded. */
-    const struct dbi_history *history = &head->history;
+    const struct model_db_history *history = &head->history;
     if (!model_db_is_deleting(history) && history->horizon >= state->tip.base.sequence)
         db->collection_due_s = 0;
     else if (!db->collection_due_s || db->history_version != history->version)

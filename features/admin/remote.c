@@ -83,7 +83,7 @@ static int send_command(struct job *job, const struct net_api_command *command,
                         struct base_buf *json, struct base_err *err)
 {
     const int rc = node_is_foreign(job->node)
-                       ? cass_send_command(job->session, job->relay, command, json, err)
+                       ? driver_send_command(job->session, job->relay, command, json, err)
                        : send_over_http(job, command, json, err);
     if (rc == BASE_E_INTERRUPTED)
         return base_err_set(err, rc, "interrupted; %s",

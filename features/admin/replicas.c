@@ -3,8 +3,8 @@
  * loop's thread. */
 #include <stdlib.h>
 
-#include "features/admin/admin.h"
 #include "base/consistency.h"
+#include "features/admin/admin.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"

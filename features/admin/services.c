@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/log.h"
+#include "base/scoped.h"
 #include "features/admin/admin_private.h"
 #include "features/admin/render/render.h"
 #include "features/auth/auth.h"
-#include "base/log.h"
-#include "base/scoped.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
 

@@ -5,8 +5,8 @@
  * measure are omitted. */
 #include <strings.h>
 
-#include "features/admin/admin_private.h"
 #include "base/container/arena_array.h"
+#include "features/admin/admin_private.h"
 #include "lsm/fence.h"
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"

@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
-#include "features/auth/auth.h"
 #include "base/json.h"
 #include "cql/ddl/describe.h"
+#include "features/auth/auth.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/parts.h"

@@ -2,9 +2,9 @@
 #ifndef FEATURES_AUTH_AUTH_H
 #define FEATURES_AUTH_AUTH_H
 
+#include "cql/wire/extensions.h"
 #include "features/auth/audit/audit.h"
 #include "features/auth/rights.h"
-#include "cql/wire/extensions.h"
 #include "node/query/statements.h"
 
 enum auth_login_method {

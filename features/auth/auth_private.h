@@ -3,9 +3,9 @@
 #ifndef FEATURES_AUTH_AUTH_PRIVATE_H
 #define FEATURES_AUTH_AUTH_PRIVATE_H
 
+#include "base/executor.h"
 #include "features/auth/auth.h"
 #include "features/auth/directory.h"
-#include "base/executor.h"
 #include "net/net.h"
 
 struct cql_context;

@@ -2,8 +2,8 @@
  * docs/decisions/0072 has the design. */
 #include <stdlib.h>
 
-#include "features/auth/auth_private.h"
 #include "cql/auth/requirements.h"
+#include "features/auth/auth_private.h"
 #include "node/query/statements.h"
 
 /* The grants of one role. */

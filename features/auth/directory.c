@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
+#include "features/auth/auth_private.h"
 #include "node/client.h"
 #include "node/core/parts.h"
 

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "features/auth/auth_private.h"
 #include "base/log.h"
+#include "features/auth/auth_private.h"
 
 enum { WINDOW_S = 10, LINES_MAX = 10, NAME_BYTES_MAX = 64 };
 enum { ESCAPED_SIZE = 4 * NAME_BYTES_MAX + sizeof "..." };

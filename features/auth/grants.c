@@ -14,10 +14,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
 #include "cql/auth/requirements.h"
+#include "features/auth/auth_private.h"
 #include "node/client.h"
 #include "node/query/statements.h"
 #include "replication/replication.h"

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "features/auth/auth_private.h"
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
 #include "cql/wire/wire.h"
+#include "features/auth/auth_private.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/query/statements.h"

@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "features/auth/auth_private.h"
 #include "base/checksum.h"
 #include "base/hex.h"
+#include "features/auth/auth_private.h"
 #include "node/cluster/service.h"
 
 /* Node state. */

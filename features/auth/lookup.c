@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
+#include "features/auth/auth_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

@@ -21,9 +21,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
+#include "features/auth/auth_private.h"
 
 /* The shortest interval of background reads, and the longest after an inconclusive one. */
 #define REFRESH_NS_MIN UINT64_C(250000000)

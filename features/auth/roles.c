@@ -13,10 +13,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
+#include "features/auth/auth_private.h"
 #include "node/client.h"
 #include "node/query/statements.h"
 

@@ -7,9 +7,9 @@
  *  1. An entry is compared with roles that were read after it, and with a schema that is at least
  *     as new as the entry. An object that is missing there has been dropped.
  *  2. An entry is removed only if it has not changed since it was read. */
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
+#include "features/auth/auth_private.h"
 #include "node/client.h"
 
 /* The statement waits for this many removals. The others are made in the background. */

@@ -1,9 +1,9 @@
 /* Notices that this node ignores permissions that other nodes enforce. Nodes do not exchange their
  * options, so the evidence is that system_auth holds grants. */
-#include "features/auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
+#include "features/auth/auth_private.h"
 #include "replication/replication.h"
 
 /* The first check waits for the write of the grant that added the columns for IDs. */

@@ -4,7 +4,8 @@
  *
  * A table is named KEYSPACE.TABLE, or TABLE in the session's keyspace. Each part may be in double
  * quotes. Without them it is tried as written and then in lower case. The functions return NOTFOUND
- * if there is no such table, INVALID if it captures no changes, and the errors of features/cdc/merge.h. */
+ * if there is no such table, INVALID if it captures no changes, and the errors of
+ * features/cdc/merge.h. */
 #ifndef FEATURES_CDC_CDC_H
 #define FEATURES_CDC_CDC_H
 

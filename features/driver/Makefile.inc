@@ -1,6 +1,6 @@
 # features/driver/: SQL over Apache Cassandra, and the driver
-noinst_LTLIBRARIES += libcassandra.la
-libcassandra_la_SOURCES = \
+noinst_LTLIBRARIES += libdriver.la
+libdriver_la_SOURCES = \
 	features/driver/assignments.c \
 	features/driver/backend.c \
 	features/driver/driver.h \

@@ -18,16 +18,16 @@ struct row_translator {
     struct base_arena *arena;
     int64_t now_s;
     bool has_row_marker;
-    struct cassi_list_ends *ends;
+    struct driveri_list_ends *ends;
     struct model_cells it; /* positioned after `cell` */
     struct model_cell cell;
-    int more;                       /* result of model_cells_next() for `cell` */
-    struct cassi_assignment *items; /* The assignments produced so far. */
+    int more;                         /* result of model_cells_next() for `cell` */
+    struct driveri_assignment *items; /* The assignments produced so far. */
     size_t count;
     struct base_err *err;
 };
 
-int32_t cassi_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s)
+int32_t driveri_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s)
 {
     int64_t left = expires_s - now_s;
     return !ttl || left >= ttl ? ttl : left > 1 ? (int32_t)left : 1;
@@ -47,16 +47,16 @@ static void advance_cell(struct row_translator *a)
 }
 
 /* Adds an assignment with the timestamp, TTL and value of the current cell. */
-static struct cassi_assignment *add_assignment(struct row_translator *a,
-                                               const struct model_column *column)
+static struct driveri_assignment *add_assignment(struct row_translator *a,
+                                                 const struct model_column *column)
 {
     const struct model_cell *cell = &a->cell;
-    struct cassi_assignment *out = &a->items[a->count++];
-    *out = (struct cassi_assignment){.column = column,
-                                     .ts = cell->ts,
-                                     .ttl = cassi_ttl_left(a->now_s, cell->ttl, cell->local_s),
-                                     .is_null = (cell->flags & MODEL_CELL_DEAD) != 0,
-                                     .value = cell->value};
+    struct driveri_assignment *out = &a->items[a->count++];
+    *out = (struct driveri_assignment){.column = column,
+                                       .ts = cell->ts,
+                                       .ttl = driveri_ttl_left(a->now_s, cell->ttl, cell->local_s),
+                                       .is_null = (cell->flags & MODEL_CELL_DEAD) != 0,
+                                       .value = cell->value};
     return out;
 }
 
@@ -64,11 +64,11 @@ static struct cassi_assignment *add_assignment(struct row_translator *a,
 
 static int assign_udt_field(struct row_translator *a, const struct model_column *column)
 {
-    struct cassi_assignment *out = add_assignment(a, column);
+    struct driveri_assignment *out = add_assignment(a, column);
     uint16_t field;
     if (!model_path_get_field(a->cell.path, &field) || field >= column->type->param_count)
         return base_err_set(a->err, BASE_E_STALE, "a type was altered concurrently");
-    out->assignment_kind = CASSI_ASSIGN_FIELD;
+    out->assignment_kind = DRIVERI_ASSIGN_FIELD;
     out->element = column->type->field_names[field];
     advance_cell(a);
     return BASE_OK;
@@ -77,10 +77,10 @@ static int assign_udt_field(struct row_translator *a, const struct model_column 
 /* Adds `c[key] = ?` for the current cell of a map. */
 static int assign_map_entry(struct row_translator *a, const struct model_column *column)
 {
-    struct cassi_assignment *out = add_assignment(a, column);
+    struct driveri_assignment *out = add_assignment(a, column);
     struct base_buf key;
     base_buf_init_in_arena(&key, a->arena, SIZE_MAX / 2);
-    out->assignment_kind = CASSI_ASSIGN_ENTRY;
+    out->assignment_kind = DRIVERI_ASSIGN_ENTRY;
     int rc = model_path_get(column->type, &a->cell, &key, &out->element, a->err);
     advance_cell(a);
     return rc;
@@ -133,12 +133,12 @@ static int classify_element(const struct row_translator *a, const struct model_c
 static int assign_list_index(struct row_translator *a, const struct model_column *column,
                              int64_t index)
 {
-    struct cassi_assignment *out = add_assignment(a, column);
+    struct driveri_assignment *out = add_assignment(a, column);
     uint8_t *bytes = base_arena_alloc(a->arena, 4);
     if (!bytes)
         return no_memory(a);
     base_put_be32(bytes, (uint32_t)index);
-    out->assignment_kind = CASSI_ASSIGN_ENTRY;
+    out->assignment_kind = DRIVERI_ASSIGN_ENTRY;
     out->element = base_slice(bytes, 4);
     advance_cell(a);
     return BASE_OK;
@@ -146,19 +146,19 @@ static int assign_list_index(struct row_translator *a, const struct model_column
 
 /* Returns true if the current cell can join `out`: it has the same column, timestamp, TTL and
  * liveness. */
-static bool continues_run(const struct row_translator *a, const struct cassi_assignment *out)
+static bool continues_run(const struct row_translator *a, const struct driveri_assignment *out)
 {
     return a->more > 0 && a->cell.column == out->column->id && a->cell.ts == out->ts &&
            ((a->cell.flags & MODEL_CELL_DEAD) != 0) ==
-               (out->assignment_kind == CASSI_ASSIGN_REMOVE) &&
-           cassi_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s) == out->ttl;
+               (out->assignment_kind == DRIVERI_ASSIGN_REMOVE) &&
+           driveri_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s) == out->ttl;
 }
 
 /* Consumes a run of elements that one assignment can add or remove. */
 static int assign_element_run(struct row_translator *a, const struct model_column *column,
-                              enum cassi_assignment_kind assignment_kind)
+                              enum driveri_assignment_kind assignment_kind)
 {
-    struct cassi_assignment *out = add_assignment(a, column);
+    struct driveri_assignment *out = add_assignment(a, column);
     struct model_cell_assembler collection;
     struct base_buf value;
     base_buf_init_in_arena(&value, a->arena, SIZE_MAX / 2);
@@ -184,7 +184,7 @@ static int assign_element_run(struct row_translator *a, const struct model_colum
         advance_cell(a);
     }
 
-    if (is_list && assignment_kind == CASSI_ASSIGN_APPEND)
+    if (is_list && assignment_kind == DRIVERI_ASSIGN_APPEND)
         a->ends->appended = high;
     else if (is_list)
         a->ends->prepended = low;
@@ -207,9 +207,9 @@ static int assign_list_element(struct row_translator *a, const struct model_colu
     case POSITION_INDEXED:
         return assign_list_index(a, column, ticks);
     case POSITION_APPENDED:
-        return assign_element_run(a, column, CASSI_ASSIGN_APPEND);
+        return assign_element_run(a, column, DRIVERI_ASSIGN_APPEND);
     case POSITION_PREPENDED:
-        return assign_element_run(a, column, CASSI_ASSIGN_PREPEND);
+        return assign_element_run(a, column, DRIVERI_ASSIGN_PREPEND);
     case POSITION_ALREADY_ADDED:
         if (!(a->cell.flags & MODEL_CELL_DEAD && a->cell.flags & MODEL_CELL_EXPIRING))
             break;
@@ -230,11 +230,13 @@ static int assign_element(struct row_translator *a, const struct model_column *c
     case MODEL_TYPE_LIST:
         return assign_list_element(a, column);
     case MODEL_TYPE_MAP:
-        return a->cell.flags & MODEL_CELL_DEAD ? assign_map_entry(a, column)
-                                               : assign_element_run(a, column, CASSI_ASSIGN_APPEND);
+        return a->cell.flags & MODEL_CELL_DEAD
+                   ? assign_map_entry(a, column)
+                   : assign_element_run(a, column, DRIVERI_ASSIGN_APPEND);
     case MODEL_TYPE_SET:
-        return assign_element_run(
-            a, column, a->cell.flags & MODEL_CELL_DEAD ? CASSI_ASSIGN_REMOVE : CASSI_ASSIGN_APPEND);
+        return assign_element_run(a, column,
+                                  a->cell.flags & MODEL_CELL_DEAD ? DRIVERI_ASSIGN_REMOVE
+                                                                  : DRIVERI_ASSIGN_APPEND);
     default:
         return assign_udt_field(a, column);
     }
@@ -262,7 +264,7 @@ static int note_list_element(struct row_translator *a, const struct model_column
 
 /* Consumes the run of live elements that have the timestamp and TTL of `out`, and makes them its
  * value. List elements keep their order, whatever their paths are. */
-static int collect_run(struct row_translator *a, struct cassi_assignment *out)
+static int collect_run(struct row_translator *a, struct driveri_assignment *out)
 {
     struct model_cell_assembler run;
     struct base_buf value;
@@ -286,13 +288,13 @@ static int replace_collection(struct row_translator *a, const struct model_colum
                               int64_t deleted_ts)
 {
     const enum model_type_kind kind = column->type->kind;
-    struct cassi_assignment *replacement = add_assignment(a, column);
+    struct driveri_assignment *replacement = add_assignment(a, column);
     replacement->ts = deleted_ts + (deleted_ts < INT64_MAX);
 
     if (a->cell.flags & MODEL_CELL_COMPLEX_DELETION)
         advance_cell(a);
     if (has_cell_of(a, column) && a->cell.ts == replacement->ts)
-        replacement->ttl = cassi_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
+        replacement->ttl = driveri_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
     BASE_TRY(collect_run(a, replacement));
 
     while (has_cell_of(a, column)) {
@@ -302,8 +304,8 @@ static int replace_collection(struct row_translator *a, const struct model_colum
         } else if (is_dead || kind == MODEL_TYPE_UDT) {
             BASE_TRY(assign_element(a, column));
         } else {
-            struct cassi_assignment *run = add_assignment(a, column);
-            run->assignment_kind = CASSI_ASSIGN_APPEND;
+            struct driveri_assignment *run = add_assignment(a, column);
+            run->assignment_kind = DRIVERI_ASSIGN_APPEND;
             BASE_TRY(collect_run(a, run));
         }
     }
@@ -313,7 +315,7 @@ static int replace_collection(struct row_translator *a, const struct model_colum
 /* Consumes a counter cell. The total of its counter context is the increment. */
 static int assign_counter(struct row_translator *a, const struct model_column *column)
 {
-    struct cassi_assignment *out = add_assignment(a, column);
+    struct driveri_assignment *out = add_assignment(a, column);
     int64_t total;
     uint8_t *bytes = base_arena_alloc(a->arena, 8);
     if (!bytes)
@@ -322,16 +324,16 @@ static int assign_counter(struct row_translator *a, const struct model_column *c
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed counter");
     if (!out->is_null)
         base_put_be64(bytes, (uint64_t)total);
-    out->assignment_kind = CASSI_ASSIGN_APPEND;
+    out->assignment_kind = DRIVERI_ASSIGN_APPEND;
     out->value = base_slice(bytes, 8);
     advance_cell(a);
     return BASE_OK;
 }
 
-int cassi_build_assignments(struct base_arena *arena, const struct model_table *table,
-                            const struct model_row *row, int64_t now_s,
-                            struct cassi_list_ends *ends, struct cassi_assignment **out,
-                            size_t *count, struct base_err *err)
+int driveri_build_assignments(struct base_arena *arena, const struct model_table *table,
+                              const struct model_row *row, int64_t now_s,
+                              struct driveri_list_ends *ends, struct driveri_assignment **out,
+                              size_t *count, struct base_err *err)
 {
     struct row_translator a = {.arena = arena,
                                .now_s = now_s,
@@ -374,39 +376,40 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
     return BASE_OK;
 }
 
-void cassi_put_assignment(struct cassi_statement *s, const struct cassi_assignment *a)
+void driveri_put_assignment(struct driveri_statement *s, const struct driveri_assignment *a)
 {
-    cassi_put_name(s, a->column->name);
-    if (a->assignment_kind == CASSI_ASSIGN_ENTRY) {
-        cassi_put_text(s, "[");
-        cassi_put_value(s, a->element, false);
-        cassi_put_text(s, "]");
-    } else if (a->assignment_kind == CASSI_ASSIGN_FIELD) {
-        cassi_put_text(s, ".");
-        cassi_put_name(s, a->element);
+    driveri_put_name(s, a->column->name);
+    if (a->assignment_kind == DRIVERI_ASSIGN_ENTRY) {
+        driveri_put_text(s, "[");
+        driveri_put_value(s, a->element, false);
+        driveri_put_text(s, "]");
+    } else if (a->assignment_kind == DRIVERI_ASSIGN_FIELD) {
+        driveri_put_text(s, ".");
+        driveri_put_name(s, a->element);
     }
 
-    cassi_put_text(s, " = ");
-    if (a->assignment_kind == CASSI_ASSIGN_APPEND || a->assignment_kind == CASSI_ASSIGN_REMOVE) {
-        cassi_put_name(s, a->column->name);
-        cassi_put_text(s, a->assignment_kind == CASSI_ASSIGN_APPEND ? " + " : " - ");
+    driveri_put_text(s, " = ");
+    if (a->assignment_kind == DRIVERI_ASSIGN_APPEND ||
+        a->assignment_kind == DRIVERI_ASSIGN_REMOVE) {
+        driveri_put_name(s, a->column->name);
+        driveri_put_text(s, a->assignment_kind == DRIVERI_ASSIGN_APPEND ? " + " : " - ");
     }
-    cassi_put_value(s, a->value, a->is_null);
-    if (a->assignment_kind == CASSI_ASSIGN_PREPEND) {
-        cassi_put_text(s, " + ");
-        cassi_put_name(s, a->column->name);
+    driveri_put_value(s, a->value, a->is_null);
+    if (a->assignment_kind == DRIVERI_ASSIGN_PREPEND) {
+        driveri_put_text(s, " + ");
+        driveri_put_name(s, a->column->name);
     }
 
     s->counts |= a->column->type->kind == MODEL_TYPE_COUNTER;
-    s->is_non_idempotent |= !cassi_assignment_is_idempotent(a);
+    s->is_non_idempotent |= !driveri_assignment_is_idempotent(a);
 }
 
 /* The server gives list elements new paths on every write. Even `l = [1]` yields [1, 1] when it is
  * applied twice with one timestamp, because its deletion covers only older elements. */
-bool cassi_assignment_is_idempotent(const struct cassi_assignment *a)
+bool driveri_assignment_is_idempotent(const struct driveri_assignment *a)
 {
     const struct model_type *type = a->column->type;
     if (type->kind == MODEL_TYPE_LIST && model_type_is_multicell(type))
-        return a->assignment_kind == CASSI_ASSIGN_VALUE && a->is_null;
+        return a->assignment_kind == DRIVERI_ASSIGN_VALUE && a->is_null;
     return type->kind != MODEL_TYPE_COUNTER;
 }

@@ -1,6 +1,6 @@
 /* Implements the session backend (node/backend/backend.h) for a foreign cluster. */
-#include "features/driver/driver_private.h"
 #include "cql/cql.h"
+#include "features/driver/driver_private.h"
 #include "node/backend/relay.h"
 #include "node/client.h"
 
@@ -8,7 +8,7 @@
 static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
 {
     (void)session, (void)err;
-    cassi_poll_events(node->foreign);
+    driveri_poll_events(node->foreign);
     return BASE_OK;
 }
 
@@ -65,21 +65,21 @@ static int change_schema(struct node *node, const struct model_change *change, s
 {
     struct base_buf text;
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     base_buf_init(&text, NODE_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
 
     int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
-        rc = cassi_run_ddl(node->foreign, NULL, &query, "", &arena, &reply, err);
+        rc = driveri_run_ddl(node->foreign, NULL, &query, "", &arena, &reply, err);
     if ((rc == BASE_E_SYNTAX || rc == BASE_E_INVALID) && creates_checks(change))
         rc = base_err_wrap(err, rc,
                            "the server refused a table with a CHECK (remove it for Cassandra 5, "
                            "and avoid length() and REGEXP for Cassandra 6)");
 
     if (rc == BASE_OK)
-        rc = cassi_refresh_after_ddl(node, NULL, err);
+        rc = driveri_refresh_after_ddl(node, NULL, err);
     base_arena_fini(&arena);
     base_buf_fini(&text);
     return rc;
@@ -88,35 +88,36 @@ static int change_schema(struct node *node, const struct model_change *change, s
 /* The operations that do not depend on whether requests are relayed. */
 #define SHARED_OPERATIONS                                                                          \
     .reads_ahead = 16, .evaluates_remotely = true, .wait = wait_ready, .check_table = check_table, \
-    .release_stream = node_pages_release_stream, .refresh_schema = cassi_refresh_schema,           \
-    .change = change_schema, .call_logs = cassi_call_logs,                                         \
-    .fetch_log_schema = cassi_fetch_log_schema, .query = cassi_query, .prepare = cassi_prepare,    \
-    .relay_statement = cassi_relay_statement, .request_sizes = cassi_request_sizes,                \
-    .discover_table = cassi_discover_table, .read_time = cassi_read_time
+    .release_stream = node_pages_release_stream, .refresh_schema = driveri_refresh_schema,         \
+    .change = change_schema, .call_logs = driveri_call_logs,                                       \
+    .fetch_log_schema = driveri_fetch_log_schema, .query = driveri_query,                          \
+    .prepare = driveri_prepare, .relay_statement = driveri_relay_statement,                        \
+    .request_sizes = driveri_request_sizes, .discover_table = driveri_discover_table,              \
+    .read_time = driveri_read_time
 
-const struct node_backend cassi_backend = {
+const struct node_backend driveri_backend = {
     SHARED_OPERATIONS,
-    .find_index = cassi_find_server_index,
-    .keys_ahead = CASSI_KEYS_AHEAD,
-    .check_available = cassi_check_available,
+    .find_index = driveri_find_server_index,
+    .keys_ahead = DRIVERI_KEYS_AHEAD,
+    .check_available = driveri_check_available,
     .availability_ttl_ns = 0, /* write_checks.c has its own cache */
-    .check_batch = cassi_check_batch,
-    .check_conditional = cassi_check_conditional,
-    .write = cassi_write,
-    .read = cassi_read,
-    .next = cassi_next,
-    .convert_page = cassi_convert_page,
-    .check_durability = cassi_check_durability,
+    .check_batch = driveri_check_batch,
+    .check_conditional = driveri_check_conditional,
+    .write = driveri_write,
+    .read = driveri_read,
+    .next = driveri_next,
+    .convert_page = driveri_convert_page,
+    .check_durability = driveri_check_durability,
 };
 
 /* For the nodes of a cluster that serves relayed requests. */
-const struct node_backend cassi_relayed_backend = {
+const struct node_backend driveri_relayed_backend = {
     SHARED_OPERATIONS,
     .check_available = node_relay_check_available,
     .availability_ttl_ns = UINT64_C(100000000),
     .write = node_relay_write,
     .transact = node_relay_transact,
     .read = node_relay_read,
-    .relay = cassi_relay,
-    .call_keeper = node_relay_call_keeper,
+    .relay = driveri_relay,
+    .call_leader = node_relay_call_leader,
 };

@@ -28,12 +28,12 @@ static int send_request(struct node_session *session, const char *text,
                                                 .values = values,
                                                 .value_count = value_count,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
-    struct cass_reply reply;
+    struct driver_reply reply;
 
-    struct cassi_client *f = node_session_node(session)->foreign;
-    cassi_poll_events(f); /* a feed may run for days without any other statement */
-    const int rc = cassi_run_on_schema_host(f, &query, session, arena, &reply, err);
-    cassi_note_response(f);
+    struct driveri_client *f = node_session_node(session)->foreign;
+    driveri_poll_events(f); /* a feed may run for days without any other statement */
+    const int rc = driveri_run_on_schema_host(f, &query, session, arena, &reply, err);
+    driveri_note_response(f);
 
     if (rc == BASE_E_SYNTAX)
         return base_err_set(err, BASE_E_INVALID,
@@ -106,8 +106,8 @@ static int relay_calls(struct node_session *session, struct node_log_call *calls
     return rc;
 }
 
-int cassi_call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
-                    struct base_err *err)
+int driveri_call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
+                      struct base_err *err)
 {
     for (size_t at = 0; at < count; at += NODE_RELAY_CALLS_MAX)
         BASE_TRY(relay_calls(session, calls + at,
@@ -134,8 +134,8 @@ static int fetch_schema(struct node_session *session, struct model_schema **out,
     return rc;
 }
 
-int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch, struct model_schema **out,
-                           struct base_err *err)
+int driveri_fetch_log_schema(struct node_session *session, uint64_t epoch,
+                             struct model_schema **out, struct base_err *err)
 {
     const struct node *node = node_session_node(session);
     const uint64_t end_ns = base_clock_mono(node->clock).ns + node->settings.metadata_timeout_ns;
@@ -155,14 +155,14 @@ int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch, struct 
 
 /* The slow-query log uses the same kind of request. */
 
-bool cassi_relay_statement(struct node_session *session, struct base_slice line, bool may_wait)
+bool driveri_relay_statement(struct node_session *session, struct base_slice line, bool may_wait)
 {
     const struct cql_value value = {CQL_VALUE_SET, line};
     struct base_arena arena;
     struct base_reader rows;
 
-    /* cassi_is_ringlet() reads the settings, for which most roles lack the permission. */
-    if (!may_wait || !(node_session_node(session)->backend->relay || cassi_is_ringlet(session)))
+    /* driveri_is_ringlet() reads the settings, for which most roles lack the permission. */
+    if (!may_wait || !(node_session_node(session)->backend->relay || driveri_is_ringlet(session)))
         return false;
 
     base_arena_init(&arena);

@@ -21,27 +21,27 @@ static int read_result(const struct cql_result_info *result, struct base_buf *js
     return base_err_explain(err, base_buf_put_slice(json, body), "store the result");
 }
 
-int cass_send_command(struct node_session *session, size_t relay,
-                      const struct net_api_command *command, struct base_buf *json,
-                      struct base_err *err)
+int driver_send_command(struct node_session *session, size_t relay,
+                        const struct net_api_command *command, struct base_buf *json,
+                        struct base_err *err)
 {
-    struct cassi_client *f = node_session_node(session)->foreign;
+    struct driveri_client *f = node_session_node(session)->foreign;
     const struct cql_value values[] = {{CQL_VALUE_SET, base_slice_str(command->name)},
                                        {CQL_VALUE_SET, command->arguments},
                                        {CQL_VALUE_SET, command->member}};
     const struct cql_query query = {
         .text = BASE_SLICE_LIT(NODE_RELAY_COMMAND),
         .options = {.values = values, .value_count = BASE_COUNT(values)}};
-    struct cassi_connection_spec wanted = {.route.first = (uint16_t)relay,
-                                           .only_first = true,
-                                           .session = session,
-                                           .wait_ms =
-                                               (int)net_api_get_timeout_ms(command->changes_state)};
+    struct driveri_connection_spec wanted = {
+        .route.first = (uint16_t)relay,
+        .only_first = true,
+        .session = session,
+        .wait_ms = (int)net_api_get_timeout_ms(command->changes_state)};
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
 
     base_arena_init(&arena);
-    int rc = cassi_run_unprepared(f, &wanted, &query, "", &arena, &reply, err);
+    int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, err);
     if (rc == BASE_OK)
         rc = read_result(&reply.result, json, err);
     else if (rc == BASE_E_CLOSED)

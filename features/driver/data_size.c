@@ -76,7 +76,7 @@ static size_t measure_cells(const struct model_table *table, struct base_slice e
     return size;
 }
 
-size_t cassi_data_size(const struct model_schema *schema, const struct model_mutation *m)
+size_t driveri_data_size(const struct model_schema *schema, const struct model_mutation *m)
 {
     const struct model_table *table = model_schema_table_by_id(schema, m->table_id);
     struct base_reader ranges = m->ranges, rows = m->rows;

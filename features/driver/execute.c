@@ -4,7 +4,7 @@
  *  1. Every generated statement is prepared, and its id is cached for all connections. A server
  *     that replies UNPREPARED has executed nothing, so the statement is prepared and sent again.
  *  2. A connection is closed after a transport error, and no further response is expected on it.
- *  3. Server errors are retried as cass_retry() specifies, on a node that is up.
+ *  3. Server errors are retried as driver_retry() specifies, on a node that is up.
  *     Retrying after a broken connection is up to the sender of the statement. */
 #include <stdlib.h>
 #include <unistd.h>
@@ -19,7 +19,7 @@
 #define CLOCK_WAITS_MAX 50 /* 10 ms; timestamps further ahead of the clock are not waited for */
 
 /* An entry in the cache of prepared statements. */
-struct cassi_prepared {
+struct driveri_prepared {
     struct base_hash_entry by_text;
     uint8_t id[64], metadata_id[64];
     size_t id_len, metadata_len;
@@ -27,7 +27,7 @@ struct cassi_prepared {
     char text[];
 };
 
-int cassi_write_outcome(int rc, bool lost, struct base_err *err)
+int driveri_write_outcome(int rc, bool lost, struct base_err *err)
 {
     bool no_response = rc == BASE_E_CLOSED || rc == BASE_E_INTERRUPTED || rc == BASE_E_TIMEOUT;
     return no_response || (lost && rc == BASE_E_UNAVAILABLE)
@@ -36,7 +36,7 @@ int cassi_write_outcome(int rc, bool lost, struct base_err *err)
 }
 
 /* Marks the connection as broken if a driver call on it failed. Returns `rc`. */
-static int mark_broken_on_error(struct cassi_pooled *conn, int rc)
+static int mark_broken_on_error(struct driveri_pooled *conn, int rc)
 {
     conn->is_broken |= rc != BASE_OK;
     return rc;
@@ -44,33 +44,33 @@ static int mark_broken_on_error(struct cassi_pooled *conn, int rc)
 
 /* Ends a request: releases the connection, marks the node as suspected down after a transport
  * error, and returns the result for the caller. `reply` is used only if `rc` is BASE_OK. */
-static int end_request(struct cassi_client *f, struct cassi_pooled *conn, int rc,
-                       const struct cass_reply *reply, struct base_err *err)
+static int end_request(struct driveri_client *f, struct driveri_pooled *conn, int rc,
+                       const struct driver_reply *reply, struct base_err *err)
 {
     bool is_host_lost =
         conn->is_broken && (rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_TIMEOUT);
     size_t host = conn->host;
     conn->has_request_in_flight = false;
     if (conn->is_broken)
-        cass_close(&conn->c);
-    cassi_connection_release(f, conn);
+        driver_close(&conn->c);
+    driveri_connection_release(f, conn);
     if (is_host_lost)
-        cassi_connection_suspect_host(f, host);
+        driveri_connection_suspect_host(f, host);
     if (rc == BASE_E_IO)
         return base_err_wrap(err, BASE_E_CLOSED, "connection lost");
-    return rc == BASE_OK && reply->is_error ? cass_translate_error(&reply->error, err) : rc;
+    return rc == BASE_OK && reply->is_error ? driver_translate_error(&reply->error, err) : rc;
 }
 
 /* Prepared statements. */
 
 /* Looks up a prepared statement. Copies it to *out, because another thread may clear the cache. */
-static bool find_prepared(struct cassi_client *f, struct base_slice text,
-                          struct cassi_prepared *out)
+static bool find_prepared(struct driveri_client *f, struct base_slice text,
+                          struct driveri_prepared *out)
 {
     const uint64_t hash = base_checksum(text.data, text.len);
     bool found = false;
     pthread_mutex_lock(&f->pool.mutex);
-    BASE_HASH_FOREACH_MATCH (const struct cassi_prepared, p, &f->prepared, hash, by_text) {
+    BASE_HASH_FOREACH_MATCH (const struct driveri_prepared, p, &f->prepared, hash, by_text) {
         if ((found = base_slice_equal(base_slice(p->text, p->text_len), text))) {
             *out = *p;
             break;
@@ -81,16 +81,16 @@ static bool find_prepared(struct cassi_client *f, struct base_slice text,
 }
 
 /* Empties the cache. The caller must hold the mutex of the pool. */
-static void free_prepared_entries(struct cassi_client *f)
+static void free_prepared_entries(struct driveri_client *f)
 {
-    BASE_HASH_FOREACH (struct cassi_prepared, p, &f->prepared, by_text) {
+    BASE_HASH_FOREACH (struct driveri_prepared, p, &f->prepared, by_text) {
         base_hash_remove(&f->prepared, &p->by_text);
         free(p);
     }
     base_hash_fini(&f->prepared);
 }
 
-void cassi_clear_prepared_cache(struct cassi_client *f)
+void driveri_clear_prepared_cache(struct driveri_client *f)
 {
     pthread_mutex_lock(&f->pool.mutex);
     free_prepared_entries(f);
@@ -99,8 +99,8 @@ void cassi_clear_prepared_cache(struct cassi_client *f)
 
 /* Caches the ids that the server returned for `text`, and copies the entry to *out. A full cache is
  * emptied first. */
-static int cache_prepared(struct cassi_client *f, struct base_slice text,
-                          const struct cql_prepared_info *info, struct cassi_prepared *out,
+static int cache_prepared(struct driveri_client *f, struct base_slice text,
+                          const struct cql_prepared_info *info, struct driveri_prepared *out,
                           struct base_err *err)
 {
     struct base_slice metadata = info->result_metadata_id;
@@ -108,10 +108,10 @@ static int cache_prepared(struct cassi_client *f, struct base_slice text,
         return base_err_set(err, BASE_E_INVALID,
                             "the server returned a prepared statement id that is too long");
 
-    struct cassi_prepared *p = calloc(1, sizeof *p + text.len);
+    struct driveri_prepared *p = calloc(1, sizeof *p + text.len);
     if (!p)
         return base_err_no_memory(err, "prepared statement");
-    *p = (struct cassi_prepared){
+    *p = (struct driveri_prepared){
         .id_len = info->id.len, .metadata_len = metadata.len, .text_len = text.len};
     memcpy(p->id, info->id.data, info->id.len);
     if (metadata.len)
@@ -127,22 +127,22 @@ static int cache_prepared(struct cassi_client *f, struct base_slice text,
     return BASE_OK;
 }
 
-static int prepare(struct cassi_client *f, struct cassi_pooled *conn, struct base_slice text,
-                   struct cassi_prepared *out, struct base_err *err)
+static int prepare(struct driveri_client *f, struct driveri_pooled *conn, struct base_slice text,
+                   struct driveri_prepared *out, struct base_err *err)
 {
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     base_arena_init(&arena);
-    int rc = mark_broken_on_error(conn, cass_prepare(&conn->c, &arena, text, &reply, err));
+    int rc = mark_broken_on_error(conn, driver_prepare(&conn->c, &arena, text, &reply, err));
     if (rc == BASE_OK)
-        rc = reply.is_error ? cass_translate_error(&reply.error, err)
+        rc = reply.is_error ? driver_translate_error(&reply.error, err)
                             : cache_prepared(f, text, &reply.result.prepared, out, err);
     base_arena_fini(&arena);
     return rc;
 }
 
-struct cql_value *cassi_convert_values(const struct cassi_statement *s,
-                                       struct cql_value *inline_values, size_t inline_capacity)
+struct cql_value *driveri_convert_values(const struct driveri_statement *s,
+                                         struct cql_value *inline_values, size_t inline_capacity)
 {
     struct cql_value *values =
         s->count <= inline_capacity ? inline_values : malloc(s->count * sizeof *values);
@@ -156,12 +156,12 @@ struct cql_value *cassi_convert_values(const struct cassi_statement *s,
 
 /* Sends EXECUTE on `conn` without waiting for the response. Prepares the statement first if it is
  * not cached or `reprepare` is set. */
-static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
-                              const struct cassi_statement *s,
-                              const struct cassi_request_options *options, bool reprepare,
+static int send_on_connection(struct driveri_client *f, struct driveri_pooled *conn,
+                              const struct driveri_statement *s,
+                              const struct driveri_request_options *options, bool reprepare,
                               struct base_err *err)
 {
-    struct cassi_prepared prepared;
+    struct driveri_prepared prepared;
     struct cql_value inline_values[32];
     struct base_slice text = base_buf_view(&s->text);
     if (s->is_relayed)
@@ -169,7 +169,7 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
     else if (reprepare || !find_prepared(f, text, &prepared))
         BASE_TRY(prepare(f, conn, text, &prepared, err));
 
-    struct cql_value *values = cassi_convert_values(s, inline_values, BASE_COUNT(inline_values));
+    struct cql_value *values = driveri_convert_values(s, inline_values, BASE_COUNT(inline_values));
     if (!values)
         return base_err_no_memory(err, "statement");
 
@@ -190,8 +190,8 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
 
     const struct cql_query query = {BASE_SLICE_LIT(NODE_RELAY_REQUEST), execute.options};
     int rc =
-        mark_broken_on_error(conn, s->is_relayed ? cass_query_begin(&conn->c, &query, err)
-                                                 : cass_execute_begin(&conn->c, &execute, err));
+        mark_broken_on_error(conn, s->is_relayed ? driver_query_begin(&conn->c, &query, err)
+                                                 : driver_execute_begin(&conn->c, &execute, err));
     conn->has_request_in_flight = rc == BASE_OK;
     if (values != inline_values)
         free(values);
@@ -200,12 +200,13 @@ static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
 
 /* Returns connection requirements that route the statement by its token, and keep it in the local
  * data center if the consistency level is a local one. */
-static struct cassi_connection_spec
-make_connection_spec(const struct cassi_statement *s, const struct cassi_request_options *options)
+static struct driveri_connection_spec
+make_connection_spec(const struct driveri_statement *s,
+                     const struct driveri_request_options *options)
 {
     const int consistency = options->consistency;
     const size_t preferred = options->coordinator ? *options->coordinator : 0;
-    return (struct cassi_connection_spec){
+    return (struct driveri_connection_spec){
         .route = {.has_first = preferred > 0,
                   .first = (uint16_t)(preferred - 1),
                   .keyspace = s->keyspace,
@@ -218,17 +219,17 @@ make_connection_spec(const struct cassi_statement *s, const struct cassi_request
         .wait_ms = options->wait_ms};
 }
 
-int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
-               const struct cassi_request_options *options, struct cassi_pooled **out,
-               struct base_err *err)
+int driveri_send(struct driveri_client *f, const struct driveri_statement *s,
+                 const struct driveri_request_options *options, struct driveri_pooled **out,
+                 struct base_err *err)
 {
     int rc = BASE_E_CLOSED;
     *out = NULL;
     /* A request that was not sent completely was not executed, so it is safe to retry. */
-    for (size_t tries = 0; rc == BASE_E_CLOSED && tries < CASS_TRIES_MAX; tries++) {
-        struct cassi_connection_spec wanted = make_connection_spec(s, options);
-        struct cassi_pooled *conn;
-        BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
+    for (size_t tries = 0; rc == BASE_E_CLOSED && tries < DRIVER_TRIES_MAX; tries++) {
+        struct driveri_connection_spec wanted = make_connection_spec(s, options);
+        struct driveri_pooled *conn;
+        BASE_TRY(driveri_connection_take(f, &wanted, &conn, err));
         rc = send_on_connection(f, conn, s, options, false, err);
         if (rc == BASE_OK)
             *out = conn;
@@ -240,14 +241,14 @@ int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
 
 /* Sends the statement to another node that is up and has not been tried. Returns the connection, or
  * NULL if that fails. */
-static struct cassi_pooled *send_to_next_host(struct cassi_client *f,
-                                              const struct cassi_statement *s,
-                                              const struct cassi_request_options *options,
-                                              struct cassi_connection_spec *wanted)
+static struct driveri_pooled *send_to_next_host(struct driveri_client *f,
+                                                const struct driveri_statement *s,
+                                                const struct driveri_request_options *options,
+                                                struct driveri_connection_spec *wanted)
 {
-    struct cassi_pooled *conn;
+    struct driveri_pooled *conn;
     wanted->only_up = true;
-    if (cassi_connection_take(f, wanted, &conn, NULL) != BASE_OK)
+    if (driveri_connection_take(f, wanted, &conn, NULL) != BASE_OK)
         return NULL;
     int rc = send_on_connection(f, conn, s, options, false, NULL);
     if (rc == BASE_OK)
@@ -257,26 +258,26 @@ static struct cassi_pooled *send_to_next_host(struct cassi_client *f,
 }
 
 /* Returns true if the node does not respond to a trivial query on another connection in time. */
-static bool is_hung(struct cassi_client *f, size_t host,
-                    const struct cassi_request_options *options)
+static bool is_hung(struct driveri_client *f, size_t host,
+                    const struct driveri_request_options *options)
 {
     const struct cql_query query = {.text = BASE_SLICE_LIT("SELECT key FROM system.local"),
                                     .options.consistency = BASE_CL_ONE};
-    struct cassi_connection_spec wanted = {
+    struct driveri_connection_spec wanted = {
         .route.first = (uint16_t)host, .only_first = true, .session = options->session};
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
 
     /* Giving up early is useful only if another node can repeat the request. */
     pthread_mutex_lock(&f->pool.mutex);
-    const bool can_fail_over = !options->once && cassi_has_other_live_host(f, host);
+    const bool can_fail_over = !options->once && driveri_has_other_live_host(f, host);
     pthread_mutex_unlock(&f->pool.mutex);
 
     wanted.timeout_ms =
-        can_fail_over ? 2 * (int)f->location->speculative_ms : cassi_get_default_timeout_ms(f);
+        can_fail_over ? 2 * (int)f->location->speculative_ms : driveri_get_default_timeout_ms(f);
 
     base_arena_init(&arena);
-    const int rc = cassi_run_unprepared(f, &wanted, &query, "", &arena, &reply, NULL);
+    const int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, NULL);
     base_arena_fini(&arena);
     return rc == BASE_E_TIMEOUT && !reply.is_error;
 }
@@ -284,17 +285,17 @@ static bool is_hung(struct cassi_client *f, size_t host,
 /* Waits until a response begins to arrive or little of the timeout is left. Returns CLOSED if the
  * node hangs meanwhile. A request that may wait for rivals, or that a second node must not execute
  * needlessly, thus fails over about as soon as a read does. */
-static int watch_node(struct cassi_client *f, struct cassi_pooled *conn,
-                      const struct cassi_request_options *options, struct base_err *err)
+static int watch_node(struct driveri_client *f, struct driveri_pooled *conn,
+                      const struct driveri_request_options *options, struct base_err *err)
 {
-    struct cass_connection *c = &conn->c;
+    struct driver_connection *c = &conn->c;
     const int step_ms = (int)f->location->speculative_ms;
     size_t first;
 
     while (step_ms && step_ms < c->config.request_timeout_ms &&
-           cass_wait(&c, 1, step_ms, &first, NULL) == BASE_E_TIMEOUT) {
+           driver_wait(&c, 1, step_ms, &first, NULL) == BASE_E_TIMEOUT) {
         c->config.request_timeout_ms -= step_ms;
-        if (is_hung(f, conn->host, options) && cass_wait(&c, 1, 1, &first, NULL) != BASE_OK)
+        if (is_hung(f, conn->host, options) && driver_wait(&c, 1, 1, &first, NULL) != BASE_OK)
             return base_err_set(err, BASE_E_CLOSED, "%s does not respond", conn->name);
     }
     return BASE_OK;
@@ -302,42 +303,43 @@ static int watch_node(struct cassi_client *f, struct cassi_pooled *conn,
 
 /* Waits for the response. A read that takes longer than speculative_ms is also sent to a second
  * node (speculative execution). The first response is used, and *conn is set to its connection. */
-static int await_response(struct cassi_client *f, struct cassi_pooled **conn,
-                          const struct cassi_statement *s,
-                          const struct cassi_request_options *options,
-                          struct cassi_connection_spec *wanted, struct base_arena *arena,
-                          struct cass_reply *reply, struct base_err *err)
+static int await_response(struct driveri_client *f, struct driveri_pooled **conn,
+                          const struct driveri_statement *s,
+                          const struct driveri_request_options *options,
+                          struct driveri_connection_spec *wanted, struct base_arena *arena,
+                          struct driver_reply *reply, struct base_err *err)
 {
-    struct cassi_pooled *both[2] = {*conn, NULL};
+    struct driveri_pooled *both[2] = {*conn, NULL};
     const bool is_read = options->page_size > 0;
     size_t first = 0;
 
     if (is_read && f->location->speculative_ms &&
         (int)f->location->speculative_ms <= both[0]->c.config.request_timeout_ms &&
-        cass_wait((struct cass_connection *[]){&both[0]->c}, 1, (int)f->location->speculative_ms,
-                  &first, NULL) == BASE_E_TIMEOUT &&
+        driver_wait((struct driver_connection *[]){&both[0]->c}, 1,
+                    (int)f->location->speculative_ms, &first, NULL) == BASE_E_TIMEOUT &&
         (both[1] = send_to_next_host(f, s, options, wanted)) != NULL) {
-        struct cass_connection *cql[2] = {&both[0]->c, &both[1]->c};
-        int rc = cass_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
+        struct driver_connection *cql[2] = {&both[0]->c, &both[1]->c};
+        int rc = driver_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
         size_t host = both[0]->host;
         *conn = both[first];
-        cassi_connection_release(f, both[!first]); /* closes it: its request is in flight */
+        driveri_connection_release(f, both[!first]); /* closes it: its request is in flight */
         if (first == 1)
-            cassi_connection_suspect_host(f, host);
+            driveri_connection_suspect_host(f, host);
         if (rc != BASE_OK)
             return mark_broken_on_error(*conn, rc);
     }
 
     if (s->is_relayed && !is_read)
         BASE_TRY(mark_broken_on_error(*conn, watch_node(f, *conn, options, err)));
-    return mark_broken_on_error(*conn, cass_execute_end(&(*conn)->c, arena, reply, err));
+    return mark_broken_on_error(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
 }
 
-int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
-                  const struct cassi_statement *s, const struct cassi_request_options *options,
-                  struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
+int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
+                    const struct driveri_statement *s,
+                    const struct driveri_request_options *options, struct base_arena *arena,
+                    struct driver_reply *reply, struct base_err *err)
 {
-    struct cassi_connection_spec wanted = make_connection_spec(s, options);
+    struct driveri_connection_spec wanted = make_connection_spec(s, options);
     wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
 
     for (unsigned retries = 0, unprepared = 0;; retries++) {
@@ -345,19 +347,21 @@ int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
         if (BASE_LIKELY(rc != BASE_OK || !reply->is_error)) {
             if (options->coordinator)
                 *options->coordinator = rc == BASE_OK ? 1 + conn->host : 0;
-            cassi_note_response(f);
+            driveri_note_response(f);
             return end_request(f, conn, rc, reply, err);
         }
 
         /* A statement that the node has forgotten is prepared again, which does not count as a
          * retry. */
-        bool reprepare = reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < CASS_TRIES_MAX;
-        enum cass_retry next =
-            reprepare ? CASS_RETRY_SAME
-                      : cass_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
-        struct cassi_pooled *other =
-            next == CASS_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
-        if (next == CASS_RETRY_NONE || (next == CASS_RETRY_NEXT && !other))
+        bool reprepare =
+            reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < DRIVER_TRIES_MAX;
+        enum driver_retry next =
+            reprepare
+                ? DRIVER_RETRY_SAME
+                : driver_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
+        struct driveri_pooled *other =
+            next == DRIVER_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
+        if (next == DRIVER_RETRY_NONE || (next == DRIVER_RETRY_NEXT && !other))
             return end_request(f, conn, rc, reply, err);
 
         if (other) {
@@ -373,8 +377,8 @@ int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
 /* Batches. */
 
 /* Builds the entries of a BATCH request in `arena`, preparing statements on `conn` as needed. */
-static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn,
-                               struct base_arena *arena, const struct cassi_statement *statements,
+static int build_batch_entries(struct driveri_client *f, struct driveri_pooled *conn,
+                               struct base_arena *arena, const struct driveri_statement *statements,
                                size_t count, struct cql_batch_statement **out, struct base_err *err)
 {
     struct cql_batch_statement *items = base_arena_zalloc(arena, count * sizeof *items);
@@ -383,9 +387,9 @@ static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn
         return base_err_no_memory(err, "batch");
 
     for (size_t i = 0; i < count; i++) {
-        const struct cassi_statement *s = &statements[i];
+        const struct driveri_statement *s = &statements[i];
         struct base_slice text = base_buf_view(&s->text);
-        struct cassi_prepared prepared;
+        struct driveri_prepared prepared;
         if (!find_prepared(f, text, &prepared))
             BASE_TRY(prepare(f, conn, text, &prepared, err));
 
@@ -393,13 +397,13 @@ static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn
         if (!values ||
             base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
             return base_err_no_memory(err, "batch");
-        items[i].values = cassi_convert_values(s, values, s->count);
+        items[i].values = driveri_convert_values(s, values, s->count);
         items[i].value_count = s->count;
     }
     return BASE_OK;
 }
 
-bool cassi_has_non_idempotent(const struct cassi_statement *statements, size_t count)
+bool driveri_has_non_idempotent(const struct driveri_statement *statements, size_t count)
 {
     bool once = false;
     for (size_t i = 0; i < count; i++)
@@ -407,8 +411,8 @@ bool cassi_has_non_idempotent(const struct cassi_statement *statements, size_t c
     return once;
 }
 
-int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena,
-                        struct base_err *err)
+int driveri_check_applied(const struct driver_reply *reply, struct base_arena *arena,
+                          struct base_err *err)
 {
     const size_t count = reply->result.column_count;
     struct base_reader rows = base_reader(reply->result.rows);
@@ -424,14 +428,14 @@ int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena
 
 /* Sends each group of statements as a batch of its own, without waiting between them. Sets *reply
  * to the first error, or else to the last result. */
-static int send_groups(struct cassi_pooled *conn, struct base_arena *arena,
-                       const struct cassi_statement *statements,
-                       const struct cql_batch_request *all, struct cass_reply *reply,
+static int send_groups(struct driveri_pooled *conn, struct base_arena *arena,
+                       const struct driveri_statement *statements,
+                       const struct cql_batch_request *all, struct driver_reply *reply,
                        struct base_err *err)
 {
     size_t count = statements[all->statement_count - 1].group - statements->group + 1;
     struct cql_batch_request *batches = base_arena_alloc(arena, count * sizeof *batches);
-    struct cass_reply *replies = base_arena_alloc(arena, count * sizeof *replies);
+    struct driver_reply *replies = base_arena_alloc(arena, count * sizeof *replies);
     if (!batches || !replies)
         return base_err_no_memory(err, "batch");
 
@@ -442,7 +446,7 @@ static int send_groups(struct cassi_pooled *conn, struct base_arena *arena,
         batches[count - 1].statement_count++;
     }
 
-    BASE_TRY(cass_batches(&conn->c, arena, batches, count, replies, err));
+    BASE_TRY(driver_batches(&conn->c, arena, batches, count, replies, err));
     for (size_t i = 0; i < count && !reply->is_error; i++)
         *reply = replies[i];
     return BASE_OK;
@@ -450,22 +454,22 @@ static int send_groups(struct cassi_pooled *conn, struct base_arena *arena,
 
 /* The outcome of one attempt to send a batch. */
 struct batch_attempt {
-    enum cass_retry next; /* Whether and where to retry after a server error. */
+    enum driver_retry next; /* Whether and where to retry after a server error. */
     bool was_sent, is_unprepared;
 };
 
-static int send_batch(struct cassi_client *f, struct cassi_connection_spec *wanted,
-                      const struct cassi_statement *statements, size_t count, bool logged,
-                      const struct cassi_request_options *options, unsigned retries,
+static int send_batch(struct driveri_client *f, struct driveri_connection_spec *wanted,
+                      const struct driveri_statement *statements, size_t count, bool logged,
+                      const struct driveri_request_options *options, unsigned retries,
                       struct batch_attempt *end, struct base_err *err)
 {
     struct base_arena arena;
-    struct cassi_pooled *conn;
-    struct cass_reply reply = {0};
+    struct driveri_pooled *conn;
+    struct driver_reply reply = {0};
     struct cql_batch_statement *items;
     *end = (struct batch_attempt){0};
 
-    BASE_TRY(cassi_connection_take(f, wanted, &conn, err));
+    BASE_TRY(driveri_connection_take(f, wanted, &conn, err));
     base_arena_init(&arena);
     int rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
     if (rc == BASE_OK) {
@@ -482,7 +486,7 @@ static int send_batch(struct cassi_client *f, struct cassi_connection_spec *want
         };
         end->was_sent = true;
         if (logged)
-            rc = cass_batch(&conn->c, &arena, &batch, &reply, err);
+            rc = driver_batch(&conn->c, &arena, &batch, &reply, err);
         else
             rc = send_groups(conn, &arena, statements, &batch, &reply, err);
         mark_broken_on_error(conn, rc);
@@ -490,27 +494,28 @@ static int send_batch(struct cassi_client *f, struct cassi_connection_spec *want
 
     if (rc == BASE_OK && reply.is_error) {
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
-        end->next = cass_retry(
-            &reply.error, !options->once && !cassi_has_non_idempotent(statements, count), retries);
+        end->next =
+            driver_retry(&reply.error,
+                         !options->once && !driveri_has_non_idempotent(statements, count), retries);
     }
 
     rc = end_request(f, conn, rc, &reply, err);
     if (rc == BASE_OK && options->once)
-        rc = cassi_check_applied(&reply, &arena, err);
+        rc = driveri_check_applied(&reply, &arena, err);
     base_arena_fini(&arena);
     return rc;
 }
 
-int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *statements,
-                        size_t count, bool logged, const struct cassi_request_options *options,
-                        struct base_err *err)
+int driveri_execute_batch(struct driveri_client *f, const struct driveri_statement *statements,
+                          size_t count, bool logged, const struct driveri_request_options *options,
+                          struct base_err *err)
 {
-    struct cassi_connection_spec wanted = make_connection_spec(statements, options);
-    const bool once = options->once || cassi_has_non_idempotent(statements, count);
+    struct driveri_connection_spec wanted = make_connection_spec(statements, options);
+    const bool once = options->once || driveri_has_non_idempotent(statements, count);
     int rc = BASE_E_CLOSED;
     bool again = true, lost = false;
 
-    for (unsigned tries = 0; again && tries < CASS_TRIES_MAX; tries++) {
+    for (unsigned tries = 0; again && tries < DRIVER_TRIES_MAX; tries++) {
         struct base_err last = {0};
         struct batch_attempt end;
         int attempt_rc =
@@ -522,21 +527,21 @@ int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *st
         base_err_copy(err, &last);
         lost |= end.was_sent && rc == BASE_E_CLOSED;
         again = (rc == BASE_E_CLOSED && !(lost && once)) || end.is_unprepared ||
-                end.next != CASS_RETRY_NONE;
+                end.next != DRIVER_RETRY_NONE;
 
         if (end.is_unprepared)
-            cassi_clear_prepared_cache(f);
-        wanted.only_up = end.next == CASS_RETRY_NEXT;
+            driveri_clear_prepared_cache(f);
+        wanted.only_up = end.next == DRIVER_RETRY_NEXT;
         if (!wanted.only_up) /* a node whose connection broke is no longer marked up */
             wanted.route.tried_count = 0;
     }
 
-    return cassi_write_outcome(rc, lost, err);
+    return driveri_write_outcome(rc, lost, err);
 }
 
 /* Lightweight transactions. */
 
-void cassi_await_clock(const struct node *node)
+void driveri_await_clock(const struct node *node)
 {
     int64_t last_ms = atomic_load(&node->shared_state->last_us) / 1000;
     for (int i = 0; i < CLOCK_WAITS_MAX && node_wall_us() / 1000 <= last_ms; i++)
@@ -545,45 +550,46 @@ void cassi_await_clock(const struct node *node)
 
 /* Executes USE unless `keyspace` is empty or is already the connection's keyspace. */
 
-static int use_keyspace(struct cassi_pooled *conn, const char *keyspace, struct base_err *err)
+static int use_keyspace(struct driveri_pooled *conn, const char *keyspace, struct base_err *err)
 {
-    struct cassi_statement s;
-    struct cass_reply reply;
+    struct driveri_statement s;
+    struct driver_reply reply;
     struct base_arena arena;
     if (!keyspace[0] || strcmp(conn->keyspace, keyspace) == 0)
         return BASE_OK;
 
-    cassi_statement_init(&s);
+    driveri_statement_init(&s);
     base_arena_init(&arena);
-    cassi_put_text(&s, "USE ");
-    cassi_put_name(&s, base_slice_str(keyspace));
+    driveri_put_text(&s, "USE ");
+    driveri_put_name(&s, base_slice_str(keyspace));
     const struct cql_query query = {.text = base_buf_view(&s.text)};
 
     int rc =
         s.rc == BASE_OK
-            ? mark_broken_on_error(conn, cass_query(&conn->c, &arena, &query, false, &reply, err))
+            ? mark_broken_on_error(conn, driver_query(&conn->c, &arena, &query, false, &reply, err))
             : base_err_no_memory(err, "statement");
     if (rc == BASE_OK && reply.is_error)
-        rc = cass_translate_error(&reply.error, err);
+        rc = driver_translate_error(&reply.error, err);
     if (rc == BASE_OK)
         memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
 
     base_arena_fini(&arena);
-    cassi_statement_fini(&s);
+    driveri_statement_fini(&s);
     return rc;
 }
 
-int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *wanted,
-                         const struct cql_query *query, const char *keyspace,
-                         struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
+int driveri_run_unprepared(struct driveri_client *f, struct driveri_connection_spec *wanted,
+                           const struct cql_query *query, const char *keyspace,
+                           struct base_arena *arena, struct driver_reply *reply,
+                           struct base_err *err)
 {
-    struct cassi_pooled *conn;
+    struct driveri_pooled *conn;
     wanted->without_keyspace = !keyspace[0];
-    *reply = (struct cass_reply){0};
-    BASE_TRY(cassi_connection_take(f, wanted, &conn, err));
+    *reply = (struct driver_reply){0};
+    BASE_TRY(driveri_connection_take(f, wanted, &conn, err));
     int rc = use_keyspace(conn, keyspace, err);
     if (rc == BASE_OK)
-        rc = mark_broken_on_error(conn, cass_query(&conn->c, arena, query, false, reply, err));
+        rc = mark_broken_on_error(conn, driver_query(&conn->c, arena, query, false, reply, err));
     if (rc == BASE_OK && !reply->is_error && reply->result.kind == CQL_RESULT_SCHEMA_CHANGE)
         atomic_store(&f->schema_host, conn->host); /* other nodes learn of the change later */
     return end_request(f, conn, rc, reply, err);
@@ -591,49 +597,51 @@ int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *w
 
 static bool may_try_next_host(const struct cql_error *error, bool is_idempotent)
 {
-    return is_idempotent
-               ? error->code != CQL_ERROR_TRUNCATE && cass_retry(error, true, 0) == CASS_RETRY_NEXT
-               : error->code == CQL_ERROR_BOOTSTRAPPING;
+    return is_idempotent ? error->code != CQL_ERROR_TRUNCATE &&
+                               driver_retry(error, true, 0) == DRIVER_RETRY_NEXT
+                         : error->code == CQL_ERROR_BOOTSTRAPPING;
 }
 
-int cassi_run_on_any_host(struct cassi_client *f, struct cassi_connection_spec *wanted,
-                          const struct cql_query *query, const char *keyspace, bool is_idempotent,
-                          struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
+int driveri_run_on_any_host(struct driveri_client *f, struct driveri_connection_spec *wanted,
+                            const struct cql_query *query, const char *keyspace, bool is_idempotent,
+                            struct base_arena *arena, struct driver_reply *reply,
+                            struct base_err *err)
 {
-    int rc = cassi_run_unprepared(f, wanted, query, keyspace, arena, reply, err);
+    int rc = driveri_run_unprepared(f, wanted, query, keyspace, arena, reply, err);
 
     while (reply->is_error && may_try_next_host(&reply->error, is_idempotent)) {
         const struct cql_error refusal = reply->error;
         base_err_clear(err);
-        rc = cassi_run_unprepared(f, wanted, query, keyspace, arena, reply, err);
+        rc = driveri_run_unprepared(f, wanted, query, keyspace, arena, reply, err);
         if (rc == BASE_E_UNAVAILABLE && !reply->is_error) /* No other node is left. */
-            return cass_translate_error(&refusal, err);
+            return driver_translate_error(&refusal, err);
     }
     return rc;
 }
 
-int cassi_run_ddl(struct cassi_client *f, const struct node_session *session,
-                  const struct cql_query *query, const char *keyspace, struct base_arena *arena,
-                  struct cass_reply *reply, struct base_err *err)
+int driveri_run_ddl(struct driveri_client *f, const struct node_session *session,
+                    const struct cql_query *query, const char *keyspace, struct base_arena *arena,
+                    struct driver_reply *reply, struct base_err *err)
 {
     /* The schema host knows this client's earlier changes, which a node with a full disk may
      * not. */
     const size_t host = atomic_load(&f->schema_host);
-    struct cassi_connection_spec wanted = {
-        .route = {.has_first = host != CASS_NO_HOST, .first = (uint16_t)host}, .session = session};
-    return cassi_run_on_any_host(f, &wanted, query, keyspace, true, arena, reply, err);
+    struct driveri_connection_spec wanted = {
+        .route = {.has_first = host != DRIVER_NO_HOST, .first = (uint16_t)host},
+        .session = session};
+    return driveri_run_on_any_host(f, &wanted, query, keyspace, true, arena, reply, err);
 }
 
-int cassi_describe(struct cassi_client *f, struct base_slice text, struct node_session *session,
-                   struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
+int driveri_describe(struct driveri_client *f, struct base_slice text, struct node_session *session,
+                     struct base_arena *arena, struct driver_reply *reply, struct base_err *err)
 {
-    struct cassi_connection_spec wanted = {.session = session,
-                                           .without_keyspace = !cassi_get_keyspace(session)[0]};
-    struct cassi_pooled *conn;
-    *reply = (struct cass_reply){0};
-    BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
-    int rc = use_keyspace(conn, cassi_get_keyspace(session), err);
+    struct driveri_connection_spec wanted = {.session = session,
+                                             .without_keyspace = !driveri_get_keyspace(session)[0]};
+    struct driveri_pooled *conn;
+    *reply = (struct driver_reply){0};
+    BASE_TRY(driveri_connection_take(f, &wanted, &conn, err));
+    int rc = use_keyspace(conn, driveri_get_keyspace(session), err);
     if (rc == BASE_OK)
-        rc = mark_broken_on_error(conn, cass_prepare(&conn->c, arena, text, reply, err));
+        rc = mark_broken_on_error(conn, driver_prepare(&conn->c, arena, text, reply, err));
     return end_request(f, conn, rc, reply, err);
 }

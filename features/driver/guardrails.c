@@ -12,9 +12,9 @@ static bool lower(uint32_t *limit, uint32_t value)
     return is_lower;
 }
 
-struct cassi_select_limits cassi_get_select_limits(struct cassi_client *f)
+struct driveri_select_limits driveri_get_select_limits(struct driveri_client *f)
 {
-    struct cassi_select_limits limits = {.page_rows = INT32_MAX, .in_values = CASSI_KEYS_AHEAD};
+    struct driveri_select_limits limits = {.page_rows = INT32_MAX, .in_values = DRIVERI_KEYS_AHEAD};
     if (BASE_LIKELY(!atomic_load(&f->has_select_limits)))
         return limits;
     pthread_mutex_lock(&f->pool.mutex);
@@ -23,20 +23,20 @@ struct cassi_select_limits cassi_get_select_limits(struct cassi_client *f)
     return limits;
 }
 
-bool cassi_learn_guardrail(struct cassi_client *f, const char *text,
-                           struct cassi_select_limits *limits)
+bool driveri_learn_guardrail(struct driveri_client *f, const char *text,
+                             struct driveri_select_limits *limits)
 {
     uint32_t limit;
-    const enum cass_server_error error = cass_classify_error(text, &limit);
+    const enum driver_server_error error = driver_classify_error(text, &limit);
     bool has_changed = false;
 
-    if (error == CASS_ERROR_IN_VALUES) {
+    if (error == DRIVER_ERROR_IN_VALUES) {
         while (limit & (limit - 1)) /* IN lists are padded to a power of two. */
             limit &= limit - 1;
         has_changed = lower(&limits->in_values, limit);
-    } else if (error == CASS_ERROR_PAGE_SIZE) {
+    } else if (error == DRIVER_ERROR_PAGE_SIZE) {
         has_changed = lower(&limits->page_rows, limit);
-    } else if (error == CASS_ERROR_FILTERING && !limits->forbids_filtering) {
+    } else if (error == DRIVER_ERROR_FILTERING && !limits->forbids_filtering) {
         has_changed = limits->forbids_filtering = true;
     }
     if (!has_changed)

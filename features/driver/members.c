@@ -22,18 +22,18 @@ struct survey {
     int64_t times_ms[CLOCKS_MAX];
 };
 
-static int ask_member(struct cassi_client *f, struct survey *survey, struct base_err *err)
+static int ask_member(struct driveri_client *f, struct survey *survey, struct base_err *err)
 {
     const struct cql_query query = {.text = base_slice_str(survey->text),
                                     .options.consistency = BASE_CL_ONE};
-    struct cassi_connection_spec wanted = {
+    struct driveri_connection_spec wanted = {
         .route.first = (uint16_t)survey->host, .only_first = true, .session = survey->session};
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[2];
 
     base_arena_init(&arena);
-    int rc = cassi_run_unprepared(f, &wanted, &query, "", &arena, &reply, err);
+    int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
     for (; rc == BASE_OK && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2);
          survey->row_count++)
@@ -46,7 +46,7 @@ static int ask_member(struct cassi_client *f, struct survey *survey, struct base
 }
 
 /* Copies a host's state to *out. Returns false if there is no such host. */
-static bool get_host(struct cassi_client *f, size_t index, struct cass_host *out)
+static bool get_host(struct driveri_client *f, size_t index, struct driver_host *out)
 {
     pthread_mutex_lock(&f->pool.mutex);
     const bool exists = index < f->cluster.host_count;
@@ -62,9 +62,9 @@ static bool get_host(struct cassi_client *f, size_t index, struct cass_host *out
  * the others. Returns UNAVAILABLE if none responds. */
 static int run_survey(struct survey *survey, struct base_err *err)
 {
-    struct cassi_client *f = node_session_node(survey->session)->foreign;
-    bool is_asked[CASS_HOSTS_MAX] = {false};
-    struct cass_host host;
+    struct driveri_client *f = node_session_node(survey->session)->foreign;
+    bool is_asked[DRIVER_HOSTS_MAX] = {false};
+    struct driver_host host;
 
     for (int pass = 0; pass < 2 && survey->response_count <= survey->member_count / 2; pass++)
         for (size_t i = 0; !survey->is_done && get_host(f, i, &host); i++) {
@@ -104,7 +104,7 @@ static int record_time(struct survey *survey, const struct cql_value *cells, str
     return BASE_OK;
 }
 
-int cassi_read_time(struct node_session *session, int64_t *now_us, struct base_err *err)
+int driveri_read_time(struct node_session *session, int64_t *now_us, struct base_err *err)
 {
     struct survey survey = {.session = session, .text = SELECT_TIME, .on_row = record_time};
     BASE_TRY(run_survey(&survey, err));
@@ -126,8 +126,8 @@ static int adopt_schema_host(struct survey *survey, const struct cql_value *cell
     return BASE_OK;
 }
 
-int cassi_discover_table(struct node_session *session, const char *keyspace, const char *name,
-                         struct base_err *err)
+int driveri_discover_table(struct node_session *session, const char *keyspace, const char *name,
+                           struct base_err *err)
 {
     struct node *node = node_session_node(session);
     char text[512];
@@ -138,7 +138,7 @@ int cassi_discover_table(struct node_session *session, const char *keyspace, con
 
     struct survey survey = {.session = session, .text = text, .on_row = adopt_schema_host};
     BASE_TRY(run_survey(&survey, err));
-    BASE_TRY(cassi_refresh_schema(node, session, true, err));
+    BASE_TRY(driveri_refresh_schema(node, session, true, err));
 
     struct model_schema *schema = node_schema(node);
     const bool is_known =
@@ -188,9 +188,9 @@ static int check_settings(struct node_session *session, struct base_err *err)
         base_err_text(err), user[0] ? user : "the role");
 }
 
-int cassi_check_durability(struct node_session *session, struct base_err *err)
+int driveri_check_durability(struct node_session *session, struct base_err *err)
 {
-    struct cassi_client *f = node_session_node(session)->foreign;
+    struct driveri_client *f = node_session_node(session)->foreign;
     const uint64_t arrivals = atomic_load(&f->arrival_count) + 1;
     if (atomic_load(&f->polled_arrivals) == arrivals)
         return BASE_OK;
@@ -201,7 +201,7 @@ int cassi_check_durability(struct node_session *session, struct base_err *err)
 
     /* Any member may coordinate a write. If one cannot ask the replicas to sync, all must do so on
      * their own. */
-    struct cass_host host;
+    struct driver_host host;
     bool needs_settings = false;
     for (size_t i = 0; get_host(f, i, &host); i++)
         needs_settings |= host.is_member && host.is_up && !host.syncs_on_request;

@@ -5,8 +5,8 @@
  * old vector. Fewer rows than the rank limit may remain, and the reader must then repeat the read
  * without one. */
 #include "base/consistency.h"
-#include "features/driver/driver_private.h"
 #include "features/driver/client/server_error.h"
+#include "features/driver/driver_private.h"
 #include "model/row/rank.h"
 
 #define ANN_LIMIT_MAX 1000u /* Apache Cassandra's default */
@@ -21,45 +21,46 @@ static bool can_use_index(const struct model_table *table, const struct model_re
     const struct model_index *index = model_index_find_vector(table, rank->order.column);
     return index && index->metric == rank->order.nearest->metric &&
            model_table_column_by_id(table, index->column)->kind == MODEL_COLUMN_REGULAR &&
-           cassi_has_only_attached_filters(table, cmd);
+           driveri_has_only_attached_filters(table, cmd);
 }
 
-static int put_query(struct cassi_statement *s, const struct cassi_page *keys, int32_t limit,
+static int put_query(struct driveri_statement *s, const struct driveri_page *keys, int32_t limit,
                      struct base_arena *arena, struct base_err *err)
 {
-    const struct cassi_select_limits limits = {.in_values = 1};
+    const struct driveri_select_limits limits = {.in_values = 1};
     const struct model_order *order = &keys->cmd->rank->order;
-    struct cassi_select_position position = {.is_search = true};
+    struct driveri_select_position position = {.is_search = true};
     struct base_buf query;
     base_buf_init_in_arena(&query, arena, order->nearest->dimensions * sizeof(float));
     model_nearest_add_query(order->nearest, &query);
-    BASE_TRY(cassi_put_select(s, keys->table, keys->cmd, keys->selection, &limits, &position, err));
-    cassi_put_text(s, " ORDER BY ");
-    cassi_put_name(s, model_table_column_by_id(keys->table, order->column)->name);
-    cassi_put_text(s, " ANN OF ");
-    cassi_put_value(s, base_buf_view(&query), false);
-    cassi_put_text(s, " LIMIT ");
-    cassi_put_int(s, limit);
+    BASE_TRY(
+        driveri_put_select(s, keys->table, keys->cmd, keys->selection, &limits, &position, err));
+    driveri_put_text(s, " ORDER BY ");
+    driveri_put_name(s, model_table_column_by_id(keys->table, order->column)->name);
+    driveri_put_text(s, " ANN OF ");
+    driveri_put_value(s, base_buf_view(&query), false);
+    driveri_put_text(s, " LIMIT ");
+    driveri_put_int(s, limit);
     return base_buf_end(&query) == BASE_OK && s->rc == BASE_OK ? BASE_OK
                                                                : base_err_no_memory(err, "search");
 }
 
 /* Runs the query, at ONE if the server refuses the level of `options`. */
-static int run_query(struct cassi_client *f, const struct cassi_statement *s,
-                     struct cassi_request_options options, struct base_arena *arena,
-                     struct cass_reply *reply, struct base_err *err)
+static int run_query(struct driveri_client *f, const struct driveri_statement *s,
+                     struct driveri_request_options options, struct base_arena *arena,
+                     struct driver_reply *reply, struct base_err *err)
 {
     int rc = BASE_E_CLOSED;
     if (atomic_load(&f->searches_at_one))
         options.consistency = BASE_CL_ONE;
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries <= f->location->endpoint_count; tries++) {
-        struct cassi_pooled *conn;
-        rc = cassi_send(f, s, &options, &conn, err);
+        struct driveri_pooled *conn;
+        rc = driveri_send(f, s, &options, &conn, err);
         if (rc == BASE_OK)
-            rc = cassi_receive(f, conn, s, &options, arena, reply, err);
+            rc = driveri_receive(f, conn, s, &options, arena, reply, err);
     }
     if (rc == BASE_E_INVALID && options.consistency != BASE_CL_ONE &&
-        cass_classify_error(base_err_text(err), NULL) == CASS_ERROR_SEARCH_LEVEL) {
+        driver_classify_error(base_err_text(err), NULL) == DRIVER_ERROR_SEARCH_LEVEL) {
         atomic_store(&f->searches_at_one, true);
         return run_query(f, s, options, arena, reply, err);
     }
@@ -67,7 +68,7 @@ static int run_query(struct cassi_client *f, const struct cassi_statement *s,
 }
 
 /* Appends the distinct keys of the result's rows to `out`, in the format of model_read.row_keys. */
-static int list_keys(struct cassi_page *keys, const struct cql_result_info *result,
+static int list_keys(struct driveri_page *keys, const struct cql_result_info *result,
                      struct base_arena *arena, struct base_buf *out, struct base_err *err)
 {
     const size_t count = keys->selection->count;
@@ -78,7 +79,7 @@ static int list_keys(struct cassi_page *keys, const struct cql_result_info *resu
     int rc = cells ? BASE_OK : BASE_E_NOMEM;
     for (struct base_reader in = base_reader(result->rows);
          rc == BASE_OK && cql_next_row(&in, cells, count);) {
-        rc = cassi_page_encode_key(keys, cells, err);
+        rc = driveri_page_encode_key(keys, cells, err);
         if (rc == BASE_OK)
             rc = model_top_add(&sorted, base_buf_view(&keys->pkey), NULL);
     }
@@ -88,16 +89,16 @@ static int list_keys(struct cassi_page *keys, const struct cql_result_info *resu
     return base_err_explain(err, rc, "search");
 }
 
-int cassi_find_candidates(struct cassi_client *f, const struct model_table *table,
-                          struct model_read *cmd, struct cassi_request_options options,
-                          struct base_arena *arena, struct base_err *err)
+int driveri_find_candidates(struct driveri_client *f, const struct model_table *table,
+                            struct model_read *cmd, struct driveri_request_options options,
+                            struct base_arena *arena, struct base_err *err)
 {
     if (!can_use_index(table, cmd))
         return BASE_OK;
 
-    struct cassi_selection selection = {.count =
-                                            table->partition_key_count + table->clustering_count,
-                                        .key_count = table->partition_key_count};
+    struct driveri_selection selection = {.count =
+                                              table->partition_key_count + table->clustering_count,
+                                          .key_count = table->partition_key_count};
     selection.items = base_arena_zalloc(arena, selection.count * sizeof *selection.items);
     if (!selection.items)
         return base_err_no_memory(err, "search");
@@ -108,12 +109,12 @@ int cassi_find_candidates(struct cassi_client *f, const struct model_table *tabl
     const uint32_t wanted = cmd->rank->count * cmd->rank->order.nearest->effort * 5 / 4 + 1;
     options.page_size = (int32_t)(wanted < ANN_LIMIT_MAX ? wanted : ANN_LIMIT_MAX);
 
-    struct cassi_statement statement;
-    struct cassi_page keys;
-    struct cass_reply reply;
+    struct driveri_statement statement;
+    struct driveri_page keys;
+    struct driver_reply reply;
     struct base_buf list;
-    cassi_statement_init(&statement);
-    cassi_page_init(&keys);
+    driveri_statement_init(&statement);
+    driveri_page_init(&keys);
     keys.table = table;
     keys.cmd = cmd;
     keys.selection = &selection;
@@ -124,8 +125,8 @@ int cassi_find_candidates(struct cassi_client *f, const struct model_table *tabl
         rc = run_query(f, &statement, options, arena, &reply, err);
     if (rc == BASE_OK)
         rc = list_keys(&keys, &reply.result, arena, &list, err);
-    cassi_page_fini(&keys);
-    cassi_statement_fini(&statement);
+    driveri_page_fini(&keys);
+    driveri_statement_fini(&statement);
 
     if (rc == BASE_OK)
         cmd->row_keys = base_buf_view(&list);

@@ -5,7 +5,7 @@
 #include "model/schema/schema.h"
 #include "node/client.h"
 
-const char *cassi_get_keyspace(const struct node_session *session)
+const char *driveri_get_keyspace(const struct node_session *session)
 {
     const char *name = node_session_keyspace(session);
     if (!name[0] || strncmp(name, "system", strlen("system")) == 0)
@@ -18,7 +18,7 @@ const char *cassi_get_keyspace(const struct node_session *session)
 }
 
 /* Copies the server's result to exec->result. */
-static int copy_result(const struct cass_reply *reply, struct cql_exec *exec)
+static int copy_result(const struct driver_reply *reply, struct cql_exec *exec)
 {
     const struct cql_result_info *info = &reply->result;
     struct cql_result *result = &exec->result;
@@ -64,10 +64,10 @@ static bool is_conditional(const struct cql_statement *statement)
 /* Runs the statement, with smaller pages than exec->page_size if a guardrail requires that. Repeats
  * a SELECT whose connection has broken. */
 static int run_statement(struct node_session *session, struct base_slice text,
-                         struct cql_exec *exec, struct cass_reply *reply)
+                         struct cql_exec *exec, struct driver_reply *reply)
 {
     struct node *node = node_session_node(session);
-    struct cassi_select_limits limits = cassi_get_select_limits(node->foreign);
+    struct driveri_select_limits limits = driveri_get_select_limits(node->foreign);
     struct cql_query query = {
         .text = text,
         .options = {.consistency = (uint16_t)exec->consistency,
@@ -83,56 +83,56 @@ static int run_statement(struct node_session *session, struct base_slice text,
     };
 
     if (exec->prepared->kind <= CQL_SECURITY_LABEL) /* a schema change, TRUNCATE or USE */
-        return cassi_run_ddl(node->foreign, session, &query, cassi_get_keyspace(session),
-                             exec->arena, reply, &exec->err);
+        return driveri_run_ddl(node->foreign, session, &query, driveri_get_keyspace(session),
+                               exec->arena, reply, &exec->err);
 
     for (int tries = 1;; tries++) {
         if (query.options.page_size > (int32_t)limits.page_rows)
             query.options.page_size = (int32_t)limits.page_rows;
-        struct cassi_connection_spec wanted = {.session = session};
-        const int rc = cassi_run_on_any_host(
-            node->foreign, &wanted, &query, cassi_get_keyspace(session),
+        struct driveri_connection_spec wanted = {.session = session};
+        const int rc = driveri_run_on_any_host(
+            node->foreign, &wanted, &query, driveri_get_keyspace(session),
             exec->prepared->kind == CQL_SELECT, exec->arena, reply, &exec->err);
-        if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < CASS_TRIES_MAX) {
+        if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < DRIVER_TRIES_MAX) {
             base_err_clear(&exec->err);
             continue;
         }
 
         if (rc != BASE_E_INVALID ||
-            !cassi_learn_guardrail(node->foreign, exec->err.text, &limits) ||
+            !driveri_learn_guardrail(node->foreign, exec->err.text, &limits) ||
             query.options.page_size <= (int32_t)limits.page_rows)
             return rc;
         base_err_clear(&exec->err);
     }
 }
 
-int cassi_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
+int driveri_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
 {
     struct node *node = node_session_node(session);
-    struct cass_reply reply;
+    struct driver_reply reply;
     if (is_conditional(exec->prepared->statement))
-        cassi_await_clock(node);
+        driveri_await_clock(node);
     int rc = run_statement(session, text, exec, &reply);
-    cassi_note_response(node->foreign);
+    driveri_note_response(node->foreign);
     if (exec->prepared->kind != CQL_SELECT)
-        rc = cassi_write_outcome(rc, false, &exec->err);
+        rc = driveri_write_outcome(rc, false, &exec->err);
     if (rc == BASE_OK)
         rc = copy_result(&reply, exec);
     if (rc == BASE_OK)
         copy_warnings(&reply.prefix, exec);
     if (rc == BASE_OK && reply.result.kind == CQL_RESULT_SCHEMA_CHANGE)
-        rc = cassi_refresh_after_ddl(node, session, &exec->err);
+        rc = driveri_refresh_after_ddl(node, session, &exec->err);
     return exec->rc = rc;
 }
 
-int cassi_prepare(struct node_session *session, struct base_slice text, struct base_arena *arena,
-                  struct cql_prepared **out, struct base_err *err)
+int driveri_prepare(struct node_session *session, struct base_slice text, struct base_arena *arena,
+                    struct cql_prepared **out, struct base_err *err)
 {
     static const struct cql_statement unknown;
-    struct cassi_client *f = node_session_node(session)->foreign;
-    struct cass_reply reply;
+    struct driveri_client *f = node_session_node(session)->foreign;
+    struct driver_reply reply;
 
-    int rc = cassi_describe(f, text, session, arena, &reply, err);
+    int rc = driveri_describe(f, text, session, arena, &reply, err);
     if (rc == BASE_E_SYNTAX)
         base_redact_error(err, text);
     BASE_TRY(rc);

@@ -5,8 +5,8 @@
  * Reads are idempotent. If a connection breaks, the page is requested again on another one. */
 #include <stdlib.h>
 
-#include "features/driver/driver_private.h"
 #include "features/driver/client/server_error.h"
+#include "features/driver/driver_private.h"
 #include "model/schema/mask.h"
 #include "model/type/key.h"
 #include "node/backend/backend.h"
@@ -17,28 +17,28 @@
 /* The state of one read. */
 struct foreign_pages {
     struct node_pages pages;
-    struct cassi_client *foreign;
+    struct driveri_client *foreign;
     const struct model_table *table;
     struct model_read cmd;
-    struct cassi_selection selection;
-    struct cassi_statement statement;
-    struct cassi_request_options options;
-    struct cassi_select_position select_position; /* position of the next SELECT */
-    struct cassi_select_position latest_position; /* position of the latest SELECT */
-    struct cassi_select_limits limits;
-    struct cassi_pooled *conn; /* connection with a pending page request, or NULL */
-    bool has_received_page;    /* the first page has been received */
+    struct driveri_selection selection;
+    struct driveri_statement statement;
+    struct driveri_request_options options;
+    struct driveri_select_position select_position; /* position of the next SELECT */
+    struct driveri_select_position latest_position; /* position of the latest SELECT */
+    struct driveri_select_limits limits;
+    struct driveri_pooled *conn; /* connection with a pending page request, or NULL */
+    bool has_received_page;      /* the first page has been received */
     bool reads_masked_column;
     uint64_t verified_epoch; /* of a schema that agrees with `selection`, or 0 */
     struct base_arena arena, response_arena;
-    /* For cassi_next(), which returns rows without converting them: */
+    /* For driveri_next(), which returns rows without converting them: */
     struct base_reader direct_rows; /* remaining rows of the current page */
     struct cql_result_info result;  /* that page */
     struct cql_value *cells;
     struct base_slice *values; /* indexed by column id */
     bool more;                 /* another page follows */
     struct base_buf paging_state;
-    struct cassi_page rows;
+    struct driveri_page rows;
 };
 
 static struct foreign_pages *foreign_pages_of(struct node_pages *pages)
@@ -65,18 +65,18 @@ static int request_page(struct node_pages *pages, struct base_err *err)
     if (p->paging_state.len) {
         p->options.paging_state = base_buf_view(&p->paging_state);
     } else {
-        cassi_statement_reset(&p->statement);
+        driveri_statement_reset(&p->statement);
         p->latest_position = p->select_position;
-        BASE_TRY(cassi_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->limits,
-                                  &p->select_position, err));
+        BASE_TRY(driveri_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->limits,
+                                    &p->select_position, err));
     }
-    return cassi_send(p->foreign, &p->statement, &p->options, &p->conn, err);
+    return driveri_send(p->foreign, &p->statement, &p->options, &p->conn, err);
 }
 
 /* Returns true if a multi-partition result did not fit in one page, and then rewinds to repeat the
  * SELECT with fewer partitions. The server does not return these partitions in token order, so they
  * must arrive in one page to be sorted. */
-static bool shrink_if_paged(struct foreign_pages *p, const struct cass_reply *reply)
+static bool shrink_if_paged(struct foreign_pages *p, const struct driver_reply *reply)
 {
     if (p->select_position.key_count < 2 || !reply->result.has_more)
         return false;
@@ -89,7 +89,7 @@ static bool shrink_if_paged(struct foreign_pages *p, const struct cass_reply *re
  * was for the first page of a SELECT, rewinds so that the SELECT is built again. */
 static bool adapt_to_guardrail(struct foreign_pages *p, const struct base_err *refusal)
 {
-    if (!cassi_learn_guardrail(p->foreign, base_err_text(refusal), &p->limits))
+    if (!driveri_learn_guardrail(p->foreign, base_err_text(refusal), &p->limits))
         return false;
     if (!p->paging_state.len)
         p->select_position = p->latest_position;
@@ -107,7 +107,7 @@ static int check_masks(struct foreign_pages *p, bool has_page, struct base_err *
 
     int rc = BASE_OK;
     for (size_t i = 0; owner && i < p->selection.count; i++) {
-        struct cassi_selected *item = &p->selection.items[i];
+        struct driveri_selected *item = &p->selection.items[i];
         const struct model_column *column = model_table_column(table, item->column->name);
         if (item->is_masked || !column || !column->mask.len)
             continue;
@@ -117,7 +117,7 @@ static int check_masks(struct foreign_pages *p, bool has_page, struct base_err *
     }
 
     if (rc == BASE_OK && owner && p->reads_masked_column)
-        rc = cassi_check_unmasked(p->foreign, p->options.session, owner, has_page, err);
+        rc = driveri_check_unmasked(p->foreign, p->options.session, owner, has_page, err);
     model_schema_release(schema);
     return rc;
 }
@@ -129,7 +129,8 @@ static int check_masks(struct foreign_pages *p, bool has_page, struct base_err *
 static int check_selection(struct foreign_pages *p, bool has_more, struct base_err *err)
 {
     struct node *node = p->foreign->node;
-    BASE_TRY(cassi_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err));
+    BASE_TRY(
+        driveri_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err));
     if (p->has_received_page)
         BASE_TRY(node_check_table_intact(node, p->table, p->cmd.epoch, err));
     if (p->reads_masked_column || node_schema_epoch(node) != p->verified_epoch)
@@ -153,16 +154,17 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
 
 /* Receives the requested page and may prefetch the next one. *reply is valid until the next
  * call. */
-static int receive_page(struct foreign_pages *p, struct cass_reply *reply, struct base_err *err)
+static int receive_page(struct foreign_pages *p, struct driver_reply *reply, struct base_err *err)
 {
     int rc = BASE_E_CLOSED;
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries <= p->foreign->location->endpoint_count;
          tries++) {
         base_arena_reset(&p->response_arena);
-        rc = p->conn ? BASE_OK : cassi_send(p->foreign, &p->statement, &p->options, &p->conn, err);
+        rc =
+            p->conn ? BASE_OK : driveri_send(p->foreign, &p->statement, &p->options, &p->conn, err);
         if (rc == BASE_OK)
-            rc = cassi_receive(p->foreign, p->conn, &p->statement, &p->options, &p->response_arena,
-                               reply, err);
+            rc = driveri_receive(p->foreign, p->conn, &p->statement, &p->options,
+                                 &p->response_arena, reply, err);
         p->conn = NULL;
 
         /* A request that was adapted to the server's limits is sent again. CLOSED makes the loop
@@ -206,13 +208,14 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
                      struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
-    struct cass_reply reply;
+    struct driver_reply reply;
     int rc = receive_page(p, &reply, err);
     p->rows.now_s = node_now_s(p->foreign->node);
     if (rc == BASE_OK)
-        rc = cassi_page_convert(&p->rows, &reply.result, err);
+        rc = driveri_page_convert(&p->rows, &reply.result, err);
     if (rc == BASE_OK && !p->more && p->cmd.pkey.len && !p->rows.has_partition &&
-        !p->select_position.fetches_static_row && cassi_select_needs_static_row(p->table, &p->cmd))
+        !p->select_position.fetches_static_row &&
+        driveri_select_needs_static_row(p->table, &p->cmd))
         p->more = p->select_position.fetches_static_row = true;
     *page = base_buf_view(&p->rows.page);
     *more = p->more;
@@ -251,13 +254,13 @@ static int try_direct_values(struct foreign_pages *p, bool *possible, struct bas
     return BASE_OK;
 }
 
-int cassi_next(struct node_stream *stream, struct model_live_row *out, struct base_err *err)
+int driveri_next(struct node_stream *stream, struct model_live_row *out, struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(stream->pages);
-    const struct cassi_selection *selection = &p->selection;
+    const struct driveri_selection *selection = &p->selection;
     *out = (struct model_live_row){0};
     while (!cql_next_row(&p->direct_rows, p->cells, selection->count)) {
-        struct cass_reply reply;
+        struct driver_reply reply;
         if (!p->pages.is_page_requested && !p->more)
             return BASE_OK;
 
@@ -281,11 +284,11 @@ int cassi_next(struct node_stream *stream, struct model_live_row *out, struct ba
     return BASE_OK;
 }
 
-struct base_slice cassi_convert_page(struct node_stream *stream)
+struct base_slice driveri_convert_page(struct node_stream *stream)
 {
     struct foreign_pages *p = foreign_pages_of(stream->pages);
     if (!base_reader_left(&p->direct_rows) ||
-        cassi_page_convert(&p->rows, &p->result, NULL) != BASE_OK)
+        driveri_page_convert(&p->rows, &p->result, NULL) != BASE_OK)
         return (struct base_slice){0};
     return base_buf_view(&p->rows.page);
 }
@@ -294,7 +297,7 @@ static void close_pages(struct node_pages *pages)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
     if (p->conn)
-        cassi_connection_release(p->foreign, p->conn);
+        driveri_connection_release(p->foreign, p->conn);
     p->conn = NULL;
     base_arena_reset(&p->response_arena);
 }
@@ -302,8 +305,8 @@ static void close_pages(struct node_pages *pages)
 static void free_pages(struct node_pages *pages)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
-    cassi_statement_fini(&p->statement);
-    cassi_page_fini(&p->rows);
+    driveri_statement_fini(&p->statement);
+    driveri_page_fini(&p->rows);
     base_buf_fini(&p->paging_state);
     base_arena_fini(&p->arena);
     base_arena_fini(&p->response_arena);
@@ -319,8 +322,8 @@ static struct foreign_pages *pages_new(struct node *node)
         return NULL;
     node_pages_init(&p->pages, &pages_ops);
     p->foreign = node->foreign;
-    cassi_statement_init(&p->statement);
-    cassi_page_init(&p->rows);
+    driveri_statement_init(&p->statement);
+    driveri_page_init(&p->rows);
     base_buf_init(&p->paging_state, 1u << 20);
     base_arena_init(&p->arena);
     base_arena_init(&p->response_arena);
@@ -332,9 +335,10 @@ static struct foreign_pages *pages_new(struct node *node)
  * them, and the elements have MODEL_TS_UNKNOWN. */
 static int request_first_page(struct foreign_pages *p, struct base_err *err)
 {
-    const struct cassi_select_position start = p->select_position;
+    const struct driveri_select_position start = p->select_position;
     const bool element_times = p->cmd.times && !atomic_load(&p->foreign->lacks_element_times);
-    if (cassi_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) != BASE_OK)
+    if (driveri_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) !=
+        BASE_OK)
         return base_err_no_memory(err, "read");
     if (p->table->has_masks)
         BASE_TRY(check_masks(p, false, err));
@@ -344,7 +348,7 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
     if (rc == BASE_OK)
         return rc;
     if (rc != BASE_E_INVALID || !element_times ||
-        cass_classify_error(failure.text, NULL) != CASS_ERROR_ELEMENT_TIMES) {
+        driver_classify_error(failure.text, NULL) != DRIVER_ERROR_ELEMENT_TIMES) {
         base_err_copy(err, &failure);
         return rc;
     }
@@ -369,7 +373,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     base_buf_reset(&p->paging_state);
     p->table = table;
     p->cmd = *cmd;
-    p->limits = cassi_get_select_limits(p->foreign);
+    p->limits = driveri_get_select_limits(p->foreign);
     p->has_received_page = p->reads_masked_column = false;
     p->verified_epoch = 0;
 
@@ -379,15 +383,15 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->rows.selection = &p->selection;
 
     bool has_small_limit = !cmd->filter_count && cmd->row_limit && cmd->row_limit < PAGE_ROWS;
-    p->options = (struct cassi_request_options){
+    p->options = (struct driveri_request_options){
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
 
-    BASE_TRY(cassi_find_candidates(p->foreign, table, &p->cmd, p->options, &p->arena, err));
-    p->select_position = (struct cassi_select_position){
+    BASE_TRY(driveri_find_candidates(p->foreign, table, &p->cmd, p->options, &p->arena, err));
+    p->select_position = (struct driveri_select_position){
         .keys = base_reader(p->cmd.row_keys),
-        .keys_max = CASSI_KEYS_AHEAD,
+        .keys_max = DRIVERI_KEYS_AHEAD,
         .selects_one_row = p->cmd.row_keys.len > cmd->row_keys.len &&
                            table->partition_key_count + table->clustering_count > 1};
 
@@ -396,11 +400,11 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     return try_direct_values(p, &stream->values, err);
 }
 
-int cassi_read(struct node_session *session, const struct model_table *table,
-               struct model_read *cmd, int consistency, struct node_stream *stream,
-               struct base_err *err)
+int driveri_read(struct node_session *session, const struct model_table *table,
+                 struct model_read *cmd, int consistency, struct node_stream *stream,
+                 struct base_err *err)
 {
     if (stream->txn)
-        BASE_TRY(cassi_check_buffered_writes(session, err));
+        BASE_TRY(driveri_check_buffered_writes(session, err));
     return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }

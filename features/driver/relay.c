@@ -40,8 +40,8 @@ static int get_response(const struct cql_result_info *result, struct response *o
 
 /* The schema. */
 
-int cassi_fetch_schema(struct cassi_client *f, const struct node_session *session,
-                       struct base_arena *arena, struct model_schema **out, struct base_err *err)
+int driveri_fetch_schema(struct driveri_client *f, const struct node_session *session,
+                         struct base_arena *arena, struct model_schema **out, struct base_err *err)
 {
     uint8_t request[NODE_RELAY_HEAD_LEN + sizeof f->version] = {NODE_RELAY_GET_SCHEMA};
     const struct cql_value value = {CQL_VALUE_SET, {request, sizeof request}};
@@ -50,13 +50,13 @@ int cassi_fetch_schema(struct cassi_client *f, const struct node_session *sessio
                                                 .values = &value,
                                                 .value_count = 1,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct response response = {0};
     struct base_uuid id;
 
     base_put_le64(request + 1, atomic_load(&f->node->schema_epoch));
     memcpy(request + NODE_RELAY_HEAD_LEN, f->version.bytes, sizeof f->version);
-    BASE_TRY(cassi_run_schema_check(f, &query, session, arena, &reply, err));
+    BASE_TRY(driveri_run_schema_check(f, &query, session, arena, &reply, err));
     BASE_TRY(get_response(&reply.result, &response, err));
 
     struct base_reader in = base_reader(response.body);
@@ -70,22 +70,22 @@ int cassi_fetch_schema(struct cassi_client *f, const struct node_session *sessio
 }
 
 /* Fetches the schema of the node that has responded, if that is newer. */
-static int catch_up(struct cassi_client *f, struct node_session *session, size_t host,
+static int catch_up(struct driveri_client *f, struct node_session *session, size_t host,
                     uint64_t epoch, struct base_err *err)
 {
     for (int tries = 0; atomic_load(&f->node->schema_epoch) < epoch; tries++) {
-        if (tries == CASS_TRIES_MAX)
+        if (tries == DRIVER_TRIES_MAX)
             return base_err_set(err, BASE_E_UNAVAILABLE, "cannot fetch the latest schema; retry");
         atomic_store(&f->schema_host, host);
-        BASE_TRY(cassi_refresh_schema(f->node, session, true, err));
+        BASE_TRY(driveri_refresh_schema(f->node, session, true, err));
     }
     return BASE_OK;
 }
 
 /* Requests. */
 
-static int build_statement(struct cassi_client *f, const struct node_relay_call *call,
-                           struct cassi_statement *s, struct base_err *err)
+static int build_statement(struct driveri_client *f, const struct node_relay_call *call,
+                           struct driveri_statement *s, struct base_err *err)
 {
     base_buf_add_u8(&s->bytes, (uint8_t)call->kind);
     base_buf_add_le64(&s->bytes, call->epoch ? call->epoch : atomic_load(&f->node->schema_epoch));
@@ -93,7 +93,7 @@ static int build_statement(struct cassi_client *f, const struct node_relay_call 
         base_buf_add_slice(&s->bytes, call->parts[i]);
     s->rc = base_buf_end(&s->bytes);
 
-    cassi_put_value_ref(s, (struct cassi_value_ref){0, s->bytes.len, CQL_VALUE_SET});
+    driveri_put_value_ref(s, (struct driveri_value_ref){0, s->bytes.len, CQL_VALUE_SET});
     s->is_relayed = true;
     s->keyspace = call->keyspace;
     s->has_token = call->pkey.len > 0;
@@ -102,29 +102,29 @@ static int build_statement(struct cassi_client *f, const struct node_relay_call 
 }
 
 /* Sends the request until a node responds, as far as call->effect allows. */
-static int exchange(struct cassi_client *f, struct node_session *session,
-                    struct node_relay_call *call, const struct cassi_statement *s,
+static int exchange(struct driveri_client *f, struct node_session *session,
+                    struct node_relay_call *call, const struct driveri_statement *s,
                     struct base_arena *arena, struct response *out, struct base_err *err)
 {
     const uint64_t wait_ns =
         call->wait_ns < NODE_RELAY_WAIT_NS_MAX ? call->wait_ns : NODE_RELAY_WAIT_NS_MAX;
-    const struct cassi_request_options options = {.consistency = call->consistency,
-                                                  .page_size = call->kind == NODE_RELAY_READ,
-                                                  .session = session,
-                                                  .once = call->effect == NODE_RELAY_ONCE,
-                                                  .wait_ms = (int)(wait_ns / 1000000u),
-                                                  .coordinator = &call->coordinator};
+    const struct driveri_request_options options = {.consistency = call->consistency,
+                                                    .page_size = call->kind == NODE_RELAY_READ,
+                                                    .session = session,
+                                                    .once = call->effect == NODE_RELAY_ONCE,
+                                                    .wait_ms = (int)(wait_ns / 1000000u),
+                                                    .coordinator = &call->coordinator};
     bool is_in_doubt = false;
     int rc = BASE_E_CLOSED;
 
-    for (int tries = 0; rc == BASE_E_CLOSED && tries < (options.once ? 1 : CASS_TRIES_MAX);
+    for (int tries = 0; rc == BASE_E_CLOSED && tries < (options.once ? 1 : DRIVER_TRIES_MAX);
          tries++) {
-        struct cassi_pooled *conn;
-        struct cass_reply reply = {0};
-        if ((rc = cassi_send(f, s, &options, &conn, err)) != BASE_OK)
+        struct driveri_pooled *conn;
+        struct driver_reply reply = {0};
+        if ((rc = driveri_send(f, s, &options, &conn, err)) != BASE_OK)
             break;
 
-        rc = cassi_receive(f, conn, s, &options, arena, &reply, err);
+        rc = driveri_receive(f, conn, s, &options, arena, &reply, err);
         if (reply.is_error && reply.error.code == CQL_ERROR_SERVER) /* the node is stopping */
             rc = BASE_E_CLOSED;
         is_in_doubt |= rc != BASE_OK && (!reply.is_error || rc == BASE_E_CLOSED);
@@ -137,13 +137,13 @@ static int exchange(struct cassi_client *f, struct node_session *session,
     return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
 }
 
-int cassi_relay(struct node_session *session, struct node_relay_call *call, struct base_err *err)
+int driveri_relay(struct node_session *session, struct node_relay_call *call, struct base_err *err)
 {
-    struct cassi_client *f = node_session_node(session)->foreign;
+    struct driveri_client *f = node_session_node(session)->foreign;
     struct response response = {0};
-    struct cassi_statement s;
+    struct driveri_statement s;
     struct base_arena arena;
-    cassi_statement_init(&s);
+    driveri_statement_init(&s);
     base_arena_init(&arena);
     base_buf_reset(call->response);
 
@@ -160,6 +160,6 @@ int cassi_relay(struct node_session *session, struct node_relay_call *call, stru
         catch_up(f, session, call->coordinator - 1, response.epoch, needs_schema ? err : NULL);
 
     base_arena_fini(&arena);
-    cassi_statement_fini(&s);
+    driveri_statement_fini(&s);
     return needs_schema ? schema_rc : rc;
 }

@@ -15,16 +15,16 @@
 
 #define PAGE_LEN_MAX ((size_t)1 << 30)
 
-void cassi_page_init(struct cassi_page *rows)
+void driveri_page_init(struct driveri_page *rows)
 {
     struct base_buf *bufs[] = {&rows->key, &rows->pkey, &rows->ckey, &rows->originals,
                                &rows->row, &rows->page, &rows->keys};
-    *rows = (struct cassi_page){0};
+    *rows = (struct driveri_page){0};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], PAGE_LEN_MAX);
 }
 
-void cassi_page_fini(struct cassi_page *rows)
+void driveri_page_fini(struct driveri_page *rows)
 {
     struct base_buf *bufs[] = {&rows->key, &rows->pkey, &rows->ckey, &rows->originals,
                                &rows->row, &rows->page, &rows->keys};
@@ -33,7 +33,7 @@ void cassi_page_fini(struct cassi_page *rows)
 }
 
 /* Encodes the row's partition key into rows->pkey. */
-static int put_pkey(struct cassi_page *rows, const struct cql_value *cells, struct base_err *err)
+static int put_pkey(struct driveri_page *rows, const struct cql_value *cells, struct base_err *err)
 {
     size_t n = rows->selection->key_count;
     struct base_slice inline_values[8],
@@ -55,7 +55,7 @@ static int put_pkey(struct cassi_page *rows, const struct cql_value *cells, stru
 
 /* Encodes the row's clustering key into rows->ckey. If the encoding does not preserve the values
  * exactly, also stores them in rows->originals. */
-static int put_ckey(struct cassi_page *rows, const struct cql_value *cells, struct base_err *err)
+static int put_ckey(struct driveri_page *rows, const struct cql_value *cells, struct base_err *err)
 {
     const struct model_table *table = rows->table;
     bool exact = true;
@@ -74,8 +74,8 @@ static int put_ckey(struct cassi_page *rows, const struct cql_value *cells, stru
                                                                 : base_err_no_memory(err, "row");
 }
 
-int cassi_page_encode_key(struct cassi_page *rows, const struct cql_value *cells,
-                          struct base_err *err)
+int driveri_page_encode_key(struct driveri_page *rows, const struct cql_value *cells,
+                            struct base_err *err)
 {
     BASE_TRY(put_pkey(rows, cells, err));
     BASE_TRY(put_ckey(rows, cells + rows->selection->key_count, err));
@@ -130,7 +130,7 @@ static bool read_time_list(struct time_list *list, uint32_t index, struct base_s
 
 /* Appends one cell for each element of cells[0]. With item->times, cells[1] and cells[2] hold the
  * elements' write times and TTLs. */
-static int put_elements(struct model_row_builder *row, const struct cassi_selected *item,
+static int put_elements(struct model_row_builder *row, const struct driveri_selected *item,
                         const struct cql_value *cells, int64_t now_s, struct base_err *err)
 {
     static const uint8_t zero_id[8];
@@ -177,7 +177,7 @@ static int put_cell_with_times(struct model_row_builder *row, const struct model
 
 /* Appends a counter's total as a counter context, so that the session's transaction can add to
  * it. */
-static int put_counter(struct cassi_page *rows, struct model_row_builder *row,
+static int put_counter(struct driveri_page *rows, struct model_row_builder *row,
                        const struct model_column *column, struct base_slice value)
 {
     static const uint8_t zero_id[16];
@@ -194,10 +194,10 @@ static int put_counter(struct cassi_page *rows, struct model_row_builder *row,
 
 /* Encodes the columns of one kind into rows->row. CQL does not reveal whether a row has a row
  * marker, so every regular row gets one, as if it had been inserted. */
-static int encode_row(struct cassi_page *rows, const struct cql_value *cells,
+static int encode_row(struct driveri_page *rows, const struct cql_value *cells,
                       enum model_column_kind kind, struct base_err *err)
 {
-    const struct cassi_selection *selection = rows->selection;
+    const struct driveri_selection *selection = rows->selection;
     struct model_row_builder row;
     const struct cql_value *at = cells;
 
@@ -209,7 +209,7 @@ static int encode_row(struct cassi_page *rows, const struct cql_value *cells,
         rc = model_row_put_originals(&row, base_buf_view(&rows->originals));
 
     for (size_t i = 0; rc == BASE_OK && i < selection->count; i++) {
-        const struct cassi_selected *item = &selection->items[i];
+        const struct driveri_selected *item = &selection->items[i];
         if (item->column->kind == kind && at->state == CQL_VALUE_SET) {
             if (model_type_is_multicell(item->column->type))
                 rc = put_elements(&row, item, at, rows->now_s, err);
@@ -236,10 +236,10 @@ static int report_page_error(int rc, struct base_err *err)
 
 /* Appends one result row to the page, after a partition header if its partition key differs from
  * `current_pkey`. Updates `current_pkey`, and counts regular rows in *count. */
-static int append_result_row(struct cassi_page *rows, const struct cql_value *cells,
+static int append_result_row(struct driveri_page *rows, const struct cql_value *cells,
                              struct base_buf *current_pkey, uint64_t *count, struct base_err *err)
 {
-    const struct cassi_selection *selection = rows->selection;
+    const struct driveri_selection *selection = rows->selection;
     const struct cql_value *clustering = cells + selection->key_count;
     bool is_row = !selection->statics_only &&
                   (!rows->table->clustering_count || clustering->state == CQL_VALUE_SET);
@@ -293,7 +293,7 @@ static int compare_by_partition_key(const void *a, const void *b, void *keys)
 
 /* Appends the rows in token order. The server returns the partitions of an IN query in the order of
  * their key values. */
-static int append_rows_in_token_order(struct cassi_page *rows, struct base_reader in,
+static int append_rows_in_token_order(struct driveri_page *rows, struct base_reader in,
                                       struct cql_value *cells, struct base_buf *current_pkey,
                                       uint64_t *count, struct base_err *err)
 {
@@ -327,8 +327,8 @@ static int append_rows_in_token_order(struct cassi_page *rows, struct base_reade
     return rc;
 }
 
-int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *result,
-                       struct base_err *err)
+int driveri_page_convert(struct driveri_page *rows, const struct cql_result_info *result,
+                         struct base_err *err)
 {
     struct base_reader in = base_reader(result->rows);
     struct model_page_end end = {0};

@@ -14,9 +14,9 @@
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/log.h"
-#include "features/driver/driver_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/annotation.h"
+#include "features/driver/driver_private.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 
@@ -161,8 +161,8 @@ static int apply_create_statement(const struct model_schema *before, struct mode
     return BASE_OK;
 }
 
-int cass_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
-                           struct base_uuid id, struct base_slice text, struct base_err *err)
+int driver_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
+                             struct base_uuid id, struct base_slice text, struct base_err *err)
 {
     struct base_arena arena;
     struct base_slice rest = {0};
@@ -202,7 +202,7 @@ static int apply_describe_row(struct node *node, struct model_schema **schema,
 }
 
 /* Returns the number of live hosts with the address `name`, or of all live hosts if it is NULL. */
-static size_t count_live_hosts(struct cassi_client *f, const char *name)
+static size_t count_live_hosts(struct driveri_client *f, const char *name)
 {
     size_t count = 0;
     pthread_mutex_lock(&f->pool.mutex);
@@ -213,22 +213,23 @@ static size_t count_live_hosts(struct cassi_client *f, const char *name)
     return count;
 }
 
-/* Implements cassi_run_on_schema_host(). The node that responds becomes the schema host, so
+/* Implements driveri_run_on_schema_host(). The node that responds becomes the schema host, so
  * that the next query does not go to one that is further behind. While other nodes are up, a node
  * is given up after `failover_ms`, or after the request timeout if that is 0. */
-static int run_with_failover(struct cassi_client *f, const struct cql_query *query, int failover_ms,
-                             const struct node_session *session, struct base_arena *arena,
-                             struct cass_reply *reply, struct base_err *err)
+static int run_with_failover(struct driveri_client *f, const struct cql_query *query,
+                             int failover_ms, const struct node_session *session,
+                             struct base_arena *arena, struct driver_reply *reply,
+                             struct base_err *err)
 {
     int rc = BASE_E_CLOSED;
-    for (int tries = 0; tries < CASS_TRIES_MAX; tries++) {
+    for (int tries = 0; tries < DRIVER_TRIES_MAX; tries++) {
         size_t host = atomic_load(&f->schema_host);
         const bool has_other_host = count_live_hosts(f, NULL) > 1;
-        struct cassi_connection_spec wanted = {
-            .route = {.has_first = host != CASS_NO_HOST, .first = (uint16_t)host},
+        struct driveri_connection_spec wanted = {
+            .route = {.has_first = host != DRIVER_NO_HOST, .first = (uint16_t)host},
             .session = session,
             .timeout_ms = has_other_host ? failover_ms : 0};
-        rc = cassi_run_on_any_host(f, &wanted, query, "", true, arena, reply, err);
+        rc = driveri_run_on_any_host(f, &wanted, query, "", true, arena, reply, err);
         if (rc == BASE_OK)
             atomic_compare_exchange_strong(&f->schema_host, &host,
                                            wanted.route.tried[wanted.route.tried_count - 1]);
@@ -238,17 +239,17 @@ static int run_with_failover(struct cassi_client *f, const struct cql_query *que
     return base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost");
 }
 
-int cassi_run_on_schema_host(struct cassi_client *f, const struct cql_query *query,
-                             const struct node_session *session, struct base_arena *arena,
-                             struct cass_reply *reply, struct base_err *err)
+int driveri_run_on_schema_host(struct driveri_client *f, const struct cql_query *query,
+                               const struct node_session *session, struct base_arena *arena,
+                               struct driver_reply *reply, struct base_err *err)
 {
     return run_with_failover(f, query, 0, session, arena, reply, err);
 }
 
 /* Other threads may be waiting for this check, among them a writer that must renew its turn. */
-int cassi_run_schema_check(struct cassi_client *f, const struct cql_query *query,
-                           const struct node_session *session, struct base_arena *arena,
-                           struct cass_reply *reply, struct base_err *err)
+int driveri_run_schema_check(struct driveri_client *f, const struct cql_query *query,
+                             const struct node_session *session, struct base_arena *arena,
+                             struct driver_reply *reply, struct base_err *err)
 {
     const int failover_ms = (int)(f->location->speculative_ms + 1) / 2;
     return run_with_failover(f, query, failover_ms, session, arena, reply, err);
@@ -270,7 +271,7 @@ static int read_schema(struct node *node, const struct node_session *session,
                        struct base_arena *arena, struct model_schema **out, struct base_err *err)
 {
     struct cql_query query = make_query("DESCRIBE SCHEMA");
-    struct cass_reply reply;
+    struct driver_reply reply;
     int page_count = 0;
     *out = model_schema_new();
     if (!*out)
@@ -283,7 +284,8 @@ static int read_schema(struct node *node, const struct node_session *session,
                                 "pages or %u MiB",
                                 DESCRIBE_PAGES_MAX, DESCRIBE_SIZE_MAX_MIB);
 
-        const int rc = cassi_run_on_schema_host(node->foreign, &query, session, arena, &reply, err);
+        const int rc =
+            driveri_run_on_schema_host(node->foreign, &query, session, arena, &reply, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc,
                                  "read the schema (requires Apache Cassandra 4.0 or later)");
@@ -309,15 +311,15 @@ static struct base_uuid uuid_of(const struct cql_value *cell)
 
 /* Reads the server's schema version, and its serialized map from table IDs to their last TRUNCATE,
  * which is allocated in `arena`. */
-static int read_version(struct cassi_client *f, const struct node_session *session,
+static int read_version(struct driveri_client *f, const struct node_session *session,
                         struct base_arena *arena, struct base_uuid *version,
                         struct base_slice *truncations, struct base_err *err)
 {
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[2] = {0};
     const struct cql_query query =
         make_query("SELECT schema_version, truncated_at FROM system.local");
-    int rc = cassi_run_schema_check(f, &query, session, arena, &reply, err);
+    int rc = driveri_run_schema_check(f, &query, session, arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
     if (rc == BASE_OK && !(reply.result.column_count == 2 && cql_next_row(&rows, cells, 2)))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");
@@ -355,7 +357,7 @@ static void add_to_history(const struct model_table *table, struct base_slice ev
 /* DESCRIBE does not show that a table was truncated or created again, or that a column was dropped
  * and added again. This makes each of those events change the table's `truncated_us`, which then
  * has no other meaning, so that node_check_table_intact() notices them. */
-static int read_histories(struct cassi_client *f, const struct node_session *session,
+static int read_histories(struct driveri_client *f, const struct node_session *session,
                           struct base_arena *arena, const struct model_schema *schema,
                           struct base_slice truncations, struct base_err *err)
 {
@@ -365,10 +367,10 @@ static int read_histories(struct cassi_client *f, const struct node_session *ses
 
     for (size_t i = 0; i < BASE_COUNT(texts); i++) {
         struct cql_query query = make_query(texts[i]);
-        struct cass_reply reply;
+        struct driver_reply reply;
         struct cql_value cells[3];
         query.options.has_page_size = false;
-        BASE_TRY(cassi_run_on_schema_host(f, &query, session, arena, &reply, err));
+        BASE_TRY(driveri_run_on_schema_host(f, &query, session, arena, &reply, err));
 
         struct base_reader rows = base_reader(reply.result.rows);
         while (reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
@@ -400,7 +402,7 @@ static int read_schema_with_retries(struct node *node, const struct node_session
 }
 
 /* Returns true if the snapshot may be used by a statement that began at `begun_ns`. */
-static bool has_lease(struct cassi_client *f, uint64_t begun_ns)
+static bool has_lease(struct driveri_client *f, uint64_t begun_ns)
 {
     const bool has_events = atomic_load(&f->schema_asked_ms) >= atomic_load(&f->events_reliable_ms);
     return begun_ns <
@@ -409,7 +411,7 @@ static bool has_lease(struct cassi_client *f, uint64_t begun_ns)
 
 /* Reads the server's version, and sets *out to a new snapshot if that differs. The caller releases
  * it in any case. */
-static int describe_changed_schema(struct cassi_client *f, const struct node_session *session,
+static int describe_changed_schema(struct driveri_client *f, const struct node_session *session,
                                    struct base_arena *arena, uint64_t *verified_ns,
                                    struct model_schema **out, struct base_err *err)
 {
@@ -435,15 +437,15 @@ static int describe_changed_schema(struct cassi_client *f, const struct node_ses
  * holds ddl_mutex. */
 static int check_schema(struct node *node, const struct node_session *session, struct base_err *err)
 {
-    struct cassi_client *f = node->foreign;
+    struct driveri_client *f = node->foreign;
     struct model_schema *schema = NULL;
     struct base_arena arena;
     uint64_t verified_ns = 0;
     base_arena_init(&arena);
 
-    const uint64_t asked_ms = cassi_now_ms(f);
+    const uint64_t asked_ms = driveri_now_ms(f);
     const int rc = f->relays
-                       ? cassi_fetch_schema(f, session, &arena, &schema, err)
+                       ? driveri_fetch_schema(f, session, &arena, &schema, err)
                        : describe_changed_schema(f, session, &arena, &verified_ns, &schema, err);
     if (rc != BASE_OK)
         model_schema_release(schema);
@@ -466,7 +468,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
 static int check_schema_once(struct node *node, const struct node_session *session,
                              uint64_t begun_ns, struct base_err *err)
 {
-    struct cassi_client *f = node->foreign;
+    struct driveri_client *f = node->foreign;
     if (begun_ns >= f->schema_failed_ns + LEASE_NS) {
         base_err_clear(&f->schema_error);
         const int rc = check_schema(node, session, &f->schema_error);
@@ -479,12 +481,12 @@ static int check_schema_once(struct node *node, const struct node_session *sessi
     return base_err_code(&f->schema_error);
 }
 
-int cassi_refresh_schema(struct node *node, const struct node_session *session, bool force,
-                         struct base_err *err)
+int driveri_refresh_schema(struct node *node, const struct node_session *session, bool force,
+                           struct base_err *err)
 {
-    struct cassi_client *f = node->foreign;
+    struct driveri_client *f = node->foreign;
     const uint64_t begun_ns = base_clock_mono(node->clock).ns;
-    cassi_poll_events(f);
+    driveri_poll_events(f);
 
     for (;;) {
         if (BASE_LIKELY(!force && has_lease(f, begun_ns)))
@@ -499,19 +501,19 @@ int cassi_refresh_schema(struct node *node, const struct node_session *session, 
     const int rc = check_schema_once(node, session, begun_ns, err);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK && session)
-        cassi_note_response(f);
+        driveri_note_response(f);
     return rc;
 }
 
 /* Schema agreement. */
 
 /* Sets *out if all live nodes have the same schema version as the node that is queried. */
-static int check_agreement(struct cassi_client *f, const struct node_session *session, bool *out,
+static int check_agreement(struct driveri_client *f, const struct node_session *session, bool *out,
                            struct base_err *err)
 {
     struct base_uuid version;
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[2];
     char name[64];
 
@@ -521,28 +523,28 @@ static int check_agreement(struct cassi_client *f, const struct node_session *se
     const struct cql_query query =
         make_query("SELECT rpc_address, schema_version FROM system.peers");
     if (rc == BASE_OK)
-        rc = cassi_run_on_schema_host(f, &query, session, &arena, &reply, err);
+        rc = driveri_run_on_schema_host(f, &query, session, &arena, &reply, err);
 
     *out = rc == BASE_OK;
     struct base_reader rows =
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     while (*out && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2))
         *out = base_uuid_equal(uuid_of(&cells[1]), version) ||
-               !cass_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
+               !driver_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
 
     base_arena_fini(&arena);
     return rc;
 }
 
-int cassi_refresh_after_ddl(struct node *node, const struct node_session *session,
-                            struct base_err *err)
+int driveri_refresh_after_ddl(struct node *node, const struct node_session *session,
+                              struct base_err *err)
 {
-    struct cassi_client *f = node->foreign;
+    struct driveri_client *f = node->foreign;
     bool done = count_live_hosts(f, NULL) <= 1;
     for (int tries = 0; !done && tries < AGREE_TRIES; tries++) {
         if (tries)
             usleep(AGREE_SLEEP_US);
         BASE_TRY(check_agreement(f, session, &done, err));
     }
-    return cassi_refresh_schema(node, session, true, err);
+    return driveri_refresh_schema(node, session, true, err);
 }

@@ -4,8 +4,8 @@
  *
  * A command has `no_index` set if its rows will be merged with the buffered writes of the session's
  * transaction. The server must then neither filter nor limit them. */
-#include "features/driver/driver_private.h"
 #include "cql/auth/masks.h"
+#include "features/driver/driver_private.h"
 #include "model/row/index_terms.h"
 #include "model/schema/sasi.h"
 #include "model/type/key.h"
@@ -24,11 +24,11 @@ static bool is_wanted(const struct model_read *cmd, const struct model_column *c
     return wanted;
 }
 
-int cassi_select_columns(struct base_arena *arena, const struct model_table *table,
-                         const struct model_read *cmd, bool element_times,
-                         struct cassi_selection *out)
+int driveri_select_columns(struct base_arena *arena, const struct model_table *table,
+                           const struct model_read *cmd, bool element_times,
+                           struct driveri_selection *out)
 {
-    *out = (struct cassi_selection){
+    *out = (struct driveri_selection){
         .items = base_arena_alloc(arena, table->column_count * sizeof *out->items),
         .statics_only = cmd->slices.count == 0,
     };
@@ -40,7 +40,7 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
     bool keyless = cmd->pkey.len && !out->statics_only && table->clustering_count;
     out->key_count = keyless ? 0 : keys;
     for (size_t i = keyless ? keys : 0; i < (out->statics_only ? keys : rows); i++)
-        out->items[out->count++] = (struct cassi_selected){.column = &table->columns[i]};
+        out->items[out->count++] = (struct driveri_selected){.column = &table->columns[i]};
 
     for (size_t i = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[table->columns_by_id[i]];
@@ -50,7 +50,7 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
             continue;
         bool times = cmd->times && (element_times || !model_type_is_multicell(column->type)) &&
                      column->type->kind != MODEL_TYPE_COUNTER;
-        out->items[out->count++] = (struct cassi_selected){.column = column, .times = times};
+        out->items[out->count++] = (struct driveri_selected){.column = column, .times = times};
     }
 
     /* A column with times also returns its WRITETIME and its TTL. */
@@ -60,25 +60,25 @@ int cassi_select_columns(struct base_arena *arena, const struct model_table *tab
 }
 
 /* Appends a call on the column `name`. `function` includes the opening parenthesis. */
-static void put_call(struct cassi_statement *s, const char *function, struct base_slice name)
+static void put_call(struct driveri_statement *s, const char *function, struct base_slice name)
 {
-    cassi_put_text(s, function);
-    cassi_put_name(s, name);
-    cassi_put_text(s, ")");
+    driveri_put_text(s, function);
+    driveri_put_name(s, name);
+    driveri_put_text(s, ")");
 }
 
 /* Appends a condition on the partition key's token. `op` includes the closing parenthesis of
  * token(). */
-static void put_token_condition(struct cassi_statement *s, const struct model_table *table,
+static void put_token_condition(struct driveri_statement *s, const struct model_table *table,
                                 const char *op, int64_t token)
 {
-    cassi_put_where(s);
+    driveri_put_where(s);
     for (size_t i = 0; i < table->partition_key_count; i++) {
-        cassi_put_text(s, i ? ", " : "token(");
-        cassi_put_name(s, table->columns[i].name);
+        driveri_put_text(s, i ? ", " : "token(");
+        driveri_put_name(s, table->columns[i].name);
     }
-    cassi_put_text(s, op);
-    cassi_put_bigint(s, token);
+    driveri_put_text(s, op);
+    driveri_put_bigint(s, token);
 }
 
 static bool is_single_row(const struct model_range *range)
@@ -88,7 +88,7 @@ static bool is_single_row(const struct model_range *range)
 
 /* Appends the conditions for the slices that start at number `at`, in reading order. Stores the
  * number of slices covered, which is at most `max`, in *count. */
-static int put_slices(struct cassi_statement *s, const struct model_table *table,
+static int put_slices(struct driveri_statement *s, const struct model_table *table,
                       const struct model_read *cmd, size_t at, size_t max, size_t *count,
                       struct base_err *err)
 {
@@ -97,17 +97,18 @@ static int put_slices(struct cassi_statement *s, const struct model_table *table
     size_t left = slices->count - at;
     bool is_widened = false;
     if (at == 0 && left > 1 && table->clustering_count > 1)
-        BASE_TRY(cassi_find_widened_slice(s, table, slices, &is_widened, err));
+        BASE_TRY(driveri_find_widened_slice(s, table, slices, &is_widened, err));
     if (is_widened) { /* Separate queries could overlap and return a row twice. */
         const struct model_range all = {slices->ranges[0].lo, slices->ranges[left - 1].hi};
         *count = left;
-        return cassi_put_range(s, table, &all, false, err);
+        return driveri_put_range(s, table, &all, false, err);
     }
     while (n < left && n < max && is_single_row(&slices->ranges[cmd->reversed ? i - n : i + n]))
         n++;
     *count = n > 1 ? n : 1;
-    return n > 1 ? cassi_put_rows(s, table, &slices->ranges[cmd->reversed ? i - n + 1 : i], n, err)
-                 : cassi_put_range(s, table, &slices->ranges[i], false, err);
+    return n > 1
+               ? driveri_put_rows(s, table, &slices->ranges[cmd->reversed ? i - n + 1 : i], n, err)
+               : driveri_put_range(s, table, &slices->ranges[i], false, err);
 }
 
 static bool is_whole_partition(const struct model_slices *slices)
@@ -115,7 +116,7 @@ static bool is_whole_partition(const struct model_slices *slices)
     return slices->count == 1 && !slices->ranges[0].lo.len && !slices->ranges[0].hi.len;
 }
 
-bool cassi_select_needs_static_row(const struct model_table *table, const struct model_read *cmd)
+bool driveri_select_needs_static_row(const struct model_table *table, const struct model_read *cmd)
 {
     return cmd->no_index && table->static_count && cmd->slices.count &&
            !is_whole_partition(&cmd->slices);
@@ -168,8 +169,8 @@ static bool is_equality_unreliable(const struct model_table *table,
              (column->kind == MODEL_COLUMN_PARTITION_KEY && table->static_count)));
 }
 
-const struct model_index *cassi_find_server_index(const struct model_table *table,
-                                                  const struct model_filter *filter)
+const struct model_index *driveri_find_server_index(const struct model_table *table,
+                                                    const struct model_filter *filter)
 {
     const struct model_column *column = model_table_column_by_id(table, filter->column);
     if (!column || !get_operator(filter->op) || model_sasi_find(table, column->id, false))
@@ -224,7 +225,7 @@ static bool can_push_filter(const struct model_table *table, const struct model_
         return false;
 
     if (filter->op == MODEL_FILTER_EQ ? is_equality_unreliable(table, column)
-                                      : !cassi_find_server_index(table, filter))
+                                      : !driveri_find_server_index(table, filter))
         return false;
     if (is_superseded(cmd, i, column->type))
         return false;
@@ -245,29 +246,30 @@ static bool can_push_filter(const struct model_table *table, const struct model_
     return true;
 }
 
-bool cassi_has_only_attached_filters(const struct model_table *table, const struct model_read *cmd)
+bool driveri_has_only_attached_filters(const struct model_table *table,
+                                       const struct model_read *cmd)
 {
     for (size_t i = 0; i < cmd->filter_count; i++) {
-        const struct model_index *index = cassi_find_server_index(table, &cmd->filters[i]);
+        const struct model_index *index = driveri_find_server_index(table, &cmd->filters[i]);
         if (!index || !index->index_class.len || !can_push_filter(table, cmd, i))
             return false;
     }
     return true;
 }
 
-static void put_filter(struct cassi_statement *s, const struct model_table *table,
+static void put_filter(struct driveri_statement *s, const struct model_table *table,
                        const struct model_filter *filter)
 {
-    cassi_put_where(s);
-    cassi_put_name(s, model_table_column_by_id(table, filter->column)->name);
-    cassi_put_text(s, get_operator(filter->op));
-    cassi_put_value(s, filter->operand, false);
+    driveri_put_where(s);
+    driveri_put_name(s, model_table_column_by_id(table, filter->column)->name);
+    driveri_put_text(s, get_operator(filter->op));
+    driveri_put_value(s, filter->operand, false);
 }
 
 /* Appends the equalities and bounds that an index may answer, and returns true if there is one. The
  * reader evaluates all filters again, so the server may return too many rows, as a case-insensitive
  * index does. An upper bound may omit empty values, which are NULL in SQL. */
-static bool put_filters(struct cassi_statement *s, const struct model_table *table,
+static bool put_filters(struct driveri_statement *s, const struct model_table *table,
                         const struct model_read *cmd)
 {
     bool any = false;
@@ -282,12 +284,12 @@ static bool put_filters(struct cassi_statement *s, const struct model_table *tab
 
 /* Like put_filters(), but appends only what a scan may have without ALLOW FILTERING: the filters
  * that the index of one column answers. */
-static void put_indexed_filters(struct cassi_statement *s, const struct model_table *table,
+static void put_indexed_filters(struct driveri_statement *s, const struct model_table *table,
                                 const struct model_read *cmd)
 {
     const struct model_index *chosen = NULL;
     for (size_t i = 0; i < cmd->filter_count; i++) {
-        const struct model_index *index = cassi_find_server_index(table, &cmd->filters[i]);
+        const struct model_index *index = driveri_find_server_index(table, &cmd->filters[i]);
         if (!index || (chosen && index != chosen) || !can_push_filter(table, cmd, i))
             continue;
         chosen = index;
@@ -296,13 +298,13 @@ static void put_indexed_filters(struct cassi_statement *s, const struct model_ta
 }
 
 /* Appends an ORDER BY that reverses the table's clustering order. */
-static void put_reversed_order(struct cassi_statement *s, const struct model_table *table)
+static void put_reversed_order(struct driveri_statement *s, const struct model_table *table)
 {
     for (size_t i = 0; i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
-        cassi_put_text(s, i ? ", " : " ORDER BY ");
-        cassi_put_name(s, column->name);
-        cassi_put_text(s, column->descending ? " ASC" : " DESC");
+        driveri_put_text(s, i ? ", " : " ORDER BY ");
+        driveri_put_name(s, column->name);
+        driveri_put_text(s, column->descending ? " ASC" : " DESC");
     }
 }
 
@@ -312,7 +314,7 @@ static struct model_range get_covering_range(const struct model_table *table,
                                              const struct model_read *cmd)
 {
     const struct model_slices *slices = &cmd->slices;
-    return slices->count && !cassi_select_needs_static_row(table, cmd)
+    return slices->count && !driveri_select_needs_static_row(table, cmd)
                ? (struct model_range){slices->ranges[0].lo, slices->ranges[slices->count - 1].hi}
                : (struct model_range){0};
 }
@@ -327,26 +329,26 @@ static bool has_clustering_sasi(const struct model_table *table)
 }
 
 /* Consumes one entry of model_read.row_keys, and appends the conditions that select its row. */
-static int put_next_row(struct cassi_statement *s, const struct model_table *table,
+static int put_next_row(struct driveri_statement *s, const struct model_table *table,
                         struct base_reader *keys, struct base_err *err)
 {
     struct base_slice pkey = {0}, ckey = {0};
     const bool has_entry = base_get_bytes(keys, &pkey) && base_get_bytes(keys, &ckey);
     BASE_ASSERT(has_entry);
-    BASE_TRY(cassi_put_partition(s, table, pkey, err));
+    BASE_TRY(driveri_put_partition(s, table, pkey, err));
     return table->clustering_count
-               ? cassi_put_range(s, table, &(struct model_range){ckey, ckey}, true, err)
+               ? driveri_put_range(s, table, &(struct model_range){ckey, ckey}, true, err)
                : BASE_OK;
 }
 
-static void put_selectors(struct cassi_statement *s, const struct cassi_selection *selection)
+static void put_selectors(struct driveri_statement *s, const struct driveri_selection *selection)
 {
     for (size_t i = 0; i < selection->count; i++) {
-        const struct cassi_selected *item = &selection->items[i];
-        cassi_put_text(s, i ? ", " : "");
-        cassi_put_name(s, item->column->name);
+        const struct driveri_selected *item = &selection->items[i];
+        driveri_put_text(s, i ? ", " : "");
+        driveri_put_name(s, item->column->name);
         if (item->is_masked)
-            cassi_put_text(s, " AS " CQL_UNMASKED_ALIAS);
+            driveri_put_text(s, " AS " CQL_UNMASKED_ALIAS);
         if (item->times) {
             put_call(s, ", WRITETIME(", item->column->name);
             put_call(s, ", TTL(", item->column->name);
@@ -355,7 +357,7 @@ static void put_selectors(struct cassi_statement *s, const struct cassi_selectio
 }
 
 /* Appends the conditions that restrict a scan to its token range, from where it resumes. */
-static void put_token_range(struct cassi_statement *s, const struct model_table *table,
+static void put_token_range(struct driveri_statement *s, const struct model_table *table,
                             const struct model_read *cmd)
 {
     int64_t after = cmd->token_after;
@@ -368,23 +370,23 @@ static void put_token_range(struct cassi_statement *s, const struct model_table 
         put_token_condition(s, table, ") <= ", cmd->token_upto);
 }
 
-int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
-                     const struct model_read *cmd, const struct cassi_selection *selection,
-                     const struct cassi_select_limits *limits,
-                     struct cassi_select_position *position, struct base_err *err)
+int driveri_put_select(struct driveri_statement *s, const struct model_table *table,
+                       const struct model_read *cmd, const struct driveri_selection *selection,
+                       const struct driveri_select_limits *limits,
+                       struct driveri_select_position *position, struct base_err *err)
 {
     size_t slices = cmd->slices.count, done = slices;
     bool filters = false;
 
-    cassi_put_text(s, selection->statics_only ? "SELECT DISTINCT " : "SELECT ");
+    driveri_put_text(s, selection->statics_only ? "SELECT DISTINCT " : "SELECT ");
     put_selectors(s, selection);
-    cassi_put_text(s, " FROM ");
-    cassi_put_table(s, table);
+    driveri_put_text(s, " FROM ");
+    driveri_put_table(s, table);
 
     if (position->selects_one_row) {
         BASE_TRY(put_next_row(s, table, &position->keys, err));
     } else if (cmd->pkey.len) {
-        BASE_TRY(cassi_put_partition(s, table, cmd->pkey, err));
+        BASE_TRY(driveri_put_partition(s, table, cmd->pkey, err));
         if (slices && !position->fetches_static_row)
             BASE_TRY(put_slices(s, table, cmd, position->slice, limits->in_values, &done, err));
         done += position->slice;
@@ -393,15 +395,15 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
         const size_t keys_max =
             position->keys_max < limits->in_values ? position->keys_max : limits->in_values;
         BASE_TRY(
-            cassi_put_partitions(s, table, &position->keys, keys_max, &position->key_count, err));
-        BASE_TRY(cassi_put_range(s, table, &all, false, err));
+            driveri_put_partitions(s, table, &position->keys, keys_max, &position->key_count, err));
+        BASE_TRY(driveri_put_range(s, table, &all, false, err));
     } else {
         put_token_range(s, table, cmd);
         const struct model_range all = limits->forbids_filtering || has_clustering_sasi(table)
                                            ? (struct model_range){0}
                                            : get_covering_range(table, cmd);
         filters = all.lo.len || all.hi.len;
-        BASE_TRY(cassi_put_range(s, table, &all, false, err));
+        BASE_TRY(driveri_put_range(s, table, &all, false, err));
     }
 
     if (!limits->forbids_filtering)
@@ -410,8 +412,8 @@ int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
         put_indexed_filters(s, table, cmd);
     if (cmd->reversed)
         put_reversed_order(s, table);
-    cassi_put_text(s, position->fetches_static_row ? " LIMIT 1" : "");
-    cassi_put_text(s, filters && !position->is_search ? " ALLOW FILTERING" : "");
+    driveri_put_text(s, position->fetches_static_row ? " LIMIT 1" : "");
+    driveri_put_text(s, filters && !position->is_search ? " ALLOW FILTERING" : "");
 
     position->slice = done < slices ? done : 0;
     return s->rc == BASE_OK ? BASE_OK

@@ -78,7 +78,7 @@ static void convert_estimates(struct node *node, struct base_reader rows)
 }
 
 /* Returns true if a server has shown itself to be a Ringlet node that has size reports. */
-static bool has_reports(struct cassi_client *f)
+static bool has_reports(struct driveri_client *f)
 {
     bool found = false;
     pthread_mutex_lock(&f->pool.mutex);
@@ -88,13 +88,13 @@ static bool has_reports(struct cassi_client *f)
     return found;
 }
 
-void cassi_request_sizes(struct node_session *session)
+void driveri_request_sizes(struct node_session *session)
 {
     struct node *node = node_session_node(session);
     struct cql_query query = {
         .text = BASE_SLICE_LIT(NODE_RELAY_SIZES),
         .options = {.consistency = BASE_CL_ONE, .has_page_size = true, .page_size = RANGES_MAX}};
-    struct cass_reply reply = {0};
+    struct driver_reply reply = {0};
     struct base_err err = {0};
     struct base_arena arena;
     struct cql_value report;
@@ -102,10 +102,10 @@ void cassi_request_sizes(struct node_session *session)
     base_arena_init(&arena);
     int rc = BASE_E_SYNTAX;
     if (has_reports(node->foreign))
-        rc = cassi_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
+        rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
     if (rc == BASE_E_SYNTAX) {
         query.text = BASE_SLICE_LIT(SELECT_ESTIMATES);
-        rc = cassi_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
+        rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
     }
 
     struct base_reader rows = base_reader(reply.result.rows);

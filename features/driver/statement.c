@@ -2,21 +2,21 @@
  * and each is prepared only once. */
 #include <stdlib.h>
 
-#include "features/driver/driver_private.h"
 #include "cql/cql.h"
 #include "cql/modify/constraints.h"
+#include "features/driver/driver_private.h"
 
 #define TEXT_LEN_MAX ((size_t)16 << 20)
 #define BYTES_MAX ((size_t)256 << 20) /* more than native_transport_max_frame_size */
 
-void cassi_statement_init(struct cassi_statement *s)
+void driveri_statement_init(struct driveri_statement *s)
 {
-    *s = (struct cassi_statement){0};
+    *s = (struct driveri_statement){0};
     base_buf_init(&s->text, TEXT_LEN_MAX);
     base_buf_init(&s->bytes, BYTES_MAX);
 }
 
-void cassi_statement_reset(struct cassi_statement *s)
+void driveri_statement_reset(struct driveri_statement *s)
 {
     base_buf_reset(&s->text);
     base_buf_reset(&s->bytes);
@@ -26,7 +26,7 @@ void cassi_statement_reset(struct cassi_statement *s)
     s->rc = BASE_OK;
 }
 
-void cassi_statement_fini(struct cassi_statement *s)
+void driveri_statement_fini(struct driveri_statement *s)
 {
     base_buf_fini(&s->text);
     base_buf_fini(&s->bytes);
@@ -34,36 +34,36 @@ void cassi_statement_fini(struct cassi_statement *s)
 }
 
 /* Stores `rc` in the statement unless it already has an error. */
-static void record_first_error(struct cassi_statement *s, int rc)
+static void record_first_error(struct driveri_statement *s, int rc)
 {
     if (s->rc == BASE_OK)
         s->rc = rc;
 }
 
-void cassi_put_text(struct cassi_statement *s, const char *text)
+void driveri_put_text(struct driveri_statement *s, const char *text)
 {
     record_first_error(s, base_buf_put(&s->text, text, strlen(text)));
 }
 
-void cassi_put_name(struct cassi_statement *s, struct base_slice name)
+void driveri_put_name(struct driveri_statement *s, struct base_slice name)
 {
     record_first_error(s, cql_put_identifier(name, &s->text));
 }
 
-void cassi_put_table(struct cassi_statement *s, const struct model_table *table)
+void driveri_put_table(struct driveri_statement *s, const struct model_table *table)
 {
     s->keyspace = table->keyspace;
-    cassi_put_name(s, table->keyspace);
-    cassi_put_text(s, ".");
-    cassi_put_name(s, table->name);
+    driveri_put_name(s, table->keyspace);
+    driveri_put_text(s, ".");
+    driveri_put_name(s, table->name);
 }
 
-void cassi_put_where(struct cassi_statement *s)
+void driveri_put_where(struct driveri_statement *s)
 {
-    cassi_put_text(s, s->condition_count++ ? " AND " : " WHERE ");
+    driveri_put_text(s, s->condition_count++ ? " AND " : " WHERE ");
 }
 
-void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref ref)
+void driveri_put_value_ref(struct driveri_statement *s, struct driveri_value_ref ref)
 {
     if (base_array_reserve((void **)&s->value_refs, &s->cap, s->count + 1, sizeof *s->value_refs) !=
         BASE_OK) {
@@ -71,27 +71,27 @@ void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref ref)
         return;
     }
     s->value_refs[s->count++] = ref;
-    cassi_put_text(s, ref.state == CQL_VALUE_UNSET ? ":" CQL_UNCHANGED_MARKER : "?");
+    driveri_put_text(s, ref.state == CQL_VALUE_UNSET ? ":" CQL_UNCHANGED_MARKER : "?");
 }
 
-void cassi_put_value(struct cassi_statement *s, struct base_slice value, bool is_null)
+void driveri_put_value(struct driveri_statement *s, struct base_slice value, bool is_null)
 {
     size_t at = s->bytes.len;
     record_first_error(s, base_buf_put_slice(&s->bytes, value));
-    cassi_put_value_ref(
-        s, (struct cassi_value_ref){at, value.len, is_null ? CQL_VALUE_NULL : CQL_VALUE_SET});
+    driveri_put_value_ref(
+        s, (struct driveri_value_ref){at, value.len, is_null ? CQL_VALUE_NULL : CQL_VALUE_SET});
 }
 
-void cassi_put_int(struct cassi_statement *s, int32_t value)
+void driveri_put_int(struct driveri_statement *s, int32_t value)
 {
     uint8_t bytes[4];
     base_put_be32(bytes, (uint32_t)value);
-    cassi_put_value(s, base_slice(bytes, sizeof bytes), false);
+    driveri_put_value(s, base_slice(bytes, sizeof bytes), false);
 }
 
-void cassi_put_bigint(struct cassi_statement *s, int64_t value)
+void driveri_put_bigint(struct driveri_statement *s, int64_t value)
 {
     uint8_t bytes[8];
     base_put_be64(bytes, (uint64_t)value);
-    cassi_put_value(s, base_slice(bytes, sizeof bytes), false);
+    driveri_put_value(s, base_slice(bytes, sizeof bytes), false);
 }

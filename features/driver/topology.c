@@ -1,7 +1,7 @@
 /* Tracks the topology and node status of a foreign cluster through a control connection
  * (features/driver/client/control.h) and probes of down nodes (features/driver/client/probes.h).
  *
- *  1. Only cassi_find_live_host() and cassi_discover() wait for the network.
+ *  1. Only driveri_find_live_host() and driveri_discover() wait for the network.
  *  2. One thread processes events at a time. Others wait for it, so that they miss no event.
  *  3. The members are read when the backend opens, so that the first statement can fail over. That
  *     borrows a pooled connection and opens no other.
@@ -25,84 +25,84 @@ enum {
     CONTROL_DELAY_MS = 100      /* delay of the control connection; shorter programs have none */
 };
 
-static struct cassi_pooled *connection_of(struct cass_connection *cql)
+static struct driveri_pooled *connection_of(struct driver_connection *cql)
 {
-    return BASE_CONTAINER(cql, struct cassi_pooled, c);
+    return BASE_CONTAINER(cql, struct driveri_pooled, c);
 }
 
 /* Applies newly read cluster metadata, and closes the idle connections to nodes that are no longer
  * members. */
-static void apply_cluster_metadata(struct cassi_client *f, struct cass_metadata *metadata,
+static void apply_cluster_metadata(struct driveri_client *f, struct driver_metadata *metadata,
                                    struct base_err *err)
 {
     pthread_mutex_lock(&f->pool.mutex);
-    int rc = cass_cluster_set_metadata(&f->cluster, f->control.host, metadata, err);
+    int rc = driver_cluster_set_metadata(&f->cluster, f->control.host, metadata, err);
     pthread_mutex_unlock(&f->pool.mutex);
     if (rc != BASE_OK)
         base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(err));
     for (size_t i = 0; rc == BASE_OK && i < f->cluster.host_count; i++) {
-        struct cassi_pooled *conn;
+        struct driveri_pooled *conn;
         while (!f->cluster.hosts[i].is_member &&
-               (conn = cassi_connection_take_idle(f, i, false)) != NULL)
-            cassi_connection_free(f, conn);
+               (conn = driveri_connection_take_idle(f, i, false)) != NULL)
+            driveri_connection_free(f, conn);
     }
 }
 
 /* Applies an UP or DOWN event. A node that is reported UP counts as up only after a probe. */
-static void apply_status_event(struct cassi_client *f, const struct cass_control_event *news)
+static void apply_status_event(struct driveri_client *f, const struct driver_control_event *news)
 {
     pthread_mutex_lock(&f->pool.mutex);
-    size_t host = cass_cluster_find_host(&f->cluster, news->name, news->port);
-    struct cass_host *host_state = host == CASS_NO_HOST ? NULL : &f->cluster.hosts[host];
-    if (host_state && news->kind == CASS_EVENT_HOST_DOWN)
-        cass_host_mark_down(host_state, cassi_now_ms(f));
+    size_t host = driver_cluster_find_host(&f->cluster, news->name, news->port);
+    struct driver_host *host_state = host == DRIVER_NO_HOST ? NULL : &f->cluster.hosts[host];
+    if (host_state && news->kind == DRIVER_EVENT_HOST_DOWN)
+        driver_host_mark_down(host_state, driveri_now_ms(f));
     else if (host_state && !host_state->is_up)
         host_state->next_ms = 0; /* probe it immediately */
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
 /* Closes a failed control connection and marks its node as suspected down. */
-static void drop_control_connection(struct cassi_client *f)
+static void drop_control_connection(struct driveri_client *f)
 {
     size_t host = f->control.host;
-    struct cass_connection *cql = cass_control_end(&f->control);
+    struct driver_connection *cql = driver_control_end(&f->control);
     BASE_ASSERT(cql);
     atomic_store(&f->events_reliable_ms, UINT64_MAX);
-    cassi_connection_free(f, connection_of(cql));
-    cassi_connection_suspect_host(f, host);
+    driveri_connection_free(f, connection_of(cql));
+    driveri_connection_suspect_host(f, host);
 }
 
 /* Turns an idle connection to a live node, if there is one, into the control connection. */
-static void begin_control(struct cassi_client *f, uint64_t now_ms)
+static void begin_control(struct driveri_client *f, uint64_t now_ms)
 {
-    struct cassi_pooled *conn = cassi_connection_take_idle(f, CASS_NO_HOST, false);
+    struct driveri_pooled *conn = driveri_connection_take_idle(f, DRIVER_NO_HOST, false);
     if (conn)
-        cass_control_begin(&f->control, &conn->c, conn->host, now_ms);
+        driver_control_begin(&f->control, &conn->c, conn->host, now_ms);
 }
 
-static void process_events(struct cassi_client *f, uint64_t now_ms)
+static void process_events(struct driveri_client *f, uint64_t now_ms)
 {
-    struct cass_control_event news = {.kind = CASS_EVENT_SCHEMA_CHANGED};
+    struct driver_control_event news = {.kind = DRIVER_EVENT_SCHEMA_CHANGED};
 
-    for (int i = 0; i < EVENTS_PER_POLL_MAX && f->control.cql && news.kind != CASS_EVENT_NONE;
+    for (int i = 0; i < EVENTS_PER_POLL_MAX && f->control.cql && news.kind != DRIVER_EVENT_NONE;
          i++) {
         struct base_err err = {0};
-        cass_control_next(&f->control, now_ms, &news, &err);
+        driver_control_next(&f->control, now_ms, &news, &err);
         switch (news.kind) {
-        case CASS_EVENT_NONE:
+        case DRIVER_EVENT_NONE:
             break;
-        case CASS_EVENT_METADATA:
+        case DRIVER_EVENT_METADATA:
             apply_cluster_metadata(f, news.metadata, &err);
             break;
-        case CASS_EVENT_SCHEMA_CHANGED:
+        case DRIVER_EVENT_SCHEMA_CHANGED:
             atomic_store(&f->schema_host, f->control.host);
             atomic_store(&f->events_reliable_ms, now_ms + SCHEMA_SETTLE_MS);
             break;
-        case CASS_EVENT_HOST_UP:
-        case CASS_EVENT_HOST_DOWN:
+        case DRIVER_EVENT_HOST_UP:
+        case DRIVER_EVENT_HOST_DOWN:
             apply_status_event(f, &news);
             break;
-        case CASS_EVENT_CONNECTION_LOST:
+        case DRIVER_EVENT_CONNECTION_LOST:
             base_logf(f->node->log, BASE_LOG_INFO, "%s: %s", f->node->dir, err.text);
             drop_control_connection(f);
             break;
@@ -110,51 +110,51 @@ static void process_events(struct cassi_client *f, uint64_t now_ms)
     }
 }
 
-static void apply_probe_result(struct cassi_client *f, uint16_t host, int failed, uint64_t now_ms)
+static void apply_probe_result(struct driveri_client *f, uint16_t host, int failed, uint64_t now_ms)
 {
     pthread_mutex_lock(&f->pool.mutex);
     if (failed)
-        cass_host_on_failure(&f->cluster.hosts[host], now_ms);
+        driver_host_on_failure(&f->cluster.hosts[host], now_ms);
     else
-        cass_host_on_probe_success(&f->cluster.hosts[host]);
+        driver_host_on_probe_success(&f->cluster.hosts[host]);
     f->arrival_count += !failed;
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
 /* Collects the results of finished probes, and starts probes of the nodes that are due for one. It
  * does not block. */
-static void run_probes(struct cassi_client *f, uint64_t now_ms)
+static void run_probes(struct driveri_client *f, uint64_t now_ms)
 {
     uint16_t at;
     int failed;
-    while (cass_probes_next(&f->probes, now_ms, 0, &at, &failed))
+    while (driver_probes_next(&f->probes, now_ms, 0, &at, &failed))
         apply_probe_result(f, at, failed, now_ms);
 
-    while (f->probes.count < CASS_PROBES_MAX / 2) {
-        struct cass_host host_state;
+    while (f->probes.count < DRIVER_PROBES_MAX / 2) {
+        struct driver_host host_state;
         pthread_mutex_lock(&f->pool.mutex);
-        size_t host = cass_cluster_next_host_to_probe(&f->cluster, now_ms);
-        if (host != CASS_NO_HOST)
+        size_t host = driver_cluster_next_host_to_probe(&f->cluster, now_ms);
+        if (host != DRIVER_NO_HOST)
             host_state = f->cluster.hosts[host];
         pthread_mutex_unlock(&f->pool.mutex);
-        if (host == CASS_NO_HOST)
+        if (host == DRIVER_NO_HOST)
             break;
 
-        if (!cass_probes_begin(&f->probes, (uint16_t)host, host_state.name, host_state.port,
-                               now_ms + PROBE_TIMEOUT_MS))
+        if (!driver_probes_begin(&f->probes, (uint16_t)host, host_state.name, host_state.port,
+                                 now_ms + PROBE_TIMEOUT_MS))
             apply_probe_result(f, (uint16_t)host, 1, now_ms);
     }
 }
 
-void cassi_poll_events(struct cassi_client *f)
+void driveri_poll_events(struct driveri_client *f)
 {
-    uint64_t now_ms = cassi_now_ms(f);
+    uint64_t now_ms = driveri_now_ms(f);
     uint64_t first_response_ms = atomic_load_explicit(&f->first_response_ms, memory_order_relaxed);
     if (!first_response_ms || now_ms < first_response_ms + CONTROL_DELAY_MS ||
         atomic_load(&f->events_polled_ms) == now_ms)
         return;
     pthread_mutex_lock(&f->events_mutex);
-    now_ms = cassi_now_ms(f); /* the times of successive holders must not decrease */
+    now_ms = driveri_now_ms(f); /* the times of successive holders must not decrease */
     if (!f->control.cql)
         begin_control(f, now_ms);
     process_events(f, now_ms);
@@ -163,113 +163,113 @@ void cassi_poll_events(struct cassi_client *f)
     pthread_mutex_unlock(&f->events_mutex);
 }
 
-void cassi_note_response(struct cassi_client *f)
+void driveri_note_response(struct driveri_client *f)
 {
     if (BASE_UNLIKELY(!atomic_load_explicit(&f->first_response_ms, memory_order_relaxed)))
-        atomic_store(&f->first_response_ms, cassi_now_ms(f));
+        atomic_store(&f->first_response_ms, driveri_now_ms(f));
 }
 
-void cassi_stop_events(struct cassi_client *f)
+void driveri_stop_events(struct driveri_client *f)
 {
-    struct cass_connection *cql = cass_control_end(&f->control);
+    struct driver_connection *cql = driver_control_end(&f->control);
     if (cql)
-        cassi_connection_free(f, connection_of(cql));
-    cass_probes_end(&f->probes);
+        driveri_connection_free(f, connection_of(cql));
+    driver_probes_end(&f->probes);
 }
 
 /* Reads the cluster's metadata on `conn`. The caller owns *out. After a failure, responses may
  * still be outstanding on the connection. */
-static int read_metadata(struct cassi_client *f, struct cassi_pooled *conn,
-                         struct cass_metadata **out, struct base_err *err)
+static int read_metadata(struct driveri_client *f, struct driveri_pooled *conn,
+                         struct driver_metadata **out, struct base_err *err)
 {
-    struct cass_control control;
-    struct cass_control_event news = {0};
-    const uint64_t begun_ms = cassi_now_ms(f);
+    struct driver_control control;
+    struct driver_control_event news = {0};
+    const uint64_t begun_ms = driveri_now_ms(f);
     int rc = BASE_OK;
 
-    cass_control_begin_metadata(&control, &conn->c, conn->host, begun_ms);
-    while (rc == BASE_OK && news.kind != CASS_EVENT_METADATA) {
+    driver_control_begin_metadata(&control, &conn->c, conn->host, begun_ms);
+    while (rc == BASE_OK && news.kind != DRIVER_EVENT_METADATA) {
         struct pollfd p = {.fd = conn->c.fd, .events = POLLIN};
         /* The clock of `control` stands still, so that the request timeout applies instead of its
          * own. */
-        cass_control_next(&control, begun_ms, &news, err);
-        if (news.kind == CASS_EVENT_CONNECTION_LOST)
+        driver_control_next(&control, begun_ms, &news, err);
+        if (news.kind == DRIVER_EVENT_CONNECTION_LOST)
             rc = BASE_E_UNAVAILABLE;
-        else if (news.kind != CASS_EVENT_METADATA &&
-                 cassi_now_ms(f) - begun_ms > (uint64_t)conn->c.config.request_timeout_ms)
+        else if (news.kind != DRIVER_EVENT_METADATA &&
+                 driveri_now_ms(f) - begun_ms > (uint64_t)conn->c.config.request_timeout_ms)
             rc = base_err_set(err, BASE_E_UNAVAILABLE, "timed out waiting for a response");
-        else if (news.kind == CASS_EVENT_NONE)
+        else if (news.kind == DRIVER_EVENT_NONE)
             poll(&p, 1, POLL_INTERVAL_MS);
     }
 
-    cass_control_end(&control);
+    driver_control_end(&control);
     *out = news.metadata;
     return rc;
 }
 
-int cassi_discover(struct cassi_client *f, struct base_err *err)
+int driveri_discover(struct driveri_client *f, struct base_err *err)
 {
-    struct cassi_connection_spec wanted = {0};
-    struct cassi_pooled *conn;
-    struct cass_metadata *metadata;
-    BASE_TRY(cassi_connection_take(f, &wanted, &conn, err));
+    struct driveri_connection_spec wanted = {0};
+    struct driveri_pooled *conn;
+    struct driver_metadata *metadata;
+    BASE_TRY(driveri_connection_take(f, &wanted, &conn, err));
     int rc = read_metadata(f, conn, &metadata, err);
     if (rc != BASE_OK) {
         rc = base_err_wrap(err, rc, "cannot read the cluster topology from %s", conn->name);
-        cassi_connection_free(f, conn);
+        driveri_connection_free(f, conn);
         return rc;
     }
     pthread_mutex_lock(&f->pool.mutex);
-    rc = cass_cluster_set_metadata(&f->cluster, conn->host, metadata, err);
+    rc = driver_cluster_set_metadata(&f->cluster, conn->host, metadata, err);
     pthread_mutex_unlock(&f->pool.mutex);
-    cassi_connection_release(f, conn);
+    driveri_connection_release(f, conn);
     return rc;
 }
 
 /* Finding a node when none is known to be up. */
 
 /* Appends "HOST:PORT: why" to the list of failures in `text`. */
-static void add_reason(char *text, size_t size, const struct cass_host *host, const char *why)
+static void add_reason(char *text, size_t size, const struct driver_host *host, const char *why)
 {
     size_t len = strlen(text);
     snprintf(text + len, size - len, "%s%.63s:%u: %s", len ? "; " : "", host->name, host->port,
              why);
 }
 
-/* Implements cassi_find_live_host(). The caller cancels the probes that remain in
+/* Implements driveri_find_live_host(). The caller cancels the probes that remain in
  * `probes`. */
-static int probe_untried_hosts(struct cassi_client *f, struct cass_probes *probes,
-                               const struct cassi_connection_spec *wanted, size_t *host,
+static int probe_untried_hosts(struct driveri_client *f, struct driver_probes *probes,
+                               const struct driveri_connection_spec *wanted, size_t *host,
                                struct base_err *err)
 {
     const uint64_t wait_ms = f->location->timeout_ms ? f->location->timeout_ms : PROBE_TIMEOUT_MS;
-    const uint64_t until_ms = cassi_now_ms(f) + wait_ms;
-    uint16_t all[CASS_PROBES_MAX], at;
-    struct cass_host host_state[CASS_PROBES_MAX];
+    const uint64_t until_ms = driveri_now_ms(f) + wait_ms;
+    uint16_t all[DRIVER_PROBES_MAX], at;
+    struct driver_host host_state[DRIVER_PROBES_MAX];
     char why[400] = "";
     int failed;
 
     pthread_mutex_lock(&f->pool.mutex);
     size_t count =
-        cass_cluster_list_fallback_hosts(&f->cluster, &wanted->route, all, CASS_PROBES_MAX);
+        driver_cluster_list_fallback_hosts(&f->cluster, &wanted->route, all, DRIVER_PROBES_MAX);
     for (size_t i = 0; i < count; i++)
         host_state[i] = f->cluster.hosts[all[i]];
     pthread_mutex_unlock(&f->pool.mutex);
 
-    count = wanted->route.tried_count == CASS_TRIES_MAX ? 0 : count;
-    *host = count == 1 ? all[0] : CASS_NO_HOST;
+    count = wanted->route.tried_count == DRIVER_TRIES_MAX ? 0 : count;
+    *host = count == 1 ? all[0] : DRIVER_NO_HOST;
     if (count == 1) /* no probe needed: connecting reports the cause of a failure */
         return BASE_OK;
 
     for (size_t i = 0; i < count; i++)
-        if (!cass_probes_begin(probes, (uint16_t)i, host_state[i].name, host_state[i].port,
-                               until_ms))
+        if (!driver_probes_begin(probes, (uint16_t)i, host_state[i].name, host_state[i].port,
+                                 until_ms))
             add_reason(why, sizeof why, &host_state[i], "cannot resolve or reach the host");
 
     while (probes->count) {
         if (wanted->session && node_interrupted(wanted->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
-        if (!cass_probes_next(probes, cassi_now_ms(f), POLL_INTERVAL_MS, &at, &failed))
+        if (!driver_probes_next(probes, driveri_now_ms(f), POLL_INTERVAL_MS, &at, &failed))
             continue;
         if (!failed) {
             *host = all[at];
@@ -283,12 +283,12 @@ static int probe_untried_hosts(struct cassi_client *f, struct cass_probes *probe
                : base_err_set(err, BASE_E_UNAVAILABLE, "no node responded: %s", why);
 }
 
-int cassi_find_live_host(struct cassi_client *f, struct cassi_connection_spec *wanted, size_t *host,
-                         struct base_err *err)
+int driveri_find_live_host(struct driveri_client *f, struct driveri_connection_spec *wanted,
+                           size_t *host, struct base_err *err)
 {
-    struct cass_probes probes = {.is_tls = f->location->tls};
+    struct driver_probes probes = {.is_tls = f->location->tls};
     int rc = probe_untried_hosts(f, &probes, wanted, host, err);
-    cass_probes_end(&probes);
+    driver_probes_end(&probes);
     if (rc == BASE_OK)
         wanted->route.tried[wanted->route.tried_count++] = (uint16_t)*host;
     return rc;

@@ -3,8 +3,8 @@
 
 #include "base/consistency.h"
 #include "base/scoped.h"
-#include "features/driver/driver_private.h"
 #include "cql/modify/rows.h"
+#include "features/driver/driver_private.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "node/os/host.h"
@@ -19,40 +19,40 @@ enum {
     PREPARED_BYTES_MAX = 1 << 20, /* of the cache */
 };
 
-struct cassi_uplink_statement {
-    struct cassi_uplink_statement *next;
+struct driveri_uplink_statement {
+    struct driveri_uplink_statement *next;
     struct base_slice text, id;
 };
 
-int64_t cass_uplink_get_time_us(const struct cass_uplink *u)
+int64_t driver_uplink_get_time_us(const struct driver_uplink *u)
 {
     return node_get_uptime_us() + u->clock_offset_us;
 }
 
 /* The connection. */
 
-static void forget_prepared(struct cass_uplink *u)
+static void forget_prepared(struct driver_uplink *u)
 {
     base_arena_reset(&u->prepared_arena);
     u->prepared = NULL;
 }
 
-bool cass_uplink_is_open(const struct cass_uplink *u)
+bool driver_uplink_is_open(const struct driver_uplink *u)
 {
     return u->pid == getpid();
 }
 
-void cass_uplink_close(struct cass_uplink *u)
+void driver_uplink_close(struct driver_uplink *u)
 {
-    if (cass_uplink_is_open(u)) /* A child of fork() does not have the socket (net/fork.h). */
-        cass_close(&u->connection);
+    if (driver_uplink_is_open(u)) /* A child of fork() does not have the socket (net/fork.h). */
+        driver_close(&u->connection);
     if (u->pid)
         base_arena_fini(&u->prepared_arena);
     u->prepared = NULL;
     u->pid = 0;
 }
 
-static int get_timeout_ms(const struct cass_uplink *u, size_t request_bytes)
+static int get_timeout_ms(const struct driver_uplink *u, size_t request_bytes)
 {
     return (int)((u->location->timeout_ms ? u->location->timeout_ms : TIMEOUT_MS) +
                  request_bytes / BYTES_PER_MS_MIN);
@@ -60,11 +60,11 @@ static int get_timeout_ms(const struct cass_uplink *u, size_t request_bytes)
 
 /* Tries the hosts in the order of the URL, so that clients which create the same table do so
  * through the same coordinator. Apache Cassandra would otherwise give it several IDs. */
-static int open_connection(struct cass_uplink *u, struct base_err *err)
+static int open_connection(struct driver_uplink *u, struct base_err *err)
 {
     const struct node_location *location = u->location;
-    char password[CASSI_PASSWORD_SIZE] = "";
-    struct cass_config config = {
+    char password[DRIVERI_PASSWORD_SIZE] = "";
+    struct driver_config config = {
         .lz4 = true,
         .connect_timeout_ms = get_timeout_ms(u, 0),
         .tls = {.certificate = u->credentials.certificate,
@@ -73,16 +73,16 @@ static int open_connection(struct cass_uplink *u, struct base_err *err)
         .interrupted = u->is_interrupted,
         .interrupted_ctx = u->ctx,
     };
-    cass_uplink_close(u);
-    BASE_TRY(cassi_read_password(location, &u->credentials, password, err));
+    driver_uplink_close(u);
+    BASE_TRY(driveri_read_password(location, &u->credentials, password, err));
 
     int rc = BASE_E_UNAVAILABLE;
-    for (size_t i = 0; i < location->endpoint_count && !cassi_is_final_connect_result(rc); i++) {
+    for (size_t i = 0; i < location->endpoint_count && !driveri_is_final_connect_result(rc); i++) {
         u->host += i > 0;
         config.host = location->endpoints[u->host % location->endpoint_count].host;
         config.port = location->endpoints[u->host % location->endpoint_count].port;
         base_err_clear(err);
-        rc = cassi_connect(&u->connection, location, password, config, err);
+        rc = driveri_connect(&u->connection, location, password, config, err);
     }
     explicit_bzero(password, sizeof password);
     if (rc != BASE_OK)
@@ -96,7 +96,7 @@ static int open_connection(struct cass_uplink *u, struct base_err *err)
     return BASE_OK;
 }
 
-bool cass_uplink_fail_over(struct cass_uplink *u, int rc, size_t first_host)
+bool driver_uplink_fail_over(struct driver_uplink *u, int rc, size_t first_host)
 {
     if (rc == BASE_OK || rc == BASE_E_INTERRUPTED || u->location->endpoint_count == 1)
         return false;
@@ -104,12 +104,12 @@ bool cass_uplink_fail_over(struct cass_uplink *u, int rc, size_t first_host)
     /* Even these errors can be the node's own, because its schema may be behind. Once all hosts
      * have agreed, a table that stays paused must not cost new connections in every pass. */
     const bool blames_request =
-        cass_uplink_is_open(u) &&
+        driver_uplink_is_open(u) &&
         (rc == BASE_E_INVALID || rc == BASE_E_NOTFOUND || rc == BASE_E_UNAUTHORIZED);
     if (blames_request && base_uuid_equal(u->refused_version, u->schema_version))
         return false;
 
-    cass_uplink_close(u);
+    driver_uplink_close(u);
     const bool has_next = ++u->host - first_host < u->location->endpoint_count;
     if (blames_request && !has_next)
         u->refused_version = u->schema_version;
@@ -118,42 +118,44 @@ bool cass_uplink_fail_over(struct cass_uplink *u, int rc, size_t first_host)
 
 /* Returns the outcome of a request for which the driver has returned `rc`. A failure of the server
  * or of a replica's disk is UNAVAILABLE, so that no caller blames the request for it. */
-static int end_request(struct cass_uplink *u, int rc, const struct cass_reply *reply,
+static int end_request(struct driver_uplink *u, int rc, const struct driver_reply *reply,
                        struct base_err *err)
 {
     if (rc != BASE_OK)
-        cass_uplink_close(u);
+        driver_uplink_close(u);
     if (rc != BASE_OK || !reply->is_error)
         return rc;
 
     struct base_err cause = {0};
-    rc = cass_translate_error(&reply->error, &cause);
+    rc = driver_translate_error(&reply->error, &cause);
     if (reply->error.code == CQL_ERROR_SERVER ||
-        cass_classify_error(cause.text, NULL) == CASS_ERROR_DISK_USAGE)
+        driver_classify_error(cause.text, NULL) == DRIVER_ERROR_DISK_USAGE)
         rc = BASE_E_UNAVAILABLE;
     return base_err_set(err, rc, "%s", cause.text);
 }
 
-int cass_uplink_query(struct cass_uplink *u, struct base_arena *arena,
-                      const struct cql_query *query, struct cass_reply *reply, struct base_err *err)
+int driver_uplink_query(struct driver_uplink *u, struct base_arena *arena,
+                        const struct cql_query *query, struct driver_reply *reply,
+                        struct base_err *err)
 {
     size_t size = query->text.len;
     for (size_t i = 0; i < query->options.value_count; i++)
         size += query->options.values[i].bytes.len;
 
-    BASE_ASSERT(cass_uplink_is_open(u));
+    BASE_ASSERT(driver_uplink_is_open(u));
     u->connection.config.request_timeout_ms = get_timeout_ms(u, size);
-    return end_request(u, cass_query(&u->connection, arena, query, false, reply, err), reply, err);
+    return end_request(u, driver_query(&u->connection, arena, query, false, reply, err), reply,
+                       err);
 }
 
-static int read_state(struct cass_uplink *u, struct base_arena *arena, struct base_err *err)
+static int read_state(struct driver_uplink *u, struct base_arena *arena, struct base_err *err)
 {
     const struct cql_query query = {
         .text = BASE_SLICE_LIT("SELECT schema_version, toTimestamp(now()) AS t FROM system.local"),
         .options = {.consistency = BASE_CL_ONE, .serial_consistency = CQL_SERIAL_DEFAULT}};
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[2];
-    BASE_TRY(cass_uplink_query(u, arena, &query, &reply, err));
+    BASE_TRY(driver_uplink_query(u, arena, &query, &reply, err));
 
     struct base_reader rows = base_reader(reply.result.rows);
     if (reply.result.column_count != 2 || !cql_next_row(&rows, cells, 2) ||
@@ -167,15 +169,15 @@ static int read_state(struct cass_uplink *u, struct base_arena *arena, struct ba
     return BASE_OK;
 }
 
-int cass_uplink_sync(struct cass_uplink *u, struct base_err *err)
+int driver_uplink_sync(struct driver_uplink *u, struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = cass_uplink_is_open(u) ? read_state(u, &arena, err) : BASE_E_CLOSED;
-    u->host += rc == BASE_E_TIMEOUT && !cass_uplink_is_open(u);
+    int rc = driver_uplink_is_open(u) ? read_state(u, &arena, err) : BASE_E_CLOSED;
+    u->host += rc == BASE_E_TIMEOUT && !driver_uplink_is_open(u);
 
     /* A router may have dropped the connection while it was idle. */
-    if (!cass_uplink_is_open(u) && rc != BASE_E_INTERRUPTED &&
+    if (!driver_uplink_is_open(u) && rc != BASE_E_INTERRUPTED &&
         (rc = open_connection(u, err)) == BASE_OK)
         rc = read_state(u, &arena, err);
     base_arena_fini(&arena);
@@ -185,7 +187,7 @@ int cass_uplink_sync(struct cass_uplink *u, struct base_err *err)
 /* Writes. */
 
 struct write_request {
-    struct cass_uplink *uplink;
+    struct driver_uplink *uplink;
     int consistency;
     bool is_refused;
     struct base_buf *faults; /* may be NULL */
@@ -193,25 +195,25 @@ struct write_request {
 
     /* The window. Its arrays are parallel. */
     struct base_arena arena;
-    const struct cassi_statement *statements;
+    const struct driveri_statement *statements;
     struct cql_batch_statement *bound;
     bool *is_done; /* the statement has been written, or its row is listed as a fault */
 };
 
 /* Sets *out to the prepared form of `s`, and prepares that if it is not in the cache. */
-static int bind_statement(struct write_request *w, const struct cassi_statement *s,
+static int bind_statement(struct write_request *w, const struct driveri_statement *s,
                           struct cql_batch_statement *out, struct base_err *err)
 {
-    struct cass_uplink *u = w->uplink;
+    struct driver_uplink *u = w->uplink;
     const struct base_slice text = base_buf_view(&s->text);
-    struct cassi_uplink_statement *found = u->prepared;
+    struct driveri_uplink_statement *found = u->prepared;
     while (found && !base_slice_equal(found->text, text))
         found = found->next;
 
     if (!found) {
-        struct cass_reply reply;
-        BASE_TRY(end_request(u, cass_prepare(&u->connection, &u->prepared_arena, text, &reply, err),
-                             &reply, err));
+        struct driver_reply reply;
+        BASE_TRY(end_request(
+            u, driver_prepare(&u->connection, &u->prepared_arena, text, &reply, err), &reply, err));
         found = base_arena_alloc(&u->prepared_arena, sizeof *found);
         if (!found || base_arena_copy(&u->prepared_arena, text, &found->text) != BASE_OK)
             return base_err_no_memory(err, "write");
@@ -224,12 +226,12 @@ static int bind_statement(struct write_request *w, const struct cassi_statement 
     if (!values)
         return base_err_no_memory(err, "write");
     *out = (struct cql_batch_statement){
-        .id = found->id, .values = cassi_convert_values(s, values, s->count), s->count};
+        .id = found->id, .values = driveri_convert_values(s, values, s->count), s->count};
     return BASE_OK;
 }
 
 /* Lists the row of the mutation from which `s` was made. */
-static int list_fault(struct write_request *w, const struct cassi_statement *s,
+static int list_fault(struct write_request *w, const struct driveri_statement *s,
                       struct base_slice reason)
 {
     struct base_reader in = base_reader(base_slice(w->end - s->group, s->group));
@@ -248,7 +250,7 @@ static int list_fault(struct write_request *w, const struct cassi_statement *s,
 
 /* Marks the statements of a batch as done, unless it was refused and has several rows. */
 static int end_batch(struct write_request *w, const struct cql_batch_request *batch,
-                     const struct cass_reply *reply, struct base_err *err)
+                     const struct driver_reply *reply, struct base_err *err)
 {
     if (reply->is_error && reply->error.code == CQL_ERROR_UNPREPARED) {
         forget_prepared(w->uplink);
@@ -263,7 +265,7 @@ static int end_batch(struct write_request *w, const struct cql_batch_request *ba
     }
 
     const ptrdiff_t first = batch->statements - w->bound;
-    const struct cassi_statement *s = &w->statements[first];
+    const struct driveri_statement *s = &w->statements[first];
     if (is_refused && s->group != s[batch->statement_count - 1].group)
         return BASE_OK;
     if (is_refused)
@@ -275,13 +277,13 @@ static int end_batch(struct write_request *w, const struct cql_batch_request *ba
 static int send_batches(struct write_request *w, const struct cql_batch_request *batches,
                         size_t count, size_t size, struct base_err *err)
 {
-    struct cass_uplink *u = w->uplink;
-    struct cass_reply *replies = base_arena_alloc(&w->arena, (count + 1) * sizeof *replies);
+    struct driver_uplink *u = w->uplink;
+    struct driver_reply *replies = base_arena_alloc(&w->arena, (count + 1) * sizeof *replies);
     if (!replies)
         return base_err_no_memory(err, "write");
 
     u->connection.config.request_timeout_ms = get_timeout_ms(u, size);
-    const int rc = cass_batches(&u->connection, &w->arena, batches, count, replies, err);
+    const int rc = driver_batches(&u->connection, &w->arena, batches, count, replies, err);
     if (rc != BASE_OK)
         return end_request(u, rc, NULL, err);
 
@@ -293,7 +295,7 @@ static int send_batches(struct write_request *w, const struct cql_batch_request 
 /* Orders statements by partition, and keeps those of one mutation together. */
 static int compare_statements(const void *a, const void *b)
 {
-    const struct cassi_statement *x = a, *y = b;
+    const struct driveri_statement *x = a, *y = b;
     if (x->token == y->token)
         return (x->group < y->group) - (x->group > y->group);
     return (x->token > y->token) - (x->token < y->token);
@@ -307,12 +309,12 @@ static int send_statements(struct write_request *w, size_t count, size_t batch_b
     BASE_SCOPED(struct cql_batch_request, batches, BATCHES_IN_FLIGHT_MAX, err);
     size_t batch_count = 0, batch_size = 0, total_size = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct cassi_statement *s = &w->statements[i];
+        const struct driveri_statement *s = &w->statements[i];
         const size_t size = STATEMENT_OVERHEAD + s->bytes.len + 4 * s->count;
         if (w->is_done[i])
             continue;
-        if ((w->is_refused = size > CASS_UPLINK_REQUEST_BYTES_MAX))
-            return base_err_set(err, BASE_E_LIMIT, CASS_UPLINK_SIZE_MESSAGE);
+        if ((w->is_refused = size > DRIVER_UPLINK_REQUEST_BYTES_MAX))
+            return base_err_set(err, BASE_E_LIMIT, DRIVER_UPLINK_SIZE_MESSAGE);
 
         if (i == 0 || w->is_done[i - 1] || s->token != s[-1].token ||
             batch_size + size > (s->group == s[-1].group ? BATCH_BYTES : batch_bytes)) {
@@ -335,7 +337,7 @@ static int send_statements(struct write_request *w, size_t count, size_t batch_b
     return send_batches(w, batches, batch_count, total_size, err);
 }
 
-static int send_window(void *ctx, struct cassi_statement *statements, size_t count,
+static int send_window(void *ctx, struct driveri_statement *statements, size_t count,
                        struct base_err *err)
 {
     struct write_request *w = ctx;
@@ -354,19 +356,20 @@ static int send_window(void *ctx, struct cassi_statement *statements, size_t cou
     return send_statements(w, count, 0, err);
 }
 
-int cass_uplink_write(struct cass_uplink *u, struct model_schema *schema,
-                      struct base_slice mutations, int consistency, bool *is_refused,
-                      struct base_buf *faults, struct base_err *err)
+int driver_uplink_write(struct driver_uplink *u, struct model_schema *schema,
+                        struct base_slice mutations, int consistency, bool *is_refused,
+                        struct base_buf *faults, struct base_err *err)
 {
     struct write_request w = {u, consistency, .faults = faults, .end = base_reader(mutations).end};
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
-    BASE_ASSERT(cass_uplink_is_open(u));
+    BASE_ASSERT(driver_uplink_is_open(u));
 
     base_arena_init(&w.arena);
     while (rc == BASE_OK && base_reader_left(&in))
-        rc = cassi_translate_mutations(schema, &in, WINDOW_BYTES,
-                                       cass_uplink_get_time_us(u) / 1000000, send_window, &w, err);
+        rc = driveri_translate_mutations(schema, &in, WINDOW_BYTES,
+                                         driver_uplink_get_time_us(u) / 1000000, send_window, &w,
+                                         err);
     base_arena_fini(&w.arena);
     *is_refused = w.is_refused;
     return rc;

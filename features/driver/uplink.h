@@ -17,49 +17,49 @@
 struct model_schema;
 
 /* A server closes the connection after a larger request, unless its default limit was raised. */
-#define CASS_UPLINK_REQUEST_BYTES_MAX (CQL_WIRE_FRAME_SIZE_MAX_DEFAULT - 1024)
-#define CASS_UPLINK_SIZE_MESSAGE "the row exceeds the native protocol's limit of 16 MiB"
+#define DRIVER_UPLINK_REQUEST_BYTES_MAX (CQL_WIRE_FRAME_SIZE_MAX_DEFAULT - 1024)
+#define DRIVER_UPLINK_SIZE_MESSAGE "the row exceeds the native protocol's limit of 16 MiB"
 
-struct cass_uplink {
+struct driver_uplink {
     /* The caller sets these members, zeroes the others, and keeps their referents alive. */
     const struct node_location *location;
     struct node_credentials credentials;
     bool (*is_interrupted)(void *ctx); /* may be NULL */
     void *ctx;
 
-    struct base_uuid schema_version; /* as of the latest cass_uplink_sync() */
+    struct base_uuid schema_version; /* as of the latest driver_uplink_sync() */
     uint64_t connection_count;       /* the number of connections that have been opened */
     size_t host; /* modulo their number, the endpoint that is tried first; it only grows */
 
     /* The remaining members are private. */
-    struct cass_connection connection;
+    struct driver_connection connection;
     pid_t pid; /* of the process that has opened `connection`; 0 if it is closed */
     struct base_uuid refused_version; /* the schema under which all hosts have refused a request */
     int64_t clock_offset_us;
     struct base_arena prepared_arena;
-    struct cassi_uplink_statement *prepared;
+    struct driveri_uplink_statement *prepared;
 };
 
 /* Closes the connection, if there is one. The uplink then holds no resources. */
-void cass_uplink_close(struct cass_uplink *uplink);
-bool cass_uplink_is_open(const struct cass_uplink *uplink);
+void driver_uplink_close(struct driver_uplink *uplink);
+bool driver_uplink_is_open(const struct driver_uplink *uplink);
 /* Reads the server's clock and schema version in one round trip. If there is no connection, or if
  * that has broken, it first connects to the first host that responds. Returns UNAVAILABLE,
- * UNAUTHORIZED, CONFIG, INTERRUPTED, or the errors of cass_uplink_query(). */
-BASE_MUST int cass_uplink_sync(struct cass_uplink *uplink, struct base_err *err);
+ * UNAUTHORIZED, CONFIG, INTERRUPTED, or the errors of driver_uplink_query(). */
+BASE_MUST int driver_uplink_sync(struct driver_uplink *uplink, struct base_err *err);
 /* Decides whether to repeat an idempotent operation that has ended with `rc`, and whose first
  * attempt began while uplink->host was `first_host`. If so, it closes the connection, so that
- * cass_uplink_sync() connects to the next host, and returns true. Each host gets one attempt. */
-bool cass_uplink_fail_over(struct cass_uplink *uplink, int rc, size_t first_host);
+ * driver_uplink_sync() connects to the next host, and returns true. Each host gets one attempt. */
+bool driver_uplink_fail_over(struct driver_uplink *uplink, int rc, size_t first_host);
 /* Returns the server's present time in microseconds since 1970, extrapolated from the latest
- * cass_uplink_sync(). It is behind by at most that round trip and a millisecond. */
-int64_t cass_uplink_get_time_us(const struct cass_uplink *uplink);
+ * driver_uplink_sync(). It is behind by at most that round trip and a millisecond. */
+int64_t driver_uplink_get_time_us(const struct driver_uplink *uplink);
 
 /* Executes a query once on the open connection. *reply is allocated in `arena`. Returns the
  * translated error of the server, or that of the connection. */
-BASE_MUST int cass_uplink_query(struct cass_uplink *uplink, struct base_arena *arena,
-                                const struct cql_query *query, struct cass_reply *reply,
-                                struct base_err *err);
+BASE_MUST int driver_uplink_query(struct driver_uplink *uplink, struct base_arena *arena,
+                                  const struct cql_query *query, struct driver_reply *reply,
+                                  struct base_err *err);
 /* Writes encoded mutations of the tables in `schema` as CQL, with their timestamps and the TTLs
  * that remain by the server's clock. They must have no counters and no elements of lists. After an
  * error, any of them may have been applied.
@@ -70,15 +70,15 @@ BASE_MUST int cass_uplink_query(struct cass_uplink *uplink, struct base_arena *a
  *
  * If `faults` is not NULL, each mutation must have one row. A row that the server refuses is then
  * no error, but is appended to that list (cql_rows_put_fault()), and the others are written. */
-BASE_MUST int cass_uplink_write(struct cass_uplink *uplink, struct model_schema *schema,
-                                struct base_slice mutations, int consistency, bool *is_refused,
-                                struct base_buf *faults, struct base_err *err);
+BASE_MUST int driver_uplink_write(struct driver_uplink *uplink, struct model_schema *schema,
+                                  struct base_slice mutations, int consistency, bool *is_refused,
+                                  struct base_buf *faults, struct base_err *err);
 
 /* Replaces the reference at *schema with a snapshot that also has the object which the first
  * statement of `text` creates. A table gets the ID `id`. Returns the errors of parsing and
  * analyzing the statement, and then leaves *schema unchanged. (schema.c) */
-BASE_MUST int cass_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
-                                     struct base_uuid id, struct base_slice text,
-                                     struct base_err *err);
+BASE_MUST int driver_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
+                                       struct base_uuid id, struct base_slice text,
+                                       struct base_err *err);
 
 #endif

@@ -19,8 +19,8 @@ static int report_key_mismatch(const struct model_table *table, struct base_err 
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
-int cassi_put_partition(struct cassi_statement *s, const struct model_table *table,
-                        struct base_slice pkey, struct base_err *err)
+int driveri_put_partition(struct driveri_statement *s, const struct model_table *table,
+                          struct base_slice pkey, struct base_err *err)
 {
     struct base_arena arena;
     struct base_buf key;
@@ -36,10 +36,10 @@ int cassi_put_partition(struct cassi_statement *s, const struct model_table *tab
         rc = model_pk_split(base_buf_view(&key), values, n, err);
 
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
-        cassi_put_where(s);
-        cassi_put_name(s, table->columns[i].name);
-        cassi_put_text(s, " = ");
-        cassi_put_value(s, values[i], false);
+        driveri_put_where(s);
+        driveri_put_name(s, table->columns[i].name);
+        driveri_put_text(s, " = ");
+        driveri_put_value(s, values[i], false);
     }
     base_arena_fini(&arena);
     return rc;
@@ -47,14 +47,14 @@ int cassi_put_partition(struct cassi_statement *s, const struct model_table *tab
 
 /* A decoded range bound. Its values are stored in the statement's `bytes`. */
 struct bound {
-    struct cassi_value_ref *values;
+    struct driveri_value_ref *values;
     size_t count;
     uint8_t
         position; /* MODEL_KEY_BEFORE, MODEL_KEY_AT or MODEL_KEY_AFTER; 0 if the bound is open. */
 };
 
 /* Decodes a clustering key or a range bound, and appends its values to s->bytes. */
-static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
+static int decode_bound(struct driveri_statement *s, struct base_arena *arena,
                         const struct model_table *table, struct base_slice ckey, struct bound *out,
                         struct base_err *err)
 {
@@ -77,51 +77,52 @@ static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
             return BASE_OK;
         if (out->count == max)
             return report_key_mismatch(table, err);
-        out->values[out->count++] = (struct cassi_value_ref){at, s->bytes.len - at, CQL_VALUE_SET};
+        out->values[out->count++] =
+            (struct driveri_value_ref){at, s->bytes.len - at, CQL_VALUE_SET};
     }
     return BASE_OK;
 }
 
-static bool is_same_value(const struct cassi_statement *s, struct cassi_value_ref a,
-                          struct cassi_value_ref b)
+static bool is_same_value(const struct driveri_statement *s, struct driveri_value_ref a,
+                          struct driveri_value_ref b)
 {
     return base_slice_equal(base_slice(s->bytes.data + a.at, a.len),
                             base_slice(s->bytes.data + b.at, b.len));
 }
 
 /* Appends the names of the clustering columns [from, upto), in parentheses if `tuple` is set. */
-static void put_names(struct cassi_statement *s, const struct model_table *table, size_t from,
+static void put_names(struct driveri_statement *s, const struct model_table *table, size_t from,
                       size_t upto, bool tuple)
 {
     for (size_t i = from; i < upto; i++) {
-        cassi_put_text(s, i > from ? ", " : tuple ? "(" : "");
-        cassi_put_name(s, clustering_column(table, i)->name);
+        driveri_put_text(s, i > from ? ", " : tuple ? "(" : "");
+        driveri_put_name(s, clustering_column(table, i)->name);
     }
-    cassi_put_text(s, tuple ? ")" : "");
+    driveri_put_text(s, tuple ? ")" : "");
 }
 
-static void put_values(struct cassi_statement *s, const struct bound *bound, size_t from,
+static void put_values(struct driveri_statement *s, const struct bound *bound, size_t from,
                        bool tuple)
 {
     for (size_t i = from; i < bound->count; i++) {
-        cassi_put_text(s, i > from ? ", " : tuple ? "(" : "");
-        cassi_put_value_ref(s, bound->values[i]);
+        driveri_put_text(s, i > from ? ", " : tuple ? "(" : "");
+        driveri_put_value_ref(s, bound->values[i]);
     }
-    cassi_put_text(s, tuple ? ")" : "");
+    driveri_put_text(s, tuple ? ")" : "");
 }
 
 /* Appends the comparison for a lower or upper bound, starting at clustering column `from`. Appends
  * nothing if the bound has no value there. */
-static void put_bound(struct cassi_statement *s, const struct model_table *table,
+static void put_bound(struct driveri_statement *s, const struct model_table *table,
                       const struct bound *bound, size_t from, bool lower, bool tuple)
 {
     if (bound->count <= from)
         return;
     bool greater = lower != clustering_column(table, from)->descending;
     bool strict = bound->position == (lower ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
-    cassi_put_where(s);
+    driveri_put_where(s);
     put_names(s, table, from, bound->count, tuple);
-    cassi_put_text(s, greater ? strict ? " > " : " >= " : strict ? " < " : " <= ");
+    driveri_put_text(s, greater ? strict ? " > " : " >= " : strict ? " < " : " <= ");
     put_values(s, bound, from, tuple);
 }
 
@@ -134,7 +135,7 @@ static void widen_bound(struct bound *bound, size_t shared, bool lower)
     }
 }
 
-static size_t count_shared_values(const struct cassi_statement *s, const struct bound *lo,
+static size_t count_shared_values(const struct driveri_statement *s, const struct bound *lo,
                                   const struct bound *hi)
 {
     size_t n = 0;
@@ -154,9 +155,9 @@ static bool needs_widening(const struct model_table *table, const struct bound *
     return false;
 }
 
-/* Appends the conditions for both bounds. `exact` is as for cassi_put_range(). */
-static int put_bounds(struct cassi_statement *s, const struct model_table *table, struct bound *lo,
-                      struct bound *hi, bool exact, struct base_err *err)
+/* Appends the conditions for both bounds. `exact` is as for driveri_put_range(). */
+static int put_bounds(struct driveri_statement *s, const struct model_table *table,
+                      struct bound *lo, struct bound *hi, bool exact, struct base_err *err)
 {
     const size_t shared = count_shared_values(s, lo, hi),
                  deepest = lo->count > hi->count ? lo->count : hi->count;
@@ -182,10 +183,10 @@ static int put_bounds(struct cassi_statement *s, const struct model_table *table
     /* The values that both bounds share become equality conditions. */
     size_t from = tuple ? 0 : shared; /* tuples begin at the first column */
     for (size_t i = 0; i < from; i++) {
-        cassi_put_where(s);
-        cassi_put_name(s, clustering_column(table, i)->name);
-        cassi_put_text(s, " = ");
-        cassi_put_value_ref(s, lo->values[i]);
+        driveri_put_where(s);
+        driveri_put_name(s, clustering_column(table, i)->name);
+        driveri_put_text(s, " = ");
+        driveri_put_value_ref(s, lo->values[i]);
     }
 
     put_bound(s, table, lo, from, true, tuple);
@@ -193,8 +194,8 @@ static int put_bounds(struct cassi_statement *s, const struct model_table *table
     return BASE_OK;
 }
 
-int cassi_put_range(struct cassi_statement *s, const struct model_table *table,
-                    const struct model_range *range, bool exact, struct base_err *err)
+int driveri_put_range(struct driveri_statement *s, const struct model_table *table,
+                      const struct model_range *range, bool exact, struct base_err *err)
 {
     struct base_arena arena;
     struct bound lo, hi;
@@ -208,8 +209,8 @@ int cassi_put_range(struct cassi_statement *s, const struct model_table *table,
     return rc;
 }
 
-int cassi_find_widened_slice(struct cassi_statement *s, const struct model_table *table,
-                             const struct model_slices *slices, bool *found, struct base_err *err)
+int driveri_find_widened_slice(struct driveri_statement *s, const struct model_table *table,
+                               const struct model_slices *slices, bool *found, struct base_err *err)
 {
     const size_t len = s->bytes.len;
     struct base_arena arena;
@@ -228,8 +229,8 @@ int cassi_find_widened_slice(struct cassi_statement *s, const struct model_table
     return rc;
 }
 
-int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,
-                   const struct model_range *ranges, size_t count, struct base_err *err)
+int driveri_put_rows(struct driveri_statement *s, const struct model_table *table,
+                     const struct model_range *ranges, size_t count, struct base_err *err)
 {
     size_t n = table->clustering_count, rounded = 1;
     struct base_arena arena;
@@ -240,27 +241,28 @@ int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,
         rounded *= 2;
 
     base_arena_init(&arena);
-    cassi_put_where(s);
+    driveri_put_where(s);
     put_names(s, table, 0, n, n > 1);
-    cassi_put_text(s, " IN ");
+    driveri_put_text(s, " IN ");
 
     for (size_t i = 0; rc == BASE_OK && i < rounded; i++) {
         if (i < count)
             rc = decode_bound(s, &arena, table, ranges[i].lo, &row, err);
-        cassi_put_text(s, i ? ", " : "(");
+        driveri_put_text(s, i ? ", " : "(");
         if (rc == BASE_OK && row.count != n)
             rc = report_key_mismatch(table, err);
         if (rc == BASE_OK)
             put_values(s, &row, 0, n > 1);
     }
 
-    cassi_put_text(s, ")");
+    driveri_put_text(s, ")");
     base_arena_fini(&arena);
     return rc;
 }
 
-int cassi_put_partitions(struct cassi_statement *s, const struct model_table *table,
-                         struct base_reader *keys, size_t max, size_t *count, struct base_err *err)
+int driveri_put_partitions(struct driveri_statement *s, const struct model_table *table,
+                           struct base_reader *keys, size_t max, size_t *count,
+                           struct base_err *err)
 {
     struct base_slice pkey, ckey;
     struct base_buf key;
@@ -269,9 +271,9 @@ int cassi_put_partitions(struct cassi_statement *s, const struct model_table *ta
     BASE_ASSERT(table->partition_key_count == 1);
 
     base_buf_init(&key, MODEL_PKEY_LEN_MAX);
-    cassi_put_where(s);
-    cassi_put_name(s, table->columns[0].name);
-    cassi_put_text(s, " IN ");
+    driveri_put_where(s);
+    driveri_put_name(s, table->columns[0].name);
+    driveri_put_text(s, " IN ");
 
     for (; rc == BASE_OK && n < max && base_reader_left(keys); n++) {
         if (!base_get_bytes(keys, &pkey) || !base_get_bytes(keys, &ckey))
@@ -279,8 +281,8 @@ int cassi_put_partitions(struct cassi_statement *s, const struct model_table *ta
         base_buf_reset(&key);
         if (rc == BASE_OK)
             rc = model_pkey_decode(pkey, &key, err);
-        cassi_put_text(s, n ? ", " : "(");
-        cassi_put_value(s, base_buf_view(&key), false);
+        driveri_put_text(s, n ? ", " : "(");
+        driveri_put_value(s, base_buf_view(&key), false);
     }
     *count = n;
 
@@ -288,11 +290,11 @@ int cassi_put_partitions(struct cassi_statement *s, const struct model_table *ta
     while (rounded < n)
         rounded *= 2;
     for (; rc == BASE_OK && s->rc == BASE_OK && n < rounded; n++) {
-        cassi_put_text(s, ", ");
-        cassi_put_value_ref(s, s->value_refs[s->count - 1]);
+        driveri_put_text(s, ", ");
+        driveri_put_value_ref(s, s->value_refs[s->count - 1]);
     }
 
-    cassi_put_text(s, ")");
+    driveri_put_text(s, ")");
     base_buf_fini(&key);
     return rc;
 }

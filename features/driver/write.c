@@ -33,14 +33,14 @@
 /* The statements of one write while they are built and sent. */
 struct write_state {
     struct node_session *session;
-    struct cassi_client *foreign;
+    struct driveri_client *foreign;
     struct model_schema *schema;
     int consistency;
-    struct cassi_statement *statements; /* the first `count` are in use */
+    struct driveri_statement *statements; /* the first `count` are in use */
     size_t count, cap;
     size_t stored_count;     /* statements that the server has acknowledged */
     struct base_arena arena; /* reset for each row */
-    struct cassi_list_ends ends;
+    struct driveri_list_ends ends;
     /* The current group of statements, which share one batch in unlogged mode: */
     size_t group, group_bytes;
     struct base_uuid table_id;
@@ -57,13 +57,13 @@ struct write_state {
 
 /* Adds an empty statement. Returns NULL and sets w->err if memory runs out or a logged batch is
  * full. */
-static struct cassi_statement *add_statement(struct write_state *w)
+static struct driveri_statement *add_statement(struct write_state *w)
 {
-    if (w->logged && w->count == CASSI_BATCH_STATEMENTS_MAX) {
+    if (w->logged && w->count == DRIVERI_BATCH_STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
                            "a batch is limited to %d rows; commit more often, or SELECT "
                            "ringlet_batch('unlogged'), which sends each partition separately",
-                           CASSI_BATCH_STATEMENTS_MAX);
+                           DRIVERI_BATCH_STATEMENTS_MAX);
         return NULL;
     }
 
@@ -74,16 +74,16 @@ static struct cassi_statement *add_statement(struct write_state *w)
         return NULL;
     }
     while (initialized < w->cap)
-        cassi_statement_init(&w->statements[initialized++]);
+        driveri_statement_init(&w->statements[initialized++]);
 
-    struct cassi_statement *s = &w->statements[w->count++];
-    cassi_statement_reset(s);
+    struct driveri_statement *s = &w->statements[w->count++];
+    driveri_statement_reset(s);
     s->group = w->group;
     return s;
 }
 
 /* Returns the first error that occurred while `s` was built. */
-static int check_statement(const struct write_state *w, const struct cassi_statement *s)
+static int check_statement(const struct write_state *w, const struct driveri_statement *s)
 {
     return s->rc == BASE_OK ? BASE_OK
                             : base_err_set(w->err, s->rc, "write: %s", base_err_describe(s->rc));
@@ -97,15 +97,15 @@ static int corrupt_mutation(const struct write_state *w)
 /* Deletions. */
 
 /* Appends the FROM and USING clauses of a DELETE. */
-static void put_delete_source(const struct write_state *w, struct cassi_statement *s,
+static void put_delete_source(const struct write_state *w, struct driveri_statement *s,
                               const struct model_table *table, int64_t ts)
 {
-    cassi_put_text(s, " FROM ");
-    cassi_put_table(s, table);
+    driveri_put_text(s, " FROM ");
+    driveri_put_table(s, table);
     s->counts = model_table_has_counters(table);
     if (!s->counts && !w->conditions) { /* the others take no client timestamp */
-        cassi_put_text(s, " USING TIMESTAMP ");
-        cassi_put_bigint(s, ts);
+        driveri_put_text(s, " USING TIMESTAMP ");
+        driveri_put_bigint(s, ts);
     }
 }
 
@@ -113,27 +113,27 @@ static void put_delete_source(const struct write_state *w, struct cassi_statemen
 static int add_range_delete(struct write_state *w, const struct model_table *table,
                             struct base_slice pkey, const struct model_range *range, int64_t ts)
 {
-    struct cassi_statement *s = add_statement(w);
+    struct driveri_statement *s = add_statement(w);
     if (!s)
         return base_err_code(w->err);
-    cassi_put_text(s, "DELETE");
+    driveri_put_text(s, "DELETE");
     put_delete_source(w, s, table, ts);
-    BASE_TRY(cassi_put_partition(s, table, pkey, w->err));
+    BASE_TRY(driveri_put_partition(s, table, pkey, w->err));
     if (range)
-        BASE_TRY(cassi_put_range(s, table, range, true, w->err));
+        BASE_TRY(driveri_put_range(s, table, range, true, w->err));
     return check_statement(w, s);
 }
 
 /* Values. */
 
 /* Returns true for a null that CQL cannot assign, to a counter or to a column with constraints. */
-static bool needs_delete(const struct cassi_assignment *a)
+static bool needs_delete(const struct driveri_assignment *a)
 {
     return a->is_null && (a->column->type->kind == MODEL_TYPE_COUNTER || a->column->check.len);
 }
 
 /* Returns true if `a` is still pending and fits a statement with this timestamp and TTL. */
-static bool can_join_statement(const struct cassi_assignment *a, int64_t ts, int32_t ttl)
+static bool can_join_statement(const struct driveri_assignment *a, int64_t ts, int32_t ttl)
 {
     /* A null can join a statement with any TTL. */
     return !a->is_done && !needs_delete(a) && a->ts == ts && (a->ttl == ttl || a->is_null);
@@ -142,7 +142,7 @@ static bool can_join_statement(const struct cassi_assignment *a, int64_t ts, int
 /* CQL requires each INSERT and UPDATE to name the NOT NULL columns, but SQL has checked the row as
  * a whole. Returns true if the next statement must therefore bind `column` to `unset`. */
 static bool needs_unset(const struct model_column *column, struct base_slice ckey,
-                        const struct cassi_assignment *all, size_t count, int64_t ts, int32_t ttl)
+                        const struct driveri_assignment *all, size_t count, int64_t ts, int32_t ttl)
 {
     if (!model_check_is_not_null(column) || (!ckey.len && column->kind != MODEL_COLUMN_STATIC))
         return false;
@@ -152,70 +152,70 @@ static bool needs_unset(const struct model_column *column, struct base_slice cke
     return true;
 }
 
-static const struct cassi_value_ref unset = {.state = CQL_VALUE_UNSET};
+static const struct driveri_value_ref unset = {.state = CQL_VALUE_UNSET};
 
 /* Appends an assignment that leaves `column` unchanged, and a comma. */
-static void put_unset_assignment(struct cassi_statement *s, const struct model_column *column)
+static void put_unset_assignment(struct driveri_statement *s, const struct model_column *column)
 {
-    cassi_put_name(s, column->name);
-    cassi_put_text(s, " = ");
+    driveri_put_name(s, column->name);
+    driveri_put_text(s, " = ");
     if (column->type->kind == MODEL_TYPE_COUNTER) {
-        cassi_put_name(s, column->name);
-        cassi_put_text(s, " + ");
+        driveri_put_name(s, column->name);
+        driveri_put_text(s, " + ");
     }
-    cassi_put_value_ref(s, unset);
-    cassi_put_text(s, ", ");
+    driveri_put_value_ref(s, unset);
+    driveri_put_text(s, ", ");
 }
 
 /* Returns true if `a` can follow `last` in one UPDATE. An UPDATE can set several map entries or UDT
  * fields of a column, but can add to a column only once. It takes only one assignment per list,
  * because list indexes shift between the assignments of a statement but not between the statements
  * of a batch. */
-static bool can_follow(const struct cassi_assignment *a, const struct cassi_assignment *last)
+static bool can_follow(const struct driveri_assignment *a, const struct driveri_assignment *last)
 {
-    return a->column != last->column ||
-           (a->assignment_kind == last->assignment_kind &&
-            a->column->type->kind != MODEL_TYPE_LIST &&
-            (a->assignment_kind == CASSI_ASSIGN_ENTRY || a->assignment_kind == CASSI_ASSIGN_FIELD));
+    return a->column != last->column || (a->assignment_kind == last->assignment_kind &&
+                                         a->column->type->kind != MODEL_TYPE_LIST &&
+                                         (a->assignment_kind == DRIVERI_ASSIGN_ENTRY ||
+                                          a->assignment_kind == DRIVERI_ASSIGN_FIELD));
 }
 
 /* Returns true if all[i] must wait for an earlier assignment to the same list. The server appends
  * elements in the order of the statements, whatever their timestamps are. */
-static bool waits_for_predecessor(const struct cassi_assignment *all, size_t i)
+static bool waits_for_predecessor(const struct driveri_assignment *all, size_t i)
 {
     return i > 0 && all[i].column->type->kind == MODEL_TYPE_LIST &&
            all[i - 1].column == all[i].column && !all[i - 1].is_done;
 }
 
-static void put_using(const struct write_state *w, struct cassi_statement *s, int64_t ts,
+static void put_using(const struct write_state *w, struct driveri_statement *s, int64_t ts,
                       int32_t ttl)
 {
     if (!w->conditions) { /* the server assigns the timestamp of a conditional write */
-        cassi_put_text(s, " USING TIMESTAMP ");
-        cassi_put_bigint(s, ts);
+        driveri_put_text(s, " USING TIMESTAMP ");
+        driveri_put_bigint(s, ts);
     }
-    cassi_put_text(s, w->conditions ? " USING TTL " : " AND TTL ");
-    cassi_put_int(s, ttl);
+    driveri_put_text(s, w->conditions ? " USING TTL " : " AND TTL ");
+    driveri_put_int(s, ttl);
 }
 
 /* Appends the primary key as conditions. `originals` (model_row.originals) replaces the clustering
  * values that the key does not preserve exactly, such as the decimal 1.50. */
-static int put_key(struct write_state *w, struct cassi_statement *s,
+static int put_key(struct write_state *w, struct driveri_statement *s,
                    const struct model_table *table, struct base_slice pkey, struct base_slice ckey,
                    struct base_slice originals)
 {
     const struct model_range row = {ckey, ckey};
     struct base_reader in = base_reader(originals);
     struct base_slice value;
-    BASE_TRY(cassi_put_partition(s, table, pkey, w->err));
+    BASE_TRY(driveri_put_partition(s, table, pkey, w->err));
     size_t i = s->count;
     if (ckey.len)
-        BASE_TRY(cassi_put_range(s, table, &row, true, w->err));
+        BASE_TRY(driveri_put_range(s, table, &row, true, w->err));
     for (; base_get_bytes(&in, &value); i++) {
         if (i == s->count || base_buf_put_slice(&s->bytes, value) != BASE_OK)
             return corrupt_mutation(w);
         s->value_refs[i] =
-            (struct cassi_value_ref){s->bytes.len - value.len, value.len, CQL_VALUE_SET};
+            (struct driveri_value_ref){s->bytes.len - value.len, value.len, CQL_VALUE_SET};
     }
     return BASE_OK;
 }
@@ -224,10 +224,10 @@ static int put_key(struct write_state *w, struct cassi_statement *s,
  * supplies the bound values of the key; the text that it generates is discarded. */
 static int add_insert(struct write_state *w, const struct model_table *table,
                       struct base_slice pkey, struct base_slice ckey, const struct model_row *row,
-                      struct cassi_assignment *all, size_t count)
+                      struct driveri_assignment *all, size_t count)
 {
-    struct cassi_statement *s = add_statement(w);
-    int32_t ttl = cassi_ttl_left(w->now_s, row->ttl, row->expires_s);
+    struct driveri_statement *s = add_statement(w);
+    int32_t ttl = driveri_ttl_left(w->now_s, row->ttl, row->expires_s);
     if (!s)
         return base_err_code(w->err);
 
@@ -235,46 +235,46 @@ static int add_insert(struct write_state *w, const struct model_table *table,
     size_t keys = s->count;
 
     base_buf_reset(&s->text);
-    cassi_put_text(s, "INSERT INTO ");
-    cassi_put_table(s, table);
+    driveri_put_text(s, "INSERT INTO ");
+    driveri_put_table(s, table);
     for (size_t i = 0; i < keys; i++) {
-        cassi_put_text(s, i ? ", " : " (");
-        cassi_put_name(s, table->columns[i].name);
+        driveri_put_text(s, i ? ", " : " (");
+        driveri_put_name(s, table->columns[i].name);
     }
     for (size_t i = 0; i < count; i++)
-        if (all[i].assignment_kind == CASSI_ASSIGN_VALUE &&
+        if (all[i].assignment_kind == DRIVERI_ASSIGN_VALUE &&
             can_join_statement(&all[i], row->row_ts, ttl)) {
-            cassi_put_text(s, ", ");
-            cassi_put_name(s, all[i].column->name);
+            driveri_put_text(s, ", ");
+            driveri_put_name(s, all[i].column->name);
         }
     size_t unset_count = 0;
     for (size_t i = keys; table->has_checks && i < table->column_count; i++)
         if (needs_unset(&table->columns[i], ckey, all, count, row->row_ts, ttl)) {
-            cassi_put_text(s, ", ");
-            cassi_put_name(s, table->columns[i].name);
+            driveri_put_text(s, ", ");
+            driveri_put_name(s, table->columns[i].name);
             unset_count++;
         }
 
     /* The values follow in the same order as the names above. */
-    cassi_put_text(s, ") VALUES (?");
+    driveri_put_text(s, ") VALUES (?");
     for (size_t i = 1; i < keys; i++)
-        cassi_put_text(s, ", ?");
+        driveri_put_text(s, ", ?");
     for (size_t i = 0; i < count; i++)
-        if (all[i].assignment_kind == CASSI_ASSIGN_VALUE &&
+        if (all[i].assignment_kind == DRIVERI_ASSIGN_VALUE &&
             can_join_statement(&all[i], row->row_ts, ttl)) {
-            cassi_put_text(s, ", ");
-            cassi_put_value(s, all[i].value, all[i].is_null);
-            s->is_non_idempotent |= !cassi_assignment_is_idempotent(&all[i]);
+            driveri_put_text(s, ", ");
+            driveri_put_value(s, all[i].value, all[i].is_null);
+            s->is_non_idempotent |= !driveri_assignment_is_idempotent(&all[i]);
             all[i].is_done = true;
         }
     for (size_t i = 0; i < unset_count; i++) {
-        cassi_put_text(s, ", ");
-        cassi_put_value_ref(s, unset);
+        driveri_put_text(s, ", ");
+        driveri_put_value_ref(s, unset);
     }
 
-    cassi_put_text(s, ")");
+    driveri_put_text(s, ")");
     if (w->if_absent)
-        cassi_put_text(s, " IF NOT EXISTS");
+        driveri_put_text(s, " IF NOT EXISTS");
     put_using(w, s, row->row_ts, ttl);
     return check_statement(w, s);
 }
@@ -282,17 +282,17 @@ static int add_insert(struct write_state *w, const struct model_table *table,
 /* Adds one DELETE for all[0] and the other assignments with its timestamp that need one. */
 static int add_column_delete(struct write_state *w, const struct model_table *table,
                              struct base_slice pkey, struct base_slice ckey,
-                             struct base_slice originals, struct cassi_assignment *all,
+                             struct base_slice originals, struct driveri_assignment *all,
                              size_t count)
 {
-    struct cassi_statement *s = add_statement(w);
+    struct driveri_statement *s = add_statement(w);
     if (!s)
         return base_err_code(w->err);
     for (size_t i = 0; i < count; i++) {
         if (!needs_delete(&all[i]) || all[i].ts != all[0].ts)
             continue;
-        cassi_put_text(s, i ? ", " : "DELETE ");
-        cassi_put_name(s, all[i].column->name);
+        driveri_put_text(s, i ? ", " : "DELETE ");
+        driveri_put_name(s, all[i].column->name);
         all[i].is_done = true;
     }
     put_delete_source(w, s, table, all[0].ts);
@@ -303,7 +303,7 @@ static int add_column_delete(struct write_state *w, const struct model_table *ta
 /* Adds DELETE and UPDATE statements until every assignment is done. */
 static int add_updates(struct write_state *w, const struct model_table *table,
                        struct base_slice pkey, struct base_slice ckey, struct base_slice originals,
-                       struct cassi_assignment *all, size_t count)
+                       struct driveri_assignment *all, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         if (!all[i].is_done && needs_delete(&all[i]))
@@ -321,25 +321,25 @@ static int add_updates(struct write_state *w, const struct model_table *table,
                 break;
             }
 
-        struct cassi_statement *s = add_statement(w);
+        struct driveri_statement *s = add_statement(w);
         if (!s)
             return base_err_code(w->err);
-        cassi_put_text(s, "UPDATE ");
-        cassi_put_table(s, table);
+        driveri_put_text(s, "UPDATE ");
+        driveri_put_table(s, table);
         if (!model_table_has_counters(table))
             put_using(w, s, ts, ttl);
 
-        cassi_put_text(s, " SET ");
+        driveri_put_text(s, " SET ");
         for (size_t i = 0; table->has_checks && i < table->column_count; i++)
             if (needs_unset(&table->columns[i], ckey, all, count, ts, ttl))
                 put_unset_assignment(s, &table->columns[i]);
-        const struct cassi_assignment *last = NULL;
+        const struct driveri_assignment *last = NULL;
         for (size_t i = first; i < count; i++) {
             if (!can_join_statement(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
                 (last && !can_follow(&all[i], last)))
                 continue;
-            cassi_put_text(s, last ? ", " : "");
-            cassi_put_assignment(s, &all[i]);
+            driveri_put_text(s, last ? ", " : "");
+            driveri_put_assignment(s, &all[i]);
             all[i].is_done = true;
             last = &all[i];
         }
@@ -355,7 +355,7 @@ static int translate_row(struct write_state *w, const struct model_table *table,
                          struct base_slice pkey, struct base_slice ckey, struct base_slice encoded)
 {
     struct model_row row;
-    struct cassi_assignment *all;
+    struct driveri_assignment *all;
     size_t assignments;
     if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
@@ -364,8 +364,8 @@ static int translate_row(struct write_state *w, const struct model_table *table,
         const struct model_range range = {ckey, ckey};
         BASE_TRY(add_range_delete(w, table, pkey, &range, row.deletion.ts));
     }
-    BASE_TRY(cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
-                                     w->err));
+    BASE_TRY(driveri_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all,
+                                       &assignments, w->err));
     if (!model_table_has_counters(table) && (row.flags & MODEL_ROW_LIVENESS))
         BASE_TRY(add_insert(w, table, pkey, ckey, &row, all, assignments));
     return add_updates(w, table, pkey, ckey, row.originals, all, assignments);
@@ -421,19 +421,19 @@ static void select_conditions(struct write_state *w, struct base_slice ckey)
 }
 
 /* Appends `column = ?` or `column != ?` to the IF clause of `s`, which has *count of them. */
-static void put_comparison(struct cassi_statement *s, const struct model_column *column,
+static void put_comparison(struct driveri_statement *s, const struct model_column *column,
                            bool is_equal, struct model_condition_operand operand, size_t *count)
 {
-    cassi_put_text(s, (*count)++ ? " AND " : " IF ");
-    cassi_put_name(s, column->name);
-    cassi_put_text(s, is_equal ? " = " : " != ");
-    cassi_put_value(s, operand.value, operand.is_null);
+    driveri_put_text(s, (*count)++ ? " AND " : " IF ");
+    driveri_put_name(s, column->name);
+    driveri_put_text(s, is_equal ? " = " : " != ");
+    driveri_put_value(s, operand.value, operand.is_null);
 }
 
 /* Appends the conditions of the current row to `s`, an UPDATE or a DELETE. It cannot have IF NOT
  * EXISTS, so an absent row is one whose columns of `kind` are all null. */
 static int put_conditions(struct write_state *w, const struct model_table *table,
-                          enum model_column_kind kind, struct cassi_statement *s)
+                          enum model_column_kind kind, struct driveri_statement *s)
 {
     size_t count = 0;
     for (size_t i = 0; w->if_absent && i < table->column_count; i++)
@@ -460,16 +460,16 @@ static int put_conditions(struct write_state *w, const struct model_table *table
     if (count == 0 && w->if_absent)
         return refuse_condition(w);
     if (count == 0 && w->row_from < w->row_upto)
-        cassi_put_text(s, " IF EXISTS");
+        driveri_put_text(s, " IF EXISTS");
     return check_statement(w, s);
 }
 
 /* Extends the array *all of *count assignments by a null for each other regular column. */
 static int assign_nulls(struct write_state *w, const struct model_table *table, int64_t ts,
-                        struct cassi_assignment **all, size_t *count)
+                        struct driveri_assignment **all, size_t *count)
 {
     const size_t old_count = *count;
-    struct cassi_assignment *longer =
+    struct driveri_assignment *longer =
         base_arena_alloc(&w->arena, (old_count + table->column_count) * sizeof *longer);
     if (!longer)
         return base_err_no_memory(w->err, "write");
@@ -480,7 +480,8 @@ static int assign_nulls(struct write_state *w, const struct model_table *table, 
         while (i < old_count && longer[i].column != c)
             i++;
         if (i == old_count && c->kind == MODEL_COLUMN_REGULAR)
-            longer[(*count)++] = (struct cassi_assignment){.column = c, .ts = ts, .is_null = true};
+            longer[(*count)++] =
+                (struct driveri_assignment){.column = c, .ts = ts, .is_null = true};
     }
     *all = longer;
     return BASE_OK;
@@ -494,7 +495,7 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
 {
     const enum model_column_kind kind = ckey.len ? MODEL_COLUMN_REGULAR : MODEL_COLUMN_STATIC;
     struct model_row row;
-    struct cassi_assignment *all;
+    struct driveri_assignment *all;
     size_t count;
     if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
@@ -508,8 +509,8 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
 
     base_arena_reset(&w->arena);
     const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_row_marker);
-    BASE_TRY(
-        cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err));
+    BASE_TRY(driveri_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count,
+                                       w->err));
     /* A guarded row that has only a row marker is a renewal of one whose columns are all null. */
     if (!w->if_absent && (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
         BASE_TRY(assign_nulls(w, table, row.row_ts, &all, &count));
@@ -573,41 +574,41 @@ static int translate_mutation(struct write_state *w, struct model_mutation *m)
 
 /* Sending. */
 
-static struct cassi_request_options options_of(const struct write_state *w)
+static struct driveri_request_options options_of(const struct write_state *w)
 {
-    return (struct cassi_request_options){.consistency = w->consistency,
-                                          .session = w->session,
-                                          .once = w->conditions != NULL,
-                                          .local_serial = w->local_serial && w->conditions};
+    return (struct driveri_request_options){.consistency = w->consistency,
+                                            .session = w->session,
+                                            .once = w->conditions != NULL,
+                                            .local_serial = w->local_serial && w->conditions};
 }
 
 /* Receives the response to a statement that was sent on `conn`. Resends an idempotent statement if
  * the connection broke. */
-static int receive_write_response(struct write_state *w, struct cassi_pooled *conn,
-                                  const struct cassi_statement *s, struct base_err *err)
+static int receive_write_response(struct write_state *w, struct driveri_pooled *conn,
+                                  const struct driveri_statement *s, struct base_err *err)
 {
-    const struct cassi_request_options options = options_of(w);
-    struct cass_reply reply;
+    const struct driveri_request_options options = options_of(w);
+    struct driver_reply reply;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = cassi_receive(w->foreign, conn, s, &options, &arena, &reply, err);
+    int rc = driveri_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     const bool lost = rc == BASE_E_CLOSED;
     for (size_t i = 0;
          rc == BASE_E_CLOSED && !s->is_non_idempotent && i <= w->foreign->location->endpoint_count;
          i++) {
-        rc = cassi_send(w->foreign, s, &options, &conn, err);
+        rc = driveri_send(w->foreign, s, &options, &conn, err);
         if (rc == BASE_OK)
-            rc = cassi_receive(w->foreign, conn, s, &options, &arena, &reply, err);
+            rc = driveri_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     }
     base_arena_fini(&arena);
-    return cassi_write_outcome(rc, lost, err);
+    return driveri_write_outcome(rc, lost, err);
 }
 
 /* Returns true if statement `next` must wait for those in flight, from `oldest` on. Timestamps do
  * not order counter changes or list elements, so two such writes to a partition must not race. */
 static bool must_wait(const struct write_state *w, size_t oldest, size_t next)
 {
-    const struct cassi_statement *s = &w->statements[next];
+    const struct driveri_statement *s = &w->statements[next];
     bool waits = next - oldest == IN_FLIGHT_MAX;
     for (size_t i = oldest; i < next && !waits && (s->is_non_idempotent || s->counts); i++)
         waits = w->statements[i].token == s->token;
@@ -617,15 +618,15 @@ static bool must_wait(const struct write_state *w, size_t oldest, size_t next)
 /* Sends the statements [from, upto) individually, with up to IN_FLIGHT_MAX of them in flight. */
 static int send_each(struct write_state *w, size_t from, size_t upto)
 {
-    const struct cassi_request_options options = options_of(w);
-    struct cassi_pooled *conns[IN_FLIGHT_MAX];
+    const struct driveri_request_options options = options_of(w);
+    struct driveri_pooled *conns[IN_FLIGHT_MAX];
     size_t sent = from, done = from;
     int rc = BASE_OK;
 
     while (done < sent || (rc == BASE_OK && sent < upto)) {
         if (rc == BASE_OK && sent < upto && !must_wait(w, done, sent)) {
-            rc = cassi_send(w->foreign, &w->statements[sent], &options,
-                            &conns[sent % IN_FLIGHT_MAX], w->err);
+            rc = driveri_send(w->foreign, &w->statements[sent], &options,
+                              &conns[sent % IN_FLIGHT_MAX], w->err);
             sent += rc == BASE_OK;
             continue;
         }
@@ -646,13 +647,13 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
     if (upto - from == 1)
         return send_each(w, from, upto);
 
-    const struct cassi_request_options options = options_of(w);
-    const int rc = cassi_execute_batch(w->foreign, &w->statements[from], upto - from, logged,
-                                       &options, w->err);
+    const struct driveri_request_options options = options_of(w);
+    const int rc = driveri_execute_batch(w->foreign, &w->statements[from], upto - from, logged,
+                                         &options, w->err);
     if (rc == BASE_OK)
         w->stored_count += upto - from;
     if (rc != BASE_E_INVALID ||
-        cass_classify_error(base_err_text(w->err), NULL) != CASS_ERROR_BATCH_SIZE)
+        driver_classify_error(base_err_text(w->err), NULL) != DRIVER_ERROR_BATCH_SIZE)
         return rc;
 
     if (node_session_is_batch_unlogged(w->session))
@@ -692,7 +693,7 @@ static int send_by_partition(struct write_state *w)
             single++;
         upto = single;
         if (single == from)
-            while (upto < w->count && upto - from < CASSI_BATCH_STATEMENTS_MAX &&
+            while (upto < w->count && upto - from < DRIVERI_BATCH_STATEMENTS_MAX &&
                    w->statements[upto].group == w->statements[from].group)
                 upto++;
         rc = single > from ? send_each(w, from, upto) : send_batch(w, from, upto, false);
@@ -704,7 +705,7 @@ static int send_by_partition(struct write_state *w)
         rc = base_err_wrap(w->err, node_code_after_partial_write(rc),
                            "partial write: %zu of %zu CQL statements were stored", w->stored_count,
                            w->count);
-    if (cassi_has_non_idempotent(w->statements, w->count))
+    if (driveri_has_non_idempotent(w->statements, w->count))
         node_forbid_resending(w->session, rc, w->err);
     return rc;
 }
@@ -712,31 +713,31 @@ static int send_by_partition(struct write_state *w)
 /* Sends the statements of a conditional write. Returns CONDITION if it was not applied. */
 static int send_conditional(struct write_state *w)
 {
-    const struct cassi_request_options options = options_of(w);
-    struct cass_reply reply = {0};
-    struct cassi_pooled *conn;
-    cassi_await_clock(node_session_node(w->session));
+    const struct driveri_request_options options = options_of(w);
+    struct driver_reply reply = {0};
+    struct driveri_pooled *conn;
+    driveri_await_clock(node_session_node(w->session));
     if (w->count > 1)
         return send_batch(w, 0, w->count, true);
-    int rc = cassi_send(w->foreign, w->statements, &options, &conn, w->err);
+    int rc = driveri_send(w->foreign, w->statements, &options, &conn, w->err);
     if (rc == BASE_OK)
-        rc = cassi_receive(w->foreign, conn, w->statements, &options, &w->arena, &reply, w->err);
-    rc = cassi_write_outcome(rc, false, w->err);
-    return rc == BASE_OK ? cassi_check_applied(&reply, &w->arena, w->err) : rc;
+        rc = driveri_receive(w->foreign, conn, w->statements, &options, &w->arena, &reply, w->err);
+    rc = driveri_write_outcome(rc, false, w->err);
+    return rc == BASE_OK ? driveri_check_applied(&reply, &w->arena, w->err) : rc;
 }
 
 static void free_write_state(struct write_state *w)
 {
     for (size_t i = 0; i < w->cap; i++)
-        cassi_statement_fini(&w->statements[i]);
+        driveri_statement_fini(&w->statements[i]);
     free(w->statements);
     free(w->conditions);
     base_arena_fini(&w->arena);
     model_schema_release(w->schema);
 }
 
-int cassi_measure_mutation(struct node_session *session, const struct model_mutation *mutation,
-                           size_t *statement_count, size_t *message_size, struct base_err *err)
+int driveri_measure_mutation(struct node_session *session, const struct model_mutation *mutation,
+                             size_t *statement_count, size_t *message_size, struct base_err *err)
 {
     /* Bytes in a BATCH request. Each statement has a kind, a prepared id with its length, and a
      * value count. Each value has a length. */
@@ -752,7 +753,7 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
 
     *statement_count += w.count;
     for (size_t at = 0; at < w.count; at++) {
-        const struct cassi_statement *s = &w.statements[at];
+        const struct driveri_statement *s = &w.statements[at];
         *message_size += STATEMENT_OVERHEAD;
         for (size_t i = 0; i < s->count; i++)
             *message_size += VALUE_OVERHEAD + s->value_refs[i].len;
@@ -764,11 +765,11 @@ int cassi_measure_mutation(struct node_session *session, const struct model_muta
     return rc;
 }
 
-int cassi_translate_mutations(struct model_schema *schema, struct base_reader *in,
-                              size_t size_bytes, int64_t now_s,
-                              int (*send)(void *ctx, struct cassi_statement *statements,
-                                          size_t count, struct base_err *err),
-                              void *ctx, struct base_err *err)
+int driveri_translate_mutations(struct model_schema *schema, struct base_reader *in,
+                                size_t size_bytes, int64_t now_s,
+                                int (*send)(void *ctx, struct driveri_statement *statements,
+                                            size_t count, struct base_err *err),
+                                void *ctx, struct base_err *err)
 {
     struct base_err local_err = {0};
     struct write_state w = {
@@ -790,8 +791,8 @@ int cassi_translate_mutations(struct model_schema *schema, struct base_reader *i
     return rc;
 }
 
-int cassi_check_conditional(struct node_session *session, const struct model_write *spec,
-                            struct base_err *err)
+int driveri_check_conditional(struct node_session *session, const struct model_write *spec,
+                              struct base_err *err)
 {
     struct base_err local_err = {0};
     struct base_reader in = base_reader(spec->mutations);
@@ -810,13 +811,13 @@ int cassi_check_conditional(struct node_session *session, const struct model_wri
     return rc;
 }
 
-int cassi_write(struct node_session *session, const struct node_write_request *write,
-                struct base_err *err)
+int driveri_write(struct node_session *session, const struct node_write_request *write,
+                  struct base_err *err)
 {
     const struct model_write *spec = write->spec;
 
     /* The table may have been replaced since a transaction buffered these mutations. */
-    BASE_TRY(cassi_refresh_schema(node_session_node(session), session, false, err));
+    BASE_TRY(driveri_refresh_schema(node_session_node(session), session, false, err));
     struct base_err local_err = {0};
     struct write_state w = {.session = session,
                             .foreign = node_session_node(session)->foreign,

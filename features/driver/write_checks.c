@@ -26,15 +26,16 @@
     "separately and without atomicity"
 
 /* Executes an idempotent read. Returns CLOSED if the connection broke. */
-static int run_read(struct node_session *session, const struct cassi_statement *s, int consistency,
-                    struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
+static int run_read(struct node_session *session, const struct driveri_statement *s,
+                    int consistency, struct base_arena *arena, struct driver_reply *reply,
+                    struct base_err *err)
 {
-    struct cassi_client *f = node_session_node(session)->foreign;
-    const struct cassi_request_options options = {.consistency = consistency, .session = session};
-    struct cassi_pooled *conn;
+    struct driveri_client *f = node_session_node(session)->foreign;
+    const struct driveri_request_options options = {.consistency = consistency, .session = session};
+    struct driveri_pooled *conn;
     BASE_TRY(s->rc);
-    BASE_TRY(cassi_send(f, s, &options, &conn, err));
-    return cassi_receive(f, conn, s, &options, arena, reply, err);
+    BASE_TRY(driveri_send(f, s, &options, &conn, err));
+    return driveri_receive(f, conn, s, &options, arena, reply, err);
 }
 
 /* Availability. */
@@ -43,18 +44,18 @@ static int run_read(struct node_session *session, const struct cassi_statement *
 static int probe_partition(struct node_session *session, const struct model_table *table,
                            struct base_slice pkey, int consistency, struct base_err *err)
 {
-    struct cassi_statement s;
+    struct driveri_statement s;
     struct base_arena arena;
-    struct cass_reply reply;
-    cassi_statement_init(&s);
+    struct driver_reply reply;
+    driveri_statement_init(&s);
     base_arena_init(&arena);
 
-    cassi_put_text(&s, "SELECT ");
-    cassi_put_name(&s, table->columns[0].name);
-    cassi_put_text(&s, " FROM ");
-    cassi_put_table(&s, table);
-    int rc = cassi_put_partition(&s, table, pkey, err);
-    cassi_put_text(&s, " LIMIT 1");
+    driveri_put_text(&s, "SELECT ");
+    driveri_put_name(&s, table->columns[0].name);
+    driveri_put_text(&s, " FROM ");
+    driveri_put_table(&s, table);
+    int rc = driveri_put_partition(&s, table, pkey, err);
+    driveri_put_text(&s, " LIMIT 1");
 
     if (rc == BASE_OK)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
@@ -64,17 +65,18 @@ static int probe_partition(struct node_session *session, const struct model_tabl
         rc = run_read(session, &s, consistency, &arena, &reply, err);
 
     base_arena_fini(&arena);
-    cassi_statement_fini(&s);
+    driveri_statement_fini(&s);
     return rc;
 }
 
 /* Returns the cache entry for `key`, or else one that has expired, or else NULL. The caller holds
  * the mutex of f->pool. */
-static struct cassi_cached_probe *find_probe(struct cassi_client *f, uint64_t key, uint64_t now_ms)
+static struct driveri_cached_probe *find_probe(struct driveri_client *f, uint64_t key,
+                                               uint64_t now_ms)
 {
-    struct cassi_cached_probe *expired = NULL;
+    struct driveri_cached_probe *expired = NULL;
     for (size_t i = 0; i < BASE_COUNT(f->cached_probes); i++) {
-        struct cassi_cached_probe *entry = &f->cached_probes[i];
+        struct driveri_cached_probe *entry = &f->cached_probes[i];
         if (entry->key == key)
             return entry;
         if (!expired && entry->expires_ms <= now_ms)
@@ -87,38 +89,38 @@ static struct cassi_cached_probe *find_probe(struct cassi_client *f, uint64_t ke
  * row would be too slow, so one probe stands for all partitions of the keyspace that lack the same
  * replicas as far as this client knows. A healthy cluster thus needs one probe per keyspace. No
  * probe is sent while the cache is full, which bounds their rate. */
-static bool needs_probe(struct cassi_client *f, const struct model_table *table,
+static bool needs_probe(struct driveri_client *f, const struct model_table *table,
                         struct base_slice pkey, int consistency, uint64_t *key)
 {
-    const uint64_t now_ms = cassi_now_ms(f);
+    const uint64_t now_ms = driveri_now_ms(f);
     pthread_mutex_lock(&f->pool.mutex);
     const uint64_t down =
-        cass_cluster_hash_down_replicas(&f->cluster, table->keyspace, model_token_get(pkey.data));
+        driver_cluster_hash_down_replicas(&f->cluster, table->keyspace, model_token_get(pkey.data));
     *key = base_checksum_seeded(table->keyspace.data, table->keyspace.len,
                                 down + (uint64_t)consistency);
-    const struct cassi_cached_probe *entry = find_probe(f, *key, now_ms);
+    const struct driveri_cached_probe *entry = find_probe(f, *key, now_ms);
     const bool needed = entry && entry->expires_ms <= now_ms;
     pthread_mutex_unlock(&f->pool.mutex);
     return needed;
 }
 
-static void cache_probe(struct cassi_client *f, uint64_t key)
+static void cache_probe(struct driveri_client *f, uint64_t key)
 {
-    const uint64_t now_ms = cassi_now_ms(f);
+    const uint64_t now_ms = driveri_now_ms(f);
     pthread_mutex_lock(&f->pool.mutex);
-    struct cassi_cached_probe *entry = find_probe(f, key, now_ms);
+    struct driveri_cached_probe *entry = find_probe(f, key, now_ms);
     if (entry)
-        *entry = (struct cassi_cached_probe){.key = key, .expires_ms = now_ms + PROBE_TTL_MS};
+        *entry = (struct driveri_cached_probe){.key = key, .expires_ms = now_ms + PROBE_TTL_MS};
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
-int cassi_check_available(struct node_session *session, const struct model_table *table,
-                          struct base_slice pkey, int consistency, struct node_availability *out,
-                          struct base_err *err)
+int driveri_check_available(struct node_session *session, const struct model_table *table,
+                            struct base_slice pkey, int consistency, struct node_availability *out,
+                            struct base_err *err)
 {
-    struct cassi_client *f = node_session_node(session)->foreign;
+    struct driveri_client *f = node_session_node(session)->foreign;
     out->all_partitions = false;
-    /* The server's own limits are checked by cassi_check_batch(), so only this client's
+    /* The server's own limits are checked by driveri_check_batch(), so only this client's
      * limit on the size of a transaction is reported here. */
     out->cluster_size_max = node_session_node(session)->settings.transaction_size_max;
 
@@ -173,7 +175,7 @@ static const struct setting {
     {"transaction_size_max", 1, RINGLET_LIMIT},
 };
 
-static void apply_setting(struct cassi_batch_limits *limits, struct base_slice name,
+static void apply_setting(struct driveri_batch_limits *limits, struct base_slice name,
                           struct base_slice value)
 {
     for (const struct setting *s = settings; s < settings + BASE_COUNT(settings); s++) {
@@ -192,22 +194,22 @@ static void apply_setting(struct cassi_batch_limits *limits, struct base_slice n
 
 /* Reads system_views.settings. A limit that cannot be read is set to SIZE_MAX, so only the
  * server enforces it, at COMMIT. */
-static struct cassi_batch_limits fetch_limits(struct node_session *session)
+static struct driveri_batch_limits fetch_limits(struct node_session *session)
 {
-    struct cassi_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
-    struct cassi_statement s;
+    struct driveri_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
+    struct driveri_statement s;
     struct base_arena arena;
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[2];
-    cassi_statement_init(&s);
+    driveri_statement_init(&s);
     base_arena_init(&arena);
 
-    cassi_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
+    driveri_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
     for (size_t i = 0; i < BASE_COUNT(settings); i++) {
-        cassi_put_text(&s, i ? ", " : "");
-        cassi_put_value(&s, base_slice_str(settings[i].name), false);
+        driveri_put_text(&s, i ? ", " : "");
+        driveri_put_value(&s, base_slice_str(settings[i].name), false);
     }
-    cassi_put_text(&s, ")");
+    driveri_put_text(&s, ")");
 
     if (run_read(session, &s, BASE_CL_ONE, &arena, &reply, NULL) == BASE_OK &&
         reply.result.column_count == BASE_COUNT(cells)) {
@@ -218,21 +220,21 @@ static struct cassi_batch_limits fetch_limits(struct node_session *session)
     }
 
     base_arena_fini(&arena);
-    cassi_statement_fini(&s);
+    driveri_statement_fini(&s);
     return limits;
 }
 
 /* Returns the cached limits, which are fetched again after LIMITS_TTL_MS. */
-static struct cassi_batch_limits get_limits(struct node_session *session)
+static struct driveri_batch_limits get_limits(struct node_session *session)
 {
-    struct cassi_client *f = node_session_node(session)->foreign;
+    struct driveri_client *f = node_session_node(session)->foreign;
     pthread_mutex_lock(&f->pool.mutex);
-    struct cassi_batch_limits limits = f->batch_limits;
+    struct driveri_batch_limits limits = f->batch_limits;
     pthread_mutex_unlock(&f->pool.mutex);
-    if (cassi_now_ms(f) < limits.expires_ms)
+    if (driveri_now_ms(f) < limits.expires_ms)
         return limits;
     limits = fetch_limits(session);
-    limits.expires_ms = cassi_now_ms(f) + LIMITS_TTL_MS;
+    limits.expires_ms = driveri_now_ms(f) + LIMITS_TTL_MS;
     pthread_mutex_lock(&f->pool.mutex);
     f->batch_limits = limits;
     pthread_mutex_unlock(&f->pool.mutex);
@@ -362,14 +364,14 @@ static int tally_new_mutations(struct node_session *session, const struct model_
             return base_err_set(err, BASE_E_CORRUPT, "write: a mutation is corrupt");
 
         const size_t encoded_size = (size_t)(in.next - from);
-        const size_t data_size = cassi_data_size(schema, &m);
+        const size_t data_size = driveri_data_size(schema, &m);
         tally->data_size += data_size > encoded_size ? data_size : encoded_size;
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
 
         BASE_TRY(
             check_counter_reuse(session, schema, &m, (size_t)(in.next - buf->data), tally, err));
-        BASE_TRY(cassi_measure_mutation(session, &m, &tally->statement_count, &tally->message_size,
-                                        err));
+        BASE_TRY(driveri_measure_mutation(session, &m, &tally->statement_count,
+                                          &tally->message_size, err));
     }
     return BASE_OK;
 }
@@ -399,7 +401,7 @@ static int measure_merged(struct node_session *session, const struct model_schem
         rc = node_merge_partition(all, batch.mutation_count, &i, &merged, &scratch);
         struct base_reader in = base_reader(base_buf_view(&merged));
         if (rc == BASE_OK && model_mutation_decode(&in, &m))
-            tally->data_size += is_ringlet ? merged.len : cassi_data_size(schema, &m);
+            tally->data_size += is_ringlet ? merged.len : driveri_data_size(schema, &m);
     }
 
     base_buf_fini(&merged);
@@ -410,8 +412,8 @@ static int measure_merged(struct node_session *session, const struct model_schem
 
 /* Returns LIMIT if a multi-partition transaction exceeds batch_size_fail_threshold. */
 static int check_data_size(struct node_session *session, const struct model_schema *schema,
-                           const struct cassi_batch_limits *limits, struct node_write_totals *tally,
-                           struct base_err *err)
+                           const struct driveri_batch_limits *limits,
+                           struct node_write_totals *tally, struct base_err *err)
 {
     if (!tally->multi_partition || tally->data_size <= limits->data_size_max)
         return BASE_OK;
@@ -429,14 +431,14 @@ static int check_data_size(struct node_session *session, const struct model_sche
 static int check_limits(struct node_session *session, const struct model_schema *schema,
                         struct node_write_totals *tally, struct base_err *err)
 {
-    if (tally->statement_count > CASSI_BATCH_STATEMENTS_MAX)
+    if (tally->statement_count > DRIVERI_BATCH_STATEMENTS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
                             "the transaction needs more than the %d statements that a batch can "
                             "hold: " BATCH_REMEDY,
-                            CASSI_BATCH_STATEMENTS_MAX);
+                            DRIVERI_BATCH_STATEMENTS_MAX);
     if (tally->data_size <= SMALL_BATCH_SIZE && tally->message_size <= SMALL_BATCH_SIZE)
         return BASE_OK;
-    const struct cassi_batch_limits limits = get_limits(session);
+    const struct driveri_batch_limits limits = get_limits(session);
     if (tally->message_size > limits.message_size_max)
         return base_err_set(err, BASE_E_LIMIT,
                             "the transaction is larger than the server's %s (%zu KiB): %s",
@@ -445,7 +447,7 @@ static int check_limits(struct node_session *session, const struct model_schema 
     return check_data_size(session, schema, &limits, tally, err);
 }
 
-int cassi_check_buffered_writes(struct node_session *session, struct base_err *err)
+int driveri_check_buffered_writes(struct node_session *session, struct base_err *err)
 {
     const struct node_txn_view txn = node_txn_view(session);
     const uint64_t epoch = node_schema_epoch(node_session_node(session));
@@ -455,7 +457,7 @@ int cassi_check_buffered_writes(struct node_session *session, struct base_err *e
     struct model_mutation m;
     size_t statement_count = 0, message_size = 0;
     while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
-        const int rc = cassi_measure_mutation(session, &m, &statement_count, &message_size, err);
+        const int rc = driveri_measure_mutation(session, &m, &statement_count, &message_size, err);
         if (rc == BASE_E_STALE || rc == BASE_E_NOTFOUND)
             return base_err_wrap(
                 err, BASE_E_INVALID,
@@ -467,8 +469,8 @@ int cassi_check_buffered_writes(struct node_session *session, struct base_err *e
     return BASE_OK;
 }
 
-int cassi_check_batch(struct node_session *session, struct node_write_totals *tally,
-                      struct base_err *err)
+int driveri_check_batch(struct node_session *session, struct node_write_totals *tally,
+                        struct base_err *err)
 {
     struct model_schema *schema = node_schema(node_session_node(session));
     int rc = tally_new_mutations(session, schema, tally, err);
@@ -478,7 +480,7 @@ int cassi_check_batch(struct node_session *session, struct node_write_totals *ta
     return rc;
 }
 
-bool cassi_is_ringlet(struct node_session *session)
+bool driveri_is_ringlet(struct node_session *session)
 {
     return get_limits(session).is_ringlet;
 }

@@ -1,6 +1,6 @@
 # features/pages/: the replicated database, which holds a keyspace's ordinary tables
-noinst_LTLIBRARIES += libdatabase.la libdbprotocol.la
-libdatabase_la_SOURCES = \
+noinst_LTLIBRARIES += libpages.la libpagesprotocol.la
+libpages_la_SOURCES = \
 	features/pages/client.c \
 	features/pages/client.h \
 	features/pages/point.c \
@@ -10,7 +10,7 @@ libdatabase_la_SOURCES = \
 	features/pages/tables.c \
 	features/pages/tables.h
 
-libdbprotocol_la_SOURCES = \
+libpagesprotocol_la_SOURCES = \
 	features/pages/protocol/begin.c \
 	features/pages/protocol/cache.c \
 	features/pages/protocol/cache.h \

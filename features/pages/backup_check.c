@@ -14,24 +14,24 @@
 #include "node/os/host.h"
 
 struct saved_store {
-    struct db_store port;
-    struct db_host host;
+    struct pages_store port;
+    struct pages_host host;
     struct backup_meter *meter;
     struct backup_restore *files;
-    struct db_tables tables;
+    struct pages_tables tables;
     struct base_arena arena; /* reset after each read */
 };
 
-/* Passes rows of one partition to sink->on_object. `count` is as for db_build_read(). */
+/* Passes rows of one partition to sink->on_object. `count` is as for pages_build_read(). */
 static int read_rows(struct saved_store *s, const struct model_table *table,
-                     const struct db_ref *refs, size_t count, const struct db_fetch *sink,
+                     const struct model_db_ref *refs, size_t count, const struct pages_fetch *sink,
                      struct base_err *err)
 {
     struct model_source *source;
     struct model_partition partition;
     struct model_item item;
     base_arena_reset(&s->arena);
-    const struct model_read *cmd = db_build_read(table, refs, count, false, &s->arena);
+    const struct model_read *cmd = pages_build_read(table, refs, count, false, &s->arena);
     if (!cmd)
         return base_err_no_memory(err, NULL);
     BASE_TRY(backup_restore_read(s->files, table, BACKUP_RESTORE_LIVE, cmd, &source, err));
@@ -39,20 +39,22 @@ static int read_rows(struct saved_store *s, const struct model_table *table,
     int rc = source->ops->partition(source, &partition, err);
     while (rc == BASE_OK && partition.pkey.len &&
            (rc = source->ops->next(source, &item, err)) == BASE_OK && item.kind == MODEL_ITEM_ROW)
-        rc = db_deliver_row(table, refs->chunk, item.ckey, item.row, sink, err);
+        rc = pages_deliver_row(table, refs->chunk, item.ckey, item.row, sink, err);
     source->ops->close(source);
     return rc;
 }
 
-static int read_head(struct db_store *port, const struct db_head_read *read, struct base_err *err)
+static int read_head(struct pages_store *port, const struct pages_head_read *read,
+                     struct base_err *err)
 {
     struct saved_store *s = BASE_CONTAINER(port, struct saved_store, port);
-    struct db_head_read copy = *read;
-    const struct db_fetch sink = {.on_object = db_deliver_slot, .ctx = &copy};
-    return read_rows(s, s->tables.head, &(struct db_ref){0}, 0, &sink, err);
+    struct pages_head_read copy = *read;
+    const struct pages_fetch sink = {.on_object = pages_deliver_slot, .ctx = &copy};
+    return read_rows(s, s->tables.head, &(struct model_db_ref){0}, 0, &sink, err);
 }
 
-static int fetch_objects(struct db_store *port, const struct db_fetch *fetch, struct base_err *err)
+static int fetch_objects(struct pages_store *port, const struct pages_fetch *fetch,
+                         struct base_err *err)
 {
     struct saved_store *s = BASE_CONTAINER(port, struct saved_store, port);
     for (size_t from = 0, to = 0; from < fetch->count; from = to) {
@@ -63,14 +65,14 @@ static int fetch_objects(struct db_store *port, const struct db_fetch *fetch, st
     return BASE_OK;
 }
 
-static unsigned count_replicas(struct db_store *port)
+static unsigned count_replicas(struct pages_store *port)
 {
     (void)port;
     return 1;
 }
 
 /* Files have no transient failures, so the protocol has nothing to wait for. */
-static bool may_continue(struct db_host *host, uint64_t ns)
+static bool may_continue(struct pages_host *host, uint64_t ns)
 {
     struct backup_meter *meter = BASE_CONTAINER(host, struct saved_store, host)->meter;
     return ns == 0 && meter->advance(meter, 0, NULL) == BASE_OK;
@@ -81,9 +83,9 @@ static int check_database(struct backup_restore *files, const struct model_table
                           const struct model_table *objects, struct backup_meter *meter,
                           struct base_err *err)
 {
-    static const struct db_store_ops store_ops = {
+    static const struct pages_store_ops store_ops = {
         .read_head = read_head, .count_replicas = count_replicas, .fetch = fetch_objects};
-    static const struct db_host_ops host_ops = {.sleep = may_continue};
+    static const struct pages_host_ops host_ops = {.sleep = may_continue};
     struct saved_store store = {
         .port = {&store_ops, .is_unchecked = model_is_database_unchecked(head->options.comment)},
         .host = {&host_ops, node_real_clock(), node_real_random(), ""},
@@ -93,22 +95,22 @@ static int check_database(struct backup_restore *files, const struct model_table
     base_arena_init(&store.arena);
 
     /* A shared cache would supply the pages of another backup. */
-    const struct db_config config = {
-        &store.port, &store.host,        db_cache_new(DB_CACHE_BYTES_DEFAULT),
-        0,           &db_default_limits, NULL};
-    struct db_connection *db = config.cache ? db_connection_new(&config) : NULL;
-    const int rc = db ? db_check(db, false, err) : base_err_no_memory(err, NULL);
+    const struct pages_config config = {
+        &store.port, &store.host,           pages_cache_new(PAGES_CACHE_BYTES_DEFAULT),
+        0,           &pages_default_limits, NULL};
+    struct pages_connection *db = config.cache ? pages_connection_new(&config) : NULL;
+    const int rc = db ? pages_check(db, false, err) : base_err_no_memory(err, NULL);
 
     if (db)
-        db_connection_free(db);
+        pages_connection_free(db);
     if (config.cache)
-        db_cache_free(config.cache);
+        pages_cache_free(config.cache);
     base_arena_fini(&store.arena);
     return rc;
 }
 
-int db_check_backup(struct backup_objects *store, struct backup_set *backup,
-                    struct backup_meter *meter, struct base_err *err)
+int pages_check_backup(struct backup_objects *store, struct backup_set *backup,
+                       struct backup_meter *meter, struct base_err *err)
 {
     const struct model_schema *schema = backup->schema;
     const struct model_table **tables =
@@ -127,8 +129,8 @@ int db_check_backup(struct backup_objects *store, struct backup_set *backup,
         return base_err_no_memory(err, NULL);
 
     for (size_t i = 0; i < schema->keyspace_count; i++) {
-        struct db_tables found;
-        if (db_tables_look_up(schema, schema->keyspaces[i].name, &found, NULL) == BASE_OK &&
+        struct pages_tables found;
+        if (pages_tables_look_up(schema, schema->keyspaces[i].name, &found, NULL) == BASE_OK &&
             found.head) {
             tables[input.table_count++] = found.head;
             tables[input.table_count++] = found.objects;

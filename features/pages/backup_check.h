@@ -7,7 +7,7 @@
 /* Reads the latest commit of each database from the backup's files in `store`, and sets
  * backup->incomplete. It stages those files below $TMPDIR or /var/tmp. `meter` observes the
  * fetching, and can end the call. After a failure, backup->incomplete is unchanged. */
-BASE_MUST int db_check_backup(struct backup_objects *store, struct backup_set *backup,
-                              struct backup_meter *meter, struct base_err *err);
+BASE_MUST int pages_check_backup(struct backup_objects *store, struct backup_set *backup,
+                                 struct backup_meter *meter, struct base_err *err);
 
 #endif

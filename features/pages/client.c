@@ -18,58 +18,58 @@
 #define STACK_SIZE ((size_t)1 << 20)
 
 struct worker {
-    struct db_client *client;
-    enum db_task task;
-    struct db_store *store; /* NULL until the thread has started */
+    struct pages_client *client;
+    enum pages_task task;
+    struct pages_store *store; /* NULL until the thread has started */
     pthread_t thread;
 
     pthread_mutex_t mutex; /* protects the rest */
     pthread_cond_t changed;
-    uint64_t due_ns, stop_ns; /* either may be DB_NEVER */
+    uint64_t due_ns, stop_ns; /* either may be PAGES_NEVER */
 };
 
-struct db_client {
-    struct db_host host;
-    struct db_callbacks callbacks;
-    struct db_store_config config;
-    struct db_store *store;
-    struct db_connection *connection;
-    struct worker workers[DB_TASK_COUNT];
+struct pages_client {
+    struct pages_host host;
+    struct pages_callbacks callbacks;
+    struct pages_store_config config;
+    struct pages_store *store;
+    struct pages_connection *connection;
+    struct worker workers[PAGES_TASK_COUNT];
     unsigned fork_count;
     uint64_t interrupt_check_ns;
 };
 
 /* The process. */
 
-static struct db_cache *process_cache;
+static struct pages_cache *process_cache;
 static unsigned process_fork_count; /* changes only while a child has a single thread */
 
 static void before_fork(void)
 {
-    db_cache_lock(process_cache);
+    pages_cache_lock(process_cache);
 }
 
 static void after_fork_in_parent(void)
 {
-    db_cache_unlock(process_cache);
+    pages_cache_unlock(process_cache);
 }
 
 static void after_fork_in_child(void)
 {
     process_fork_count++;
-    db_cache_unlock(process_cache);
+    pages_cache_unlock(process_cache);
 }
 
 static void init_process(void)
 {
-    process_cache = db_cache_new(DB_CACHE_BYTES_DEFAULT);
+    process_cache = pages_cache_new(PAGES_CACHE_BYTES_DEFAULT);
     if (process_cache && pthread_atfork(before_fork, after_fork_in_parent, after_fork_in_child)) {
-        db_cache_free(process_cache);
+        pages_cache_free(process_cache);
         process_cache = NULL;
     }
 }
 
-struct db_cache *db_get_process_cache(void)
+struct pages_cache *pages_get_process_cache(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, init_process);
@@ -100,13 +100,13 @@ static bool await_step(struct worker *worker)
     uint64_t now_ns;
     pthread_mutex_lock(&worker->mutex);
     while ((now_ns = node_get_monotonic_ns(false)) < worker->due_ns &&
-           worker->stop_ns == DB_NEVER) {
+           worker->stop_ns == PAGES_NEVER) {
         const struct timespec due = make_timespec(worker->due_ns);
         pthread_cond_timedwait(&worker->changed, &worker->mutex, &due);
     }
 
     const bool is_due = now_ns >= worker->due_ns && now_ns < worker->stop_ns;
-    worker->due_ns = DB_NEVER;
+    worker->due_ns = PAGES_NEVER;
     pthread_mutex_unlock(&worker->mutex);
     return is_due;
 }
@@ -116,8 +116,8 @@ static void *run_worker(void *ctx)
     struct worker *worker = ctx;
     while (await_step(worker)) {
         const uint64_t delay_ns =
-            db_run_task(worker->client->connection, worker->task, worker->store);
-        if (delay_ns != DB_NEVER)
+            pages_run_task(worker->client->connection, worker->task, worker->store);
+        if (delay_ns != PAGES_NEVER)
             schedule_step(worker, delay_ns);
     }
     return NULL;
@@ -127,17 +127,17 @@ static void free_worker(struct worker *worker)
 {
     pthread_cond_destroy(&worker->changed);
     pthread_mutex_destroy(&worker->mutex);
-    db_store_close(worker->store);
+    pages_store_close(worker->store);
     worker->store = NULL;
 }
 
-static int start_worker(struct db_client *client, enum db_task task, struct base_err *err)
+static int start_worker(struct pages_client *client, enum pages_task task, struct base_err *err)
 {
-    static const char *const names[DB_TASK_COUNT] = {"ringlet-turn", "ringlet-collect",
-                                                     "ringlet-lease"};
+    static const char *const names[PAGES_TASK_COUNT] = {"ringlet-turn", "ringlet-collect",
+                                                        "ringlet-lease"};
     struct worker *worker = &client->workers[task];
-    *worker = (struct worker){client, task, .due_ns = DB_NEVER, .stop_ns = DB_NEVER};
-    BASE_TRY(db_store_open(&client->config, &worker->store, err));
+    *worker = (struct worker){client, task, .due_ns = PAGES_NEVER, .stop_ns = PAGES_NEVER};
+    BASE_TRY(pages_store_open(&client->config, &worker->store, err));
 
     pthread_condattr_t monotonic;
     pthread_condattr_init(&monotonic);
@@ -169,9 +169,9 @@ static void stop_worker(struct worker *worker)
 
 /* The port. */
 
-static bool host_sleep(struct db_host *host, uint64_t ns)
+static bool host_sleep(struct pages_host *host, uint64_t ns)
 {
-    struct db_client *client = BASE_CONTAINER(host, struct db_client, host);
+    struct pages_client *client = BASE_CONTAINER(host, struct pages_client, host);
     const struct timespec duration = make_timespec(ns);
     if (ns > 0)
         nanosleep(&duration, NULL); /* a signal may end it early, which does no harm */
@@ -183,10 +183,10 @@ static bool host_sleep(struct db_host *host, uint64_t ns)
     return !client->callbacks.is_interrupted(client->callbacks.ctx);
 }
 
-static int host_schedule(struct db_host *host, enum db_task task, uint64_t delay_ns,
+static int host_schedule(struct pages_host *host, enum pages_task task, uint64_t delay_ns,
                          struct base_err *err)
 {
-    struct db_client *client = BASE_CONTAINER(host, struct db_client, host);
+    struct pages_client *client = BASE_CONTAINER(host, struct pages_client, host);
     if (!client->workers[task].store)
         BASE_TRY(start_worker(client, task, err));
 
@@ -194,90 +194,91 @@ static int host_schedule(struct db_host *host, enum db_task task, uint64_t delay
     return BASE_OK;
 }
 
-static int host_open_temporary(struct db_host *host, struct base_file **out, struct base_err *err)
+static int host_open_temporary(struct pages_host *host, struct base_file **out,
+                               struct base_err *err)
 {
-    return BASE_CONTAINER(host, struct db_client, host)->callbacks.open_temporary(out, err);
+    return BASE_CONTAINER(host, struct pages_client, host)->callbacks.open_temporary(out, err);
 }
 
 /* Clients. */
 
 /* Sets the name to PROGRAM[PID]@HOST, which may be cut short. */
-static void name_host(struct db_host *host)
+static void name_host(struct pages_host *host)
 {
-    const int len = snprintf(memset(host->name, 0, DB_NAME_SIZE), DB_NAME_SIZE, "%.12s[%d]@",
-                             program_invocation_short_name, getpid());
-    (void)gethostname(host->name + len, DB_NAME_SIZE - 1 - (size_t)len);
+    const int len = snprintf(memset(host->name, 0, MODEL_DB_NAME_SIZE), MODEL_DB_NAME_SIZE,
+                             "%.12s[%d]@", program_invocation_short_name, getpid());
+    (void)gethostname(host->name + len, MODEL_DB_NAME_SIZE - 1 - (size_t)len);
 }
 
-static int open_connection(struct db_client *client, struct base_err *err)
+static int open_connection(struct pages_client *client, struct base_err *err)
 {
-    BASE_TRY(db_store_open(&client->config, &client->store, err));
+    BASE_TRY(pages_store_open(&client->config, &client->store, err));
 
     /* A role that can write one database must not be able to plant objects for another. */
     const char *url = node_dir(client->config.node), *keyspace = client->config.keyspace;
-    const struct db_config config = {
+    const struct pages_config config = {
         .store = client->store,
         .host = &client->host,
-        .cache = db_get_process_cache(),
+        .cache = pages_get_process_cache(),
         .cache_scope =
             base_checksum_seeded(keyspace, strlen(keyspace), base_checksum(url, strlen(url))),
-        .limits = &db_default_limits,
+        .limits = &pages_default_limits,
         .lease_clock = client->config.declines_leases ? NULL : node_uptime_clock()};
-    client->connection = config.cache ? db_connection_new(&config) : NULL;
+    client->connection = config.cache ? pages_connection_new(&config) : NULL;
     return client->connection ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
-int db_client_open(const struct db_store_config *config, struct db_callbacks callbacks,
-                   struct db_client **out, struct base_err *err)
+int pages_client_open(const struct pages_store_config *config, struct pages_callbacks callbacks,
+                      struct pages_client **out, struct base_err *err)
 {
-    static const struct db_host_ops ops = {host_sleep, host_schedule, host_open_temporary};
-    struct db_client *client = malloc(sizeof *client);
+    static const struct pages_host_ops ops = {host_sleep, host_schedule, host_open_temporary};
+    struct pages_client *client = malloc(sizeof *client);
     *out = NULL;
     if (!client)
         return base_err_no_memory(err, NULL);
 
-    *client = (struct db_client){.host = {&ops, node_real_clock(), node_real_random(), ""},
-                                 .callbacks = callbacks,
-                                 .config = *config,
-                                 .fork_count = process_fork_count};
+    *client = (struct pages_client){.host = {&ops, node_real_clock(), node_real_random(), ""},
+                                    .callbacks = callbacks,
+                                    .config = *config,
+                                    .fork_count = process_fork_count};
     name_host(&client->host);
     const int rc = open_connection(client, err);
     if (rc == BASE_OK)
         *out = client;
     else
-        db_client_close(client);
+        pages_client_close(client);
     return rc;
 }
 
-void db_client_close(struct db_client *client)
+void pages_client_close(struct pages_client *client)
 {
     if (!client)
         return;
 
     if (client->connection) {
-        struct db_connection *connection = db_client_get_connection(client);
-        stop_worker(&client->workers[DB_TASK_KEEP_TURN]);
-        db_leave(connection);
-        stop_worker(&client->workers[DB_TASK_KEEP_LEASE]);
-        stop_worker(&client->workers[DB_TASK_COLLECT]);
-        db_connection_free(connection);
+        struct pages_connection *connection = pages_client_get_connection(client);
+        stop_worker(&client->workers[PAGES_TASK_KEEP_TURN]);
+        pages_leave(connection);
+        stop_worker(&client->workers[PAGES_TASK_KEEP_LEASE]);
+        stop_worker(&client->workers[PAGES_TASK_COLLECT]);
+        pages_connection_free(connection);
     }
-    db_store_close(client->store);
+    pages_store_close(client->store);
     free(client);
 }
 
-struct db_connection *db_client_get_connection(struct db_client *client)
+struct pages_connection *pages_client_get_connection(struct pages_client *client)
 {
     if (BASE_UNLIKELY(client->fork_count != process_fork_count)) {
         client->fork_count = process_fork_count;
         memset(client->workers, 0, sizeof client->workers);
         name_host(&client->host);
-        db_reset_in_child(client->connection);
+        pages_reset_in_child(client->connection);
     }
     return client->connection;
 }
 
-struct db_host *db_client_get_host(struct db_client *client)
+struct pages_host *pages_client_get_host(struct pages_client *client)
 {
     return &client->host;
 }
@@ -287,39 +288,39 @@ struct db_host *db_client_get_host(struct db_client *client)
 #define MEASUREMENT_NS_MAX UINT64_C(30000000000)
 
 struct measurement {
-    struct db_host host;
+    struct pages_host host;
     atomic_bool *is_cancelled;
     uint64_t deadline_ns;
 };
 
 /* The protocol sleeps only before it repeats a request. */
-static bool may_continue(struct db_host *host, uint64_t ns)
+static bool may_continue(struct pages_host *host, uint64_t ns)
 {
     const struct measurement *m = BASE_CONTAINER(host, struct measurement, host);
     return ns == 0 && !*m->is_cancelled && node_get_monotonic_ns(true) < m->deadline_ns;
 }
 
-int db_measure_on_member(struct node *node, const char *keyspace, atomic_bool *is_cancelled,
-                         uint64_t *bytes)
+int pages_measure_on_member(struct node *node, const char *keyspace, atomic_bool *is_cancelled,
+                            uint64_t *bytes)
 {
-    static const struct db_host_ops ops = {.sleep = may_continue};
+    static const struct pages_host_ops ops = {.sleep = may_continue};
     struct measurement m = {{&ops, node_real_clock(), node_real_random(), ""},
                             is_cancelled,
                             node_get_monotonic_ns(true) + MEASUREMENT_NS_MAX};
-    struct db_store_config location = {.node = node};
-    struct db_config config = {.host = &m.host, .limits = &db_default_limits};
+    struct pages_store_config location = {.node = node};
+    struct pages_config config = {.host = &m.host, .limits = &pages_default_limits};
     snprintf(location.keyspace, sizeof location.keyspace, "%s", keyspace);
-    BASE_TRY(db_store_open(&location, &config.store, NULL));
+    BASE_TRY(pages_store_open(&location, &config.store, NULL));
 
     /* The process's cache would keep its memory after the call. */
-    config.cache = db_cache_new(4 << 20);
-    struct db_connection *db = config.cache ? db_connection_new(&config) : NULL;
-    const int rc = db ? db_measure_history(db, bytes, &(struct base_err){0}) : BASE_E_NOMEM;
+    config.cache = pages_cache_new(4 << 20);
+    struct pages_connection *db = config.cache ? pages_connection_new(&config) : NULL;
+    const int rc = db ? pages_measure_history(db, bytes, &(struct base_err){0}) : BASE_E_NOMEM;
 
     if (db)
-        db_connection_free(db);
+        pages_connection_free(db);
     if (config.cache)
-        db_cache_free(config.cache);
-    db_store_close(config.store);
+        pages_cache_free(config.cache);
+    pages_store_close(config.store);
     return rc;
 }

@@ -9,33 +9,34 @@
 #include "features/pages/protocol/protocol.h"
 #include "features/pages/store.h"
 
-#define DB_CACHE_BYTES_DEFAULT ((size_t)128 << 20)
+#define PAGES_CACHE_BYTES_DEFAULT ((size_t)128 << 20)
 
 /* What the application provides. These are called only on the thread that uses the client. */
-struct db_callbacks {
+struct pages_callbacks {
     bool (*is_interrupted)(void *ctx); /* is polled at most every 20 ms */
-    int (*open_temporary)(struct base_file **out, struct base_err *err); /* as in db_host_ops */
+    int (*open_temporary)(struct base_file **out, struct base_err *err); /* as in pages_host_ops */
     void *ctx;
 };
 
-struct db_client;
+struct pages_client;
 
-/* Creates a client, which holds a reference to the node. Fails like db_store_open(). */
-BASE_MUST int db_client_open(const struct db_store_config *config, struct db_callbacks callbacks,
-                             struct db_client **out, struct base_err *err);
+/* Creates a client, which holds a reference to the node. Fails like pages_store_open(). */
+BASE_MUST int pages_client_open(const struct pages_store_config *config,
+                                struct pages_callbacks callbacks, struct pages_client **out,
+                                struct base_err *err);
 /* Rolls back, leaves the queue of writers, and joins the threads. `client` may be NULL. */
-void db_client_close(struct db_client *client);
+void pages_client_close(struct pages_client *client);
 
 /* Returns the protocol's connection. Call this for each use, so that it can notice a fork(). */
-struct db_connection *db_client_get_connection(struct db_client *client);
-struct db_host *db_client_get_host(struct db_client *client);
+struct pages_connection *pages_client_get_connection(struct pages_client *client);
+struct pages_host *pages_client_get_host(struct pages_client *client);
 
-/* Runs db_measure_history() on a member of the cluster, and blocks. Returns INTERRUPTED if a
+/* Runs pages_measure_history() on a member of the cluster, and blocks. Returns INTERRUPTED if a
  * request fails, after 30 seconds, or soon after another thread has set *is_cancelled. */
-BASE_MUST int db_measure_on_member(struct node *node, const char *keyspace,
-                                   atomic_bool *is_cancelled, uint64_t *bytes);
+BASE_MUST int pages_measure_on_member(struct node *node, const char *keyspace,
+                                      atomic_bool *is_cancelled, uint64_t *bytes);
 
 /* Returns the cache that all clients of the process share, or NULL if it could not be allocated. */
-struct db_cache *db_get_process_cache(void);
+struct pages_cache *pages_get_process_cache(void);
 
 #endif

@@ -69,9 +69,10 @@ static int parse_time(const char *text, uint64_t *time_us, struct base_err *err)
     return BASE_OK;
 }
 
-int db_parse_point(const char *commit, const char *at, struct db_point *out, struct base_err *err)
+int pages_parse_point(const char *commit, const char *at, struct pages_point *out,
+                      struct base_err *err)
 {
-    *out = (struct db_point){.sequence = commit ? strtoull(commit, NULL, 10) : 0};
+    *out = (struct pages_point){.sequence = commit ? strtoull(commit, NULL, 10) : 0};
     if (!commit == !at)
         return base_err_set(err, BASE_E_INVALID, "specify either a commit or a time");
     if (at)

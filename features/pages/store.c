@@ -39,7 +39,7 @@ enum {
     WINDOW_GROWTH_MAX = 8,
     ROW_BYTES_MIN = 4096, /* what a row counts at least */
     UPLOAD_TIME_AGE_MS = 10000,
-    DECLINED_MS = 250, /* for which reads bypass a keeper that has declined one */
+    DECLINED_MS = 250, /* for which reads bypass a leader that has declined one */
     AVOIDED_MS = 10000,
 };
 
@@ -47,11 +47,11 @@ enum call { CALL_READ_HEAD, CALL_SWAP, CALL_FETCH, CALL_WRITE, CALL_OTHER, CALL_
 enum traffic { TRAFFIC_UPLOAD, TRAFFIC_DOWNLOAD, TRAFFIC_DELETION, TRAFFIC_COUNT };
 
 struct store {
-    struct db_store port;
-    struct db_store_config config;
+    struct pages_store port;
+    struct pages_store_config config;
     struct node_session *session;
-    struct db_tables tables;
-    uint64_t identity; /* db_tables_identify() at the first read of the head */
+    struct pages_tables tables;
+    uint64_t identity; /* pages_tables_identify() at the first read of the head */
     bool is_replaced;
     uint64_t prepared_epoch; /* of the schema with which prepare_write() has last succeeded */
 
@@ -62,8 +62,8 @@ struct store {
     struct node_read *reads[READS_MAX];
     size_t windows[TRAFFIC_COUNT]; /* the bytes of the rows that are transferred at once */
 
-    /* The replica of the head that is asked for the keeper, and one that has failed, from 0. */
-    unsigned keeper, avoided;
+    /* The replica of the head that is asked for the leader, and one that has failed, from 0. */
+    unsigned leader, avoided;
     unsigned messenger; /* as in the latest reply */
     uint64_t avoided_until_ms, declined_until_ms;
 
@@ -88,7 +88,7 @@ static uint64_t get_now_ms(void)
     return node_get_monotonic_ns(true) / 1000000;
 }
 
-static struct store *begin_call(struct db_store *port, enum call call)
+static struct store *begin_call(struct pages_store *port, enum call call)
 {
     struct store *s = BASE_CONTAINER(port, struct store, port);
     s->call = call;
@@ -193,14 +193,14 @@ static int send_write(struct store *s, enum traffic traffic, const struct model_
 static int find_tables(struct store *s, struct base_err *err)
 {
     const char *keyspace = s->config.keyspace;
-    if (db_tables_find(s->session, keyspace, &s->tables, NULL) == BASE_OK && s->tables.head)
+    if (pages_tables_find(s->session, keyspace, &s->tables, NULL) == BASE_OK && s->tables.head)
         return BASE_OK;
 
     BASE_TRY(node_wait_ready(s->session, err));
-    if (db_tables_find(s->session, keyspace, &s->tables, NULL) != BASE_OK || !s->tables.head)
+    if (pages_tables_find(s->session, keyspace, &s->tables, NULL) != BASE_OK || !s->tables.head)
         BASE_TRY(s->config.node->backend->discover_table(s->session, keyspace, MODEL_DATABASE_HEAD,
                                                          err));
-    return db_tables_find(s->session, keyspace, &s->tables, err);
+    return pages_tables_find(s->session, keyspace, &s->tables, err);
 }
 
 static int report_replaced(const struct store *s, int rc, struct base_err *err)
@@ -214,7 +214,7 @@ static int report_replaced(const struct store *s, int rc, struct base_err *err)
 static int find_same_tables(struct store *s, struct base_err *err)
 {
     BASE_TRY(find_tables(s, err));
-    if (s->tables.head && (!s->identity || s->identity == db_tables_identify(&s->tables)))
+    if (s->tables.head && (!s->identity || s->identity == pages_tables_identify(&s->tables)))
         return BASE_OK;
 
     return report_replaced(s, s->call == CALL_SWAP ? BASE_E_CONDITION : BASE_E_CONFIG, err);
@@ -225,7 +225,7 @@ static int prepare_tables(struct store *s, struct base_err *err)
     /* For Ringlet's nodes, the result depends only on the schema, which the snapshot has
      * checked. */
     struct node *node = s->config.node;
-    if (node->backend->call_keeper && s->prepared_epoch &&
+    if (node->backend->call_leader && s->prepared_epoch &&
         s->prepared_epoch == node_schema_epoch(node))
         return BASE_OK;
 
@@ -241,18 +241,18 @@ static int prepare_tables(struct store *s, struct base_err *err)
     /* If two nodes of Apache Cassandra 5 create a table at once, they give it different IDs, and
      * the writes to one of the two are lost. All clients therefore ask the same node. */
     *node_session_policy(s->session) = (struct node_request_policy){.replica = 1};
-    return db_tables_create(s->session, s->config.keyspace, err);
+    return pages_tables_create(s->session, s->config.keyspace, err);
 }
 
-static int prepare_write(struct db_store *port, struct base_err *err)
+static int prepare_write(struct pages_store *port, struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_OTHER);
     return end_call(s, prepare_tables(s, err), err);
 }
 
-static unsigned count_replicas(struct db_store *port)
+static unsigned count_replicas(struct pages_store *port)
 {
-    const struct db_tables *tables = &BASE_CONTAINER(port, struct store, port)->tables;
+    const struct pages_tables *tables = &BASE_CONTAINER(port, struct store, port)->tables;
     if (!tables->head)
         return 1;
 
@@ -270,8 +270,9 @@ static unsigned count_replicas(struct db_store *port)
 
 /* Reads. A row of the head is treated as an object of chunk 0 whose checksum is its slot. */
 
-struct model_read *db_build_read(const struct model_table *table, const struct db_ref *refs,
-                                 size_t count, bool is_range, struct base_arena *arena)
+struct model_read *pages_build_read(const struct model_table *table,
+                                    const struct model_db_ref *refs, size_t count, bool is_range,
+                                    struct base_arena *arena)
 {
     struct model_read *cmd = base_arena_alloc(arena, sizeof *cmd);
     struct model_range *ranges = base_arena_alloc(arena, (count + 1) * sizeof *ranges);
@@ -296,12 +297,12 @@ struct model_read *db_build_read(const struct model_table *table, const struct d
     return cmd;
 }
 
-/* Starts the read that db_build_read() describes. */
-static int open_read(struct store *s, const struct model_table *table, const struct db_ref *refs,
-                     size_t count, bool is_range, int consistency, struct node_read **read,
-                     struct base_err *err)
+/* Starts the read that pages_build_read() describes. */
+static int open_read(struct store *s, const struct model_table *table,
+                     const struct model_db_ref *refs, size_t count, bool is_range, int consistency,
+                     struct node_read **read, struct base_err *err)
 {
-    struct model_read *cmd = db_build_read(table, refs, count, is_range, &s->arena);
+    struct model_read *cmd = pages_build_read(table, refs, count, is_range, &s->arena);
     if (!cmd)
         return base_err_no_memory(err, "read the database");
 
@@ -310,10 +311,10 @@ static int open_read(struct store *s, const struct model_table *table, const str
     return node_read_open(s->session, table, cmd, consistency, read, err);
 }
 
-int db_deliver_row(const struct model_table *table, uint64_t chunk, struct base_slice ckey,
-                   struct base_slice bytes, const struct db_fetch *sink, struct base_err *err)
+int pages_deliver_row(const struct model_table *table, uint64_t chunk, struct base_slice ckey,
+                      struct base_slice bytes, const struct pages_fetch *sink, struct base_err *err)
 {
-    struct db_object object = {.ref.chunk = chunk};
+    struct pages_object object = {.ref.chunk = chunk};
     if (!model_db_decode_row(table, ckey, bytes, &object.ref.checksum, &object.data))
         return base_err_set(err, BASE_E_CORRUPT, "a server has sent a malformed row");
 
@@ -324,7 +325,7 @@ int db_deliver_row(const struct model_table *table, uint64_t chunk, struct base_
 /* Passes the rows of an open read to sink->on_object. If that is NULL, it raises the int64_t at
  * sink->ctx to their greatest timestamp instead. */
 static int deliver_rows(const struct model_table *table, struct node_read *read, uint64_t chunk,
-                        const struct db_fetch *sink, struct base_err *err)
+                        const struct pages_fetch *sink, struct base_err *err)
 {
     for (;;) {
         struct model_live_row live;
@@ -334,15 +335,15 @@ static int deliver_rows(const struct model_table *table, struct node_read *read,
 
         struct model_row_stats stats = MODEL_ROW_STATS_INIT;
         if (sink->on_object)
-            BASE_TRY(db_deliver_row(table, chunk, live.ckey, live.row, sink, err));
+            BASE_TRY(pages_deliver_row(table, chunk, live.ckey, live.row, sink, err));
         else if (model_row_stats(live.row, &stats) && stats.ts_max > *(int64_t *)sink->ctx)
             *(int64_t *)sink->ctx = stats.ts_max;
     }
 }
 
-void db_deliver_slot(void *ctx, const struct db_object *row)
+void pages_deliver_slot(void *ctx, const struct pages_object *row)
 {
-    const struct db_head_read *read = ctx;
+    const struct pages_head_read *read = ctx;
     const uint64_t slot = row->ref.checksum;
     if (slot < read->register_count || slot - read->log_slot < read->log_count)
         read->on_row(read->ctx, (unsigned)slot, row->data);
@@ -352,44 +353,45 @@ void db_deliver_slot(void *ctx, const struct db_object *row)
 static int bind_to_tables(struct store *s, uint64_t identity, struct base_err *err)
 {
     /* The response may have revealed a schema change. */
-    BASE_TRY(db_tables_find(s->session, s->config.keyspace, &s->tables, err));
-    if (identity != db_tables_identify(&s->tables))
+    BASE_TRY(pages_tables_find(s->session, s->config.keyspace, &s->tables, err));
+    if (identity != pages_tables_identify(&s->tables))
         return base_err_set(err, BASE_E_UNAVAILABLE, "the database was replaced during a read");
 
     if (!s->identity)
-        s->port.restored_us = db_tables_get_restore_time(&s->tables);
+        s->port.restored_us = pages_tables_get_restore_time(&s->tables);
     s->port.is_unchecked = model_is_database_unchecked(s->tables.head->options.comment);
     s->identity = identity;
     return BASE_OK;
 }
 
-static int read_slots(struct store *s, struct db_head_read read, struct base_err *err)
+static int read_slots(struct store *s, struct pages_head_read read, struct base_err *err)
 {
     BASE_TRY(find_tables(s, err));
     const struct model_table *head = s->tables.head;
-    const uint64_t identity = db_tables_identify(&s->tables);
+    const uint64_t identity = pages_tables_identify(&s->tables);
     s->is_replaced |= s->identity && s->identity != identity;
     if (!head || s->is_replaced)
         return BASE_OK;
 
     /* CQL cannot select two ranges at once, so the slots are either listed or read as one range. */
     const unsigned count = read.register_count + read.log_count;
-    BASE_ASSERT(count > 0 && count <= DB_SLOT_LOG + DB_LOG_COMMITS_MAX);
-    BASE_SCOPED(struct db_ref, refs, count, err);
+    BASE_ASSERT(count > 0 && count <= MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX);
+    BASE_SCOPED(struct model_db_ref, refs, count, err);
     for (unsigned i = 0; i < count; i++)
-        refs[i] = (struct db_ref){
+        refs[i] = (struct model_db_ref){
             0, i < read.register_count ? i : read.log_slot + i - read.register_count};
 
     BASE_TRY(open_read(s, head, refs, count, count > LISTED_SLOTS_MAX,
                        read.is_serial ? BASE_CL_SERIAL : BASE_CL_QUORUM, s->reads, err));
-    const struct db_fetch sink = {.on_object = db_deliver_slot, .ctx = &read};
+    const struct pages_fetch sink = {.on_object = pages_deliver_slot, .ctx = &read};
     const int rc = deliver_rows(head, s->reads[0], 0, &sink, err);
     node_read_close(s->reads[0]);
     BASE_TRY(rc);
     return bind_to_tables(s, identity, err);
 }
 
-static int read_head(struct db_store *port, const struct db_head_read *read, struct base_err *err)
+static int read_head(struct pages_store *port, const struct pages_head_read *read,
+                     struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_READ_HEAD);
     BASE_TRY(end_call(s, read_slots(s, *read, err), err));
@@ -397,10 +399,10 @@ static int read_head(struct db_store *port, const struct db_head_read *read, str
 }
 
 /* Reads as many objects from fetch->refs[*at] on as may be in flight, and advances *at. */
-static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at,
+static int fetch_group(struct store *s, const struct pages_fetch *fetch, size_t *at,
                        struct base_err *err)
 {
-    const int consistency = fetch->replica == DB_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
+    const int consistency = fetch->replica == PAGES_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
     const size_t count_max =
         node_is_cql_only(s->config.node) ? node_max_concurrent_reads(s->session) : READS_MAX;
     const size_t first = *at, window = s->windows[TRAFFIC_DOWNLOAD];
@@ -449,12 +451,13 @@ static int fetch_group(struct store *s, const struct db_fetch *fetch, size_t *at
     return rc;
 }
 
-static int fetch_objects(struct db_store *port, const struct db_fetch *fetch, struct base_err *err)
+static int fetch_objects(struct pages_store *port, const struct pages_fetch *fetch,
+                         struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_FETCH);
     int rc = find_tables(s, err);
 
-    if (fetch->replica != DB_FETCH_QUORUM)
+    if (fetch->replica != PAGES_FETCH_QUORUM)
         node_session_policy(s->session)->replica = fetch->replica;
 
     /* A node that is known to be down costs no time, and does not affect the other chunks. */
@@ -478,7 +481,7 @@ static int compare_parts(const void *a, const void *b)
 /* Appends a mutation that writes `count` rows of one partition, and deletes those whose data is
  * NULL. If `count` is 0, it deletes the partition of rows[0]. Returns NOMEM on failure. */
 static int put_mutation(struct store *s, const struct model_table *table,
-                        const struct db_object *rows, size_t count, int64_t ts_us,
+                        const struct pages_object *rows, size_t count, int64_t ts_us,
                         struct base_buf *out)
 {
     const struct model_deletion deletion = {ts_us, s->server_us / 1000000};
@@ -494,8 +497,8 @@ static int put_mutation(struct store *s, const struct model_table *table,
         base_buf_init_in_arena(&row, &s->arena, SIZE_MAX / 2);
         BASE_TRY(model_row_begin(&builder, &row, ts_us));
         if (rows[i].data.data)
-            BASE_TRY(
-                model_row_put_value(&builder, table->columns[DB_COLUMN_DATA].id, rows[i].data));
+            BASE_TRY(model_row_put_value(&builder, table->columns[MODEL_DB_COLUMN_DATA].id,
+                                         rows[i].data));
         else
             BASE_TRY(model_row_put_deletion(&builder, deletion));
         model_row_end(&builder);
@@ -516,18 +519,18 @@ static int put_mutation(struct store *s, const struct model_table *table,
                               0, parts, distinct);
 }
 
-static int write_register(struct store *s, const struct db_swap *swap, struct base_err *err)
+static int write_register(struct store *s, const struct pages_swap *swap, struct base_err *err)
 {
     BASE_TRY(find_same_tables(s, err));
     const struct model_table *head = s->tables.head;
     const struct model_condition_operand expected = {!swap->expected.len, swap->expected};
 
-    const unsigned log_count = swap->fills_log ? DB_LOG_COMMITS_MAX : swap->log_data.len > 0;
-    const unsigned log_slot = swap->fills_log ? DB_SLOT_LOG : swap->log_slot;
-    BASE_SCOPED(struct db_object, rows, 1 + log_count, err);
-    rows[0] = (struct db_object){{0, swap->slot}, swap->data};
+    const unsigned log_count = swap->fills_log ? MODEL_DB_LOG_COMMITS_MAX : swap->log_data.len > 0;
+    const unsigned log_slot = swap->fills_log ? MODEL_DB_SLOT_LOG : swap->log_slot;
+    BASE_SCOPED(struct pages_object, rows, 1 + log_count, err);
+    rows[0] = (struct pages_object){{0, swap->slot}, swap->data};
     for (unsigned i = 0; i < log_count; i++)
-        rows[1 + i] = (struct db_object){{0, log_slot + i}, swap->log_data};
+        rows[1 + i] = (struct pages_object){{0, log_slot + i}, swap->log_data};
 
     struct model_db_key key;
     struct base_buf mutation, condition;
@@ -538,7 +541,7 @@ static int write_register(struct store *s, const struct db_swap *swap, struct ba
         base_buf_put_varint(&condition, 1) != BASE_OK ||
         model_condition_put_column(
             &condition, model_db_encode_key(head, swap->slot, MODEL_KEY_AT, &key),
-            head->columns[DB_COLUMN_DATA].id, MODEL_CONDITION_EQ, MODEL_CONDITION_WHOLE,
+            head->columns[MODEL_DB_COLUMN_DATA].id, MODEL_CONDITION_EQ, MODEL_CONDITION_WHOLE,
             (struct base_slice){0}, 0, &expected, 1) != BASE_OK)
         return base_err_no_memory(err, "write the database");
 
@@ -549,7 +552,8 @@ static int write_register(struct store *s, const struct db_swap *swap, struct ba
     return send_write(s, TRAFFIC_UPLOAD, head, &write, swap->log_data.len, err);
 }
 
-static int swap_register(struct db_store *port, const struct db_swap *swap, struct base_err *err)
+static int swap_register(struct pages_store *port, const struct pages_swap *swap,
+                         struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_SWAP);
     return end_call(s, write_register(s, swap, err), err);
@@ -562,7 +566,7 @@ static int read_time(struct store *s, struct base_err *err)
     return s->config.node->backend->read_time(s->session, &s->server_us, err);
 }
 
-static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *err)
+static int get_time(struct pages_store *port, uint64_t *now_ms, struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_OTHER);
     const int rc = read_time(s, err);
@@ -572,7 +576,7 @@ static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *er
 
 enum action { PUT_OBJECTS, DELETE_OBJECTS, DELETE_CHUNKS };
 
-static int write_objects(struct store *s, enum action action, const struct db_object *objects,
+static int write_objects(struct store *s, enum action action, const struct pages_object *objects,
                          size_t count, int64_t ts_us, struct base_err *err)
 {
     const enum traffic traffic = action == PUT_OBJECTS ? TRAFFIC_UPLOAD : TRAFFIC_DELETION;
@@ -588,7 +592,7 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
         const size_t from = at, window = s->windows[traffic];
         size_t size = 0;
         for (; at < count && size < window; write.mutation_count++) {
-            const struct db_object *first = &objects[at];
+            const struct pages_object *first = &objects[at];
             for (; at < count && size < window && objects[at].ref.chunk == first->ref.chunk; at++)
                 size += get_max(ROW_BYTES_MIN, objects[at].data.len);
 
@@ -613,7 +617,7 @@ static int write_objects(struct store *s, enum action action, const struct db_ob
     return rc;
 }
 
-static int put_objects(struct db_store *port, const struct db_object *objects, size_t count,
+static int put_objects(struct pages_store *port, const struct pages_object *objects, size_t count,
                        struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_WRITE);
@@ -632,18 +636,19 @@ static int put_objects(struct db_store *port, const struct db_object *objects, s
 /* Deletes `count` objects or, if `refs` is NULL, `count` chunks from `first` on. Objects that were
  * written while the clock was ahead survive a deletion at the present time. It therefore reads one
  * object of each chunk afterwards, and deletes again if necessary. */
-static int write_deletions(struct store *s, const struct db_ref *refs, uint64_t first, size_t count,
-                           struct base_err *err)
+static int write_deletions(struct store *s, const struct model_db_ref *refs, uint64_t first,
+                           size_t count, struct base_err *err)
 {
     const enum action action = refs ? DELETE_OBJECTS : DELETE_CHUNKS;
-    BASE_SCOPED(struct db_object, objects, DB_BATCH_MAX, err);
-    BASE_SCOPED(struct db_ref, samples, DB_BATCH_MAX, err);
+    BASE_SCOPED(struct pages_object, objects, PAGES_BATCH_MAX, err);
+    BASE_SCOPED(struct model_db_ref, samples, PAGES_BATCH_MAX, err);
     int64_t newest_us = 0;
-    struct db_fetch probe = {.refs = samples, .ctx = &newest_us, .is_whole = !refs};
-    BASE_ASSERT(count <= DB_BATCH_MAX);
+    struct pages_fetch probe = {.refs = samples, .ctx = &newest_us, .is_whole = !refs};
+    BASE_ASSERT(count <= PAGES_BATCH_MAX);
 
     for (size_t i = 0; i < count; i++) {
-        objects[i] = (struct db_object){.ref = refs ? refs[i] : (struct db_ref){first + i, 0}};
+        objects[i] =
+            (struct pages_object){.ref = refs ? refs[i] : (struct model_db_ref){first + i, 0}};
         if (i == 0 || objects[i].ref.chunk != objects[i - 1].ref.chunk)
             samples[probe.count++] = objects[i].ref;
     }
@@ -660,36 +665,37 @@ static int write_deletions(struct store *s, const struct db_ref *refs, uint64_t 
     return write_objects(s, action, objects, count, newest_us + margin_us, err);
 }
 
-static int delete_objects(struct db_store *port, const struct db_ref *refs, size_t count,
+static int delete_objects(struct pages_store *port, const struct model_db_ref *refs, size_t count,
                           struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_WRITE);
     return end_call(s, write_deletions(s, refs, 0, count, err), err);
 }
 
-static int delete_chunks(struct db_store *port, uint64_t first, size_t count, struct base_err *err)
+static int delete_chunks(struct pages_store *port, uint64_t first, size_t count,
+                         struct base_err *err)
 {
     struct store *s = begin_call(port, CALL_WRITE);
     return end_call(s, write_deletions(s, NULL, first, count, err), err);
 }
 
-/* The keeper. */
+/* The leader. */
 
-/* Goes to the keeper that has answered next time, or else to the next replica. */
-static void choose_keeper(struct store *s, int rc, const struct model_db_reply *reply)
+/* Goes to the leader that has answered next time, or else to the next replica. */
+static void choose_leader(struct store *s, int rc, const struct model_db_reply *reply)
 {
-    const unsigned keeper = (unsigned)reply->replica - 1;
-    if (reply->replica && (keeper != s->avoided || s->began_ms >= s->avoided_until_ms)) {
-        s->keeper = keeper % count_replicas(&s->port);
+    const unsigned leader = (unsigned)reply->replica - 1;
+    if (reply->replica && (leader != s->avoided || s->began_ms >= s->avoided_until_ms)) {
+        s->leader = leader % count_replicas(&s->port);
     } else if (rc == BASE_E_UNAVAILABLE ||
                (rc != BASE_OK && base_err_outcome(rc) == BASE_OUTCOME_MAYBE)) {
-        s->avoided = s->keeper;
+        s->avoided = s->leader;
         s->avoided_until_ms = s->began_ms + AVOIDED_MS;
-        s->keeper = (s->keeper + 1) % count_replicas(&s->port);
+        s->leader = (s->leader + 1) % count_replicas(&s->port);
     }
 }
 
-static int ask_keeper(struct store *s, const struct model_db_request *request,
+static int ask_leader(struct store *s, const struct model_db_request *request,
                       struct base_buf *reply, struct base_err *err)
 {
     struct base_buf bytes;
@@ -703,41 +709,41 @@ static int ask_keeper(struct store *s, const struct model_db_request *request,
     policy->timeout_ms +=
         (unsigned)(wait_ns / 1000000) + get_extra_ms(s, TRAFFIC_UPLOAD, bytes.len);
     const bool uses_messenger = request->kind == MODEL_DB_AWAIT && s->messenger;
-    policy->replica = uses_messenger ? s->messenger : s->keeper + 1;
-    const struct node_keeper_call call = {.head = s->tables.head,
+    policy->replica = uses_messenger ? s->messenger : s->leader + 1;
+    const struct node_leader_call call = {.head = s->tables.head,
                                           .pkey = model_db_encode_key(s->tables.head, 0, 0, &key),
                                           .epoch = s->tables.schema->epoch,
                                           .request = base_buf_view(&bytes),
                                           .is_background = request->kind == MODEL_DB_WATCH,
                                           .reply = reply};
-    const int rc = s->config.node->backend->call_keeper(s->session, &call, err);
+    const int rc = s->config.node->backend->call_leader(s->session, &call, err);
 
     struct model_db_reply head = {.held_ns = wait_ns};
     if (rc == BASE_OK && reply->len >= sizeof head)
         memcpy(&head, reply->data, sizeof head);
     s->messenger = (uint8_t)head.messenger;
     if (rc == BASE_OK || !uses_messenger)
-        choose_keeper(s, rc, &head);
+        choose_leader(s, rc, &head);
 
-    /* The time for which the keeper has held the request says nothing about the network. */
+    /* The time for which the leader has held the request says nothing about the network. */
     s->began_ms += get_min(head.held_ns / 1000000, get_now_ms() - s->began_ms);
     return rc;
 }
 
-static int call_keeper(struct db_store *port, const struct model_db_request *request,
+static int call_leader(struct pages_store *port, const struct model_db_request *request,
                        struct base_buf *reply, struct base_err *err)
 {
     struct store *s = begin_call(port, request->kind == MODEL_DB_SWAP ? CALL_SWAP : CALL_READ_HEAD);
 
     /* Whatever is wrong with the tables, the plain requests report it. */
-    if (!s->config.node->backend->call_keeper ||
+    if (!s->config.node->backend->call_leader ||
         (request->kind == MODEL_DB_READ && s->began_ms < s->declined_until_ms) ||
-        db_tables_find(s->session, s->config.keyspace, &s->tables, NULL) != BASE_OK ||
-        !s->tables.head || (s->identity && s->identity != db_tables_identify(&s->tables)))
+        pages_tables_find(s->session, s->config.keyspace, &s->tables, NULL) != BASE_OK ||
+        !s->tables.head || (s->identity && s->identity != pages_tables_identify(&s->tables)))
         return BASE_E_BUSY;
 
-    const uint64_t identity = db_tables_identify(&s->tables);
-    int rc = ask_keeper(s, request, reply, err);
+    const uint64_t identity = pages_tables_identify(&s->tables);
+    int rc = ask_leader(s, request, reply, err);
     if (rc == BASE_E_BUSY || rc == BASE_E_VERSION) {
         s->declined_until_ms = s->began_ms + DECLINED_MS;
         base_arena_reset(&s->arena);
@@ -751,11 +757,12 @@ static int call_keeper(struct db_store *port, const struct model_db_request *req
 
 /* Opening and closing. */
 
-static const struct db_store_ops store_ops = {
+static const struct pages_store_ops store_ops = {
     prepare_write, read_head,      swap_register, count_replicas, fetch_objects,
-    put_objects,   delete_objects, delete_chunks, get_time,       call_keeper};
+    put_objects,   delete_objects, delete_chunks, get_time,       call_leader};
 
-int db_store_open(const struct db_store_config *config, struct db_store **out, struct base_err *err)
+int pages_store_open(const struct pages_store_config *config, struct pages_store **out,
+                     struct base_err *err)
 {
     *out = NULL;
     const size_t len =
@@ -786,7 +793,7 @@ int db_store_open(const struct db_store_config *config, struct db_store **out, s
     return BASE_OK;
 }
 
-void db_store_close(struct db_store *port)
+void pages_store_close(struct pages_store *port)
 {
     if (!port)
         return;

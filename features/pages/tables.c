@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "features/admin/admin.h"
 #include "base/checksum.h"
+#include "features/admin/admin.h"
 #include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
@@ -64,8 +64,8 @@ static int check_table(const struct model_table *table, const struct definition 
     return BASE_OK;
 }
 
-int db_tables_look_up(const struct model_schema *schema, struct base_slice keyspace,
-                      struct db_tables *out, struct base_err *err)
+int pages_tables_look_up(const struct model_schema *schema, struct base_slice keyspace,
+                         struct pages_tables *out, struct base_err *err)
 {
     const struct model_table *found[TABLE_COUNT] = {0};
     for (size_t i = 0; i < TABLE_COUNT; i++) {
@@ -87,15 +87,15 @@ int db_tables_look_up(const struct model_schema *schema, struct base_slice keysp
     return BASE_OK;
 }
 
-int db_tables_find(struct node_session *session, const char *keyspace, struct db_tables *tables,
-                   struct base_err *err)
+int pages_tables_find(struct node_session *session, const char *keyspace,
+                      struct pages_tables *tables, struct base_err *err)
 {
     struct node *node = node_session_node(session);
     if (tables->schema && tables->schema->epoch == node_schema_epoch(node))
         return BASE_OK;
 
     struct model_schema *schema = node_schema(node);
-    const int rc = db_tables_look_up(schema, base_slice_str(keyspace), tables, err);
+    const int rc = pages_tables_look_up(schema, base_slice_str(keyspace), tables, err);
     model_schema_release(rc == BASE_OK ? tables->schema : schema);
     if (rc == BASE_OK)
         tables->schema = schema;
@@ -108,7 +108,7 @@ static uint64_t identify(const struct model_table *table)
     return base_checksum(&table->id, sizeof table->id) ^ (uint64_t)table->truncated_us;
 }
 
-uint64_t db_tables_get_restore_time(const struct db_tables *tables)
+uint64_t pages_tables_get_restore_time(const struct pages_tables *tables)
 {
     const struct base_slice digits =
         model_options_get(&tables->objects->options.extensions, MODEL_DATABASE_RESTORED_KEY);
@@ -118,12 +118,12 @@ uint64_t db_tables_get_restore_time(const struct db_tables *tables)
     return time_us;
 }
 
-uint64_t db_tables_identify(const struct db_tables *tables)
+uint64_t pages_tables_identify(const struct pages_tables *tables)
 {
     return tables->head ? identify(tables->head) + 3 * identify(tables->objects) : 0;
 }
 
-int db_tables_create(struct node_session *session, const char *keyspace, struct base_err *err)
+int pages_tables_create(struct node_session *session, const char *keyspace, struct base_err *err)
 {
     BASE_TRY(admin_create_keyspace(session, keyspace, err));
 

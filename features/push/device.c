@@ -7,12 +7,12 @@
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/hex.h"
+#include "features/push/request.h"
 #include "model/schema/table_changes.h"
 #include "model/type/key.h"
 #include "node/core/parts.h"
 #include "node/outbox/outbox.h"
 #include "node/query/owned_tables.h"
-#include "features/push/request.h"
 
 #define STATE_VERSION 1
 #define NAMES_TABLE MODEL_OUTBOX_PREFIX "names"

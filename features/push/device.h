@@ -1,13 +1,13 @@
 /* The device's side of a push: the rows of a table and of its outbox (docs/formats/outbox.md).
- * Private to features/push/. The functions return the errors of the device's reads and writes, and CORRUPT
- * if the outbox is malformed. */
+ * Private to features/push/. The functions return the errors of the device's reads and writes, and
+ * CORRUPT if the outbox is malformed. */
 #ifndef FEATURES_PUSH_DEVICE_H
 #define FEATURES_PUSH_DEVICE_H
 
-#include "model/row/mutation.h"
-#include "node/client.h"
 #include "features/push/dating.h"
 #include "features/push/receipt.h"
+#include "model/row/mutation.h"
+#include "node/client.h"
 
 /* The rows of the outbox's header that follow those of node/outbox/outbox.h. */
 enum pushi_header_row {

@@ -6,12 +6,12 @@
  * that state. A crash or an error therefore only repeats steps. */
 #include "features/push/push.h"
 
+#include "features/push/batch.h"
+#include "features/push/contact.h"
 #include "model/type/key.h"
 #include "node/core/parts.h"
 #include "node/outbox/outbox.h"
 #include "node/session/sync.h"
-#include "features/push/batch.h"
-#include "features/push/contact.h"
 
 /* Each pass starts with a small step, so that it advances over a link that keeps dropping. A step
  * grows after one that was quick. */

@@ -3,8 +3,8 @@
 #ifndef FEATURES_PUSH_REQUEST_H
 #define FEATURES_PUSH_REQUEST_H
 
-#include "node/query/owned_tables.h"
 #include "features/push/push.h"
+#include "node/query/owned_tables.h"
 
 struct push_request {
     struct push_target_config target;

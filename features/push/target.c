@@ -4,14 +4,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "features/backup/backup.h"
 #include "base/checksum.h"
+#include "features/backup/backup.h"
+#include "features/push/batch.h"
+#include "features/push/target_private.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
 #include "node/outbox/outbox.h"
 #include "node/query/keyspace.h"
-#include "features/push/batch.h"
-#include "features/push/target_private.h"
 
 #define BUFFER_LEN_MAX (SIZE_MAX / 2)
 #define LARGE_BATCH_BYTES (64 << 10)
@@ -35,7 +35,7 @@ static int init_target(struct push_target *t, const struct push_target_config *c
     t->consistency = config->consistency;
     t->compare_tables = config->compare_tables;
     t->location.tls |= config->requires_tls || config->ca || config->certificate || config->key;
-    t->uplink = (struct cass_uplink){
+    t->uplink = (struct driver_uplink){
         .location = &t->location,
         .credentials = {config->password_file, config->ca, config->certificate, config->key, true},
         .is_interrupted = config->is_interrupted,
@@ -75,7 +75,7 @@ void push_target_free(struct push_target *t)
 {
     if (!t)
         return;
-    cass_uplink_close(&t->uplink);
+    driver_uplink_close(&t->uplink);
     model_schema_release(t->schema);
     base_arena_fini(&t->strings);
     base_arena_fini(&t->arena);
@@ -126,7 +126,7 @@ static int map_mutations(struct push_target *t, struct base_slice mutations, str
                          size_t *count)
 {
     /* CQL has no way to write a value that has expired. */
-    const int64_t dead_s = t->takes_batches ? -1 : cass_uplink_get_time_us(&t->uplink) / 1000000;
+    const int64_t dead_s = t->takes_batches ? -1 : driver_uplink_get_time_us(&t->uplink) / 1000000;
     struct base_buf row;
     base_buf_init_in_arena(&row, &t->arena, BUFFER_LEN_MAX);
 
@@ -183,7 +183,7 @@ static bool read_response(struct push_target *t, struct base_reader *rows)
     t->receipt = t->response.receipt;
     if (!t->response.is_unreplicated &&
         t->response.write_us / 1000000 <=
-            cass_uplink_get_time_us(&t->uplink) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
+            driver_uplink_get_time_us(&t->uplink) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
         *get_honored(t) = hash_receipt(t);
     return true;
 }
@@ -196,8 +196,8 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     struct base_buf blob;
     base_buf_init_in_arena(&blob, &t->arena, BUFFER_LEN_MAX);
     int rc = push_batch_encode(t->to, mutations, count, &blob, err);
-    if (rc == BASE_OK && blob.len > CASS_UPLINK_REQUEST_BYTES_MAX)
-        rc = base_err_set(err, BASE_E_LIMIT, CASS_UPLINK_SIZE_MESSAGE);
+    if (rc == BASE_OK && blob.len > DRIVER_UPLINK_REQUEST_BYTES_MAX)
+        rc = base_err_set(err, BASE_E_LIMIT, DRIVER_UPLINK_SIZE_MESSAGE);
     *is_row_fault = rc == BASE_E_LIMIT;
     BASE_TRY(rc);
 
@@ -213,8 +213,8 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
                                                 .values = values,
                                                 .value_count = 1u + t->has_receipts,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
-    struct cass_reply reply;
-    rc = cass_uplink_query(&t->uplink, &t->arena, &query, &reply, err);
+    struct driver_reply reply;
+    rc = driver_uplink_query(&t->uplink, &t->arena, &query, &reply, err);
 
     /* A node refuses a message above its own limit without reading it. If there is another cause,
      * a smaller part of the rows meets it too. */
@@ -280,7 +280,7 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
 
     const size_t first_host = t->uplink.host;
     int rc = prepare_target(t, may_create, err);
-    while (cass_uplink_fail_over(&t->uplink, rc, first_host))
+    while (driver_uplink_fail_over(&t->uplink, rc, first_host))
         rc = prepare_target(t, may_create, err);
     if (rc != BASE_OK) {
         t->to = NULL;
@@ -288,7 +288,7 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     }
 
     t->table_id = t->to->id;
-    *out = (struct push_contact){cass_uplink_get_time_us(&t->uplink), t->table_id, t->response,
+    *out = (struct push_contact){driver_uplink_get_time_us(&t->uplink), t->table_id, t->response,
                                  t->has_receipts, t->to->options.gc_grace_s};
     if (out->response.write_us < out->now_us)
         out->response.write_us = out->now_us;
@@ -324,8 +324,8 @@ static int send_once(struct push_target *t, struct base_slice mutations, bool *i
     int rc = base_err_explain(err, map_mutations(t, mutations, &mapped, &count), "translate rows");
     if (rc == BASE_OK)
         rc = t->takes_batches ? send_batch(t, base_buf_view(&mapped), count, is_refused, err)
-                              : cass_uplink_write(&t->uplink, t->schema, base_buf_view(&mapped),
-                                                  t->consistency, is_refused, t->faults, err);
+                              : driver_uplink_write(&t->uplink, t->schema, base_buf_view(&mapped),
+                                                    t->consistency, is_refused, t->faults, err);
     base_buf_fini(&mapped);
     return rc;
 }
@@ -336,7 +336,7 @@ static int send_to_host(struct push_target *t, struct base_slice mutations, bool
 {
     *is_row_fault = false;
     base_arena_reset(&t->arena);
-    if (!t->to || !cass_uplink_is_open(&t->uplink))
+    if (!t->to || !driver_uplink_is_open(&t->uplink))
         BASE_TRY(check_target(t, err));
 
     for (bool is_first = true;; is_first = false) {
@@ -367,7 +367,7 @@ int push_target_send(struct push_target *t, struct base_slice mutations, bool *i
     const size_t first_host = t->uplink.host;
     t->faults = faults;
     int rc = send_to_host(t, mutations, is_row_fault, err);
-    while (!*is_row_fault && cass_uplink_fail_over(&t->uplink, rc, first_host))
+    while (!*is_row_fault && driver_uplink_fail_over(&t->uplink, rc, first_host))
         rc = send_to_host(t, mutations, is_row_fault, err);
     t->faults = NULL;
 

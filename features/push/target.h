@@ -34,7 +34,8 @@ struct push_target_config {
     bool (*is_interrupted)(void *ctx);
     void *ctx;
     /* If not NULL, it is called once the columns of the device's table and the cluster's match in
-     * CQL. An error pauses the table. It compares the SQL definitions, which features/push/ cannot parse. */
+     * CQL. An error pauses the table. It compares the SQL definitions, which features/push/ cannot
+     * parse. */
     int (*compare_tables)(const struct model_table *from, const struct model_table *to,
                           struct base_err *err);
 };

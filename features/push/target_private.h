@@ -3,8 +3,8 @@
 #define FEATURES_PUSH_TARGET_PRIVATE_H
 
 #include "features/driver/driver.h"
-#include "model/schema/schema.h"
 #include "features/push/target.h"
+#include "model/schema/schema.h"
 
 struct push_target {
     struct node_location location;
@@ -14,7 +14,7 @@ struct push_target {
     int consistency;
     int (*compare_tables)(const struct model_table *from, const struct model_table *to,
                           struct base_err *err);
-    struct cass_uplink uplink;
+    struct driver_uplink uplink;
     struct base_arena arena; /* is reset by each call */
 
     /* Whether the server understands PUSH_BATCH_REQUEST and PUSH_RECEIPT_REQUEST, and the

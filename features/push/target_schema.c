@@ -5,16 +5,16 @@
  * letters, digits and underscores, so they need no escaping. */
 #include <stdio.h>
 
-#include "features/backup/backup.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "features/backup/backup.h"
+#include "features/push/batch.h"
+#include "features/push/target_private.h"
 #include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
 #include "model/sql/column.h"
 #include "node/query/keyspace.h"
-#include "features/push/batch.h"
-#include "features/push/target_private.h"
 
 #define TEXT_LEN_MAX ((size_t)16 << 20)
 
@@ -42,13 +42,13 @@ static BASE_PRINTF(2, 3) struct base_buf format(struct push_target *t, const cha
 
 /* Executes the first statement of `text`. Comments and labels may follow it, and are omitted. */
 static int execute(struct push_target *t, struct base_buf text, int consistency,
-                   struct cass_reply *reply, struct base_err *err)
+                   struct driver_reply *reply, struct base_err *err)
 {
     BASE_TRY(base_err_explain(err, base_buf_end(&text), "build a statement"));
     const struct cql_query query = {.text = base_slice(text.data, cql_split(base_buf_view(&text))),
                                     .options = {.consistency = (uint16_t)consistency,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
-    return cass_uplink_query(&t->uplink, &t->arena, &query, reply, err);
+    return driver_uplink_query(&t->uplink, &t->arena, &query, reply, err);
 }
 
 /* The values in the last column of a result. */
@@ -60,7 +60,7 @@ struct values {
 static int select_values(struct push_target *t, struct base_buf text, struct values *out,
                          struct base_err *err)
 {
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct cql_value cells[4];
     BASE_TRY(execute(t, text, BASE_CL_ONE, &reply, err));
 
@@ -76,10 +76,10 @@ static int select_values(struct push_target *t, struct base_buf text, struct val
 
 int pushi_target_test_write(struct push_target *t, struct base_err *err)
 {
-    struct cass_reply reply;
+    struct driver_reply reply;
     struct base_buf text = format(t, "DELETE FROM \"%.*s\".\"%s\" USING TIMESTAMP %lld",
                                   BASE_SLICE_ARG(get_keyspace(t)), t->name,
-                                  (long long)cass_uplink_get_time_us(&t->uplink));
+                                  (long long)driver_uplink_get_time_us(&t->uplink));
     for (size_t i = 0; i < t->to->partition_key_count; i++) {
         base_buf_add_str(&text, i ? " AND " : " WHERE ");
         base_buf_record(&text, cql_put_identifier(t->to->columns[i].name, &text));
@@ -109,8 +109,8 @@ static int load_types(struct push_target *t, struct base_err *err)
             struct base_buf text = format(t, "DESCRIBE TYPE \"%.*s\".", BASE_SLICE_ARG(keyspace));
             base_buf_record(&text, cql_put_identifier(names.items[i], &text));
             BASE_TRY(select_values(t, text, &description, err));
-            if (cass_schema_add_object(&t->schema, keyspace, t->table_id, description.items[0],
-                                       NULL) == BASE_OK)
+            if (driver_schema_add_object(&t->schema, keyspace, t->table_id, description.items[0],
+                                         NULL) == BASE_OK)
                 has_added |= model_schema_type(t->schema, keyspace, names.items[i]) != NULL;
         }
     }
@@ -142,18 +142,18 @@ static int load_table(struct push_target *t, struct base_err *err)
                "CREATE KEYSPACE IF NOT EXISTS \"%.*s\" WITH replication = "
                "{'class': 'SimpleStrategy', 'replication_factor': 1}",
                BASE_SLICE_ARG(keyspace));
-    BASE_TRY(cass_schema_add_object(&t->schema, keyspace, id, base_buf_view(&stand_in), err));
-    if (cass_schema_add_object(&t->schema, keyspace, id, description.items[0], NULL) == BASE_OK)
+    BASE_TRY(driver_schema_add_object(&t->schema, keyspace, id, base_buf_view(&stand_in), err));
+    if (driver_schema_add_object(&t->schema, keyspace, id, description.items[0], NULL) == BASE_OK)
         return BASE_OK;
 
     BASE_TRY(load_types(t, err));
-    return cass_schema_add_object(&t->schema, keyspace, id, description.items[0], err);
+    return driver_schema_add_object(&t->schema, keyspace, id, description.items[0], err);
 }
 
 /* Sets *out to the cluster's present table, or to NULL if there is none. */
 static int get_table(struct push_target *t, const struct model_table **out, struct base_err *err)
 {
-    BASE_TRY(cass_uplink_sync(&t->uplink, err));
+    BASE_TRY(driver_uplink_sync(&t->uplink, err));
     if (!t->schema || !base_uuid_equal(t->schema_version, t->uplink.schema_version)) {
         model_schema_release(t->schema);
         t->schema_version = t->uplink.schema_version;
@@ -171,7 +171,7 @@ static int get_table(struct push_target *t, const struct model_table **out, stru
 
 static int create_object(struct push_target *t, struct base_buf text, struct base_err *err)
 {
-    struct cass_reply reply;
+    struct driver_reply reply;
     const int rc = execute(t, text, BASE_CL_ONE, &reply, err);
     return rc == BASE_E_EXISTS ? BASE_OK : rc;
 }
@@ -219,7 +219,7 @@ static int create_types(struct push_target *t, const struct model_type *type, st
     struct base_buf text = format(t, " ");
     base_buf_record(&text, cql_describe_type(&definition, &text));
     const int rc = create_object(t, text, err);
-    return rc == BASE_E_INVALID && cass_uplink_is_open(&t->uplink) ? BASE_OK : rc;
+    return rc == BASE_E_INVALID && driver_uplink_is_open(&t->uplink) ? BASE_OK : rc;
 }
 
 /* Returns true for the entries of `extensions` that tell SQL how to present the table's columns.

@@ -1,4 +1,4 @@
-/* The encoding of requests to a keeper (messages.h). */
+/* The encoding of requests to a leader (messages.h). */
 #include "model/database/messages.h"
 
 #define WORDS_LEN offsetof(struct model_db_request, expected)
@@ -21,8 +21,9 @@ bool model_db_request_decode(struct base_slice bytes, struct model_db_request *o
         return false;
 
     memcpy(out, words.data, WORDS_LEN);
-    return !base_reader_left(&in) && out->kind <= MODEL_DB_SWAP && out->slot < DB_SLOT_LOG &&
+    return !base_reader_left(&in) && out->kind <= MODEL_DB_SWAP && out->slot < MODEL_DB_SLOT_LOG &&
            out->wait_ns <= MODEL_DB_WAIT_NS_MAX * (out->kind == MODEL_DB_SWAP ? 5 : 1) &&
-           out->expected.len <= DBI_REGISTER_BYTES_MAX && out->data.len <= DBI_REGISTER_BYTES_MAX &&
-           out->commit.len <= DBI_COMMIT_BYTES_MAX;
+           out->expected.len <= MODEL_DB_REGISTER_BYTES_MAX &&
+           out->data.len <= MODEL_DB_REGISTER_BYTES_MAX &&
+           out->commit.len <= MODEL_DB_COMMIT_BYTES_MAX;
 }

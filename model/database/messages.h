@@ -1,11 +1,11 @@
-/* The requests of a replicated database's clients to its keeper, and the replies
- * (docs/decisions/0147). The keeper is the replica of the head that queues the writers, replaces
+/* The requests of a replicated database's clients to its leader, and the replies
+ * (docs/decisions/0147). The leader is the replica of the head that queues the writers, replaces
  * the registers for them and grants leases.
  *
  * A lease promises that the latest commit stays the same. Its ID is a secret of the client, which
  * never uses an ID again once it has declared it ended. Any request may be delivered late or twice.
  *
- * A keeper declines a request with BUSY. That has no effect, and the client then reads or writes
+ * A leader declines a request with BUSY. That has no effect, and the client then reads or writes
  * the head itself. */
 #ifndef MODEL_DATABASE_MESSAGES_H
 #define MODEL_DATABASE_MESSAGES_H
@@ -30,7 +30,7 @@ enum model_db_kind {
     MODEL_DB_LIST, /* reads the head, and the names of the waiting writers as MODEL_DB_SLOT_NAMES */
     MODEL_DB_AWAIT, /* queues `ticket`, and waits until it holds the turn or the head has news */
     MODEL_DB_LEAVE, /* withdraws the tickets that the connection had before `ticket` */
-    /* Replaces a register, or returns CONDITION. The keeper may add a waiting writer to a state. */
+    /* Replaces a register, or returns CONDITION. The leader may add a waiting writer to a state. */
     MODEL_DB_SWAP,
 };
 
@@ -42,28 +42,30 @@ struct model_db_request {
      * the ID of the commit for which the lease was granted. */
     uint64_t after;
     /* For how long a WATCH or an AWAIT may be held. If it is not 0 in a SWAP, the new state ends
-     * with `ticket` only for the client's next transaction. The keeper then drops the ticket at
+     * with `ticket` only for the client's next transaction. The leader then drops the ticket at
      * once, or grants `lease` and keeps the ticket for at least this long. */
     uint64_t wait_ns;
     uint64_t waited_ns;       /* since the ticket first asked for the turn; it orders the queue */
-    uint64_t distrusts_clock; /* the reply must not rest on the keeper's own lease */
+    uint64_t distrusts_clock; /* the reply must not rest on the leader's own lease */
     uint64_t slot;            /* of a SWAP */
-    struct dbi_ticket ticket;
+    struct model_db_ticket ticket;
     struct base_slice expected, data, commit; /* of a SWAP; `commit` is the next row of the log */
 };
 
 /* A reply is this struct, and then rows: a slot as a varint, and the data after its length. They
  * show the head at one instant after the request's arrival, which is just after a SWAP. */
 struct model_db_reply {
-    uint64_t replica; /* the keeper's place among the replicas of the head, from 1 */
+    uint64_t replica; /* the leader's place among the replicas of the head, from 1 */
     /* If not 0, the replica through which the next AWAIT should go. That one can announce the turn
-     * half a round trip before the keeper. */
+     * half a round trip before the leader. */
     uint64_t messenger;
     uint64_t held_ns;  /* from the request's arrival to the reply */
     uint64_t lease_ns; /* from the request's arrival to the end of `lease`, or 0 without one */
-    uint64_t position; /* of a ticket that waits at the keeper, from 1; otherwise 0 */
+    uint64_t position; /* of a ticket that waits at the leader, from 1; otherwise 0 */
 };
-enum { MODEL_DB_SLOT_NAMES = DB_SLOT_LOG + DB_LOG_COMMITS_MAX }; /* DB_NAME_SIZE bytes for each */
+enum {
+    MODEL_DB_SLOT_NAMES = MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX
+}; /* MODEL_DB_NAME_SIZE bytes for each */
 
 /* Returns NOMEM or LIMIT on failure. */
 BASE_MUST int model_db_request_encode(const struct model_db_request *request, struct base_buf *out);

@@ -7,18 +7,19 @@
 bool model_db_has_shape(const struct model_table *table, enum model_type_kind key_kind)
 {
     const struct model_column *columns = table->columns;
-    return table->column_count == DB_COLUMN_COUNT && table->partition_key_count == 1 &&
+    return table->column_count == MODEL_DB_COLUMN_COUNT && table->partition_key_count == 1 &&
            table->clustering_count == 1 && !table->static_count && !table->view &&
            !table->has_masks && !table->options.transactional &&
-           columns[DB_COLUMN_PARTITION].type->kind == key_kind &&
-           columns[DB_COLUMN_ROW].type->kind == key_kind && !columns[DB_COLUMN_ROW].descending &&
-           columns[DB_COLUMN_DATA].type->kind == MODEL_TYPE_BLOB;
+           columns[MODEL_DB_COLUMN_PARTITION].type->kind == key_kind &&
+           columns[MODEL_DB_COLUMN_ROW].type->kind == key_kind &&
+           !columns[MODEL_DB_COLUMN_ROW].descending &&
+           columns[MODEL_DB_COLUMN_DATA].type->kind == MODEL_TYPE_BLOB;
 }
 
 struct base_slice model_db_encode_key(const struct model_table *table, uint64_t number,
                                       enum model_key_byte position, struct model_db_key *key)
 {
-    const struct model_type *type = table->columns[DB_COLUMN_ROW].type;
+    const struct model_type *type = table->columns[MODEL_DB_COLUMN_ROW].type;
     const size_t len = type->kind == MODEL_TYPE_INT ? 4 : 8;
     uint8_t bytes[8];
     base_put_be64(bytes, number);
@@ -42,7 +43,7 @@ bool model_db_decode_row(const struct model_table *table, struct base_slice ckey
 {
     struct model_row row;
     int64_t key;
-    if (!model_ckey_first_integer(table->columns[DB_COLUMN_ROW].type, false, ckey, &key) ||
+    if (!model_ckey_first_integer(table->columns[MODEL_DB_COLUMN_ROW].type, false, ckey, &key) ||
         !model_row_decode(bytes, &row))
         return false;
 
@@ -50,7 +51,7 @@ bool model_db_decode_row(const struct model_table *table, struct base_slice ckey
     *number = (uint64_t)key;
     *data = (struct base_slice){0};
     for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
-        if (cell.column == table->columns[DB_COLUMN_DATA].id)
+        if (cell.column == table->columns[MODEL_DB_COLUMN_DATA].id)
             *data = cell.value;
     return true;
 }

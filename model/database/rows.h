@@ -9,7 +9,12 @@
 struct model_table;
 
 /* Each table has exactly these columns, in this order. */
-enum { DB_COLUMN_PARTITION, DB_COLUMN_ROW, DB_COLUMN_DATA, DB_COLUMN_COUNT };
+enum {
+    MODEL_DB_COLUMN_PARTITION,
+    MODEL_DB_COLUMN_ROW,
+    MODEL_DB_COLUMN_DATA,
+    MODEL_DB_COLUMN_COUNT
+};
 
 /* Returns true if the table has those columns, with keys of type `key_kind`. The other functions
  * require that. */

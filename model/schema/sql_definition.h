@@ -33,8 +33,8 @@ static inline struct base_slice model_table_get_sql_definition(const struct mode
     return model_options_get(&table->options.extensions, MODEL_SQL_DEFINITION_KEY);
 }
 
-/* Returns the Arrow types of a table that a frame has created (bindings/c/types.h), and an empty slice
- * for any other table. The text is untrusted, and belongs to the table. */
+/* Returns the Arrow types of a table that a frame has created (bindings/c/types.h), and an empty
+ * slice for any other table. The text is untrusted, and belongs to the table. */
 static inline struct base_slice model_table_get_arrow_types(const struct model_table *table)
 {
     return model_options_get(&table->options.extensions, MODEL_SQL_ARROW_TYPES_KEY);

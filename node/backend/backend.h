@@ -91,9 +91,9 @@ struct node_log_call {
     uint64_t epoch;
 };
 
-/* A request to the keeper of a replicated database (model/database/messages.h), for
- * node_backend.call_keeper. The session's policy gives the timeout and the replica to ask. */
-struct node_keeper_call {
+/* A request to the leader of a replicated database (model/database/messages.h), for
+ * node_backend.call_leader. The session's policy gives the timeout and the replica to ask. */
+struct node_leader_call {
     const struct model_table *head;
     struct base_slice pkey; /* of the head */
     uint64_t epoch;         /* of the schema that `head` is from */
@@ -213,9 +213,9 @@ struct node_backend {
     /* Reads the median of the members' clocks, in microseconds since 1970. Over cassandra:// at
      * most three are asked, and the earlier of two counts. */
     int (*read_time)(struct node_session *session, int64_t *now_us, struct base_err *err);
-    /* Fails with the codes of repl_keeper_call.result, and cannot be interrupted. NULL if the
-     * servers have no keepers. */
-    int (*call_keeper)(struct node_session *session, const struct node_keeper_call *call,
+    /* Fails with the codes of repl_leader_call.result, and cannot be interrupted. NULL if the
+     * servers have no leaders. */
+    int (*call_leader)(struct node_session *session, const struct node_leader_call *call,
                        struct base_err *err);
 };
 
@@ -334,8 +334,8 @@ enum { NODE_RELAY_CALLS_MAX = 16 };
 #define NODE_RELAY_SIZES "RINGLET SIZES"
 /* The only bound value is a line for the node's slow-query log. The result has no rows. */
 #define NODE_RELAY_STATEMENT "RINGLET SLOW STATEMENT"
-/* Runs a nodetool command for a superuser (features/driver/commands.c, server/native/commands.c). The
- * three bound values are its name, its arguments (net_api_join_arguments()), and the address or
+/* Runs a nodetool command for a superuser (features/driver/commands.c, server/native/commands.c).
+ * The three bound values are its name, its arguments (net_api_join_arguments()), and the address or
  * host ID of the member that runs it, or nothing for this node. The result is one row: a BASE_E_*
  * code (u8), and the command's JSON or the error message. */
 #define NODE_RELAY_COMMAND "RINGLET COMMAND"

@@ -944,37 +944,37 @@ static int read_time(struct node_session *session, int64_t *now_us, struct base_
     return *now_us ? BASE_OK : base_err_set(err, BASE_E_UNAVAILABLE, "no node reported the time");
 }
 
-/* Keepers. */
+/* Leaders. */
 
-struct keeper_call {
+struct leader_call {
     struct nodei_loop_call loop;
-    struct repl_keeper_call call;
+    struct repl_leader_call call;
 };
 
-static void finish_keeper_call(struct repl_keeper_call *call)
+static void finish_leader_call(struct repl_leader_call *call)
 {
-    sem_post(&BASE_CONTAINER(call, struct keeper_call, call)->loop.done);
+    sem_post(&BASE_CONTAINER(call, struct leader_call, call)->loop.done);
 }
 
-static void start_keeper_call(struct net_task *task)
+static void start_leader_call(struct net_task *task)
 {
-    struct keeper_call *c = BASE_CONTAINER(task, struct keeper_call, loop.task);
-    repl_keeper_call_start(c->loop.cluster->repl, &c->call);
+    struct leader_call *c = BASE_CONTAINER(task, struct leader_call, loop.task);
+    repl_leader_call_start(c->loop.cluster->repl, &c->call);
 }
 
-static int call_keeper(struct node_session *session, const struct node_keeper_call *call,
+static int call_leader(struct node_session *session, const struct node_leader_call *call,
                        struct base_err *err)
 {
     BASE_TRY(nodei_cluster_wait(session->node, session, err));
-    struct keeper_call c = {
-        .loop = {.task.run = start_keeper_call, .is_background = call->is_background},
+    struct leader_call c = {
+        .loop = {.task.run = start_leader_call, .is_background = call->is_background},
         .call = {.table_id = call->head->id,
                  .epoch = call->epoch,
                  .replica = session->policy.replica - 1,
                  .timeout_ns = session->policy.timeout_ms * UINT64_C(1000000),
                  .request = call->request,
                  .reply = call->reply,
-                 .done = finish_keeper_call}};
+                 .done = finish_leader_call}};
     nodei_call_on_loop(session->node->cluster, &c.loop);
 
     base_err_copy(err, &c.call.result);
@@ -1000,5 +1000,5 @@ const struct node_backend nodei_backend_cluster = {
     .request_sizes = request_sizes,
     .discover_table = discover_table,
     .read_time = read_time,
-    .call_keeper = call_keeper,
+    .call_leader = call_leader,
 };

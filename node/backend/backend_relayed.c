@@ -446,20 +446,20 @@ int node_relay_check_available(struct node_session *session, const struct model_
     return rc;
 }
 
-/* Keepers. */
+/* Leaders. */
 
-int node_relay_call_keeper(struct node_session *session, const struct node_keeper_call *call,
+int node_relay_call_leader(struct node_session *session, const struct node_leader_call *call,
                            struct base_err *err)
 {
     uint8_t head[sizeof call->head->id + 1 + sizeof(uint64_t)];
     memcpy(head, &call->head->id, sizeof call->head->id);
     head[sizeof call->head->id] = (uint8_t)(session->policy.replica - 1);
 
-    /* The node must give up on a silent keeper first, or the client would blame the node. */
+    /* The node must give up on a silent leader first, or the client would blame the node. */
     base_put_le64(head + sizeof call->head->id + 1, session->policy.timeout_ms * UINT64_C(750000));
 
     const struct base_slice parts[] = {{head, sizeof head}, call->request};
-    struct node_relay_call relayed = {.kind = NODE_RELAY_KEEPER,
+    struct node_relay_call relayed = {.kind = NODE_RELAY_LEADER,
                                       .epoch = call->epoch,
                                       .parts = parts,
                                       .part_count = BASE_COUNT(parts),

@@ -1,6 +1,7 @@
 /* Relayed requests: the requests of node/backend/backend.h, sent over the native protocol to a
  * Ringlet node, which checks the role's rights and coordinates them (docs/decisions/0146).
- * backend_relayed.c is the client, features/driver/relay.c its transport, and node/relay/ the server.
+ * backend_relayed.c is the client, features/driver/relay.c its transport, and node/relay/ the
+ * server.
  *
  * A request is a QUERY message with the text NODE_RELAY_REQUEST. Its only bound value is an enum
  * node_relay_kind (u8), the epoch of the client's schema (le64) and a body. The result has one row
@@ -37,9 +38,9 @@ enum node_relay_kind {
     NODE_RELAY_AVAILABLE,
     NODE_RELAY_ALTER, /* an alteration (node/query/alter_table.c) -> nothing */
     NODE_RELAY_DROP,  /* table IDs -> nothing */
-    /* table ID, replica u8, timeout in nanoseconds le64, a request to the keeper of a database
+    /* table ID, replica u8, timeout in nanoseconds le64, a request to the leader of a database
      * (model/database/messages.h) -> its reply */
-    NODE_RELAY_KEEPER,
+    NODE_RELAY_LEADER,
 };
 enum { NODE_RELAY_LOGGED = 1, NODE_RELAY_LOCAL_SERIAL = 2, NODE_RELAY_SYNCED = 4 };
 
@@ -78,8 +79,8 @@ BASE_MUST int node_relay_check_available(struct node_session *session,
                                          const struct model_table *table, struct base_slice pkey,
                                          int consistency, struct node_availability *out,
                                          struct base_err *err);
-BASE_MUST int node_relay_call_keeper(struct node_session *session,
-                                     const struct node_keeper_call *call, struct base_err *err);
+BASE_MUST int node_relay_call_leader(struct node_session *session,
+                                     const struct node_leader_call *call, struct base_err *err);
 
 /* Returns UNAUTHORIZED if `cmd` needs a masked column of `table`. Call it for rows from which the
  * node has removed such columns. */

@@ -1,8 +1,8 @@
 /* Stages, like Cassandra's thread pools: the store and metadata ports of replication/, implemented
- * over lsm/ and lsm/catalog/. Writes, metadata and streaming have one thread each, which executes them
- * in order. Short reads and long reads each have a pool, and complete in any order. A slow disk
- * therefore never stops the event loop, a read never waits behind a write, and a point read never
- * waits behind a large page.
+ * over lsm/ and lsm/catalog/. Writes, metadata and streaming have one thread each, which executes
+ * them in order. Short reads and long reads each have a pool, and complete in any order. A slow
+ * disk therefore never stops the event loop, a read never waits behind a write, and a point read
+ * never waits behind a large page.
  *
  * Invariants:
  *  1. An operation is pending from its submission until its `done`, which runs on the loop thread.

@@ -193,8 +193,8 @@ BASE_MUST int node_change_table(struct node *node, struct base_uuid table_id,
                                 int (*change)(void *ctx, struct base_uuid table_id), void *ctx,
                                 struct base_err *err);
 
-/* The state of a node's snapshots and checkpoints. features/backup/local/ maintains it. It is declared here
- * because schema changes and system tables, which are lower layers, use it too. */
+/* The state of a node's snapshots and checkpoints. features/backup/local/ maintains it. It is
+ * declared here because schema changes and system tables, which are lower layers, use it too. */
 
 enum { NODE_TAG_LEN_MAX = 120, NODE_TABLE_ID_DIGITS = 32 };
 

@@ -14,8 +14,8 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/message.h"
-#include "lsm/catalog/catalog.h"
 #include "cql/core/execution.h"
+#include "lsm/catalog/catalog.h"
 #include "model/guardrail/size_watch.h"
 #include "model/row/transaction.h"
 #include "model/schema/table.h"
@@ -207,7 +207,7 @@ struct node {
     /* A coordinator-only node has no directory lock, catalog or store, and `dir` holds the URL of
      * its contact points. */
     bool coordinator_only;
-    struct cassi_client *foreign;                 /* client of a cluster over the native protocol */
+    struct driveri_client *foreign;               /* client of a cluster over the native protocol */
     _Atomic(const struct node_backend *) backend; /* see node/backend/backend.h */
     /* Reading without owning the directory (docs/decisions/0041): */
     atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */

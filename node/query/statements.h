@@ -13,8 +13,8 @@ struct node_client {
     struct cql_ports ports; /* passed to cql_exec; the ops derive the client from it */
     struct node *node;
     char keyspace[MODEL_NAME_LEN_MAX + 1]; /* set by USE, or empty */
-    /* The login whose rights apply (features/auth/rights.h), or NULL for a caller that has all rights.
-     * The client's creator holds the reference. */
+    /* The login whose rights apply (features/auth/rights.h), or NULL for a caller that has all
+     * rights. The client's creator holds the reference. */
     struct auth_principal *principal;
     bool internal; /* the node itself, which may change system keyspaces */
     /* The remote address, for system_views.clients and traces. It is empty within this process. */

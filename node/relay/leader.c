@@ -1,4 +1,4 @@
-/* A role's requests to the keeper of a replicated database. The keeper validates them. They need
+/* A role's requests to the leader of a replicated database. The leader validates them. They need
  * the same permissions as the statements that a client of plain CQL would send. */
 #include "model/database/messages.h"
 #include "node/cluster/cluster.h"
@@ -6,11 +6,11 @@
 #include "replication/replication.h"
 
 struct relayed_call {
-    struct repl_keeper_call call;
+    struct repl_leader_call call;
     bool is_pending, is_done;
 };
 
-static void on_call_done(struct repl_keeper_call *call)
+static void on_call_done(struct repl_leader_call *call)
 {
     struct relayed_call *c = BASE_CONTAINER(call, struct relayed_call, call);
     struct cql_exec *exec = call->ctx;
@@ -28,13 +28,13 @@ static enum cql_progress start_call(struct cql_exec *exec)
     struct relayed_call *c = r->state;
     c->call.reply = &exec->result.rows;
     c->call.ctx = exec;
-    repl_keeper_call_start(r->context.node->cluster->repl, &c->call);
+    repl_leader_call_start(r->context.node->cluster->repl, &c->call);
 
     c->is_pending = !c->is_done;
     return c->is_done ? CQL_DONE : CQL_PENDING;
 }
 
-int nodei_relay_prepare_keeper_call(struct nodei_relayed *r)
+int nodei_relay_prepare_leader_call(struct nodei_relayed *r)
 {
     struct relayed_call *c = nodei_relay_new_state(r, sizeof *c);
     const struct model_table *table;

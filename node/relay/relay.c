@@ -251,7 +251,7 @@ bool node_relay_is_ahead(struct base_slice request, const struct model_schema *s
 
 bool node_relay_needs_loop(struct base_slice request)
 {
-    return request.len && request.data[0] == NODE_RELAY_KEEPER;
+    return request.len && request.data[0] == NODE_RELAY_LEADER;
 }
 
 bool node_relay_is_write(struct base_slice request)
@@ -275,8 +275,8 @@ static int prepare_body(struct nodei_relayed *r, uint8_t kind)
         return nodei_relay_prepare_transaction(r);
     case NODE_RELAY_AVAILABLE:
         return prepare_available(r);
-    case NODE_RELAY_KEEPER:
-        return nodei_relay_prepare_keeper_call(r);
+    case NODE_RELAY_LEADER:
+        return nodei_relay_prepare_leader_call(r);
     case NODE_RELAY_ALTER:
     case NODE_RELAY_DROP:
         return prepare_change(r, kind == NODE_RELAY_DROP);

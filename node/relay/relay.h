@@ -9,7 +9,7 @@ struct node;
 
 /* What a request is executed with. All of it must outlive the execution. */
 struct node_relay_context {
-    /* Only the requests for the schema, for availability, for keepers and for schema changes use
+    /* Only the requests for the schema, for availability, for leaders and for schema changes use
      * `node`. The first three must be executed on the loop's thread. */
     struct node *node;
     const struct model_schema *schema;

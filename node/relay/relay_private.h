@@ -39,7 +39,7 @@ BASE_MUST int nodei_relay_require(struct nodei_relayed *r, enum cql_statement_ki
 BASE_MUST int nodei_relay_prepare_reads(struct nodei_relayed *r);       /* reads.c */
 BASE_MUST int nodei_relay_prepare_write(struct nodei_relayed *r);       /* writes.c */
 BASE_MUST int nodei_relay_prepare_transaction(struct nodei_relayed *r); /* writes.c */
-BASE_MUST int nodei_relay_prepare_keeper_call(struct nodei_relayed *r); /* keeper.c */
+BASE_MUST int nodei_relay_prepare_leader_call(struct nodei_relayed *r); /* leader.c */
 
 /* What a role may read (visible.c). */
 

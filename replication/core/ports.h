@@ -300,7 +300,7 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_KEEPER,    /* replication/leader/ */
+    REPL_FEATURE_LEADER,    /* replication/leader/ */
     REPL_FEATURE_RELAY,     /* node/backend/relay.h */
     REPL_FEATURE_TEST_ONLY, /* for tests */
     REPL_FEATURE_COUNT,
@@ -724,9 +724,9 @@ struct repl_log_call {
     void *ctx;
 };
 
-/* A request to the keeper of a replicated database. The caller must keep the struct and the memory
- * it points to valid until `done`, which may be called before repl_keeper_call_start() returns. */
-struct repl_keeper_call {
+/* A request to the leader of a replicated database. The caller must keep the struct and the memory
+ * it points to valid until `done`, which may be called before repl_leader_call_start() returns. */
+struct repl_leader_call {
     struct base_uuid table_id; /* of the head */
     uint64_t epoch;            /* of the client's schema */
     uint64_t client;           /* identifies the role, or is 0 for this node itself */
@@ -734,8 +734,8 @@ struct repl_keeper_call {
     uint64_t timeout_ns;
     struct base_slice request; /* model/database/messages.h */
     struct base_buf *reply;    /* is appended to */
-    void (*done)(struct repl_keeper_call *call);
-    /* Its code is BUSY if the keeper declines, CONDITION, STALE if the table has been replaced, or
+    void (*done)(struct repl_leader_call *call);
+    /* Its code is BUSY if the leader declines, CONDITION, STALE if the table has been replaced, or
      * one of the other outcomes of a write. */
     struct base_err result;
     void *ctx;

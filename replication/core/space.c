@@ -30,12 +30,12 @@ static bool logs_commit(const struct model_table *head, struct model_mutation m)
 {
     struct base_slice ckey, row;
     uint64_t slot = 0;
-    if (m.row_count > DB_LOG_COMMITS_MAX || !model_db_has_shape(head, MODEL_TYPE_INT))
+    if (m.row_count > MODEL_DB_LOG_COMMITS_MAX || !model_db_has_shape(head, MODEL_TYPE_INT))
         return false;
 
-    while (slot < DB_SLOT_LOG && model_mutation_next_row(&m.rows, &ckey, &row))
+    while (slot < MODEL_DB_SLOT_LOG && model_mutation_next_row(&m.rows, &ckey, &row))
         (void)model_db_decode_row(head, ckey, row, &slot, &row);
-    return slot >= DB_SLOT_LOG;
+    return slot >= MODEL_DB_SLOT_LOG;
 }
 
 static enum right classify(struct repl *repl, const struct model_mutation *m,

@@ -72,7 +72,7 @@ const char *repli_verb_name(unsigned verb)
                                         [REPL_VERB_PAXOS_CHAIN] = "PAXOS_CHAIN",
                                         [REPL_VERB_PAXOS_RENEW] = "PAXOS_RENEW",
                                         [REPL_VERB_PAXOS_RELEASE] = "PAXOS_RELEASE",
-                                        [REPL_VERB_KEEPER] = "KEEPER",
+                                        [REPL_VERB_LEADER] = "LEADER",
                                         [REPL_VERB_META_PROPOSE] = "SCHEMA_CHANGE"};
     return verb < BASE_COUNT(names) && names[verb] ? names[verb] : "MESSAGE";
 }

@@ -72,7 +72,7 @@ enum repl_verb {
     REPL_VERB_PAXOS_RELEASE = 66, /* ends the lease */
     REPL_VERB_PAXOS_STATUS = 82, /* empty → abstains u8, highest ballot, age of the oldest value */
     /* replication/leader/calls.c */
-    REPL_VERB_KEEPER = 67, /* table, epoch, client, hops, a request of a database → its reply */
+    REPL_VERB_LEADER = 67, /* table, epoch, client, hops, a request of a database → its reply */
     /* replication/read/refetch.c. A fence is a key range in which a replica may have lost data. */
     REPL_VERB_FENCES =
         80, /* table id, key → whether it is fenced or lost, and how far that holds */

@@ -1,7 +1,7 @@
-/* The way of a request to the keeper, and the subsystem's life cycle.
+/* The way of a request to the leader, and the subsystem's life cycle.
  *
  * A node that is no replica of the head sends the request to the replica that the client prefers. A
- * replica serves it, unless its acceptor knows of another keeper, to which it then forwards it. */
+ * replica serves it, unless its acceptor knows of another leader, to which it then forwards it. */
 #include <stdlib.h>
 
 #include "model/schema/database.h"
@@ -13,10 +13,10 @@
 #include "ring/members.h"
 
 enum { HOPS_MAX = 3, REQUEST_OVERHEAD_BYTES = 2048 };
-#define EARLY_REPLY_NS (50 * REPLI_KEEPER_MS)
-#define TIMEOUT_NS_MAX (15000 * REPLI_KEEPER_MS)
+#define EARLY_REPLY_NS (50 * REPLI_LEADER_MS)
+#define TIMEOUT_NS_MAX (15000 * REPLI_LEADER_MS)
 
-const struct model_table *repli_keeper_find_head(const struct repl *repl, struct base_uuid id)
+const struct model_table *repli_leader_find_head(const struct repl *repl, struct base_uuid id)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, id);
     const bool is_head =
@@ -24,7 +24,7 @@ const struct model_table *repli_keeper_find_head(const struct repl *repl, struct
     return is_head && model_db_has_shape(table, MODEL_TYPE_INT) ? table : NULL;
 }
 
-const struct ring_set *repli_keeper_get_replicas(struct repl *repl, const struct model_table *head)
+const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct model_table *head)
 {
     struct model_db_key key;
     const struct ring_placement *placement = repl_placement(repl, head->keyspace);
@@ -32,29 +32,29 @@ const struct ring_set *repli_keeper_get_replicas(struct repl *repl, const struct
     return placement ? &ring_placement_find(placement, token)->read : NULL;
 }
 
-int repl_keeper_count_waiters(struct repl *repl, struct base_uuid head_id)
+int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id)
 {
-    const struct model_table *head = repli_keeper_find_head(repl, head_id);
-    const struct ring_set *replicas = head ? repli_keeper_get_replicas(repl, head) : NULL;
+    const struct model_table *head = repli_leader_find_head(repl, head_id);
+    const struct ring_set *replicas = head ? repli_leader_get_replicas(repl, head) : NULL;
     if (!replicas || !ring_set_has(replicas, repli_self_index(repl)))
         return -1;
 
-    struct repli_keeper *k;
-    LIST_FOREACH (k, &repl->keepers->all, link)
+    struct repli_leader *k;
+    LIST_FOREACH (k, &repl->leaders->all, link)
         if (base_uuid_equal(k->table_id, head_id) && k->standing->phase != REPLI_STANDING_NONE)
-            return (int)repli_keeper_count_waiters(k);
+            return (int)repli_leader_count_waiters(k);
     return 0;
 }
 
 /* Responses. */
 
-static void detach(struct repl *repl, struct repli_keeper_request *r)
+static void detach(struct repl *repl, struct repli_leader_request *r)
 {
-    TAILQ_REMOVE(r->keeper ? &r->keeper->requests : &repl->keepers->routed, r, link);
-    r->keeper = NULL;
+    TAILQ_REMOVE(r->leader ? &r->leader->requests : &repl->leaders->routed, r, link);
+    r->leader = NULL;
 }
 
-static void finish_call(struct repl_keeper_call *call, int rc, struct base_slice reply_or_text)
+static void finish_call(struct repl_leader_call *call, int rc, struct base_slice reply_or_text)
 {
     base_err_clear(&call->result);
     if (rc != BASE_OK)
@@ -64,7 +64,7 @@ static void finish_call(struct repl_keeper_call *call, int rc, struct base_slice
     call->done(call);
 }
 
-void repli_keeper_respond(struct repl *repl, struct repli_keeper_request *r, int rc,
+void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text)
 {
     detach(repl, r);
@@ -95,32 +95,32 @@ void repli_keeper_respond(struct repl *repl, struct repli_keeper_request *r, int
 /* Passes on the early replies whose ballots this node's acceptor has made chosen. */
 static void release_early_replies(struct repl *repl)
 {
-    struct repli_keeper_request *r = repl->keepers ? TAILQ_FIRST(&repl->keepers->routed) : NULL;
-    for (struct repli_keeper_request *next; r; r = next) {
+    struct repli_leader_request *r = repl->leaders ? TAILQ_FIRST(&repl->leaders->routed) : NULL;
+    for (struct repli_leader_request *next; r; r = next) {
         const struct model_table *head =
-            r->ballot ? repli_keeper_find_head(repl, r->call->table_id) : NULL;
+            r->ballot ? repli_leader_find_head(repl, r->call->table_id) : NULL;
         struct model_db_key key;
         next = TAILQ_NEXT(r, link);
         if (head && repli_standing_has_accepted(repl, head->id,
                                                 model_db_encode_key(head, 0, 0, &key), r->ballot)) {
             r->ballot = 0;
-            repli_keeper_respond(repl, r, BASE_OK, base_buf_view(&r->early_reply));
+            repli_leader_respond(repl, r, BASE_OK, base_buf_view(&r->early_reply));
         }
     }
 }
 
-/* The writer asks again, and the keeper then knows the outcome. */
+/* The writer asks again, and the leader then knows the outcome. */
 static void drop_early_reply(struct repl *repl, struct repli_timer *timer)
 {
-    repli_keeper_respond(repl, BASE_CONTAINER(timer, struct repli_keeper_request, timer),
+    repli_leader_respond(repl, BASE_CONTAINER(timer, struct repli_leader_request, timer),
                          BASE_E_UNAVAILABLE, BASE_SLICE_LIT("this replica has missed a commit"));
 }
 
 static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
                          const struct base_message *reply)
 {
-    struct repli_keeper_request *r = BASE_CONTAINER(rpc, struct repli_keeper_request, rpc);
-    struct base_slice detail, text = BASE_SLICE_LIT("the database's keeper did not respond");
+    struct repli_leader_request *r = BASE_CONTAINER(rpc, struct repli_leader_request, rpc);
+    struct base_slice detail, text = BASE_SLICE_LIT("the database's leader did not respond");
     if (reply && rc != BASE_OK && (rc = repli_failure_get(reply, &detail, &text)) == BASE_E_CORRUPT)
         rc = BASE_E_UNKNOWN;
 
@@ -129,7 +129,7 @@ static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
         rc = BASE_E_UNKNOWN;
     const struct base_slice rest = base_slice(in.next, base_reader_left(&in));
     if (!r->ballot) {
-        repli_keeper_respond(repl, r, rc, rest);
+        repli_leader_respond(repl, r, rc, rest);
         return;
     }
 
@@ -141,9 +141,9 @@ static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
         r->ballot = 0;
 }
 
-void repli_keeper_forward(struct repl *repl, struct repli_keeper_request *r, size_t member)
+void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, size_t member)
 {
-    const struct repl_keeper_call *call = r->call;
+    const struct repl_leader_call *call = r->call;
     const uint64_t age_ns = repli_uptime(repl) - r->arrived_ns;
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
@@ -154,14 +154,14 @@ void repli_keeper_forward(struct repl *repl, struct repli_keeper_request *r, siz
     base_buf_add_slice(&body, call->request);
 
     if (base_buf_end(&body) != BASE_OK || r->hops >= HOPS_MAX || age_ns >= call->timeout_ns) {
-        repli_keeper_respond(repl, r, BASE_E_UNAVAILABLE,
-                             BASE_SLICE_LIT("the replicas have not agreed on a keeper yet"));
+        repli_leader_respond(repl, r, BASE_E_UNAVAILABLE,
+                             BASE_SLICE_LIT("the replicas have not agreed on a leader yet"));
     } else {
         detach(repl, r);
-        TAILQ_INSERT_TAIL(&repl->keepers->routed, r, link);
+        TAILQ_INSERT_TAIL(&repl->leaders->routed, r, link);
         r->rpc = (struct repli_call){.done = on_forwarded, .is_held = true};
         repli_call_start(repl, &r->rpc, repli_member_peer(repl, member), REPL_LANE_POINT,
-                         REPL_VERB_KEEPER, base_buf_view(&body), call->timeout_ns - age_ns);
+                         REPL_VERB_LEADER, base_buf_view(&body), call->timeout_ns - age_ns);
     }
     base_buf_fini(&body);
 }
@@ -169,30 +169,30 @@ void repli_keeper_forward(struct repl *repl, struct repli_keeper_request *r, siz
 /* Arrival. */
 
 /* Passes the request on, or returns the error with which it is refused. */
-static int route(struct repl *repl, struct repli_keeper_request *r, struct base_err *err)
+static int route(struct repl *repl, struct repli_leader_request *r, struct base_err *err)
 {
-    const struct repl_keeper_call *call = r->call;
-    const struct model_table *head = repli_keeper_find_head(repl, call->table_id);
-    const struct ring_set *replicas = head ? repli_keeper_get_replicas(repl, head) : NULL;
+    const struct repl_leader_call *call = r->call;
+    const struct model_table *head = repli_leader_find_head(repl, call->table_id);
+    const struct ring_set *replicas = head ? repli_leader_get_replicas(repl, head) : NULL;
     if (!model_db_request_decode(call->request, &r->body))
-        return base_err_set(err, BASE_E_INVALID, "the request to the keeper is malformed");
+        return base_err_set(err, BASE_E_INVALID, "the request to the leader is malformed");
     if (!head)
         return base_err_set(err, BASE_E_STALE, "the database's head no longer exists");
 
-    if (!replicas || !replicas->count || !repl_has_feature(repl, REPL_FEATURE_KEEPER))
-        return base_err_set(err, BASE_E_BUSY, "the database has no keeper");
+    if (!replicas || !replicas->count || !repl_has_feature(repl, REPL_FEATURE_LEADER))
+        return base_err_set(err, BASE_E_BUSY, "the database has no leader");
 
     /* A replica with a wrong clock serves the clients of other nodes, as it does for any write. */
     if (repli_write_check_allowed(repl, !r->in || repl->draining, err) != BASE_OK)
-        return base_err_wrap(err, BASE_E_UNAVAILABLE, "keeper");
+        return base_err_wrap(err, BASE_E_UNAVAILABLE, "leader");
 
     r->due_ns = r->arrived_ns + (r->body.kind == MODEL_DB_SWAP ? 0 : r->body.wait_ns);
     if (ring_set_has(replicas, repli_self_index(repl))) {
-        struct repli_keeper *k = repli_keeper_find(repl, head);
+        struct repli_leader *k = repli_leader_find(repl, head);
         if (!k)
             return base_err_set(err, BASE_E_BUSY, "this node cannot keep another database");
         detach(repl, r);
-        repli_keeper_serve(k, r);
+        repli_leader_serve(k, r);
         return BASE_OK;
     }
 
@@ -202,25 +202,25 @@ static int route(struct repl *repl, struct repli_keeper_request *r, struct base_
         if (repl_is_alive(repl,
                           repl->ring->members[replicas->members[at % replicas->count]].host_id))
             break;
-    repli_keeper_forward(repl, r, replicas->members[at % replicas->count]);
+    repli_leader_forward(repl, r, replicas->members[at % replicas->count]);
     return BASE_OK;
 }
 
 /* Returns NULL if the node is overloaded. */
-static struct repli_keeper_request *new_request(struct repl *repl, size_t len)
+static struct repli_leader_request *new_request(struct repl *repl, size_t len)
 {
-    struct repli_keeper_request *r = calloc(1, sizeof *r);
+    struct repli_leader_request *r = calloc(1, sizeof *r);
     if (!r || !repli_admit(repl, len + REQUEST_OVERHEAD_BYTES)) {
         free(r);
         return NULL;
     }
 
     r->arrived_ns = repli_uptime(repl);
-    TAILQ_INSERT_TAIL(&repl->keepers->routed, r, link);
+    TAILQ_INSERT_TAIL(&repl->leaders->routed, r, link);
     return r;
 }
 
-static void start_request(struct repl *repl, struct repli_keeper_request *r)
+static void start_request(struct repl *repl, struct repli_leader_request *r)
 {
     struct base_err err;
     base_err_clear(&err);
@@ -229,13 +229,13 @@ static void start_request(struct repl *repl, struct repli_keeper_request *r)
 
     const int rc = route(repl, r, &err);
     if (rc != BASE_OK)
-        repli_keeper_respond(repl, r, rc, base_slice_str(err.text));
+        repli_leader_respond(repl, r, rc, base_slice_str(err.text));
 }
 
-void repl_keeper_call_start(struct repl *repl, struct repl_keeper_call *call)
+void repl_leader_call_start(struct repl *repl, struct repl_leader_call *call)
 {
     repli_event_begin(repl);
-    struct repli_keeper_request *r = new_request(repl, call->request.len);
+    struct repli_leader_request *r = new_request(repl, call->request.len);
     if (!call->client)
         call->client = base_get_le64(repl->config.host_id.bytes);
 
@@ -251,7 +251,7 @@ void repl_keeper_call_start(struct repl *repl, struct repl_keeper_call *call)
 static void handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader body = base_reader(in->message.body);
-    struct repl_keeper_call call = {.timeout_ns = in->deadline_ns - repli_now(repl)};
+    struct repl_leader_call call = {.timeout_ns = in->deadline_ns - repli_now(repl)};
     uint8_t hops;
     if (!base_get_uuid(&body, &call.table_id) || !base_get_u64le(&body, &call.epoch) ||
         !base_get_u64le(&body, &call.client) || !base_get_u8(&body, &hops)) {
@@ -260,7 +260,7 @@ static void handle(struct repl *repl, struct repl_inbound *in)
     }
 
     call.request = base_slice(body.next, base_reader_left(&body));
-    struct repli_keeper_request *r = new_request(repl, call.request.len);
+    struct repli_leader_request *r = new_request(repl, call.request.len);
     if (!r) {
         repli_refuse(repl, in, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
         return;
@@ -275,40 +275,40 @@ static void handle(struct repl *repl, struct repl_inbound *in)
 
 /* Life cycle. */
 
-static int open_keepers(struct repl *repl, struct base_err *err)
+static int open_leaders(struct repl *repl, struct base_err *err)
 {
-    if (!(repl->keepers = calloc(1, sizeof *repl->keepers)))
-        return base_err_no_memory(err, "cluster: keepers");
-    TAILQ_INIT(&repl->keepers->routed);
+    if (!(repl->leaders = calloc(1, sizeof *repl->leaders)))
+        return base_err_no_memory(err, "cluster: leaders");
+    TAILQ_INIT(&repl->leaders->routed);
     repli_standing_observe(repl, release_early_replies);
     return BASE_OK;
 }
 
-static void reset_keepers(struct repl *repl)
+static void reset_leaders(struct repl *repl)
 {
-    struct repli_keeper *k;
-    LIST_FOREACH (k, &repl->keepers->all, link)
-        repli_keeper_reset(k);
+    struct repli_leader *k;
+    LIST_FOREACH (k, &repl->leaders->all, link)
+        repli_leader_reset(k);
 }
 
-static void close_keepers(struct repl *repl)
+static void close_leaders(struct repl *repl)
 {
-    if (!repl->keepers)
+    if (!repl->leaders)
         return;
 
-    while (!LIST_EMPTY(&repl->keepers->all))
-        repli_keeper_free(LIST_FIRST(&repl->keepers->all));
-    while (!TAILQ_EMPTY(&repl->keepers->routed))
-        repli_keeper_respond(repl, TAILQ_FIRST(&repl->keepers->routed), BASE_E_UNKNOWN,
+    while (!LIST_EMPTY(&repl->leaders->all))
+        repli_leader_free(LIST_FIRST(&repl->leaders->all));
+    while (!TAILQ_EMPTY(&repl->leaders->routed))
+        repli_leader_respond(repl, TAILQ_FIRST(&repl->leaders->routed), BASE_E_UNKNOWN,
                              BASE_SLICE_LIT("this node is shutting down"));
-    free(repl->keepers);
-    repl->keepers = NULL;
+    free(repl->leaders);
+    repl->leaders = NULL;
 }
 
-const struct repli_subsystem repli_keepers_subsystem = {
-    .open = open_keepers,
-    .drain = reset_keepers,
-    .close = close_keepers,
+const struct repli_subsystem repli_leaders_subsystem = {
+    .open = open_leaders,
+    .drain = reset_leaders,
+    .close = close_leaders,
     .handle = handle,
-    .on_epoch = reset_keepers,
+    .on_epoch = reset_leaders,
 };

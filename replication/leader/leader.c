@@ -1,4 +1,4 @@
-/* The keeper of one database. Every event leads to a step, which starts the round that is needed
+/* The leader of one database. Every event leads to a step, which starts the round that is needed
  * next and answers the requests that can be answered. README.md has the invariants. */
 #include <stdlib.h>
 
@@ -9,104 +9,104 @@
 #include "ring/members.h"
 
 enum {
-    KEEPERS_MAX = 1024,
+    LEADERS_MAX = 1024,
     CROWD_MIN =
         2, /* behind fewer waiters, an AWAIT has no time for the detour through a messenger */
 };
-#define RENEWAL_NS (80 * REPLI_KEEPER_MS)   /* of the keeper's own lease, while it is in use */
-#define EXTENSION_NS (40 * REPLI_KEEPER_MS) /* the least that is worth a reply to a WATCH */
-#define IDLE_NS (30000 * REPLI_KEEPER_MS)   /* after which a keeper gives up its ballot */
+#define RENEWAL_NS (80 * REPLI_LEADER_MS)   /* of the leader's own lease, while it is in use */
+#define EXTENSION_NS (40 * REPLI_LEADER_MS) /* the least that is worth a reply to a WATCH */
+#define IDLE_NS (30000 * REPLI_LEADER_MS)   /* after which a leader gives up its ballot */
 
 #define FOREACH_REQUEST(r, k)                                                                      \
-    for (struct repli_keeper_request *r = TAILQ_FIRST(&(k)->requests), *next_;                     \
+    for (struct repli_leader_request *r = TAILQ_FIRST(&(k)->requests), *next_;                     \
          r && (next_ = TAILQ_NEXT(r, link), true); r = next_)
 
 /* Replies. */
 
-static void refuse(struct repli_keeper *k, struct repli_keeper_request *r, int rc, const char *text)
+static void refuse(struct repli_leader *k, struct repli_leader_request *r, int rc, const char *text)
 {
-    repli_keeper_respond(k->repl, r, rc, base_slice_str(text));
+    repli_leader_respond(k->repl, r, rc, base_slice_str(text));
 }
 
-static void refuse_all(struct repli_keeper *k, int rc, const char *text)
+static void refuse_all(struct repli_leader *k, int rc, const char *text)
 {
     FOREACH_REQUEST (r, k)
         if (r != k->swapper)
             refuse(k, r, rc, text);
 }
 
-static void decline(struct repli_keeper *k, struct repli_keeper_request *r)
+static void decline(struct repli_leader *k, struct repli_leader_request *r)
 {
-    refuse(k, r, BASE_E_BUSY, "the keeper declines the request");
+    refuse(k, r, BASE_E_BUSY, "the leader declines the request");
 }
 
 /* Returns the member's place among the replicas of the head, from 1, or else 0. */
-static unsigned find_replica(struct repli_keeper *k, struct base_uuid host_id)
+static unsigned find_replica(struct repli_leader *k, struct base_uuid host_id)
 {
-    const struct ring_set *replicas = repli_keeper_get_replicas(k->repl, k->table);
+    const struct ring_set *replicas = repli_leader_get_replicas(k->repl, k->table);
     for (unsigned i = 0; replicas && i < replicas->count; i++)
         if (base_uuid_equal(k->repl->ring->members[replicas->members[i]].host_id, host_id))
             return i + 1;
     return 0;
 }
 
-static void reply(struct repli_keeper *k, struct repli_keeper_request *r)
+static void reply(struct repli_leader *k, struct repli_leader_request *r)
 {
     struct model_db_reply head = {.held_ns = k->now_ns - r->arrived_ns,
-                                  .lease_ns = repli_keeper_grant(k, r)};
+                                  .lease_ns = repli_leader_grant(k, r)};
     head.replica = find_replica(k, k->repl->config.host_id);
-    if (repli_keeper_count_waiters(k) >= CROWD_MIN)
+    if (repli_leader_count_waiters(k) >= CROWD_MIN)
         head.messenger = find_replica(k, k->standing->messenger);
     if (r->body.kind == MODEL_DB_READ)
         repli_record_read_latency(k->repl,
                                   &(struct model_read){.table_id = k->table_id, .pkey = k->pkey},
                                   repli_now(k->repl) - head.held_ns);
     if (r->body.kind == MODEL_DB_AWAIT)
-        head.position = repli_keeper_get_position(k, &r->body.ticket);
+        head.position = repli_leader_get_position(k, &r->body.ticket);
 
     struct base_buf out;
     base_buf_init(&out, SIZE_MAX / 2);
     base_buf_add(&out, &head, sizeof head);
     if (r->body.kind != MODEL_DB_WATCH)
-        repli_keeper_put_rows(k, r->ballot ? &k->next.tip : &k->state.tip, r->body.after, &out);
+        repli_leader_put_rows(k, r->ballot ? &k->next.tip : &k->state.tip, r->body.after, &out);
     if (r->body.kind == MODEL_DB_LIST)
-        repli_keeper_put_names(k, &out);
+        repli_leader_put_names(k, &out);
 
     if (base_buf_end(&out) == BASE_OK)
-        repli_keeper_respond(k->repl, r, BASE_OK, base_buf_view(&out));
+        repli_leader_respond(k->repl, r, BASE_OK, base_buf_view(&out));
     else
-        refuse(k, r, BASE_E_UNKNOWN, "the keeper is out of memory");
+        refuse(k, r, BASE_E_UNKNOWN, "the leader is out of memory");
     base_buf_fini(&out);
 }
 
-/* Returns true if the keeper's rows were current at some instant after the request's arrival. */
-static bool is_current_for(const struct repli_keeper *k, const struct repli_keeper_request *r)
+/* Returns true if the leader's rows were current at some instant after the request's arrival. */
+static bool is_current_for(const struct repli_leader *k, const struct repli_leader_request *r)
 {
     return k->standing->confirmed > r->round_count ||
            (!r->body.distrusts_clock && k->now_ns < k->standing->lease_until_ns);
 }
 
 /* A WATCH needs no rows, so it is answered in any phase. */
-static void answer_watch(struct repli_keeper *k, struct repli_keeper_request *r)
+static void answer_watch(struct repli_leader *k, struct repli_leader_request *r)
 {
-    const struct repli_lease *lease = repli_keeper_find_lease(k, r->body.lease);
+    const struct repli_lease *lease = repli_leader_find_lease(k, r->body.lease);
     if (!lease || lease->is_recalled || k->now_ns >= r->due_ns ||
         k->standing->lease_until_ns > lease->until_ns + EXTENSION_NS)
         reply(k, r);
     else
-        repli_keeper_wake_at(k, lease->until_ns < r->due_ns ? lease->until_ns : r->due_ns);
+        repli_leader_wake_at(k, lease->until_ns < r->due_ns ? lease->until_ns : r->due_ns);
 }
 
 /* Writes. */
 
-static bool is_next_different(const struct repli_keeper *k)
+static bool is_next_different(const struct repli_leader *k)
 {
-    const size_t len = offsetof(struct dbi_state, queue.tickets) +
-                       k->state.queue.count * sizeof(struct dbi_ticket);
+    const size_t len = offsetof(struct model_db_state, queue.tickets) +
+                       k->state.queue.count * sizeof(struct model_db_ticket);
     return memcmp(&k->next, &k->state, len) != 0;
 }
 
-static void write_next_state(struct repli_keeper *k, struct repli_keeper_request *r)
+static void write_next_state(struct repli_leader *k, struct repli_leader_request *r)
 {
     /* A client that has seen no writer concludes from a swap of the arrivals that it has the turn.
      * The first writer therefore counts as an arrival, so that such a swap fails. */
@@ -115,22 +115,23 @@ static void write_next_state(struct repli_keeper *k, struct repli_keeper_request
 
     k->swapper = r;
     k->next.version++;
-    repli_keeper_write(
-        k, DB_SLOT_STATE, model_db_register_encode(DB_SLOT_STATE, &k->next, k->encoded),
+    repli_leader_write(
+        k, MODEL_DB_SLOT_STATE, model_db_register_encode(MODEL_DB_SLOT_STATE, &k->next, k->encoded),
         r && r->body.kind == MODEL_DB_SWAP ? r->body.commit : (struct base_slice){0});
 }
 
 /* Returns true unless the request is a commit that only the client's own write can handle. That one
  * can tell for certain whether full disks have refused it. */
-static bool can_log(struct repli_keeper *k, const struct model_db_request *swap)
+static bool can_log(struct repli_leader *k, const struct model_db_request *swap)
 {
     return !swap->commit.len ||
-           (swap->slot == DB_SLOT_STATE && dbi_count_logged(&k->state.tip) < DB_LOG_COMMITS_MAX &&
+           (swap->slot == MODEL_DB_SLOT_STATE &&
+            model_db_count_logged(&k->state.tip) < MODEL_DB_LOG_COMMITS_MAX &&
             k->now_ns >= k->standing->full_until_ns && repli_has_space(k->repl, swap->commit.len));
 }
 
 /* Answers a SWAP or a LEAVE, starts its write, or leaves it waiting for leases or for a round. */
-static void try_write(struct repli_keeper *k, struct repli_keeper_request *r)
+static void try_write(struct repli_leader *k, struct repli_leader_request *r)
 {
     const struct model_db_request *body = &r->body;
     const bool is_swap = body->kind == MODEL_DB_SWAP, is_current = is_current_for(k, r);
@@ -139,54 +140,54 @@ static void try_write(struct repli_keeper *k, struct repli_keeper_request *r)
         if (is_current)
             refuse(k, r, BASE_E_CONDITION, "the register has changed");
     } else if (is_swap &&
-               (body->slot == DB_SLOT_ARRIVALS || !body->data.len || !can_log(k, body))) {
+               (body->slot == MODEL_DB_SLOT_ARRIVALS || !body->data.len || !can_log(k, body))) {
         decline(k, r);
-    } else if (is_swap && body->slot == DB_SLOT_HISTORY) {
+    } else if (is_swap && body->slot == MODEL_DB_SLOT_HISTORY) {
         k->swapper = r;
         k->next = k->state;
-        repli_keeper_write(k, DB_SLOT_HISTORY, body->data, body->commit);
-    } else if (!repli_keeper_draft(k, r)) {
+        repli_leader_write(k, MODEL_DB_SLOT_HISTORY, body->data, body->commit);
+    } else if (!repli_leader_draft(k, r)) {
         decline(k, r);
     } else if (!is_next_different(k)) {
         if (is_current && is_swap)
-            repli_keeper_adopt_state(k, r);
+            repli_leader_adopt_state(k, r);
         if (is_current)
             reply(k, r);
     } else if ((k->next.database_id == k->state.database_id &&
                 memcmp(&k->next.tip, &k->state.tip, sizeof k->state.tip) == 0) ||
-               repli_keeper_recall(k, true)) {
+               repli_leader_recall(k, true)) {
         write_next_state(k, r);
     }
 }
 
 /* Steps. */
 
-static bool can_serve(const struct repli_keeper *k)
+static bool can_serve(const struct repli_leader *k)
 {
     return !k->standing->is_broken && (k->standing->phase == REPLI_STANDING_READY ||
                                        k->standing->phase == REPLI_STANDING_RENEWING);
 }
 
 /* Answers the reads, and the waiters that have the turn or have waited long enough. */
-static void answer_reads(struct repli_keeper *k)
+static void answer_reads(struct repli_leader *k)
 {
     /* A waiter that is about to get the turn is not told that it lacks it. */
-    const bool is_granting = repli_keeper_draft(k, NULL) && is_next_different(k);
+    const bool is_granting = repli_leader_draft(k, NULL) && is_next_different(k);
     FOREACH_REQUEST (r, k) {
         const bool awaits = r->body.kind == MODEL_DB_AWAIT;
         if (r->body.kind > MODEL_DB_AWAIT || r->body.kind == MODEL_DB_WATCH ||
             !is_current_for(k, r))
             continue;
 
-        if (!awaits || repli_keeper_is_holder(k, &r->body.ticket) ||
+        if (!awaits || repli_leader_is_holder(k, &r->body.ticket) ||
             (k->now_ns >= r->due_ns && !is_granting))
             reply(k, r);
         else if (!is_granting)
-            repli_keeper_wake_at(k, r->due_ns);
+            repli_leader_wake_at(k, r->due_ns);
     }
 }
 
-static void serve_requests(struct repli_keeper *k)
+static void serve_requests(struct repli_leader *k)
 {
     /* A round may end at once, and its end changes the list. */
     const uint64_t round_count = k->standing->round_count;
@@ -198,7 +199,7 @@ static void serve_requests(struct repli_keeper *k)
             return;
     }
 
-    if (repli_keeper_draft(k, NULL) && is_next_different(k)) {
+    if (repli_leader_draft(k, NULL) && is_next_different(k)) {
         write_next_state(k, NULL);
         return;
     }
@@ -212,12 +213,12 @@ static void serve_requests(struct repli_keeper *k)
     if (needs_round && k->standing->phase == REPLI_STANDING_READY)
         repli_standing_propose(k->repl, k->standing, (struct base_slice){0});
     else if (is_in_use && !needs_round)
-        repli_keeper_wake_at(k, renewal_ns);
+        repli_leader_wake_at(k, renewal_ns);
 }
 
 /* Lets the replica that has forwarded the next holder's AWAIT announce the turn, if that replica's
  * own vote will complete the write in progress. */
-static void announce_turn(struct repli_keeper *k)
+static void announce_turn(struct repli_leader *k)
 {
     FOREACH_REQUEST (r, k) {
         if (r->body.kind == MODEL_DB_AWAIT && r->in && k->next.queue.count &&
@@ -231,15 +232,15 @@ static void announce_turn(struct repli_keeper *k)
     }
 }
 
-/* Leaves the requests to another keeper, or acquires the ballot for them. */
-static void seek_ballot(struct repli_keeper *k)
+/* Leaves the requests to another leader, or acquires the ballot for them. */
+static void seek_ballot(struct repli_leader *k)
 {
     const int other = repli_standing_find_other(k->repl, k->table_id, k->pkey);
 
-    /* Mere readers do not take the ballot away from writers that bypass the keeper. */
+    /* Mere readers do not take the ballot away from writers that bypass the leader. */
     FOREACH_REQUEST (r, k) {
         if (other >= 0)
-            repli_keeper_forward(k->repl, r, (size_t)other);
+            repli_leader_forward(k->repl, r, (size_t)other);
         else if (r->body.kind == MODEL_DB_WATCH)
             reply(k, r);
         else if (r->body.kind == MODEL_DB_READ && k->now_ns < k->standing->rivalry_until_ns)
@@ -247,26 +248,26 @@ static void seek_ballot(struct repli_keeper *k)
     }
 
     if (!TAILQ_EMPTY(&k->requests) && k->now_ns < k->standing->courtesy_until_ns)
-        repli_keeper_wake_at(k, k->standing->courtesy_until_ns);
+        repli_leader_wake_at(k, k->standing->courtesy_until_ns);
     else if (!TAILQ_EMPTY(&k->requests))
-        repli_keeper_acquire(k);
+        repli_leader_acquire(k);
 }
 
 /* A reply that gives a snapshot also vouches for the client's schema. */
-static bool is_outdated(const struct repli_keeper *k, const struct repli_keeper_request *r)
+static bool is_outdated(const struct repli_leader *k, const struct repli_leader_request *r)
 {
     const bool gives_snapshot = r->body.kind == MODEL_DB_READ || r->body.kind == MODEL_DB_AWAIT;
     return r->call->epoch < (gives_snapshot ? repl_epoch(k->repl) : k->table->truncated_epoch);
 }
 
-static void step_once(struct repli_keeper *k)
+static void step_once(struct repli_leader *k)
 {
     struct repli_standing *standing = k->standing;
     const bool is_between_writes =
         standing->phase == REPLI_STANDING_READY || standing->phase == REPLI_STANDING_RENEWING;
     k->now_ns = repli_uptime(k->repl);
     k->wake_ns = k->used_ns + IDLE_NS > k->now_ns ? k->used_ns + IDLE_NS : k->now_ns + RENEWAL_NS;
-    repli_keeper_expire_leases(k);
+    repli_leader_expire_leases(k);
     if (!k->table)
         refuse_all(k, BASE_E_UNAVAILABLE, "the node has stopped keeping the database; retry");
 
@@ -275,13 +276,13 @@ static void step_once(struct repli_keeper *k)
         if (r != k->swapper && is_outdated(k, r))
             refuse(k, r, BASE_E_STALE, "the schema has changed");
         else if (r != k->swapper && k->now_ns >= deadline_ns)
-            refuse(k, r, BASE_E_UNAVAILABLE, "the keeper has not obtained the head in time");
+            refuse(k, r, BASE_E_UNAVAILABLE, "the leader has not obtained the head in time");
         else if (r != k->swapper)
-            repli_keeper_wake_at(k, deadline_ns);
+            repli_leader_wake_at(k, deadline_ns);
     }
 
     standing->is_broken |= k->now_ns >= k->used_ns + IDLE_NS;
-    if (standing->is_broken && is_between_writes && repli_keeper_recall(k, true)) {
+    if (standing->is_broken && is_between_writes && repli_leader_recall(k, true)) {
         repli_standing_release(k->repl, standing);
         k->quiet_until_ns = 0;
     }
@@ -298,8 +299,8 @@ static void step_once(struct repli_keeper *k)
             answer_watch(k, r);
 }
 
-/* May free the keeper. A step that causes an event is followed by another. */
-static void step(struct repli_keeper *k)
+/* May free the leader. A step that causes an event is followed by another. */
+static void step(struct repli_leader *k)
 {
     k->needs_step = true;
     if (k->is_stepping || k->repl->closing)
@@ -314,7 +315,7 @@ static void step(struct repli_keeper *k)
     const uint64_t delay_ns = k->wake_ns > k->now_ns ? k->wake_ns - k->now_ns : 0;
     if (k->standing->phase == REPLI_STANDING_NONE && TAILQ_EMPTY(&k->requests) &&
         (!k->table || k->now_ns >= k->used_ns + IDLE_NS))
-        repli_keeper_free(k);
+        repli_leader_free(k);
     else
         repli_timer_arm(k->repl, &k->timer, repli_precise_now(k->repl) + delay_ns);
 }
@@ -324,64 +325,64 @@ static void step(struct repli_keeper *k)
 static void on_timer(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    step(BASE_CONTAINER(timer, struct repli_keeper, timer));
+    step(BASE_CONTAINER(timer, struct repli_leader, timer));
 }
 
-static void finish_write(struct repli_keeper *k, const struct base_err *result)
+static void finish_write(struct repli_leader *k, const struct base_err *result)
 {
-    struct repli_keeper_request *r = k->swapper;
+    struct repli_leader_request *r = k->swapper;
     k->swapper = NULL;
     if (base_err_code(result) == BASE_OK && k->next.version != k->state.version)
-        repli_keeper_adopt_state(k, r);
+        repli_leader_adopt_state(k, r);
 
     if (r && base_err_code(result) == BASE_OK && k->table)
         reply(k, r);
     else if (r)
         refuse(k, r, BASE_E_UNKNOWN,
-               base_err_code(result) ? base_err_text(result) : "the keeper has stopped");
+               base_err_code(result) ? base_err_text(result) : "the leader has stopped");
 }
 
 static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phase phase,
                           const struct base_err *result, struct base_slice rows)
 {
-    struct repli_keeper *k = ctx;
+    struct repli_leader *k = ctx;
     k->now_ns = repli_uptime(repl);
 
     if (phase == REPLI_STANDING_WRITING) {
         finish_write(k, result);
     } else if (phase == REPLI_STANDING_ACQUIRING && base_err_code(result) != BASE_OK) {
         refuse_all(k, BASE_E_UNAVAILABLE, base_err_text(result));
-    } else if (phase == REPLI_STANDING_ACQUIRING && !repli_keeper_load(k, rows)) {
+    } else if (phase == REPLI_STANDING_ACQUIRING && !repli_leader_load(k, rows)) {
         /* A client that reads the head itself finds out what is wrong with it. */
         k->standing->is_broken = true;
-        refuse_all(k, BASE_E_BUSY, "the keeper cannot use the head");
+        refuse_all(k, BASE_E_BUSY, "the leader cannot use the head");
     }
     step(k);
 }
 
-void repli_keeper_serve(struct repli_keeper *k, struct repli_keeper_request *r)
+void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r)
 {
     k->now_ns = k->used_ns = repli_uptime(k->repl);
-    r->keeper = k;
+    r->leader = k;
     r->round_count = k->standing->round_count;
     TAILQ_INSERT_TAIL(&k->requests, r, link);
 
-    repli_keeper_end_lease(k, r->body.ended_lease);
-    repli_keeper_note_writer(k, r);
+    repli_leader_end_lease(k, r->body.ended_lease);
+    repli_leader_note_writer(k, r);
     step(k);
 }
 
 /* Life cycle. */
 
-struct repli_keeper *repli_keeper_find(struct repl *repl, const struct model_table *head)
+struct repli_leader *repli_leader_find(struct repl *repl, const struct model_table *head)
 {
-    struct repli_keepers *keepers = repl->keepers;
-    struct repli_keeper *k;
-    LIST_FOREACH (k, &keepers->all, link)
+    struct repli_leaders *leaders = repl->leaders;
+    struct repli_leader *k;
+    LIST_FOREACH (k, &leaders->all, link)
         if (base_uuid_equal(k->table_id, head->id))
             return k;
 
-    if (keepers->count == KEEPERS_MAX || !(k = calloc(1, sizeof *k)))
+    if (leaders->count == LEADERS_MAX || !(k = calloc(1, sizeof *k)))
         return NULL;
     k->pkey = model_db_encode_key(head, 0, 0, &k->pkey_bytes);
     if (!(k->standing = repli_standing_new(repl, head->id, k->pkey))) {
@@ -397,15 +398,15 @@ struct repli_keeper *repli_keeper_find(struct repl *repl, const struct model_tab
     k->standing->ctx = k;
     k->standing->wake = &k->timer;
     TAILQ_INIT(&k->requests);
-    LIST_INSERT_HEAD(&keepers->all, k, link);
-    keepers->count++;
+    LIST_INSERT_HEAD(&leaders->all, k, link);
+    leaders->count++;
     return k;
 }
 
-void repli_keeper_reset(struct repli_keeper *k)
+void repli_leader_reset(struct repli_leader *k)
 {
-    const struct model_table *head = repli_keeper_find_head(k->repl, k->table_id);
-    const struct ring_set *replicas = head ? repli_keeper_get_replicas(k->repl, head) : NULL;
+    const struct model_table *head = repli_leader_find_head(k->repl, k->table_id);
+    const struct ring_set *replicas = head ? repli_leader_get_replicas(k->repl, head) : NULL;
     const bool is_replica = replicas && ring_set_has(replicas, repli_self_index(k->repl));
 
     k->table = is_replica && !k->repl->draining ? head : NULL;
@@ -413,17 +414,17 @@ void repli_keeper_reset(struct repli_keeper *k)
     repli_timer_arm_after(k->repl, &k->timer, 0);
 }
 
-void repli_keeper_free(struct repli_keeper *k)
+void repli_leader_free(struct repli_leader *k)
 {
     FOREACH_REQUEST (r, k)
         refuse(k, r, r == k->swapper ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE,
                "this node is shutting down");
 
-    repli_keeper_drop_rows(k, 0, false);
+    repli_leader_drop_rows(k, 0, false);
     repli_standing_free(k->repl, k->standing);
     repli_timer_disarm(k->repl, &k->timer);
     LIST_REMOVE(k, link);
-    k->repl->keepers->count--;
+    k->repl->leaders->count--;
     free(k->writers);
     free(k->leases);
     free(k);

@@ -1,4 +1,4 @@
-/* The state of a keeper, and the functions that the files of this directory share. README.md has
+/* The state of a leader, and the functions that the files of this directory share. README.md has
  * the invariants. All times are from repli_uptime(). */
 #ifndef REPLICATION_LEADER_LEADER_PRIVATE_H
 #define REPLICATION_LEADER_LEADER_PRIVATE_H
@@ -7,18 +7,18 @@
 #include "model/database/rows.h"
 #include "replication/paxos/standing.h"
 
-#define REPLI_KEEPER_MS UINT64_C(1000000) /* in nanoseconds */
-/* The most leases, and the most writers, that one keeper knows. */
-enum { REPLI_KEEPER_CLIENTS_MAX = 4096 };
+#define REPLI_LEADER_MS UINT64_C(1000000) /* in nanoseconds */
+/* The most leases, and the most writers, that one leader knows. */
+enum { REPLI_LEADER_CLIENTS_MAX = 4096 };
 
-/* A client's request, from its arrival to its reply. A keeper holds it, or it is being
+/* A client's request, from its arrival to its reply. A leader holds it, or it is being
  * forwarded. */
-struct repli_keeper_request {
-    TAILQ_ENTRY(repli_keeper_request) link;
-    struct repli_keeper *keeper; /* NULL while it is in repli_keepers.routed */
-    struct repl_keeper_call *call;
+struct repli_leader_request {
+    TAILQ_ENTRY(repli_leader_request) link;
+    struct repli_leader *leader; /* NULL while it is in repli_leaders.routed */
+    struct repl_leader_call *call;
     struct repl_inbound *in;          /* NULL unless it is from a peer */
-    struct repl_keeper_call own_call; /* what `call` then points to */
+    struct repl_leader_call own_call; /* what `call` then points to */
     struct repli_call rpc;
     /* If not 0, the reply is valid only once the replica that has sent the request has accepted
      * this ballot. That replica keeps the reply in `early_reply` until then. */
@@ -31,12 +31,12 @@ struct repli_keeper_request {
     uint64_t arrived_ns, due_ns; /* an AWAIT or a WATCH is answered when it is due */
     uint64_t round_count;        /* of the standing ballot, on arrival */
 };
-TAILQ_HEAD(repli_keeper_requests, repli_keeper_request);
+TAILQ_HEAD(repli_leader_requests, repli_leader_request);
 
 /* A connection that has recently asked for the turn or used it. */
 struct repli_writer {
-    struct dbi_ticket ticket; /* its earlier tickets are over */
-    bool waits;               /* the ticket is yet to enter the state's queue */
+    struct model_db_ticket ticket; /* its earlier tickets are over */
+    bool waits;                    /* the ticket is yet to enter the state's queue */
     uint64_t since_ns, expires_ns;
 };
 
@@ -45,15 +45,15 @@ struct repli_lease {
     bool is_recalled, has_ended;
 };
 
-/* A row that the keeper has read or written. It is empty if that is unknown or missing. */
-struct repli_keeper_row {
+/* A row that the leader has read or written. It is empty if that is unknown or missing. */
+struct repli_leader_row {
     struct base_buf data;
     uint64_t ballot; /* under which it was written, or 0 if it was read */
     int64_t ts_us;
 };
 
-struct repli_keeper {
-    LIST_ENTRY(repli_keeper) link;
+struct repli_leader {
+    LIST_ENTRY(repli_leader) link;
     struct repl *repl;
     struct base_uuid table_id;
     struct base_slice pkey; /* of the head */
@@ -64,14 +64,14 @@ struct repli_keeper {
     uint64_t now_ns, wake_ns; /* of the step in progress, and when the next one is due */
     bool is_stepping, needs_step;
     uint64_t used_ns; /* when the latest request arrived */
-    struct repli_keeper_requests requests;
+    struct repli_leader_requests requests;
 
-    /* The head. These are valid while the keeper has a ballot that is not broken. */
-    struct repli_keeper_row rows[DB_SLOT_LOG + DB_LOG_COMMITS_MAX];
-    struct dbi_state state, next; /* `next` is being drafted or written */
-    struct dbi_arrivals arrivals;
-    uint8_t encoded[DBI_REGISTER_BYTES_MAX];
-    struct repli_keeper_request *swapper; /* whose write is in progress, or NULL */
+    /* The head. These are valid while the leader has a ballot that is not broken. */
+    struct repli_leader_row rows[MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX];
+    struct model_db_state state, next; /* `next` is being drafted or written */
+    struct model_db_arrivals arrivals;
+    uint8_t encoded[MODEL_DB_REGISTER_BYTES_MAX];
+    struct repli_leader_request *swapper; /* whose write is in progress, or NULL */
     uint64_t announced_round; /* the latest in which a turn was announced before its write ended */
     /* If not 0, the holder is not known to be in a transaction, and can be removed at this time. */
     uint64_t idle_until_ns;
@@ -89,84 +89,85 @@ struct repli_keeper {
     } debts[64];
 };
 
-struct repli_keepers {
-    LIST_HEAD(, repli_keeper) all;
+struct repli_leaders {
+    LIST_HEAD(, repli_leader) all;
     size_t count, row_bytes;
-    struct repli_keeper_requests routed; /* those that no keeper of this node holds */
+    struct repli_leader_requests routed; /* those that no leader of this node holds */
 };
 
 /* Makes the step in progress schedule another one no later than `at_ns`. */
-static inline void repli_keeper_wake_at(struct repli_keeper *k, uint64_t at_ns)
+static inline void repli_leader_wake_at(struct repli_leader *k, uint64_t at_ns)
 {
     k->wake_ns = at_ns < k->wake_ns ? at_ns : k->wake_ns;
 }
 
 /* calls.c */
 
-/* Returns the table if it is a head that a keeper can serve, and otherwise NULL. */
-const struct model_table *repli_keeper_find_head(const struct repl *repl, struct base_uuid id);
+/* Returns the table if it is a head that a leader can serve, and otherwise NULL. */
+const struct model_table *repli_leader_find_head(const struct repl *repl, struct base_uuid id);
 /* Returns the replicas of the head, or NULL if memory is exhausted. */
-const struct ring_set *repli_keeper_get_replicas(struct repl *repl, const struct model_table *head);
-/* These take a request away from its keeper. The first ends it with a reply or with an error. */
-void repli_keeper_respond(struct repl *repl, struct repli_keeper_request *r, int rc,
+const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct model_table *head);
+/* These take a request away from its leader. The first ends it with a reply or with an error. */
+void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text);
-void repli_keeper_forward(struct repl *repl, struct repli_keeper_request *r, size_t member);
+void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, size_t member);
 
-/* keeper.c */
+/* leader.c */
 
-/* Returns this node's keeper for the head, which may be new, or NULL if it cannot have one. */
-struct repli_keeper *repli_keeper_find(struct repl *repl, const struct model_table *head);
+/* Returns this node's leader for the head, which may be new, or NULL if it cannot have one. */
+struct repli_leader *repli_leader_find(struct repl *repl, const struct model_table *head);
 /* Takes a request, and may end it before returning. */
-void repli_keeper_serve(struct repli_keeper *k, struct repli_keeper_request *r);
+void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r);
 /* Breaks the ballot after a change of the schema or the ring, or to shut down. */
-void repli_keeper_reset(struct repli_keeper *k);
-void repli_keeper_free(struct repli_keeper *k);
+void repli_leader_reset(struct repli_leader *k);
+void repli_leader_free(struct repli_leader *k);
 
 /* rows.c */
 
 /* Starts to acquire the ballot and to read the registers. */
-void repli_keeper_acquire(struct repli_keeper *k);
+void repli_leader_acquire(struct repli_leader *k);
 /* Takes the rows of the acquisition. Returns false if they are unusable. */
-bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows);
+bool repli_leader_load(struct repli_leader *k, struct base_slice rows);
 /* Starts to write a register, and the next row of the log unless `commit` is empty. It also
  * writes the arrivals if k->next has admitted more than they have. */
-void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_slice data,
+void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct base_slice data,
                         struct base_slice commit);
 /* Frees the rows from `slot` on, except those that are not durable if `keeps_pending` is set. */
-void repli_keeper_drop_rows(struct repli_keeper *k, unsigned slot, bool keeps_pending);
+void repli_leader_drop_rows(struct repli_leader *k, unsigned slot, bool keeps_pending);
 /* Adds the registers to a reply, and unless `after` is 0 the commits from there to `tip`. */
-void repli_keeper_put_rows(const struct repli_keeper *k, const struct dbi_tip *tip, uint64_t after,
-                           struct base_buf *out);
+void repli_leader_put_rows(const struct repli_leader *k, const struct model_db_tip *tip,
+                           uint64_t after, struct base_buf *out);
 
 /* queue.c */
 
 /* Records what a new request says of its writer. */
-void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_request *r);
-/* Keeps only those writers waiting whose AWAIT the keeper holds. The others may have had their turn
+void repli_leader_note_writer(struct repli_leader *k, const struct repli_leader_request *r);
+/* Keeps only those writers waiting whose AWAIT the leader holds. The others may have had their turn
  * while it had no ballot. */
-void repli_keeper_confirm_waiters(struct repli_keeper *k);
+void repli_leader_confirm_waiters(struct repli_leader *k);
 /* Sets k->next to the state that `r` asks for, or that the queue needs if `r` is NULL. Returns
  * false if the request's state is invalid. */
-bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_request *r);
+bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_request *r);
 /* Replaces k->state by k->next, which has been written for `r`. That may be NULL. */
-void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_request *r);
-bool repli_keeper_is_holder(const struct repli_keeper *k, const struct dbi_ticket *ticket);
-size_t repli_keeper_count_waiters(const struct repli_keeper *k);
+void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_request *r);
+bool repli_leader_is_holder(const struct repli_leader *k, const struct model_db_ticket *ticket);
+size_t repli_leader_count_waiters(const struct repli_leader *k);
 /* Returns model_db_reply.position. */
-uint64_t repli_keeper_get_position(const struct repli_keeper *k, const struct dbi_ticket *ticket);
+uint64_t repli_leader_get_position(const struct repli_leader *k,
+                                   const struct model_db_ticket *ticket);
 /* Adds the row MODEL_DB_SLOT_NAMES to a reply. */
-void repli_keeper_put_names(const struct repli_keeper *k, struct base_buf *out);
+void repli_leader_put_names(const struct repli_leader *k, struct base_buf *out);
 
 /* leases.c */
 
 /* Returns the lease with this ID, or NULL. The pointer is valid until the next of these calls. */
-struct repli_lease *repli_keeper_find_lease(struct repli_keeper *k, uint64_t id);
+struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id);
 /* Grants or extends the lease that `r` asks for, if it may. Returns model_db_reply.lease_ns. */
-uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_request *r);
-void repli_keeper_end_lease(struct repli_keeper *k, uint64_t id);
-void repli_keeper_expire_leases(struct repli_keeper *k);
+uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_request *r);
+void repli_leader_end_lease(struct repli_leader *k, uint64_t id);
+void repli_leader_expire_leases(struct repli_leader *k);
 /* Recalls all leases, and grants no new ones for a while. Returns true if none is left. Otherwise,
  * if `blocks` is set, their clients are charged for the time until they end. */
-bool repli_keeper_recall(struct repli_keeper *k, bool blocks);
+bool repli_leader_recall(struct repli_leader *k, bool blocks);
 
 #endif

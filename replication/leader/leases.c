@@ -1,15 +1,15 @@
-/* The leases that a keeper grants to readers. Each is a part of the keeper's own lease. */
+/* The leases that a leader grants to readers. Each is a part of the leader's own lease. */
 #include "replication/leader/leader_private.h"
 #include "replication/replication.h"
 
 /* A transaction that lasts longer than this renews its turn, and readers get leases again. */
-#define QUIET_NS (50 * REPLI_KEEPER_MS)
+#define QUIET_NS (50 * REPLI_LEADER_MS)
 /* A delay of d costs a client d * d / DEBT_SCALE_NS, which is 20 s for a whole lease. The allowance
  * covers one such delay, so that the death of one process costs the rest of its role nothing. */
-#define DEBT_SCALE_NS (2 * REPLI_KEEPER_MS)
-#define DEBT_ALLOWED_NS (21000 * REPLI_KEEPER_MS)
+#define DEBT_SCALE_NS (2 * REPLI_LEADER_MS)
+#define DEBT_ALLOWED_NS (21000 * REPLI_LEADER_MS)
 
-struct repli_lease *repli_keeper_find_lease(struct repli_keeper *k, uint64_t id)
+struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id)
 {
     for (size_t i = 0; id && i < k->lease_count; i++)
         if (k->leases[i].id == id)
@@ -17,12 +17,12 @@ struct repli_lease *repli_keeper_find_lease(struct repli_keeper *k, uint64_t id)
     return NULL;
 }
 
-static struct repli_debt *get_debt(struct repli_keeper *k, uint64_t client)
+static struct repli_debt *get_debt(struct repli_leader *k, uint64_t client)
 {
     return &k->debts[client % BASE_COUNT(k->debts)];
 }
 
-uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_request *r)
+uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_request *r)
 {
     const uint64_t until_ns = k->standing->lease_until_ns, client = r->call->client;
     const bool is_for_holder = r->body.kind == MODEL_DB_SWAP;
@@ -36,9 +36,9 @@ uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_re
     if (r->body.kind == MODEL_DB_WATCH && r->body.after != k->state.tip.commit_id)
         return 0;
 
-    struct repli_lease *lease = repli_keeper_find_lease(k, r->body.lease);
+    struct repli_lease *lease = repli_leader_find_lease(k, r->body.lease);
     if (!lease) {
-        if (r->body.kind == MODEL_DB_WATCH || k->lease_count == REPLI_KEEPER_CLIENTS_MAX ||
+        if (r->body.kind == MODEL_DB_WATCH || k->lease_count == REPLI_LEADER_CLIENTS_MAX ||
             base_array_reserve((void **)&k->leases, &k->lease_capacity, k->lease_count + 1,
                                sizeof *k->leases) != BASE_OK)
             return 0;
@@ -54,7 +54,7 @@ uint64_t repli_keeper_grant(struct repli_keeper *k, const struct repli_keeper_re
 
 /* A lease that has ended stays until it expires, so that a late request cannot revive it. Leases
  * that delay the same write cost their client only the longest of these delays. */
-static void end_lease(struct repli_keeper *k, struct repli_lease *lease)
+static void end_lease(struct repli_leader *k, struct repli_lease *lease)
 {
     struct repli_debt *debt = get_debt(k, lease->client);
     if (k->blocked_ns && !lease->has_ended) {
@@ -69,14 +69,14 @@ static void end_lease(struct repli_keeper *k, struct repli_lease *lease)
     lease->is_recalled = lease->has_ended = true;
 }
 
-void repli_keeper_end_lease(struct repli_keeper *k, uint64_t id)
+void repli_leader_end_lease(struct repli_leader *k, uint64_t id)
 {
-    struct repli_lease *lease = repli_keeper_find_lease(k, id);
+    struct repli_lease *lease = repli_leader_find_lease(k, id);
     if (lease)
         end_lease(k, lease);
 }
 
-void repli_keeper_expire_leases(struct repli_keeper *k)
+void repli_leader_expire_leases(struct repli_leader *k)
 {
     bool is_blocked = false;
     for (size_t i = k->lease_count; i-- > 0;) {
@@ -93,7 +93,7 @@ void repli_keeper_expire_leases(struct repli_keeper *k)
         k->blocked_ns = 0;
 }
 
-bool repli_keeper_recall(struct repli_keeper *k, bool blocks)
+bool repli_leader_recall(struct repli_leader *k, bool blocks)
 {
     bool is_clear = true;
     k->quiet_until_ns = k->now_ns + QUIET_NS;
@@ -101,7 +101,7 @@ bool repli_keeper_recall(struct repli_keeper *k, bool blocks)
         lease->is_recalled = true;
         if (!lease->has_ended) {
             is_clear = false;
-            repli_keeper_wake_at(k, lease->until_ns);
+            repli_leader_wake_at(k, lease->until_ns);
         }
     }
 

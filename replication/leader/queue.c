@@ -1,7 +1,7 @@
-/* The writers that wait in a keeper's memory. This queue only schedules. The turn itself is a
- * ticket at the front of the state's queue, as for any other client, so it outlasts the keeper.
+/* The writers that wait in a leader's memory. This queue only schedules. The turn itself is a
+ * ticket at the front of the state's queue, as for any other client, so it outlasts the leader.
  *
- * The keeper adds its first waiter to each state that has none of its writers. The commit of one
+ * The leader adds its first waiter to each state that has none of its writers. The commit of one
  * writer thus gives the turn to the next, and writers of plain CQL alternate with them. A renewal
  * names the successor of a long transaction in advance, so that readers of the table can show
  * it. */
@@ -9,9 +9,9 @@
 
 /* For how long a writer is remembered after its request has become due. This covers the time
  * between two renewals of a turn. */
-#define ABSENCE_NS (400 * REPLI_KEEPER_MS)
+#define ABSENCE_NS (400 * REPLI_LEADER_MS)
 
-static struct repli_writer *find_writer(const struct repli_keeper *k, uint64_t connection)
+static struct repli_writer *find_writer(const struct repli_leader *k, uint64_t connection)
 {
     for (size_t i = 0; i < k->writer_count; i++)
         if (k->writers[i].ticket.connection == connection)
@@ -19,7 +19,7 @@ static struct repli_writer *find_writer(const struct repli_keeper *k, uint64_t c
     return NULL;
 }
 
-static bool has_ticket(const struct dbi_queue *queue, const struct dbi_ticket *ticket)
+static bool has_ticket(const struct model_db_queue *queue, const struct model_db_ticket *ticket)
 {
     for (size_t i = 0; i < queue->count; i++)
         if (model_db_is_same_ticket(&queue->tickets[i], ticket))
@@ -27,14 +27,14 @@ static bool has_ticket(const struct dbi_queue *queue, const struct dbi_ticket *t
     return false;
 }
 
-bool repli_keeper_is_holder(const struct repli_keeper *k, const struct dbi_ticket *ticket)
+bool repli_leader_is_holder(const struct repli_leader *k, const struct model_db_ticket *ticket)
 {
     return k->state.queue.count && model_db_is_same_ticket(k->state.queue.tickets, ticket);
 }
 
-void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_request *r)
+void repli_leader_note_writer(struct repli_leader *k, const struct repli_leader_request *r)
 {
-    const struct dbi_ticket *ticket = &r->body.ticket;
+    const struct model_db_ticket *ticket = &r->body.ticket;
     struct repli_writer *old = find_writer(k, ticket->connection);
     if (r->body.kind < MODEL_DB_AWAIT || !ticket->connection ||
         (old && old->ticket.serial > ticket->serial))
@@ -46,12 +46,12 @@ void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_
         writer = *old;
     writer.waits |= r->body.kind == MODEL_DB_AWAIT;
     writer.expires_ns = r->due_ns + ABSENCE_NS;
-    if (repli_keeper_is_holder(k, ticket))
+    if (repli_leader_is_holder(k, ticket))
         k->idle_until_ns = 0;
 
     if (old)
         memmove(old, old + 1, (size_t)(k->writers + --k->writer_count - old) * sizeof *old);
-    if (k->writer_count == REPLI_KEEPER_CLIENTS_MAX ||
+    if (k->writer_count == REPLI_LEADER_CLIENTS_MAX ||
         base_array_reserve((void **)&k->writers, &k->writer_capacity, k->writer_count + 1,
                            sizeof writer) != BASE_OK)
         return;
@@ -62,24 +62,24 @@ void repli_keeper_note_writer(struct repli_keeper *k, const struct repli_keeper_
     k->writers[at] = writer;
 }
 
-static bool has_request(const struct repli_keeper *k, const struct dbi_ticket *ticket)
+static bool has_request(const struct repli_leader *k, const struct model_db_ticket *ticket)
 {
-    const struct repli_keeper_request *r = TAILQ_FIRST(&k->requests);
+    const struct repli_leader_request *r = TAILQ_FIRST(&k->requests);
     while (r &&
            !(r->body.kind == MODEL_DB_AWAIT && model_db_is_same_ticket(&r->body.ticket, ticket)))
         r = TAILQ_NEXT(r, link);
     return r != NULL;
 }
 
-void repli_keeper_confirm_waiters(struct repli_keeper *k)
+void repli_leader_confirm_waiters(struct repli_leader *k)
 {
     for (struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++)
         w->waits = w->waits && has_request(k, &w->ticket);
 }
 
 /* Forgets absent writers, and returns the first that is yet to enter the queue, or NULL. */
-static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
-                                                    const struct dbi_queue *queue)
+static const struct repli_writer *find_first_waiter(struct repli_leader *k,
+                                                    const struct model_db_queue *queue)
 {
     const struct repli_writer *first = NULL;
     size_t kept = 0;
@@ -87,7 +87,7 @@ static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
         struct repli_writer *writer = &k->writers[kept];
         *writer = k->writers[i];
         const bool is_successor = has_ticket(&k->state.queue, &writer->ticket) &&
-                                  !repli_keeper_is_holder(k, &writer->ticket);
+                                  !repli_leader_is_holder(k, &writer->ticket);
         if (writer->expires_ns <= k->now_ns && !is_successor)
             continue;
 
@@ -100,8 +100,9 @@ static const struct repli_writer *find_first_waiter(struct repli_keeper *k,
     return first;
 }
 
-/* Returns true if a writer that uses this keeper is in the queue, at position `from` or later. */
-static bool has_own_writer(const struct repli_keeper *k, const struct dbi_queue *queue, size_t from)
+/* Returns true if a writer that uses this leader is in the queue, at position `from` or later. */
+static bool has_own_writer(const struct repli_leader *k, const struct model_db_queue *queue,
+                           size_t from)
 {
     for (size_t i = from; i < queue->count; i++)
         if (find_writer(k, queue->tickets[i].connection))
@@ -110,22 +111,22 @@ static bool has_own_writer(const struct repli_keeper *k, const struct dbi_queue 
 }
 
 /* Returns true if a SWAP asks to keep its ticket for the next transaction. */
-static bool asks_to_stay(const struct repli_keeper_request *r)
+static bool asks_to_stay(const struct repli_leader_request *r)
 {
     return r && r->body.kind == MODEL_DB_SWAP && r->body.wait_ns;
 }
 
-bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_request *r)
+bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_request *r)
 {
-    struct dbi_state *next = &k->next;
-    struct dbi_queue *queue = &next->queue;
-    struct dbi_ticket leaver = r ? r->body.ticket : (struct dbi_ticket){0};
+    struct model_db_state *next = &k->next;
+    struct model_db_queue *queue = &next->queue;
+    struct model_db_ticket leaver = r ? r->body.ticket : (struct model_db_ticket){0};
     const bool is_swap = r && r->body.kind == MODEL_DB_SWAP;
     const bool has_waiters = find_first_waiter(k, &k->state.queue) != NULL;
 
     /* A holder that has not come back may have exited. */
     if (!r && has_waiters && k->idle_until_ns > k->now_ns) {
-        repli_keeper_wake_at(k, k->idle_until_ns);
+        repli_leader_wake_at(k, k->idle_until_ns);
         *next = k->state;
         return true;
     }
@@ -136,7 +137,7 @@ bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_reques
 
     if (!is_swap)
         model_db_draft_state(&k->state, &k->arrivals, leaver, next);
-    else if (model_db_register_decode(DB_SLOT_STATE, r->body.data, next) != BASE_OK ||
+    else if (model_db_register_decode(MODEL_DB_SLOT_STATE, r->body.data, next) != BASE_OK ||
              next->admitted != k->arrivals.version)
         return false;
 
@@ -146,7 +147,7 @@ bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_reques
 
     /* The last place is left to an arrival that does not know of this writer. */
     const struct repli_writer *first = find_first_waiter(k, queue);
-    const bool adds = first && next->database_id && queue->count + 1 < DBI_QUEUE_MAX &&
+    const bool adds = first && next->database_id && queue->count + 1 < MODEL_DB_QUEUE_MAX &&
                       !has_own_writer(k, queue, is_swap && next->renewed_ms);
     if (adds)
         queue->tickets[queue->count++] = first->ticket;
@@ -159,16 +160,16 @@ bool repli_keeper_draft(struct repli_keeper *k, const struct repli_keeper_reques
     return true;
 }
 
-void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_request *r)
+void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_request *r)
 {
-    const struct dbi_state *next = &k->next;
+    const struct model_db_state *next = &k->next;
     const bool is_new_turn =
-        next->queue.count && (!repli_keeper_is_holder(k, next->queue.tickets) ||
+        next->queue.count && (!repli_leader_is_holder(k, next->queue.tickets) ||
                               next->tip.sequence != k->state.tip.sequence);
     const bool is_checkpoint = next->tip.base.sequence != k->state.tip.base.sequence;
 
     /* Waiters prepare for a checkpoint, and call their busy handlers during a long transaction. */
-    struct repli_keeper_request *waiting;
+    struct repli_leader_request *waiting;
     if (is_checkpoint || (next->renewed_ms && !k->state.renewed_ms))
         TAILQ_FOREACH (waiting, &k->requests, link)
             if (waiting->body.kind == MODEL_DB_AWAIT)
@@ -177,36 +178,37 @@ void repli_keeper_adopt_state(struct repli_keeper *k, const struct repli_keeper_
     struct repli_writer *holder =
         k->state.queue.count ? find_writer(k, k->state.queue.tickets[0].connection) : NULL;
     const bool has_used_turn = k->state.renewed_ms || (r && r->body.kind == MODEL_DB_SWAP &&
-                                                       repli_keeper_is_holder(k, &r->body.ticket));
-    if (holder && has_used_turn && repli_keeper_is_holder(k, &holder->ticket) &&
+                                                       repli_leader_is_holder(k, &r->body.ticket));
+    if (holder && has_used_turn && repli_leader_is_holder(k, &holder->ticket) &&
         !has_ticket(&next->queue, &holder->ticket)) {
         holder->ticket.serial++; /* so that a late AWAIT does not queue the ticket again */
         holder->waits = false;
     }
 
     /* A waiter that is not there to hear of its turn may have given up and exited. */
-    const struct dbi_ticket *first = next->queue.tickets;
-    const bool is_absent = next->queue.count && !repli_keeper_is_holder(k, first) &&
+    const struct model_db_ticket *first = next->queue.tickets;
+    const bool is_absent = next->queue.count && !repli_leader_is_holder(k, first) &&
                            find_writer(k, first->connection) && !has_request(k, first) &&
                            k->announced_round != k->standing->round_count &&
                            !(r && model_db_is_same_ticket(&r->body.ticket, first));
 
     k->state = *next;
-    k->idle_until_ns = asks_to_stay(r) && repli_keeper_is_holder(k, &r->body.ticket)
+    k->idle_until_ns = asks_to_stay(r) && repli_leader_is_holder(k, &r->body.ticket)
                            ? k->now_ns + r->body.wait_ns
                        : is_absent ? k->now_ns + ABSENCE_NS
                                    : 0;
     if (is_checkpoint)
-        repli_keeper_drop_rows(k, DB_SLOT_LOG, true);
+        repli_leader_drop_rows(k, MODEL_DB_SLOT_LOG, true);
 
     /* The readers give up their leases while the new holder runs its transaction. */
     if (is_new_turn)
-        (void)repli_keeper_recall(k, false);
+        (void)repli_leader_recall(k, false);
     else if (!next->queue.count)
         k->quiet_until_ns = 0;
 }
 
-uint64_t repli_keeper_get_position(const struct repli_keeper *k, const struct dbi_ticket *ticket)
+uint64_t repli_leader_get_position(const struct repli_leader *k,
+                                   const struct model_db_ticket *ticket)
 {
     uint64_t position = k->state.queue.count ? k->state.queue.count : 1;
     for (const struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++) {
@@ -217,7 +219,7 @@ uint64_t repli_keeper_get_position(const struct repli_keeper *k, const struct db
     return 0;
 }
 
-size_t repli_keeper_count_waiters(const struct repli_keeper *k)
+size_t repli_leader_count_waiters(const struct repli_leader *k)
 {
     size_t count = 0;
     for (size_t i = 0; i < k->writer_count; i++)
@@ -225,11 +227,11 @@ size_t repli_keeper_count_waiters(const struct repli_keeper *k)
     return count;
 }
 
-void repli_keeper_put_names(const struct repli_keeper *k, struct base_buf *out)
+void repli_leader_put_names(const struct repli_leader *k, struct base_buf *out)
 {
     base_buf_add_varint(out, MODEL_DB_SLOT_NAMES);
-    base_buf_add_varint(out, repli_keeper_count_waiters(k) * DB_NAME_SIZE);
+    base_buf_add_varint(out, repli_leader_count_waiters(k) * MODEL_DB_NAME_SIZE);
     for (size_t i = 0; i < k->writer_count; i++)
         if (k->writers[i].waits)
-            base_buf_add(out, k->writers[i].ticket.client, DB_NAME_SIZE);
+            base_buf_add(out, k->writers[i].ticket.client, MODEL_DB_NAME_SIZE);
 }

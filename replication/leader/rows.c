@@ -1,29 +1,29 @@
-/* The keeper's copy of the head: the registers, and the commits that it has written. Each write
+/* The leader's copy of the head: the registers, and the commits that it has written. Each write
  * repeats the rows that are not yet durable in the table (repli_standing_propose()). */
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/row.h"
 #include "replication/leader/leader_private.h"
 
-/* Beyond this, the keepers of a node drop the commits that readers can fetch from the table. */
+/* Beyond this, the leaders of a node drop the commits that readers can fetch from the table. */
 #define CACHED_BYTES_MAX ((size_t)32 << 20)
 /* Beyond this, it is cheaper to acquire a new ballot than to repeat the rows. */
 #define REPEATED_BYTES_MAX ((size_t)1 << 20)
 
-static int set_row(struct repli_keeper *k, size_t slot, struct base_slice data, uint64_t ballot)
+static int set_row(struct repli_leader *k, size_t slot, struct base_slice data, uint64_t ballot)
 {
-    struct repli_keeper_row *row = &k->rows[slot];
-    k->repl->keepers->row_bytes -= row->data.len;
+    struct repli_leader_row *row = &k->rows[slot];
+    k->repl->leaders->row_bytes -= row->data.len;
     base_buf_fini(&row->data);
 
-    *row = (struct repli_keeper_row){.ballot = ballot, .ts_us = k->standing->newest_us};
+    *row = (struct repli_leader_row){.ballot = ballot, .ts_us = k->standing->newest_us};
     base_buf_init(&row->data, SIZE_MAX / 2);
     const int rc = base_buf_put_slice(&row->data, data);
-    k->repl->keepers->row_bytes += row->data.len;
+    k->repl->leaders->row_bytes += row->data.len;
     return rc;
 }
 
-void repli_keeper_drop_rows(struct repli_keeper *k, unsigned slot, bool keeps_pending)
+void repli_leader_drop_rows(struct repli_leader *k, unsigned slot, bool keeps_pending)
 {
     const uint64_t durable = keeps_pending ? repli_standing_get_durable(k->standing) : UINT64_MAX;
     for (; slot < BASE_COUNT(k->rows); slot++)
@@ -33,15 +33,15 @@ void repli_keeper_drop_rows(struct repli_keeper *k, unsigned slot, bool keeps_pe
 
 /* Reading. */
 
-void repli_keeper_acquire(struct repli_keeper *k)
+void repli_leader_acquire(struct repli_leader *k)
 {
     static const struct {
         enum model_condition_kind kind;
-        enum db_slot slot;
-    } never[] = {{MODEL_CONDITION_EXISTS, DB_SLOT_STATE},
-                 {MODEL_CONDITION_NOT_EXISTS, DB_SLOT_STATE},
-                 {MODEL_CONDITION_FETCH, DB_SLOT_ARRIVALS},
-                 {MODEL_CONDITION_FETCH, DB_SLOT_HISTORY}};
+        enum model_db_slot slot;
+    } never[] = {{MODEL_CONDITION_EXISTS, MODEL_DB_SLOT_STATE},
+                 {MODEL_CONDITION_NOT_EXISTS, MODEL_DB_SLOT_STATE},
+                 {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_ARRIVALS},
+                 {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_HISTORY}};
     uint8_t bytes[BASE_COUNT(never) * 2 * sizeof(struct model_db_key)];
     struct base_buf conditions = base_buf_fixed(bytes, sizeof bytes);
     struct model_db_key key;
@@ -55,11 +55,11 @@ void repli_keeper_acquire(struct repli_keeper *k)
     const int rc = base_buf_end(&conditions);
     BASE_ASSERT(rc == BASE_OK);
 
-    repli_keeper_drop_rows(k, 0, false);
+    repli_leader_drop_rows(k, 0, false);
     repli_standing_acquire(k->repl, k->standing, base_buf_view(&conditions));
 }
 
-static bool decode_register(const struct repli_keeper *k, enum db_slot slot, void *value,
+static bool decode_register(const struct repli_leader *k, enum model_db_slot slot, void *value,
                             size_t size)
 {
     memset(value, 0, size);
@@ -67,7 +67,7 @@ static bool decode_register(const struct repli_keeper *k, enum db_slot slot, voi
            model_db_register_decode(slot, base_buf_view(&k->rows[slot].data), value) == BASE_OK;
 }
 
-bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows)
+bool repli_leader_load(struct repli_leader *k, struct base_slice rows)
 {
     struct base_reader in = base_reader(rows);
     struct base_slice ckey, row, data;
@@ -76,24 +76,25 @@ bool repli_keeper_load(struct repli_keeper *k, struct base_slice rows)
         return false;
 
     while (base_get_bytes(&in, &ckey) && base_get_bytes(&in, &row))
-        if (!model_db_decode_row(k->table, ckey, row, &slot, &data) || slot >= DB_SLOT_LOG ||
-            !data.len || data.len > DBI_REGISTER_BYTES_MAX || set_row(k, slot, data, 0) != BASE_OK)
+        if (!model_db_decode_row(k->table, ckey, row, &slot, &data) || slot >= MODEL_DB_SLOT_LOG ||
+            !data.len || data.len > MODEL_DB_REGISTER_BYTES_MAX ||
+            set_row(k, slot, data, 0) != BASE_OK)
             return false;
 
     k->idle_until_ns = 0;
-    repli_keeper_confirm_waiters(k);
+    repli_leader_confirm_waiters(k);
     return k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
-           decode_register(k, DB_SLOT_STATE, &k->state, sizeof k->state) &&
-           decode_register(k, DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
+           decode_register(k, MODEL_DB_SLOT_STATE, &k->state, sizeof k->state) &&
+           decode_register(k, MODEL_DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
            model_db_queues_agree(&k->state, &k->arrivals);
 }
 
-void repli_keeper_put_rows(const struct repli_keeper *k, const struct dbi_tip *tip, uint64_t after,
-                           struct base_buf *out)
+void repli_leader_put_rows(const struct repli_leader *k, const struct model_db_tip *tip,
+                           uint64_t after, struct base_buf *out)
 {
-    for (unsigned slot = 0; slot < DB_SLOT_LOG + dbi_count_logged(tip); slot++) {
-        const bool is_wanted =
-            slot < DB_SLOT_LOG || (after && tip->base.sequence + (slot - DB_SLOT_LOG) >= after);
+    for (unsigned slot = 0; slot < MODEL_DB_SLOT_LOG + model_db_count_logged(tip); slot++) {
+        const bool is_wanted = slot < MODEL_DB_SLOT_LOG ||
+                               (after && tip->base.sequence + (slot - MODEL_DB_SLOT_LOG) >= after);
         if (is_wanted && k->rows[slot].data.len) {
             base_buf_add_varint(out, slot);
             base_buf_add_bytes(out, base_buf_view(&k->rows[slot].data));
@@ -104,7 +105,7 @@ void repli_keeper_put_rows(const struct repli_keeper *k, const struct dbi_tip *t
 /* Writing. */
 
 /* Appends a mutation of all rows that are not durable. */
-static int put_pending_rows(const struct repli_keeper *k, struct base_arena *arena,
+static int put_pending_rows(const struct repli_leader *k, struct base_arena *arena,
                             struct base_buf *out)
 {
     const uint64_t durable = repli_standing_get_durable(k->standing);
@@ -118,7 +119,7 @@ static int put_pending_rows(const struct repli_keeper *k, struct base_arena *are
         return BASE_E_NOMEM;
 
     for (size_t slot = 0, i = 0; i < count; slot++) {
-        const struct repli_keeper_row *row = &k->rows[slot];
+        const struct repli_leader_row *row = &k->rows[slot];
         struct model_row_builder builder;
         struct base_buf bytes;
         if (row->ballot <= durable)
@@ -126,7 +127,7 @@ static int put_pending_rows(const struct repli_keeper *k, struct base_arena *are
 
         base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
         BASE_TRY(model_row_begin(&builder, &bytes, row->ts_us));
-        BASE_TRY(model_row_put_value(&builder, k->table->columns[DB_COLUMN_DATA].id,
+        BASE_TRY(model_row_put_value(&builder, k->table->columns[MODEL_DB_COLUMN_DATA].id,
                                      base_buf_view(&row->data)));
         model_row_end(&builder);
         parts[i].ckey = model_db_encode_key(k->table, slot, MODEL_KEY_AT, keys++);
@@ -137,14 +138,14 @@ static int put_pending_rows(const struct repli_keeper *k, struct base_arena *are
                               (struct base_slice){0}, NULL, 0, parts, count);
 }
 
-void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_slice data,
+void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct base_slice data,
                         struct base_slice commit)
 {
     struct repli_standing *standing = k->standing;
     const int64_t now_us = repli_now_us(k->repl);
     standing->newest_us = now_us > standing->newest_us ? now_us : standing->newest_us + 1;
-    if (k->repl->keepers->row_bytes > CACHED_BYTES_MAX)
-        repli_keeper_drop_rows(k, DB_SLOT_LOG, true);
+    if (k->repl->leaders->row_bytes > CACHED_BYTES_MAX)
+        repli_leader_drop_rows(k, MODEL_DB_SLOT_LOG, true);
 
     struct base_arena arena;
     struct base_buf mutation;
@@ -154,11 +155,12 @@ void repli_keeper_write(struct repli_keeper *k, enum db_slot slot, struct base_s
     if (rc == BASE_OK && k->next.admitted > k->arrivals.version) {
         k->arrivals.version = k->next.admitted;
         k->arrivals.queue.count = 0;
-        data = model_db_register_encode(DB_SLOT_ARRIVALS, &k->arrivals, k->encoded);
-        rc = set_row(k, DB_SLOT_ARRIVALS, data, standing->ballot);
+        data = model_db_register_encode(MODEL_DB_SLOT_ARRIVALS, &k->arrivals, k->encoded);
+        rc = set_row(k, MODEL_DB_SLOT_ARRIVALS, data, standing->ballot);
     }
     if (rc == BASE_OK && commit.len)
-        rc = set_row(k, DB_SLOT_LOG + dbi_count_logged(&k->state.tip), commit, standing->ballot);
+        rc = set_row(k, MODEL_DB_SLOT_LOG + model_db_count_logged(&k->state.tip), commit,
+                     standing->ballot);
     if (rc == BASE_OK)
         rc = put_pending_rows(k, &arena, &mutation);
 

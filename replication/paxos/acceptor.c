@@ -509,7 +509,7 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
     return i->lease_until_ns > repli_now(repl) && i->lease_rank == REPLI_RANK_RESOLVER;
 }
 
-/* Returns whether this PREPARE must wait for a claim, a keeper or an undecided value. A deep
+/* Returns whether this PREPARE must wait for a claim, a leader or an undecided value. A deep
  * PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a recent
  * part of another coordinator's transaction, which is probably still running and would be aborted.
  * A coordinator that resolves its own transaction never waits: it knows whether the transaction has
@@ -712,10 +712,10 @@ static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, 
 {
     struct repli_instance *i = request->instance;
     i->promised = i->kept_ballot = ballot;
-    i->keeper = request->in ? request->in->message.sender : repl->config.host_id;
+    i->leader = request->in ? request->in->message.sender : repl->config.host_id;
     i->lease_until_ns = 0;
     if (request->in)
-        repli_standing_interrupt(repl, i, REPLI_BY_KEEPER);
+        repli_standing_interrupt(repl, i, REPLI_BY_LEADER);
 
     request->promise.is_leased = !i->waiting_prepares && request->epoch == repl_epoch(repl);
     if (request->promise.is_leased) {
@@ -1091,7 +1091,7 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         if (i && i->standing && !is_accepted)
             repli_standing_note_write(repl, i, &m);
 
-        /* A keeper's next value can always arrive before the previous one is written. The reads
+        /* A leader's next value can always arrive before the previous one is written. The reads
          * that began before its arrival need only the previous one. */
         if (i && !is_accepted && i->replaced_checksum &&
             i->replaced_checksum == base_checksum(start, (size_t)(in.next - start))) {

@@ -6,7 +6,7 @@
  *   round.c                 sending PREPARE and ACCEPT, and counting the votes
  *   contention_queue.c      the queue of local proposers that compete for a partition
  *   proposer.c              lightweight transactions (LWT)
- *   standing.c              a standing ballot, for the keeper of a replicated database
+ *   standing.c              a standing ballot, for the leader of a replicated database
  *   transaction.c           multi-partition transactions: their rounds and their commit
  *   execution.c             a client's transaction: its reads, its writes and its pause
  *   resolution.c            completing or aborting an interrupted transaction
@@ -164,7 +164,7 @@ struct repli_instance {
     /* For the head of a replicated database: the member that has last used a standing ballot, that
      * ballot and its epoch, and the monotonic time at which its lease ends. */
     bool is_head;
-    struct base_uuid keeper;
+    struct base_uuid leader;
     uint64_t kept_ballot, kept_epoch, kept_until_ns;
     uint64_t chained;                /* the ballot of the latest CHAIN that has been synced */
     struct repli_standing *standing; /* this node's own, or NULL */
@@ -213,7 +213,7 @@ struct repli_paxos {
      * changed. The records of done rounds are not handed to a new replica until these writes have
      * completed (handover.c). */
     size_t older_prune_writes;
-    /* Until this monotonic time, a keeper may rely on a lease of which this acceptor does not know,
+    /* Until this monotonic time, a leader may rely on a lease of which this acceptor does not know,
      * because it has restarted, the replicas have changed, or a head has been replaced. */
     uint64_t unknown_leases_until_ns;
     uint64_t forgotten_leases_until_ns; /* the same after a restart alone, or 0 without any head */
@@ -629,7 +629,7 @@ void repli_proposals_close(struct repl *repl);
 
 /* Standing ballots (standing.c). */
 
-enum repli_interruption { REPLI_BY_PREPARE, REPLI_BY_ACCEPT, REPLI_BY_WRITE, REPLI_BY_KEEPER };
+enum repli_interruption { REPLI_BY_PREPARE, REPLI_BY_ACCEPT, REPLI_BY_WRITE, REPLI_BY_LEADER };
 /* Reports that someone else is using the partition. Does nothing without `instance->standing`. */
 void repli_standing_interrupt(struct repl *repl, struct repli_instance *instance,
                               enum repli_interruption cause);

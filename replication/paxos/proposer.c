@@ -749,7 +749,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
             finish_accept(repl, p, level_met);
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree) ||
                (p->standing && repli_round_count_votes(r, REPLI_VOTE_REFUSED))) {
-        /* All clients of a database wait for a keeper, so it does not wait for a frozen voter. */
+        /* All clients of a database wait for a leader, so it does not wait for a frozen voter. */
         on_rejected(repl, p);
     }
 }

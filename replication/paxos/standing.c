@@ -182,7 +182,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
         if (r->has_full_replica)
             shared->full_until_ns = repli_uptime(repl) + FULL_NS;
-        fail_phase(s, BASE_E_UNKNOWN, "too few replicas have accepted the keeper's ballot");
+        fail_phase(s, BASE_E_UNKNOWN, "too few replicas have accepted the leader's ballot");
     } else {
         /* The remaining voter may be frozen, and a new ballot can succeed without it. */
         if (repli_round_count_votes(r, REPLI_VOTE_REFUSED) ||
@@ -266,7 +266,7 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
         s->shared.courtesy_until_ns = s->interruptions = 0;
     if (cause == REPLI_BY_PREPARE && !s->shared.is_broken)
         s->shared.courtesy_until_ns = now_ns + s->interruptions++ % 16 * COURTESY_STEP_NS;
-    if (cause != REPLI_BY_KEEPER)
+    if (cause != REPLI_BY_LEADER)
         s->shared.rivalry_until_ns = now_ns + RIVALRY_NS;
 
     s->shared.is_broken = true;
@@ -299,9 +299,9 @@ int repli_standing_find_other(const struct repl *repl, struct base_uuid table_id
                               struct base_slice pkey)
 {
     const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
-    if (!i || i->kept_until_ns <= repli_now(repl) || repli_is_self(repl, i->keeper))
+    if (!i || i->kept_until_ns <= repli_now(repl) || repli_is_self(repl, i->leader))
         return -1;
-    return ring_member_find(repl->ring, i->keeper);
+    return ring_member_find(repl->ring, i->leader);
 }
 
 /* Life cycle. */

@@ -16,9 +16,9 @@
 
 #include <stdio.h>
 
-#include "features/admin/admin.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
+#include "features/admin/admin.h"
 #include "net/api_client.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"

@@ -1,5 +1,5 @@
-/* Describes HTTP requests to the audit log (features/auth/audit/audit.h). Every request that is not public
- * is recorded, as a command with its arguments unless its route carries statements. */
+/* Describes HTTP requests to the audit log (features/auth/audit/audit.h). Every request that is not
+ * public is recorded, as a command with its arguments unless its route carries statements. */
 #include <stdio.h>
 
 #include "base/json.h"

@@ -7,10 +7,10 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
-#include "features/admin/admin.h"
-#include "features/auth/auth.h"
 #include "base/bytes.h"
 #include "base/err.h"
+#include "features/admin/admin.h"
+#include "features/auth/auth.h"
 #include "server/http/http.h"
 
 struct net_http_request;

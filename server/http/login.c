@@ -15,8 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "features/auth/auth.h"
 #include "base/json.h"
+#include "features/auth/auth.h"
 #include "node/cluster/service.h"
 #include "server/http/http_private.h"
 

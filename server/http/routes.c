@@ -6,9 +6,9 @@
  * or cell values. */
 #include <stdlib.h>
 
-#include "features/admin/admin.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
+#include "features/admin/admin.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/dashboard/dashboard.h"

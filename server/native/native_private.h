@@ -22,9 +22,9 @@
 
 #include <sys/queue.h>
 
-#include "features/auth/auth.h"
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
+#include "features/auth/auth.h"
 #include "net/byte_stream.h"
 #include "net/pending.h"
 #include "node/query/statements.h"
@@ -505,7 +505,8 @@ struct serveri_native {
     struct serveri_prepared_cache prepared;
     struct serveri_native_events events;
     struct node_native_stats stats;
-    int64_t receipt_issuer, receipt_sequence; /* of the latest receipt (features/push/receipt.h), or 0 */
+    int64_t receipt_issuer,
+        receipt_sequence; /* of the latest receipt (features/push/receipt.h), or 0 */
 };
 /* Frees the listener if it is closed and its last connection has been freed. */
 void serveri_native_free_if_done(struct serveri_native *native);

@@ -1,15 +1,16 @@
-/* The server's side of `ringlet push` (features/push/batch.h). A batch is executed like a long INSERT
- * (request.c), which supplies the offload thread, authorization, retries and the audit record.
+/* The server's side of `ringlet push` (features/push/batch.h). A batch is executed like a long
+ * INSERT (request.c), which supplies the offload thread, authorization, retries and the audit
+ * record.
  *
  * A batch may expand to the size of the largest message, and no further. Its header declares that
  * size, which is charged before anything is decompressed. Replicas receive plain mutations, so
  * they may run any release. */
 #include "base/json.h"
+#include "features/push/batch.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/parts.h"
-#include "features/push/batch.h"
 #include "server/native/native_private.h"
 
 /* The memory that a batch needs for each byte of its size: the body, the rows and the mutations. */

@@ -2,8 +2,8 @@
  * (request.c), which supplies admission, the offload thread, retries and cancellation. */
 #include "node/relay/relay.h"
 
-#include "features/auth/auth.h"
 #include "base/checksum.h"
+#include "features/auth/auth.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "server/native/native_private.h"

@@ -22,11 +22,11 @@
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "cql/wire/extensions.h"
+#include "features/push/batch.h"
 #include "node/backend/relay.h"
 #include "node/client.h"
 #include "node/query/statements.h"
 #include "node/relay/relay.h"
-#include "features/push/batch.h"
 
 enum { POOL_MAX = 256, KEEP_BYTES = 64 << 10, LARGE_BYTES = 1 << 20, TRIES_MAX = 5 };
 /* Estimated memory per byte of a long request, for text once it is parsed and prepared (based on a

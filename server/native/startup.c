@@ -8,9 +8,9 @@
  *  3. In v5, segment framing begins in both directions after the response to STARTUP.
  *  4. If passwords are required, a connection is ready only with a principal, and it is closed when
  *     that login ends. */
-#include "features/auth/auth.h"
 #include "base/log.h"
 #include "cql/wire/extensions.h"
+#include "features/auth/auth.h"
 #include "node/core/parts.h"
 #include "replication/replication.h"
 #include "server/native/native_private.h"

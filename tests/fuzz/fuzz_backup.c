@@ -3,8 +3,8 @@
  * seeds are real manifests whose checksum was replaced by that of checksum_off.c. */
 #include <stdlib.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/json.h"
+#include "features/backup/repository/backup_private.h"
 #include "model/schema/schema.h"
 #include "tests/fuzz/checksum_off.h"
 

@@ -86,12 +86,12 @@ static struct base_slice forge(struct base_slice original, size_t header_len, st
 
 static void forge_row(struct dbs_tables *tables, struct step step)
 {
-    const unsigned slot = step.target % (DB_SLOT_LOG + 3);
+    const unsigned slot = step.target % (MODEL_DB_SLOT_LOG + 3);
     const struct base_slice original = tables->head[slot];
     if (!original.len)
         return;
 
-    tables->head[slot] = copy(forge(original, slot < DB_SLOT_LOG ? WORD : 0, step));
+    tables->head[slot] = copy(forge(original, slot < MODEL_DB_SLOT_LOG ? WORD : 0, step));
     release(original);
 }
 
@@ -115,46 +115,47 @@ static void forge_object(struct dbs_store *store, struct step step)
 
 static bool keep_waiting(void *db)
 {
-    db_wait(db, 100 * CLUSTER_MS);
+    pages_wait(db, 100 * CLUSTER_MS);
     return true;
 }
 
 /* A forged file may be huge, so this reads only its first blocks and its last byte. */
-static int read_file(struct db_connection *db, struct step step)
+static int read_file(struct pages_connection *db, struct step step)
 {
-    static uint8_t bytes[8 * DB_BLOCK_SIZE];
-    BASE_TRY(db_begin(db, NULL));
-    if (step.edit % 2 && db_get_sequence(db) > 0) {
-        struct db_commit_info info;
-        BASE_TRY(db_describe_commit(db, 1 + step.position % db_get_sequence(db), &info, NULL));
-        BASE_TRY(db_begin_at(db, (struct db_point){.time_us = info.stamp.time_us}, NULL));
+    static uint8_t bytes[8 * PAGES_BLOCK_SIZE];
+    BASE_TRY(pages_begin(db, NULL));
+    if (step.edit % 2 && pages_get_sequence(db) > 0) {
+        struct pages_commit_info info;
+        BASE_TRY(
+            pages_describe_commit(db, 1 + step.position % pages_get_sequence(db), &info, NULL));
+        BASE_TRY(pages_begin_at(db, (struct pages_point){.time_us = info.stamp.time_us}, NULL));
     }
 
-    const uint64_t size = db_get_size(db);
-    require(size <= DB_SIZE_MAX);
-    BASE_TRY(db_read(db, 0, bytes, size < sizeof bytes ? size : sizeof bytes, NULL));
-    return size ? db_read(db, size - 1, bytes, 1, NULL) : BASE_OK;
+    const uint64_t size = pages_get_size(db);
+    require(size <= PAGES_SIZE_MAX);
+    BASE_TRY(pages_read(db, 0, bytes, size < sizeof bytes ? size : sizeof bytes, NULL));
+    return size ? pages_read(db, size - 1, bytes, 1, NULL) : BASE_OK;
 }
 
-static int change_file(struct db_connection *db, struct step step)
+static int change_file(struct pages_connection *db, struct step step)
 {
     const uint64_t offset = 100u * step.position;
     uint8_t bytes[UINT8_MAX];
     memset(bytes, step.value, sizeof bytes);
 
-    BASE_TRY(db_begin(db, NULL));
-    BASE_TRY(db_lock(db, keep_waiting, db, NULL));
+    BASE_TRY(pages_begin(db, NULL));
+    BASE_TRY(pages_lock(db, keep_waiting, db, NULL));
     if (step.action == TRUNCATE)
-        BASE_TRY(db_truncate(db, offset, NULL));
+        BASE_TRY(pages_truncate(db, offset, NULL));
     else
-        BASE_TRY(db_write(db, offset, bytes, step.value, NULL));
-    return db_commit(db, NULL);
+        BASE_TRY(pages_write(db, offset, bytes, step.value, NULL));
+    return pages_commit(db, NULL);
 }
 
 /* The process has no cache, so that it fetches what has been forged. */
 static struct dbs_connection *open_connection(struct dbs_process *process)
 {
-    const struct db_limits limits = {
+    const struct pages_limits limits = {
         .log_commits = 3, .memory_blocks = 3, .batch_objects = 4, .retry_ns = CLUSTER_S};
     return dbs_connect(process, "client", &limits);
 }
@@ -162,7 +163,7 @@ static struct dbs_connection *open_connection(struct dbs_process *process)
 static void run_step(struct dbs_store *store, struct dbs_connection **connection, struct step step)
 {
     struct dbs_process *process = (*connection)->process;
-    struct db_connection *db = (*connection)->db;
+    struct pages_connection *db = (*connection)->db;
     switch (step.action) {
     case READ:
         require(read_file(db, step) != BASE_E_CORRUPT || forgery_count > 0);
@@ -171,11 +172,11 @@ static void run_step(struct dbs_store *store, struct dbs_connection **connection
     case TRUNCATE:
         store->failure_permille = step.edit % 2 * 300u;
         if (change_file(db, step) != BASE_OK)
-            db_unlock(db);
+            pages_unlock(db);
         store->failure_permille = 0;
         break;
     case COLLECT:
-        if (db_set_retention(db, step.value, NULL) == BASE_OK)
+        if (pages_set_retention(db, step.value, NULL) == BASE_OK)
             dbs_sleep(store->w, 100 * CLUSTER_MS);
         break;
     case RECONNECT:

@@ -7,8 +7,8 @@
 #include "base/compress.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "model/row/multicell.h"
 #include "features/push/batch.h"
+#include "model/row/multicell.h"
 #include "tests/fuzz/fuzz_lib.h"
 
 enum { BATCH_SIZE_MAX = 1 << 20 };

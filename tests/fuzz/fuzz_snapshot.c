@@ -1,7 +1,7 @@
 /* Fuzz target: the schema file and the manifest of a snapshot, with checksums disabled. The input
  * serves as both. The seeds are real files with the checksum of checksum_off.c. */
-#include "features/backup/local/snapshot_files.h"
 #include "base/json.h"
+#include "features/backup/local/snapshot_files.h"
 #include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_lib.h"
 

@@ -22,7 +22,7 @@ static void print_row(void *ctx, unsigned slot, struct base_slice data)
     printf("%u=%.*s ", slot, BASE_SLICE_ARG(data));
 }
 
-static void print_object(void *ctx, const struct db_object *object)
+static void print_object(void *ctx, const struct pages_object *object)
 {
     (void)ctx;
     const bool is_intact = base_slice_equal(object->data, base_slice(block, object->data.len));
@@ -42,15 +42,16 @@ static unsigned take_number(void)
 }
 
 /* Runs COMMAND FIRST_CHUNK CHUNKS OBJECTS_PER_CHUNK [SIZE or REPLICA]. */
-static int call_with_objects(struct db_store *store, const char *command, struct base_err *err)
+static int call_with_objects(struct pages_store *store, const char *command, struct base_err *err)
 {
-    static struct db_ref refs[DB_BATCH_MAX];
-    static struct db_object objects[DB_BATCH_MAX];
+    static struct model_db_ref refs[PAGES_BATCH_MAX];
+    static struct pages_object objects[PAGES_BATCH_MAX];
     const unsigned first = take_number(), chunks = take_number(), width = take_number(),
                    last = take_number(), count = chunks * width;
     for (unsigned i = 0; i < count; i++) {
-        refs[i] = (struct db_ref){first + i / width, i % width * UINT64_C(0x9e3779b97f4a7c15)};
-        objects[i] = (struct db_object){refs[i], {block, last ? last : 4096}};
+        refs[i] =
+            (struct model_db_ref){first + i / width, i % width * UINT64_C(0x9e3779b97f4a7c15)};
+        objects[i] = (struct pages_object){refs[i], {block, last ? last : 4096}};
     }
 
     if (strcmp(command, "put") == 0)
@@ -59,23 +60,24 @@ static int call_with_objects(struct db_store *store, const char *command, struct
         return store->ops->delete_objects(store, refs, count, err);
     if (strcmp(command, "sweep") == 0)
         return store->ops->delete_chunks(store, first, chunks, err);
-    return store->ops->fetch(store,
-                             &(struct db_fetch){refs, count, last, print_object, NULL, false}, err);
+    return store->ops->fetch(
+        store, &(struct pages_fetch){refs, count, last, print_object, NULL, false}, err);
 }
 
-static int call(struct db_store *store, const char *command, struct base_err *err)
+static int call(struct pages_store *store, const char *command, struct base_err *err)
 {
     if (strcmp(command, "prepare") == 0)
         return store->ops->prepare_write(store, err);
 
     if (strcmp(command, "head") == 0) {
         const unsigned registers = take_number(), slot = take_number(), count = take_number();
-        const struct db_head_read read = {registers, slot, count, take_number(), print_row, NULL};
+        const struct pages_head_read read = {registers,     slot,      count,
+                                             take_number(), print_row, NULL};
         return store->ops->read_head(store, &read, err);
     }
 
     if (strcmp(command, "swap") == 0) {
-        struct db_swap swap = {.slot = take_number()};
+        struct pages_swap swap = {.slot = take_number()};
         swap.expected = base_slice_str(take_word());
         swap.data = base_slice_str(take_word());
         swap.log_slot = take_number();
@@ -102,16 +104,16 @@ int main(int argc, char **argv)
 {
     struct base_err err = {0};
     struct node_location location;
-    struct db_store_config config = {.skips_durability_check = argc > 2};
+    struct pages_store_config config = {.skips_durability_check = argc > 2};
     const struct node_config node_config = {
         .dir = location.url,
         .location = &location,
         .features = &server_features,
         .credentials = {.secret_file = getenv("SECRET_FILE"), .uses_environment = true}};
-    struct db_store *store;
+    struct pages_store *store;
     if (node_location_parse_with_keyspace(base_slice_str(argv[1]), &location, config.keyspace,
                                           &err) ||
-        node_open(&node_config, &config.node, &err) || db_store_open(&config, &store, &err)) {
+        node_open(&node_config, &config.node, &err) || pages_store_open(&config, &store, &err)) {
         printf("error %s\n", err.text);
         return 1;
     }
@@ -130,7 +132,7 @@ int main(int argc, char **argv)
         fflush(stdout);
     }
 
-    db_store_close(store);
+    pages_store_close(store);
     node_release(config.node);
     return 0;
 }

@@ -41,7 +41,7 @@ def add_option(url, option):
     return f"{url}{'&' if '?' in url else '?'}{option}"
 
 
-def find_keepers(node, keyspace):
+def find_leaders(node, keyspace):
     """Returns the replicas of the database's head, in the order of the ring."""
     addresses = node.run("getendpoints", keyspace, "ringlet_db_head", "0").stdout.split()
     nodes = {each.relayed_host or each.host: each for each in node.cluster.nodes}

@@ -36,7 +36,7 @@ caught no_refetch 1 40
 caught old_copy 1 10 old_copy
 caught unsynced 1 100 power
 caught unsynced_pages 1 100 database
-for canary in unrecalled unkept lease_forgotten slow_clock client_sleep slow_keeper trusted_clock outbid; do
+for canary in unrecalled unkept lease_forgotten slow_clock client_sleep slow_leader trusted_clock outbid; do
     caught $canary 1 40 database
 done
 caught unrepeated 1 200 database

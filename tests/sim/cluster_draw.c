@@ -368,7 +368,7 @@ static void draw_power_scene(struct run *r, struct rng *rng, const struct settin
     r->load.logged = s->canary ? 0 : 10 + (unsigned)rng_below(rng, 20);
 }
 
-/* Configures frequent faults that are about as long as the lease of a keeper. */
+/* Configures frequent faults that are about as long as the lease of a leader. */
 static void draw_short_faults(struct run *r, struct rng *rng, enum cluster_canary canary)
 {
     struct cluster_options *o = &r->world;
@@ -381,16 +381,16 @@ static void draw_short_faults(struct run *r, struct rng *rng, enum cluster_canar
     r->faults = (struct cf_options){.every_max_ns = (1000 + rng_below(rng, 5000)) * CLUSTER_MS,
                                     .lasts_max_ns = (500 + rng_below(rng, 3000)) * CLUSTER_MS,
                                     .down_max = o->nodes,
-                                    .isolates_keepers = true,
+                                    .isolates_leaders = true,
                                     .quick_restarts = rng_one_in(rng, 2)};
 
     static const enum cf_kind kinds[] = {CF_kill, CF_stop, CF_pause, CF_isolate, CF_one_way};
     for (size_t i = 0; i < BASE_COUNT(kinds); i++)
         r->faults.allowed[kinds[i]] = rng_one_in(rng, 2);
 
-    if (canary == CLUSTER_CANARY_SLOW_KEEPER || canary == CLUSTER_CANARY_TRUSTED_CLOCK) {
+    if (canary == CLUSTER_CANARY_SLOW_LEADER || canary == CLUSTER_CANARY_TRUSTED_CLOCK) {
         r->faults = (struct cf_options){.allowed[CF_isolate] = true,
-                                        .isolates_keepers = true,
+                                        .isolates_leaders = true,
                                         .every_max_ns = 6 * CLUSTER_S,
                                         .lasts_max_ns = 8 * CLUSTER_S};
         o->config.gossip_interval_ns = CLUSTER_S;
@@ -427,7 +427,7 @@ static void draw_database_scene(struct run *r, struct rng *rng, const struct set
     static const enum plan plans[] = {POWER, POWER, SHORT, SHORT, USUAL, USUAL, CALM};
     enum plan plan = plans[rng_below(rng, BASE_COUNT(plans))];
     if (s->canary)
-        plan = cluster_is_keeper_canary(s->canary) ? SHORT : POWER;
+        plan = cluster_is_leader_canary(s->canary) ? SHORT : POWER;
 
     /* The clocks of clients have the same error, so two rates differ by up to 2.5 %. */
     r->world.rate_ppm = rng_one_in(rng, 3) ? 0 : 12000;

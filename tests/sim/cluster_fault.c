@@ -280,13 +280,13 @@ static bool harm_links(struct cf_faults *f, enum cf_kind kind)
     if (w->node_count < 2)
         return false;
 
-    const bool is_aimed = kind == CF_isolate && f->options.isolates_keepers;
-    const struct cluster_node *keeper = is_aimed ? cluster_find_keeper(w) : NULL;
-    if (is_aimed && (!keeper || cluster_is_posted(&f->links)))
+    const bool is_aimed = kind == CF_isolate && f->options.isolates_leaders;
+    const struct cluster_node *leader = is_aimed ? cluster_find_leader(w) : NULL;
+    if (is_aimed && (!leader || cluster_is_posted(&f->links)))
         return false;
 
     bool *side = cluster_must(calloc(w->node_count, sizeof *side));
-    size_t one = keeper ? keeper->index : rng_below(&w->rng, w->node_count);
+    size_t one = leader ? leader->index : rng_below(&w->rng, w->node_count);
     for (size_t i = 0; i < w->node_count; i++)
         side[i] = kind == CF_isolate ? i == one : rng_chance(&w->rng, 50);
     if (kind == CF_slow_link) {

@@ -1,21 +1,21 @@
-/* Finds keepers for the faults, and plants the canaries that no port can. Each of those erases
- * what a keeper or an acceptor must remember. */
+/* Finds leaders for the faults, and plants the canaries that no port can. Each of those erases
+ * what a leader or an acceptor must remember. */
 #include "replication/leader/leader_private.h"
 #include "replication/paxos/paxos_private.h"
 #include "tests/sim/cluster_world.h"
 
-struct cluster_node *cluster_find_keeper(struct cluster_world *w)
+struct cluster_node *cluster_find_leader(struct cluster_world *w)
 {
     for (struct cluster_node *node = w->nodes; node < w->nodes + w->options.nodes; node++) {
-        const struct repli_keeper *k =
-            cluster_node_is_up(node) ? LIST_FIRST(&node->repl->keepers->all) : NULL;
+        const struct repli_leader *k =
+            cluster_node_is_up(node) ? LIST_FIRST(&node->repl->leaders->all) : NULL;
         if (k && k->standing->phase > REPLI_STANDING_ACQUIRING)
             return node;
     }
     return NULL;
 }
 
-static void spoil_keeper(struct repli_keeper *k, enum cluster_canary canary)
+static void spoil_leader(struct repli_leader *k, enum cluster_canary canary)
 {
     for (size_t i = 0; canary == CLUSTER_CANARY_UNRECALLED && i < k->lease_count; i++)
         k->leases[i].has_ended = true;
@@ -26,16 +26,16 @@ static void spoil_keeper(struct repli_keeper *k, enum cluster_canary canary)
         k->standing->is_broken = false;
 }
 
-void cluster_spoil_keeper(struct cluster_node *node, const struct repl_inbound *in)
+void cluster_spoil_leader(struct cluster_node *node, const struct repl_inbound *in)
 {
     const enum cluster_canary canary = node->world->options.canary;
     struct repl *repl = node->repl;
-    if (!cluster_is_keeper_canary(canary) || node->coordinator_only)
+    if (!cluster_is_leader_canary(canary) || node->coordinator_only)
         return;
 
-    struct repli_keeper *k;
-    LIST_FOREACH (k, &repl->keepers->all, link)
-        spoil_keeper(k, canary);
+    struct repli_leader *k;
+    LIST_FOREACH (k, &repl->leaders->all, link)
+        spoil_leader(k, canary);
     if (canary == CLUSTER_CANARY_LEASE_FORGOTTEN)
         repl->paxos->unknown_leases_until_ns = 0;
 

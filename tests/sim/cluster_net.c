@@ -200,7 +200,7 @@ static void request_arrives(struct cluster_node *node, struct cluster_message *m
         m->next->prev = &m->next;
     node->inbounds = m;
     node->inbound_count++;
-    cluster_spoil_keeper(node, &m->in);
+    cluster_spoil_leader(node, &m->in);
     if (!is_spoilt(node, &m->in))
         repl_on_request(node->repl, &m->in);
 }

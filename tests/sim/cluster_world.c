@@ -31,7 +31,7 @@ const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
     "reserved_time",  "local_serial",  "counted_twice",   "view_update", "half_commit",
     "truncate",       "no_refetch",    "old_copy",        "unsynced",    "unsynced_pages",
     "unrecalled",     "unkept",        "lease_forgotten", "slow_clock",  "client_sleep",
-    "slow_keeper",    "trusted_clock", "unrepeated",      "outbid",      "old_epoch",
+    "slow_leader",    "trusted_clock", "unrepeated",      "outbid",      "old_epoch",
     "pending",        "read_early",
 };
 
@@ -176,7 +176,7 @@ bool cluster_step(struct cluster_world *w)
     if (node)
         cluster_node_sync_clock(node);
     if (node && cluster_node_is_up(node))
-        cluster_spoil_keeper(node, NULL);
+        cluster_spoil_leader(node, NULL);
     event->fire(w, event);
     return true;
 }

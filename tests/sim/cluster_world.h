@@ -8,7 +8,7 @@
  *
  * - cluster_world.c: the queue, machines, processes, clocks and pauses
  * - cluster_ports.c: the store and metadata ports
- * - cluster_keeper.c: access to the private state of keepers and acceptors
+ * - cluster_leader.c: access to the private state of leaders and acceptors
  * - cluster_net.c: message delay, loss and duplication, and links
  *
  * Errors in the simulator abort. Errors in the code under test call cluster_fail(). */
@@ -99,13 +99,13 @@ enum cluster_canary {
     CLUSTER_CANARY_OLD_COPY,       /* an old copy of a node is taken for current */
     CLUSTER_CANARY_UNSYNCED,       /* a store reports a sync without performing it */
     CLUSTER_CANARY_UNSYNCED_PAGES, /* the objects of the replicated database are not synced */
-    /* These concern the keeper of the replicated database (cluster_is_keeper_canary()). */
+    /* These concern the leader of the replicated database (cluster_is_leader_canary()). */
     CLUSTER_CANARY_UNRECALLED,      /* a commit does not wait for the leases of readers */
-    CLUSTER_CANARY_UNKEPT,          /* acceptors make promises during the lease of a keeper */
+    CLUSTER_CANARY_UNKEPT,          /* acceptors make promises during the lease of a leader */
     CLUSTER_CANARY_LEASE_FORGOTTEN, /* a restarted acceptor does not wait for unknown leases */
     CLUSTER_CANARY_SLOW_CLOCK,      /* the lease clocks of clients run at half speed */
     CLUSTER_CANARY_CLIENT_SLEEP,    /* the lease clock of a client stops during a suspension */
-    CLUSTER_CANARY_SLOW_KEEPER,     /* the uptime of nodes runs at an eighth of the speed */
+    CLUSTER_CANARY_SLOW_LEADER,     /* the uptime of nodes runs at an eighth of the speed */
     CLUSTER_CANARY_TRUSTED_CLOCK,   /* so does that, and clients without leases trust it */
     CLUSTER_CANARY_UNREPEATED,      /* a CHAIN omits the rows that are not yet durable */
     CLUSTER_CANARY_OUTBID,          /* a standing ballot stays in use after a higher promise */
@@ -116,7 +116,7 @@ enum cluster_canary {
     CLUSTER_CANARY_COUNT,
 };
 extern const char *const cluster_canary_names[CLUSTER_CANARY_COUNT];
-static inline bool cluster_is_keeper_canary(enum cluster_canary canary)
+static inline bool cluster_is_leader_canary(enum cluster_canary canary)
 {
     return canary >= CLUSTER_CANARY_UNRECALLED && canary <= CLUSTER_CANARY_OUTBID;
 }
@@ -352,11 +352,11 @@ void cluster_inbounds_free(struct cluster_node *node);
 /* Opens a source for `cmd` directly on the node's store, for the checkers. */
 BASE_MUST int cluster_store_read(struct cluster_node *node, const struct model_read *cmd,
                                  struct model_source **out, struct base_err *err);
-/* Returns a running node that has the standing ballot of a keeper, or NULL. */
-struct cluster_node *cluster_find_keeper(struct cluster_world *w);
-/* Applies a canary of the keeper before the running node handles an event, or `in` unless that is
+/* Returns a running node that has the standing ballot of a leader, or NULL. */
+struct cluster_node *cluster_find_leader(struct cluster_world *w);
+/* Applies a canary of the leader before the running node handles an event, or `in` unless that is
  * NULL. */
-void cluster_spoil_keeper(struct cluster_node *node, const struct repl_inbound *in);
+void cluster_spoil_leader(struct cluster_node *node, const struct repl_inbound *in);
 /* Returns a hash of the encoded schema and ring. */
 uint64_t cluster_state_digest(const struct model_schema *schema, const struct ring_state *ring);
 /* Returns the retention limits of the metadata log, with the configured number of entries. */

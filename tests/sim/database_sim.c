@@ -68,7 +68,7 @@ uint64_t __wrap_base_checksum_seeded(const void *data, size_t len, uint64_t seed
 
 uint64_t __wrap_base_checksum_seeded(const void *data, size_t len, uint64_t seed)
 {
-    if (settings.canary == DBS_CANARY_UNVERIFIED && len == DB_BLOCK_SIZE)
+    if (settings.canary == DBS_CANARY_UNVERIFIED && len == PAGES_BLOCK_SIZE)
         len -= 100;
     return __real_base_checksum_seeded(data, len, seed);
 }

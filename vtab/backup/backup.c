@@ -6,8 +6,8 @@
  * the backup starts again. */
 #include "vtab/backup/backup.h"
 
-#include "features/admin/admin.h"
 #include "base/json.h"
+#include "features/admin/admin.h"
 #include "node/client.h"
 #include "vtab/schema/ownership.h"
 #include "vtab/sqlite/value.h"

@@ -9,10 +9,10 @@
  * 2. A child of fork() keeps its links, except that it must not touch a temporary node that the
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
-#include "features/admin/admin.h"
-#include "features/backup/backup.h"
 #include "base/consistency.h"
 #include "base/scoped.h"
+#include "features/admin/admin.h"
+#include "features/backup/backup.h"
 #include "model/row/multicell.h"
 #include "node/session/estimates.h"
 #include "server/server.h"

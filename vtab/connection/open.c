@@ -63,7 +63,7 @@ int vtabi_refuse_url(const char *cause, struct base_slice url, struct base_err *
 
 /* Parses the name of a file. It sets neither config->node nor to->grant. */
 static int parse_uri(const struct vtabi_file_request *request, struct destination *to,
-                     struct db_store_config *config, struct base_err *err)
+                     struct pages_store_config *config, struct base_err *err)
 {
     const char *name = request->name;
     const char *key, *durability = sqlite3_uri_parameter(name, "durability");
@@ -120,7 +120,7 @@ static int authorize_link(const char *path, const char *keyspace, struct destina
     return BASE_OK;
 }
 
-static int resolve_main(const struct vtabi_file_request *request, struct db_store_config *out,
+static int resolve_main(const struct vtabi_file_request *request, struct pages_store_config *out,
                         struct base_err *err)
 {
     struct vtabi_host *host = vtabi_host_find(request->db);
@@ -176,7 +176,7 @@ static int check_same_rights(const struct vtabi_host *host, const struct node_lo
     return vtabi_check_admin(host, "another role's link or another database's URL", err);
 }
 
-int vtabi_resolve_attached(const struct vtabi_file_request *request, struct db_store_config *out,
+int vtabi_resolve_attached(const struct vtabi_file_request *request, struct pages_store_config *out,
                            struct base_err *err)
 {
     const struct vtabi_host *host = vtabi_host_find(request->db);

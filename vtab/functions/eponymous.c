@@ -10,11 +10,11 @@
 
 #include <stdio.h>
 
-#include "features/admin/admin.h"
 #include "base/json.h"
 #include "cql/cql.h"
-#include "model/schema/system_keyspaces.h"
+#include "features/admin/admin.h"
 #include "features/push/request.h"
+#include "model/schema/system_keyspaces.h"
 
 struct listing {
     struct vtabi_table_function function; /* must be first */

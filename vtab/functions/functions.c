@@ -20,10 +20,10 @@
 
 #include "config.h"
 
-#include "features/admin/admin.h"
 #include "base/consistency.h"
-#include "features/cdc/cdc.h"
 #include "cql/cql.h"
+#include "features/admin/admin.h"
+#include "features/cdc/cdc.h"
 #include "node/query/keyspace.h"
 #include "vtab/connection/open.h"
 #include "vtab/connection/txn.h"

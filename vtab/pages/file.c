@@ -4,8 +4,8 @@
 
 #include "features/pages/point.h"
 #include "node/client.h"
-#include "vtab/pages/pages_private.h"
 #include "vtab/pages/link.h"
+#include "vtab/pages/pages_private.h"
 #include "vtab/sqlite/header.h"
 #include "vtab/sqlite/peek.h"
 
@@ -22,9 +22,9 @@ static struct vtabi_file *get_file(sqlite3_file *handle)
     return ((struct vtabi_file_handle *)handle)->file;
 }
 
-static struct db_connection *get_connection(const struct vtabi_file *file)
+static struct pages_connection *get_connection(const struct vtabi_file *file)
 {
-    return db_client_get_connection(file->client);
+    return pages_client_get_connection(file->client);
 }
 
 /* Returns the file's name in SQL. It is NULL during ATTACH. */
@@ -147,16 +147,17 @@ int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve, struc
                             "%s: another VFS cannot wrap a replicated database; use vfs=ringlet",
                             file->path);
 
-    struct db_store_config config = {0};
+    struct pages_store_config config = {0};
     const struct vtabi_file_request request = {file, *file->db, file->name,
                                                file->name != file->path ? file->path : NULL};
     BASE_TRY(resolve(&request, &config, err));
 
     /* In shared-cache mode, another connection may have connected the file. */
-    const struct db_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
+    const struct pages_callbacks callbacks = {is_interrupted, vtabi_vfs_open_temporary, file};
     if (!file->client)
         file->config = config;
-    const int rc = file->client ? BASE_OK : db_client_open(&config, callbacks, &file->client, err);
+    const int rc =
+        file->client ? BASE_OK : pages_client_open(&config, callbacks, &file->client, err);
     node_release(config.node);
     return rc;
 }
@@ -196,7 +197,7 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
         return get_io_code(file->error.code);
 
     /* While it opens the file, SQLite reads the header without a lock to guess the page size. */
-    const uint64_t size = file->lock ? db_get_size(get_connection(file)) : 0;
+    const uint64_t size = file->lock ? pages_get_size(get_connection(file)) : 0;
     size_t len = (size_t)amount;
     if (offset + len > size) {
         memset(out, 0, len);
@@ -205,7 +206,7 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
         len = size - offset;
     }
 
-    const int rc = db_read(get_connection(file), offset, out, len, &err);
+    const int rc = pages_read(get_connection(file), offset, out, len, &err);
     if (rc != BASE_OK)
         return report_read(file, rc, &err);
     if (len >= PAGE_SIZE_MIN)
@@ -221,7 +222,7 @@ static int report_write(struct vtabi_file *file, int rc, struct base_err *err)
     if (file->has_failed)
         return get_io_code(rc);
 
-    file->has_failed = !db_is_locked(get_connection(file));
+    file->has_failed = !pages_is_locked(get_connection(file));
     if (!file->has_committed_rows)
         return vtabi_file_report(file, rc, err);
 
@@ -235,13 +236,13 @@ static int report_write(struct vtabi_file *file, int rc, struct base_err *err)
 }
 
 /* Lets a transaction that frees pages commit on full disks. `header` is about to be written. */
-static void watch_free_pages(struct db_connection *db, const uint8_t *header, int len)
+static void watch_free_pages(struct pages_connection *db, const uint8_t *header, int len)
 {
     uint8_t before[4];
-    if (len >= VTAB_HEADER_SIZE && db_get_size(db) >= VTAB_HEADER_SIZE &&
-        db_read(db, VTAB_HEADER_FREE_PAGES_AT, before, sizeof before, NULL) == BASE_OK &&
+    if (len >= VTAB_HEADER_SIZE && pages_get_size(db) >= VTAB_HEADER_SIZE &&
+        pages_read(db, VTAB_HEADER_FREE_PAGES_AT, before, sizeof before, NULL) == BASE_OK &&
         base_get_be32(header + VTAB_HEADER_FREE_PAGES_AT) > base_get_be32(before))
-        db_note_freed_space(db);
+        pages_note_freed_space(db);
 }
 
 static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite3_int64 offset)
@@ -251,7 +252,7 @@ static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite
     base_err_clear(&err);
     if (offset == 0)
         watch_free_pages(get_connection(file), data, amount);
-    const int rc = db_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
+    const int rc = pages_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
     return report_write(file, rc, &err);
 }
 
@@ -260,7 +261,7 @@ static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
     base_err_clear(&err);
-    return report_write(file, db_truncate(get_connection(file), (uint64_t)size, &err), &err);
+    return report_write(file, pages_truncate(get_connection(file), (uint64_t)size, &err), &err);
 }
 
 /* Without a lock, this is the size in the latest snapshot. VACUUM INTO relies on that. */
@@ -270,7 +271,7 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
     struct base_err err;
     base_err_clear(&err);
     const int rc = vtabi_file_ensure_connected(file, &err);
-    *size = rc == BASE_OK ? (sqlite3_int64)db_get_size(get_connection(file)) : 0;
+    *size = rc == BASE_OK ? (sqlite3_int64)pages_get_size(get_connection(file)) : 0;
     return vtabi_file_report(file, rc, &err);
 }
 
@@ -306,11 +307,11 @@ static int check_snapshot(sqlite3_file *handle, struct base_err *err)
 static int take_past_snapshot(struct vtabi_file *file, struct base_err *err)
 {
     if (!file->point.sequence)
-        BASE_TRY(db_parse_point(sqlite3_uri_parameter(file->name, "commit"),
-                                sqlite3_uri_parameter(file->name, "at"), &file->point, err));
+        BASE_TRY(pages_parse_point(sqlite3_uri_parameter(file->name, "commit"),
+                                   sqlite3_uri_parameter(file->name, "at"), &file->point, err));
 
-    BASE_TRY(db_begin_at(get_connection(file), file->point, err));
-    file->point = (struct db_point){.sequence = db_get_sequence(get_connection(file))};
+    BASE_TRY(pages_begin_at(get_connection(file), file->point, err));
+    file->point = (struct pages_point){.sequence = pages_get_sequence(get_connection(file))};
     return BASE_OK;
 }
 
@@ -334,7 +335,7 @@ bool vtabi_file_sleep(int microseconds)
 {
     struct vtabi_file *file = waiting_file;
     if (file)
-        db_wait(get_connection(file), (uint64_t)microseconds * 1000);
+        pages_wait(get_connection(file), (uint64_t)microseconds * 1000);
     return file != NULL;
 }
 
@@ -353,13 +354,13 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
     if (file->is_past)
         return take_past_snapshot(file, err);
 
-    struct db_connection *connection = get_connection(file);
-    if (!(file->is_retry || db_expects_write(connection)) || !has_statement(file, is_write))
-        return db_begin(connection, err);
+    struct pages_connection *connection = get_connection(file);
+    if (!(file->is_retry || pages_expects_write(connection)) || !has_statement(file, is_write))
+        return pages_begin(connection, err);
 
     file->is_timing = file->is_retry;
-    return db_begin_in_turn(connection, file->is_retry ? call_busy_handler : stop_waiting, file,
-                            err);
+    return pages_begin_in_turn(connection, file->is_retry ? call_busy_handler : stop_waiting, file,
+                               err);
 }
 
 /* Returns true if the path of a link now has the size of a database (link.h). A deployment may
@@ -388,12 +389,12 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
                             "a local database has replaced the link %s; open it again", file->path);
 
     memset(file->first_header, 0, sizeof file->first_header);
-    if (!(file->was_empty = db_get_size(get_connection(file)) < VTAB_HEADER_SIZE))
-        BASE_TRY(
-            db_read(get_connection(file), 0, file->first_header, sizeof file->first_header, err));
+    if (!(file->was_empty = pages_get_size(get_connection(file)) < VTAB_HEADER_SIZE))
+        BASE_TRY(pages_read(get_connection(file), 0, file->first_header, sizeof file->first_header,
+                            err));
 
     bool (*on_busy)(void *) = file->is_retry ? call_busy_handler : stop_waiting;
-    const int rc = db_lock(get_connection(file), has_read ? NULL : on_busy, file, err);
+    const int rc = pages_lock(get_connection(file), has_read ? NULL : on_busy, file, err);
     file->was_refused =
         !has_read && (rc == BASE_E_CONFLICT || (rc == BASE_E_BUSY && !file->is_retry));
     file->is_timing = false;
@@ -455,7 +456,7 @@ static int file_unlock(sqlite3_file *handle, int lock)
 {
     struct vtabi_file *file = get_file(handle);
     if (file->lock > SQLITE_LOCK_SHARED)
-        db_unlock(get_connection(file));
+        pages_unlock(get_connection(file));
     if (file->lock && lock == SQLITE_LOCK_NONE)
         vtabi_timing_end(file);
     if (lock < file->lock)
@@ -495,19 +496,19 @@ static int check_header(const uint8_t *header, const uint8_t *before, struct bas
  * mark of WAL mode, which the backup API copies from its source. */
 static int finish_file(const struct vtabi_file *file, bool truncates, struct base_err *err)
 {
-    struct db_connection *connection = get_connection(file);
+    struct pages_connection *connection = get_connection(file);
     static const uint8_t rollback_mode[] = {1, 1};
     uint8_t header[VTAB_HEADER_SIZE];
-    if (db_get_size(connection) < sizeof header)
+    if (pages_get_size(connection) < sizeof header)
         return BASE_OK;
-    BASE_TRY(db_read(connection, 0, header, sizeof header, err));
+    BASE_TRY(pages_read(connection, 0, header, sizeof header, err));
     BASE_TRY(check_header(header, file->first_header, err));
 
     const uint64_t page_size = base_get_be16(header + VTAB_HEADER_PAGE_SIZE_AT);
     const uint64_t size = base_get_be32(header + VTAB_HEADER_PAGE_COUNT_AT) *
                           (page_size == 1 ? PAGE_SIZE_MAX : page_size);
     if (truncates && size > 0)
-        BASE_TRY(db_truncate(connection, size, err));
+        BASE_TRY(pages_truncate(connection, size, err));
 
     if (memcmp(header + VTAB_HEADER_VERSIONS_AT, rollback_mode, sizeof rollback_mode) == 0)
         return BASE_OK;
@@ -517,7 +518,7 @@ static int finish_file(const struct vtabi_file *file, bool truncates, struct bas
     base_put_be32(header + VTAB_HEADER_COUNTER_AT, counter);
     base_put_be32(header + VTAB_HEADER_VALID_FOR_AT, counter);
     memcpy(header + VTAB_HEADER_VERSIONS_AT, rollback_mode, sizeof rollback_mode);
-    return db_write(connection, 0, header, sizeof header, err);
+    return pages_write(connection, 0, header, sizeof header, err);
 }
 
 static int commit(sqlite3_file *handle, bool truncates)
@@ -531,8 +532,8 @@ static int commit(sqlite3_file *handle, bool truncates)
     if (rc == BASE_OK)
         rc = run_check(handle, true, &err);
     if (rc == BASE_OK)
-        rc = db_commit(get_connection(file), &err);
-    db_unlock(get_connection(file));
+        rc = pages_commit(get_connection(file), &err);
+    pages_unlock(get_connection(file));
     file->has_committed = rc == BASE_OK;
     return report_write(file, rc, &err);
 }
@@ -549,8 +550,8 @@ static bool precedes_local_commit(struct vtabi_file *file)
                            vtabi_get_path(*file->db, schema) != NULL;
 
     uint8_t counter[4];
-    return has_local_write && db_get_size(get_connection(file)) >= VTAB_HEADER_SIZE &&
-           db_read(get_connection(file), VTAB_HEADER_COUNTER_AT, counter, 4, NULL) == BASE_OK &&
+    return has_local_write && pages_get_size(get_connection(file)) >= VTAB_HEADER_SIZE &&
+           pages_read(get_connection(file), VTAB_HEADER_COUNTER_AT, counter, 4, NULL) == BASE_OK &&
            memcmp(counter, file->first_header + VTAB_HEADER_COUNTER_AT, 4) != 0;
 }
 
@@ -561,7 +562,7 @@ static int file_control(sqlite3_file *handle, int operation, void *arg)
     case VTABI_FCNTL_IS_REPLICATED:
         return SQLITE_OK;
     case VTAB_FCNTL_GET_CONNECTION:
-        *(struct db_connection **)arg = file->client ? get_connection(file) : NULL;
+        *(struct pages_connection **)arg = file->client ? get_connection(file) : NULL;
         return SQLITE_OK;
     case VTAB_FCNTL_SEND_CLAIM:
         send_claim(file, arg);
@@ -612,7 +613,7 @@ bool vtabi_file_checks_durability(const struct vtabi_file *file)
 
 int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err)
 {
-    return db_confirm_turn(get_connection(file), err);
+    return pages_confirm_turn(get_connection(file), err);
 }
 
 void vtabi_file_note_committed_rows(struct vtabi_file *file)
@@ -643,7 +644,7 @@ int vtabi_file_get_characteristics(sqlite3_file *handle)
 static int file_close(sqlite3_file *handle)
 {
     struct vtabi_file *file = get_file(handle);
-    db_client_close(file->client);
+    pages_client_close(file->client);
     if (file->name && file->name != file->path)
         vtabi_vfs_remove_link(file);
     sqlite3_free(file);
@@ -700,7 +701,7 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
 
 bool vtabi_file_has_checked_schema(const struct vtabi_file *file)
 {
-    return file && file->lock && db_is_vouched_for(get_connection(file));
+    return file && file->lock && pages_is_vouched_for(get_connection(file));
 }
 
 bool vtabi_file_is_past(const struct vtabi_file *file)

@@ -14,7 +14,7 @@ static int journal_read(sqlite3_file *handle, void *out, int len, sqlite3_int64 
     }
 
     const int rc =
-        db_scratch_read(&journal->file->journal, (uint64_t)offset, out, (size_t)len, &err);
+        pages_scratch_read(&journal->file->journal, (uint64_t)offset, out, (size_t)len, &err);
     return vtabi_file_report(journal->file, rc, &err);
 }
 
@@ -39,7 +39,7 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
         return SQLITE_OK;
 
     const int rc =
-        db_scratch_write(&journal->file->journal, (uint64_t)offset, data, (size_t)len, &err);
+        pages_scratch_write(&journal->file->journal, (uint64_t)offset, data, (size_t)len, &err);
     if (rc == BASE_OK && (uint64_t)(offset + len) > journal->size)
         journal->size = (uint64_t)(offset + len);
     return vtabi_file_report(journal->file, rc, &err);
@@ -50,7 +50,7 @@ static int journal_truncate(sqlite3_file *handle, sqlite3_int64 size)
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     journal->size = (uint64_t)size;
     if (size == 0 && journal->file)
-        db_scratch_clear(&journal->file->journal);
+        pages_scratch_clear(&journal->file->journal);
     return SQLITE_OK;
 }
 
@@ -88,6 +88,6 @@ void vtabi_journal_open(struct vtabi_file *file, struct vtabi_journal *journal)
 
     *journal = (struct vtabi_journal){.base.pMethods = &methods, .file = file};
     if (file)
-        file->journal = (struct db_scratch){.host = db_client_get_host(file->client),
-                                            .memory_blocks = db_default_limits.memory_blocks};
+        file->journal = (struct pages_scratch){.host = pages_client_get_host(file->client),
+                                               .memory_blocks = pages_default_limits.memory_blocks};
 }

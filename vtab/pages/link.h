@@ -74,7 +74,7 @@ void vtab_link_split(const struct vtab_link_file *link, struct vtab_link_options
  * database is never odd. */
 size_t vtab_link_format(const struct vtab_link_file *link, char text[VTAB_LINK_TEXT_SIZE]);
 
-/* The file control that sets a `struct db_connection *` to that of a replicated database, or to
+/* The file control that sets a `struct pages_connection *` to that of a replicated database, or to
  * NULL if the file is not connected. The caller may use it while SQLite has no transaction. */
 #define VTAB_FCNTL_GET_CONNECTION 0x524c4743
 /* The file control that sets the keyspace of a `struct node_claim` and sends it, if the file is

@@ -27,12 +27,12 @@ struct vtabi_file {
         void *arg;
     } busy_handler;
     bool is_read_only;
-    bool is_past;                  /* the URI has at= or commit= */
-    struct db_point point;         /* the number of that commit, once it has been found */
-    bool is_restricted;            /* see vtabi_file_restrict() */
-    struct db_client *client;      /* NULL until the file is connected */
-    struct db_store_config config; /* of `client`, which holds the reference to the node */
-    sqlite3_file *handle;          /* SQLite's, which owns this struct */
+    bool is_past;                     /* the URI has at= or commit= */
+    struct pages_point point;         /* the number of that commit, once it has been found */
+    bool is_restricted;               /* see vtabi_file_restrict() */
+    struct pages_client *client;      /* NULL until the file is connected */
+    struct pages_store_config config; /* of `client`, which holds the reference to the node */
+    sqlite3_file *handle;             /* SQLite's, which owns this struct */
 
     int lock;                /* SQLITE_LOCK_* */
     bool was_refused;        /* the latest lock was RESERVED, and SQLite may try it again */
@@ -47,7 +47,7 @@ struct vtabi_file {
     uint8_t first_header[100];
     bool was_empty;
     bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
-    struct db_scratch journal; /* the contents of the open journal */
+    struct pages_scratch journal; /* the contents of the open journal */
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
     unsigned error_count;
@@ -74,7 +74,7 @@ struct vtabi_journal {
 
 /* vfs.c */
 
-/* Implements db_callbacks.open_temporary with SQLite's temporary files. */
+/* Implements pages_callbacks.open_temporary with SQLite's temporary files. */
 BASE_MUST int vtabi_vfs_open_temporary(struct base_file **out, struct base_err *err);
 vtabi_resolve_fn *vtabi_vfs_get_resolver(void);
 /* Writes to SQLite's log. Under `ringlet run` it also writes to stderr, because an unmodified
@@ -117,7 +117,7 @@ BASE_MUST int vtabi_check_default_locking_mode(sqlite3 *db, struct base_err *err
 /* scan.c */
 
 /* Notes that SQLite has read a whole page, and announces the next ones if it is scanning. */
-void vtabi_scan_note_page(struct vtabi_scan *scan, struct db_connection *connection,
+void vtabi_scan_note_page(struct vtabi_scan *scan, struct pages_connection *connection,
                           uint64_t offset, struct base_slice page);
 
 /* timing.c */

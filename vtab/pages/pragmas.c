@@ -70,14 +70,14 @@ static int run_error(struct pragma *pragma)
 static int run_cache_size(struct pragma *pragma)
 {
     BASE_TRY(vtabi_file_ensure_connected(pragma->file, &pragma->err));
-    struct db_cache *cache = db_get_process_cache();
+    struct pages_cache *cache = pages_get_process_cache();
 
     if (pragma->value) {
         uint32_t mebibytes;
         BASE_TRY(parse_number(pragma, "MiB", &mebibytes));
-        db_cache_set_limit(cache, mebibytes * MIB);
+        pages_cache_set_limit(cache, mebibytes * MIB);
     }
-    pragma->result = sqlite3_mprintf("%u", (unsigned)(db_cache_get_limit(cache) / MIB));
+    pragma->result = sqlite3_mprintf("%u", (unsigned)(pages_cache_get_limit(cache) / MIB));
     return BASE_OK;
 }
 
@@ -86,7 +86,7 @@ static int run_history(struct pragma *pragma)
     struct vtabi_file *file = pragma->file;
     uint32_t seconds;
     BASE_TRY(vtabi_file_ensure_connected(file, &pragma->err));
-    struct db_connection *connection = db_client_get_connection(file->client);
+    struct pages_connection *connection = pages_client_get_connection(file->client);
 
     if (pragma->value) {
         if (file->is_restricted)
@@ -96,9 +96,9 @@ static int run_history(struct pragma *pragma)
             return base_err_set(&pragma->err, BASE_E_READONLY,
                                 "cannot change the history of a read-only database");
         BASE_TRY(parse_number(pragma, "seconds", &seconds));
-        BASE_TRY(db_set_retention(connection, seconds, &pragma->err));
+        BASE_TRY(pages_set_retention(connection, seconds, &pragma->err));
     } else {
-        BASE_TRY(db_get_retention(connection, &seconds, &pragma->err));
+        BASE_TRY(pages_get_retention(connection, &seconds, &pragma->err));
     }
     pragma->result = sqlite3_mprintf("%u", seconds);
     return BASE_OK;

@@ -22,22 +22,22 @@ static void list_children(struct vtabi_scan *scan, struct base_slice page)
     }
 }
 
-static void announce_children(struct vtabi_scan *scan, struct db_connection *connection,
+static void announce_children(struct vtabi_scan *scan, struct pages_connection *connection,
                               uint64_t page_size)
 {
-    uint32_t blocks[DB_PREFETCH_MAX];
+    uint32_t blocks[PAGES_PREFETCH_MAX];
     size_t count = 0;
 
     while (scan->announced < scan->count && scan->announced < GROWTH * scan->visited &&
-           count < DB_PREFETCH_MAX) {
+           count < PAGES_PREFETCH_MAX) {
         const uint64_t start = (scan->pages[scan->announced++] - 1) * page_size;
-        for (uint64_t at = 0; at < page_size && count < DB_PREFETCH_MAX; at += DB_BLOCK_SIZE)
-            blocks[count++] = (uint32_t)((start + at) / DB_BLOCK_SIZE);
+        for (uint64_t at = 0; at < page_size && count < PAGES_PREFETCH_MAX; at += PAGES_BLOCK_SIZE)
+            blocks[count++] = (uint32_t)((start + at) / PAGES_BLOCK_SIZE);
     }
-    db_announce_reads(connection, blocks, count);
+    pages_announce_reads(connection, blocks, count);
 }
 
-void vtabi_scan_note_page(struct vtabi_scan *scan, struct db_connection *connection,
+void vtabi_scan_note_page(struct vtabi_scan *scan, struct pages_connection *connection,
                           uint64_t offset, struct base_slice page)
 {
     if (page.data[0] == INTERIOR_INDEX || page.data[0] == INTERIOR_TABLE) {

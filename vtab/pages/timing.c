@@ -5,8 +5,8 @@
  * at any time, so the lock leaves a transaction to it only after it has reported a statement. */
 #include <inttypes.h>
 
-#include "node/client.h"
 #include "model/sql/text/token.h"
+#include "node/client.h"
 #include "vtab/pages/pages_private.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/slow_line.h"

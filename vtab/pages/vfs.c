@@ -1,8 +1,8 @@
 /* The VFS (vfs.h). dispatch.c sends it the files of replicated databases. */
 #include <stdatomic.h>
 
-#include "vtab/pages/pages_private.h"
 #include "vtab/pages/link.h"
+#include "vtab/pages/pages_private.h"
 #include "vtab/pages/wrapper.h"
 
 /* These are set before the first file is opened. */

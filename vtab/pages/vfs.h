@@ -39,8 +39,8 @@ struct vtabi_file_request {
 
 /* Checks that the connection may use the file, and fills *out. The caller releases out->node. It
  * may be called inside xLock. */
-typedef int vtabi_resolve_fn(const struct vtabi_file_request *request, struct db_store_config *out,
-                             struct base_err *err);
+typedef int vtabi_resolve_fn(const struct vtabi_file_request *request,
+                             struct pages_store_config *out, struct base_err *err);
 
 /* Registers the VFS for the process and makes SQLite's own recognize links, unless that has been
  * done. `resolve_attached` serves the files that are used without vtabi_file_connect(). Returns an
@@ -52,7 +52,7 @@ bool vtabi_vfs_serves_links(void);
 
 /* Returns the file of the database `schema`, or NULL if that is not a replicated database. */
 struct vtabi_file *vtabi_file_find(sqlite3 *db, const char *schema);
-/* Connects a file before its first use. Fails like `resolve` or db_client_open(). */
+/* Connects a file before its first use. Fails like `resolve` or pages_client_open(). */
 BASE_MUST int vtabi_file_connect(struct vtabi_file *file, vtabi_resolve_fn *resolve,
                                  struct base_err *err);
 
@@ -80,7 +80,7 @@ bool vtabi_file_is_past(const struct vtabi_file *file);
 bool vtabi_file_has_checked_schema(const struct vtabi_file *file);
 /* Returns false if the file's URI has durability=unchecked. */
 bool vtabi_file_checks_durability(const struct vtabi_file *file);
-/* Calls db_confirm_turn() for a file in a write transaction. */
+/* Calls pages_confirm_turn() for a file in a write transaction. */
 BASE_MUST int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err);
 /* Records that the current transaction has committed rows of partitioned tables. If the file's own
  * commit then fails, the result is VTABI_IOERR_PARTIAL_COMMIT. */

@@ -6,8 +6,8 @@
  * The reader knows only operands, comparison operators, parentheses, CASE and the sources of a
  * query. It ignores whatever else it meets, because a wrong refusal would break a valid
  * statement. */
-#include "model/sql/time.h"
 #include "model/sql/text/token.h"
+#include "model/sql/time.h"
 #include "vtab/plan/terms.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"

@@ -15,8 +15,8 @@
 
 #include <stdio.h>
 
-#include "model/type/key.h"
 #include "model/sql/text/token.h"
+#include "model/type/key.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 

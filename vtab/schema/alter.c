@@ -10,8 +10,8 @@
 #include "base/json.h"
 #include "model/schema/legacy.h"
 #include "model/schema/sql_definition.h"
-#include "node/session/ddl.h"
 #include "model/sql/text/token.h"
+#include "node/session/ddl.h"
 #include "vtab/connection/txn.h"
 #include "vtab/sqlite/statement.h"
 

@@ -2,8 +2,8 @@
 #ifndef VTAB_SCHEMA_ALTER_H
 #define VTAB_SCHEMA_ALTER_H
 
-#include "node/query/alter_table.h"
 #include "model/sql/text/alter.h"
+#include "node/query/alter_table.h"
 #include "vtab/schema/table.h"
 
 /* A table of the connection. The list is in the order in which SQLite resolves a name. */

@@ -5,8 +5,8 @@
  * 2. SQLite does not recompile a statement when the CQL table is dropped and created again, so a
  *    plan runs only with a binding that has the key_layout for which the plan was made. A statement
  *    that fails with another plan is prepared again for its next run. */
-#include "features/admin/admin.h"
 #include "base/checksum.h"
+#include "features/admin/admin.h"
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/times.h"
 #include "vtab/connection/txn.h"

@@ -7,9 +7,9 @@
 #include "model/schema/index_options.h"
 #include "model/schema/legacy.h"
 #include "model/schema/sql_definition.h"
-#include "node/query/create_table.h"
 #include "model/sql/text/alter.h"
 #include "model/sql/text/times.h"
+#include "node/query/create_table.h"
 #include "vtab/schema/table.h"
 #include "vtab/sqlite/peek.h"
 

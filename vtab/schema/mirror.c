@@ -6,12 +6,12 @@
 
 #include <stdio.h>
 
-#include "features/backup/backup.h"
 #include "base/checksum.h"
+#include "features/backup/backup.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
-#include "node/query/keyspace.h"
 #include "model/sql/text/token.h"
+#include "node/query/keyspace.h"
 #include "vtab/schema/partitioned.h"
 
 /* Names. */

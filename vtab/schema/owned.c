@@ -16,11 +16,11 @@
  * registry is therefore read in xSync, when nothing can change it before the commit. */
 #include "vtab/schema/owned.h"
 
+#include "features/push/push.h"
 #include "model/schema/outbox.h"
+#include "model/sql/text/token.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
-#include "features/push/push.h"
-#include "model/sql/text/token.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/ownership.h"

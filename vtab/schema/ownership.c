@@ -1,9 +1,9 @@
 /* Determines which tables of a store belong to which definitions of a database (ownership.h). */
 #include "vtab/schema/ownership.h"
 
+#include "model/sql/text/token.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
-#include "model/sql/text/token.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

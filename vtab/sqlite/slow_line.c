@@ -5,8 +5,8 @@
 #include <ctype.h>
 #include <inttypes.h>
 
-#include "node/client.h"
 #include "model/sql/text/token.h"
+#include "node/client.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

@@ -2,9 +2,9 @@
  * every exported node has an allocation of its own. */
 #include "bindings/c/export/builder.h"
 
-#include "bindings/c/ringlet.h"
 #include "base/arena.h"
 #include "base/json.h"
+#include "bindings/c/ringlet.h"
 #include "model/type/arith.h"
 #include "model/type/type.h"
 
@@ -13,48 +13,48 @@
 
 static const struct {
     const char *format;
-    enum arrowi_shape shape;
+    enum capi_shape shape;
 } mappings[MODEL_TYPE_KINDS] = {
-    [MODEL_TYPE_BOOLEAN] = {"b", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_TINYINT] = {"c", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_SMALLINT] = {"s", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_INT] = {"i", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_BIGINT] = {"l", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_COUNTER] = {"l", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_FLOAT] = {"f", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_DOUBLE] = {"g", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_TIMESTAMP] = {"tsm:UTC", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_DATE] = {"tdD", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_TIME] = {"ttn", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_UUID] = {"w:16", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_TIMEUUID] = {"w:16", ARROWI_SHAPE_FIXED},
-    [MODEL_TYPE_TEXT] = {"u", ARROWI_SHAPE_STRING},
-    [MODEL_TYPE_ASCII] = {"u", ARROWI_SHAPE_STRING},
-    [MODEL_TYPE_BLOB] = {"z", ARROWI_SHAPE_STRING},
-    [MODEL_TYPE_DECIMAL] = {"u", ARROWI_SHAPE_LITERAL},
-    [MODEL_TYPE_VARINT] = {"u", ARROWI_SHAPE_LITERAL},
-    [MODEL_TYPE_INET] = {"u", ARROWI_SHAPE_LITERAL},
-    [MODEL_TYPE_DURATION] = {"+s", ARROWI_SHAPE_DURATION},
-    [MODEL_TYPE_LIST] = {"+l", ARROWI_SHAPE_LIST},
-    [MODEL_TYPE_SET] = {"+l", ARROWI_SHAPE_LIST},
-    [MODEL_TYPE_MAP] = {"+m", ARROWI_SHAPE_LIST},
-    [MODEL_TYPE_TUPLE] = {"+s", ARROWI_SHAPE_STRUCT},
-    [MODEL_TYPE_UDT] = {"+s", ARROWI_SHAPE_STRUCT},
-    [MODEL_TYPE_VECTOR] = {"+w:", ARROWI_SHAPE_VECTOR},
+    [MODEL_TYPE_BOOLEAN] = {"b", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_TINYINT] = {"c", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_SMALLINT] = {"s", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_INT] = {"i", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_BIGINT] = {"l", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_COUNTER] = {"l", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_FLOAT] = {"f", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_DOUBLE] = {"g", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_TIMESTAMP] = {"tsm:UTC", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_DATE] = {"tdD", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_TIME] = {"ttn", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_UUID] = {"w:16", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_TIMEUUID] = {"w:16", CAPI_SHAPE_FIXED},
+    [MODEL_TYPE_TEXT] = {"u", CAPI_SHAPE_STRING},
+    [MODEL_TYPE_ASCII] = {"u", CAPI_SHAPE_STRING},
+    [MODEL_TYPE_BLOB] = {"z", CAPI_SHAPE_STRING},
+    [MODEL_TYPE_DECIMAL] = {"u", CAPI_SHAPE_LITERAL},
+    [MODEL_TYPE_VARINT] = {"u", CAPI_SHAPE_LITERAL},
+    [MODEL_TYPE_INET] = {"u", CAPI_SHAPE_LITERAL},
+    [MODEL_TYPE_DURATION] = {"+s", CAPI_SHAPE_DURATION},
+    [MODEL_TYPE_LIST] = {"+l", CAPI_SHAPE_LIST},
+    [MODEL_TYPE_SET] = {"+l", CAPI_SHAPE_LIST},
+    [MODEL_TYPE_MAP] = {"+m", CAPI_SHAPE_LIST},
+    [MODEL_TYPE_TUPLE] = {"+s", CAPI_SHAPE_STRUCT},
+    [MODEL_TYPE_UDT] = {"+s", CAPI_SHAPE_STRUCT},
+    [MODEL_TYPE_VECTOR] = {"+w:", CAPI_SHAPE_VECTOR},
 };
 
-static bool has_offsets(const struct arrowi_builder *b)
+static bool has_offsets(const struct capi_builder *b)
 {
-    return b->shape >= ARROWI_SHAPE_LIST;
+    return b->shape >= CAPI_SHAPE_LIST;
 }
 
-static bool has_data(const struct arrowi_builder *b)
+static bool has_data(const struct capi_builder *b)
 {
-    return b->shape >= ARROWI_SHAPE_FIXED && b->shape != ARROWI_SHAPE_LIST;
+    return b->shape >= CAPI_SHAPE_FIXED && b->shape != CAPI_SHAPE_LIST;
 }
 
 /* Returns the format string, or its start for a vector. */
-static const char *get_format(const struct arrowi_builder *b)
+static const char *get_format(const struct capi_builder *b)
 {
     if (b->dictionary)
         return b->arrow_type->dictionary->index.code;
@@ -63,10 +63,10 @@ static const char *get_format(const struct arrowi_builder *b)
     return b->type ? mappings[b->type->kind].format : "+s";
 }
 
-int arrowi_builder_init_struct(struct arrowi_builder *b, struct base_arena *arena,
-                               struct base_slice name, size_t count)
+int capi_builder_init_struct(struct capi_builder *b, struct base_arena *arena,
+                             struct base_slice name, size_t count)
 {
-    *b = (struct arrowi_builder){.name = name, .is_required = true};
+    *b = (struct capi_builder){.name = name, .is_required = true};
     base_buf_init(&b->validity, BUFFER_LEN_MAX);
     base_buf_init(&b->offsets, BUFFER_LEN_MAX);
     base_buf_init(&b->data, BUFFER_LEN_MAX);
@@ -76,63 +76,63 @@ int arrowi_builder_init_struct(struct arrowi_builder *b, struct base_arena *aren
     return BASE_OK;
 }
 
-static int init_child(struct arrowi_builder *child, struct base_arena *arena,
-                      const struct model_type *parent, struct arrowi_type *parts, size_t i)
+static int init_child(struct capi_builder *child, struct base_arena *arena,
+                      const struct model_type *parent, struct capi_type *parts, size_t i)
 {
     static const char *const units[] = {"months", "days", "nanoseconds"};
-    struct arrowi_type *part = parts ? &parts[i] : NULL;
+    struct capi_type *part = parts ? &parts[i] : NULL;
     struct base_buf name;
 
     switch (parent->kind) {
     case MODEL_TYPE_DURATION:
-        return arrowi_builder_init(child, arena, base_slice_str(units[i]),
-                                   model_type_scalar(i < 2 ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT),
-                                   NULL);
+        return capi_builder_init(child, arena, base_slice_str(units[i]),
+                                 model_type_scalar(i < 2 ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT),
+                                 NULL);
 
     case MODEL_TYPE_MAP:
-        BASE_TRY(arrowi_builder_init_struct(child, arena, BASE_SLICE_LIT("entries"), 2));
+        BASE_TRY(capi_builder_init_struct(child, arena, BASE_SLICE_LIT("entries"), 2));
         child = child->children;
-        BASE_TRY(arrowi_builder_init(child, arena, BASE_SLICE_LIT("key"), parent->params[0], part));
+        BASE_TRY(capi_builder_init(child, arena, BASE_SLICE_LIT("key"), parent->params[0], part));
         child->is_required = true;
-        return arrowi_builder_init(child + 1, arena, BASE_SLICE_LIT("value"), parent->params[1],
-                                   part ? part + 1 : NULL);
+        return capi_builder_init(child + 1, arena, BASE_SLICE_LIT("value"), parent->params[1],
+                                 part ? part + 1 : NULL);
 
     case MODEL_TYPE_UDT:
-        return arrowi_builder_init(child, arena, parent->field_names[i], parent->params[i], part);
+        return capi_builder_init(child, arena, parent->field_names[i], parent->params[i], part);
 
     case MODEL_TYPE_TUPLE:
         base_buf_init_in_arena(&name, arena, BUFFER_LEN_MAX);
         BASE_TRY(base_buf_printf(&name, "f%zu", i + 1));
-        return arrowi_builder_init(child, arena, base_buf_view(&name), parent->params[i], part);
+        return capi_builder_init(child, arena, base_buf_view(&name), parent->params[i], part);
 
     default:
-        return arrowi_builder_init(child, arena, BASE_SLICE_LIT("item"), parent->params[0], part);
+        return capi_builder_init(child, arena, BASE_SLICE_LIT("item"), parent->params[0], part);
     }
 }
 
-static int init_encoded(struct arrowi_builder *b, struct base_arena *arena)
+static int init_encoded(struct capi_builder *b, struct base_arena *arena)
 {
-    const struct arrowi_dictionary *dictionary = b->arrow_type->dictionary;
-    b->shape = ARROWI_SHAPE_ENCODED;
+    const struct capi_dictionary *dictionary = b->arrow_type->dictionary;
+    b->shape = CAPI_SHAPE_ENCODED;
     b->width = (size_t)(dictionary ? dictionary->index.width : b->arrow_type->format.width);
     if (!dictionary)
         return BASE_OK;
 
-    struct arrowi_type *values = base_arena_alloc(arena, sizeof *values);
+    struct capi_type *values = base_arena_alloc(arena, sizeof *values);
     if (!values || !(b->dictionary = base_arena_alloc(arena, sizeof *b)))
         return BASE_E_NOMEM;
-    *values = (struct arrowi_type){.cql = b->type, .format = b->arrow_type->format};
-    return arrowi_builder_init(b->dictionary, arena, BASE_SLICE_LIT(""), b->type, values);
+    *values = (struct capi_type){.cql = b->type, .format = b->arrow_type->format};
+    return capi_builder_init(b->dictionary, arena, BASE_SLICE_LIT(""), b->type, values);
 }
 
-int arrowi_builder_init(struct arrowi_builder *b, struct base_arena *arena, struct base_slice name,
-                        const struct model_type *type, struct arrowi_type *arrow_type)
+int capi_builder_init(struct capi_builder *b, struct base_arena *arena, struct base_slice name,
+                      const struct model_type *type, struct capi_type *arrow_type)
 {
     const bool is_encoded = arrow_type && arrow_type->is_encoded;
     const size_t count = type->kind == MODEL_TYPE_DURATION && !is_encoded ? 3
                          : type->kind == MODEL_TYPE_MAP                   ? 1
                                                                           : type->param_count;
-    BASE_TRY(arrowi_builder_init_struct(b, arena, name, count));
+    BASE_TRY(capi_builder_init_struct(b, arena, name, count));
     if (!mappings[type->kind].format)
         return BASE_E_INVALID;
     b->type = type;
@@ -149,17 +149,17 @@ int arrowi_builder_init(struct arrowi_builder *b, struct base_arena *arena, stru
             init_child(&b->children[i], arena, type, arrow_type ? arrow_type->children : NULL, i));
         size += b->children[i].null_size;
     }
-    size *= b->shape == ARROWI_SHAPE_VECTOR ? type->dimension : 1;
+    size *= b->shape == CAPI_SHAPE_VECTOR ? type->dimension : 1;
     b->null_size = has_offsets(b) ? sizeof(int32_t) : (size_t)size;
     return size <= BUFFER_LEN_MAX ? BASE_OK : BASE_E_LIMIT;
 }
 
-void arrowi_builder_fini(struct arrowi_builder *b)
+void capi_builder_fini(struct capi_builder *b)
 {
     for (size_t i = 0; i < b->child_count; i++)
-        arrowi_builder_fini(&b->children[i]);
+        capi_builder_fini(&b->children[i]);
     if (b->dictionary)
-        arrowi_builder_fini(b->dictionary);
+        capi_builder_fini(b->dictionary);
     base_buf_fini(&b->validity);
     base_buf_fini(&b->offsets);
     base_buf_fini(&b->data);
@@ -202,7 +202,7 @@ static void add_metadata(struct base_buf *out, const struct model_type *type)
 }
 
 /* Sets the strings of a schema, which share the allocation out->private_data. */
-static int set_strings(const struct arrowi_builder *b, struct ArrowSchema *out)
+static int set_strings(const struct capi_builder *b, struct ArrowSchema *out)
 {
     struct base_buf text;
     base_buf_init(&text, BUFFER_LEN_MAX);
@@ -213,7 +213,7 @@ static int set_strings(const struct arrowi_builder *b, struct ArrowSchema *out)
     base_buf_add_slice(&text, b->name);
     base_buf_add_u8(&text, 0);
     base_buf_add_str(&text, get_format(b));
-    if (b->shape == ARROWI_SHAPE_VECTOR)
+    if (b->shape == CAPI_SHAPE_VECTOR)
         base_buf_addf(&text, "%u", b->type->dimension);
     base_buf_add_u8(&text, 0);
 
@@ -226,8 +226,8 @@ static int set_strings(const struct arrowi_builder *b, struct ArrowSchema *out)
     return strlen(out->name) == b->name.len ? BASE_OK : BASE_E_INVALID;
 }
 
-int arrowi_builder_describe(const struct arrowi_builder *b, struct ArrowSchema *out,
-                            struct base_err *err)
+int capi_builder_describe(const struct capi_builder *b, struct ArrowSchema *out,
+                          struct base_err *err)
 {
     *out = (struct ArrowSchema){.flags = b->is_required ? 0 : ARROW_FLAG_NULLABLE,
                                 .children = calloc(b->child_count + 1, sizeof out + sizeof *out),
@@ -238,14 +238,14 @@ int arrowi_builder_describe(const struct arrowi_builder *b, struct ArrowSchema *
                      out->name);
     for (size_t i = 0; rc == BASE_OK && i < b->child_count; i++, out->n_children++) {
         out->children[i] = (struct ArrowSchema *)(void *)(out->children + b->child_count) + i;
-        rc = arrowi_builder_describe(&b->children[i], out->children[i], err);
+        rc = capi_builder_describe(&b->children[i], out->children[i], err);
     }
 
     /* A dictionary's type has no children, and takes the spare element of their allocation. */
     if (rc == BASE_OK && b->dictionary) {
         out->flags |= b->arrow_type->dictionary->is_ordered ? ARROW_FLAG_DICTIONARY_ORDERED : 0;
         out->dictionary = (void *)out->children;
-        rc = arrowi_builder_describe(b->dictionary, out->dictionary, err);
+        rc = capi_builder_describe(b->dictionary, out->dictionary, err);
     }
 
     if (rc != BASE_OK)
@@ -255,7 +255,7 @@ int arrowi_builder_describe(const struct arrowi_builder *b, struct ArrowSchema *
 
 /* Appending. The static functions leave it to their callers to advance `length`. */
 
-static int extend_validity(struct arrowi_builder *b, size_t index)
+static int extend_validity(struct capi_builder *b, size_t index)
 {
     const size_t extra = index / 8 + 1 - b->validity.len;
     BASE_TRY(base_buf_reserve(&b->validity, extra));
@@ -265,7 +265,7 @@ static int extend_validity(struct arrowi_builder *b, size_t index)
 }
 
 /* Marks the value at `length` + i as null. */
-static int set_null(struct arrowi_builder *b, size_t i)
+static int set_null(struct capi_builder *b, size_t i)
 {
     const size_t index = b->length + i;
     if (index / 8 >= b->validity.len)
@@ -275,7 +275,7 @@ static int set_null(struct arrowi_builder *b, size_t i)
     return b->is_required ? BASE_E_CORRUPT : BASE_OK;
 }
 
-ALWAYS_INLINE int append_fixed(struct arrowi_builder *b, const struct base_slice *values,
+ALWAYS_INLINE int append_fixed(struct capi_builder *b, const struct base_slice *values,
                                size_t count, size_t width)
 {
     BASE_TRY(base_buf_reserve(&b->data, count * width));
@@ -316,7 +316,7 @@ ALWAYS_INLINE void copy_string(uint8_t *to, struct base_slice s)
     }
 }
 
-static int append_strings(struct arrowi_builder *b, const struct base_slice *values, size_t count)
+static int append_strings(struct capi_builder *b, const struct base_slice *values, size_t count)
 {
     size_t size = 0, end = b->data.len;
     for (size_t i = 0; i < count; i++)
@@ -339,19 +339,19 @@ static int append_strings(struct arrowi_builder *b, const struct base_slice *val
     return BASE_OK;
 }
 
-static int append_encoded(struct arrowi_builder *b, const struct base_slice *values, size_t count)
+static int append_encoded(struct capi_builder *b, const struct base_slice *values, size_t count)
 {
     BASE_TRY(base_buf_reserve(&b->data, count * b->width));
     for (size_t i = 0; i < count; i++, b->data.len += b->width) {
         uint8_t *p = b->data.data + b->data.len;
         if (!values[i].data)
             memset(p, 0, b->width);
-        BASE_TRY(values[i].data ? arrowi_encode(b->arrow_type, values[i], p) : set_null(b, i));
+        BASE_TRY(values[i].data ? capi_encode(b->arrow_type, values[i], p) : set_null(b, i));
     }
     return BASE_OK;
 }
 
-static int append_duration(struct arrowi_builder *b, struct base_slice value)
+static int append_duration(struct capi_builder *b, struct base_slice value)
 {
     struct model_duration duration;
     if (!model_duration_decode(value, &duration))
@@ -364,14 +364,14 @@ static int append_duration(struct arrowi_builder *b, struct base_slice value)
     return BASE_OK;
 }
 
-static int append_elements(struct arrowi_builder *b, struct base_slice value)
+static int append_elements(struct capi_builder *b, struct base_slice value)
 {
-    struct arrowi_builder *parent = b->type->kind == MODEL_TYPE_MAP ? b->children : b;
+    struct capi_builder *parent = b->type->kind == MODEL_TYPE_MAP ? b->children : b;
     struct model_elements it;
     if (!model_elements_begin(&it, b->type, value))
         return BASE_E_CORRUPT;
 
-    const size_t count = b->shape == ARROWI_SHAPE_STRUCT ? b->child_count : it.left;
+    const size_t count = b->shape == CAPI_SHAPE_STRUCT ? b->child_count : it.left;
     for (size_t i = 0, child = 0; i < count; i++) {
         struct base_slice element;
         bool is_null = true; /* a tuple may lack its last fields */
@@ -381,7 +381,7 @@ static int append_elements(struct arrowi_builder *b, struct base_slice value)
             element = (struct base_slice){0};
         else if (!element.len) /* its `data` may be NULL, which would mean a null */
             element = BASE_SLICE_LIT("");
-        BASE_TRY(arrowi_builder_append(&parent->children[child], &element, 1));
+        BASE_TRY(capi_builder_append(&parent->children[child], &element, 1));
         child = child + 1 < parent->child_count ? child + 1 : 0;
     }
 
@@ -391,18 +391,18 @@ static int append_elements(struct arrowi_builder *b, struct base_slice value)
 }
 
 /* Appends value i of a shape other than FIXED, ENCODED and STRING. */
-static int append_other(struct arrowi_builder *b, size_t i, struct base_slice value)
+static int append_other(struct capi_builder *b, size_t i, struct base_slice value)
 {
     if (!value.data) {
-        const size_t count = b->shape == ARROWI_SHAPE_VECTOR ? b->type->dimension : 1;
+        const size_t count = b->shape == CAPI_SHAPE_VECTOR ? b->type->dimension : 1;
         BASE_TRY(set_null(b, i));
         for (size_t k = 0; !has_offsets(b) && k < b->child_count; k++)
-            BASE_TRY(arrowi_builder_repeat(&b->children[k], value, count));
+            BASE_TRY(capi_builder_repeat(&b->children[k], value, count));
     } else if (value.len == 0) {
         return BASE_E_INVALID;
-    } else if (b->shape == ARROWI_SHAPE_LITERAL) {
+    } else if (b->shape == CAPI_SHAPE_LITERAL) {
         BASE_TRY(model_value_to_text(b->type, value, &b->data, NULL));
-    } else if (b->shape == ARROWI_SHAPE_DURATION) {
+    } else if (b->shape == CAPI_SHAPE_DURATION) {
         BASE_TRY(append_duration(b, value));
     } else {
         BASE_TRY(append_elements(b, value));
@@ -414,15 +414,15 @@ static int append_other(struct arrowi_builder *b, size_t i, struct base_slice va
                              (uint32_t)(has_data(b) ? b->data.len : b->children->length));
 }
 
-int arrowi_builder_append(struct arrowi_builder *b, const struct base_slice *values, size_t count)
+int capi_builder_append(struct capi_builder *b, const struct base_slice *values, size_t count)
 {
-    if (b->shape == ARROWI_SHAPE_FIXED)
+    if (b->shape == CAPI_SHAPE_FIXED)
         BASE_TRY(b->width == 8   ? append_fixed(b, values, count, 8)
                  : b->width == 4 ? append_fixed(b, values, count, 4)
                                  : append_fixed(b, values, count, b->width));
-    else if (b->shape == ARROWI_SHAPE_STRING)
+    else if (b->shape == CAPI_SHAPE_STRING)
         BASE_TRY(append_strings(b, values, count));
-    else if (b->shape == ARROWI_SHAPE_ENCODED)
+    else if (b->shape == CAPI_SHAPE_ENCODED)
         BASE_TRY(append_encoded(b, values, count));
     else
         for (size_t i = 0; i < count; i++)
@@ -432,7 +432,7 @@ int arrowi_builder_append(struct arrowi_builder *b, const struct base_slice *val
 }
 
 /* Adds `count` values of `len` bytes that have been written after the end of b->data. */
-static int commit_values(struct arrowi_builder *b, size_t len, size_t count)
+static int commit_values(struct capi_builder *b, size_t len, size_t count)
 {
     enum { RUN = 8 }; /* a loop of constant length is vectorized */
     if (has_offsets(b)) {
@@ -448,11 +448,11 @@ static int commit_values(struct arrowi_builder *b, size_t len, size_t count)
     return BASE_OK;
 }
 
-int arrowi_builder_repeat(struct arrowi_builder *b, struct base_slice value, size_t count)
+int capi_builder_repeat(struct capi_builder *b, struct base_slice value, size_t count)
 {
     const size_t start = b->data.len;
     do
-        BASE_TRY(arrowi_builder_append(b, &value, 1));
+        BASE_TRY(capi_builder_append(b, &value, 1));
     while (--count && !(value.data && has_data(b)));
     if (count == 0)
         return BASE_OK;
@@ -462,14 +462,13 @@ int arrowi_builder_repeat(struct arrowi_builder *b, struct base_slice value, siz
     return commit_values(b, len, count);
 }
 
-int arrowi_builder_append_words(struct arrowi_builder *b, const struct model_words *in,
-                                size_t count)
+int capi_builder_append_words(struct capi_builder *b, const struct model_words *in, size_t count)
 {
     const size_t len = in->len;
     BASE_TRY(base_buf_reserve(&b->data, count * len + sizeof(uint64_t)));
     uint8_t *const p = b->data.data + b->data.len;
 
-    if (b->shape == ARROWI_SHAPE_STRING)
+    if (b->shape == CAPI_SHAPE_STRING)
         for (size_t i = 0; i < count; i++)
             base_put_be64(p + i * len, in->words[i]);
     else if (len != b->width)
@@ -489,27 +488,27 @@ int arrowi_builder_append_words(struct arrowi_builder *b, const struct model_wor
 
 /* Arrays. */
 
-int arrowi_builder_begin(struct arrowi_builder *b)
+int capi_builder_begin(struct capi_builder *b)
 {
     b->length = b->null_count = 0;
     for (size_t i = 0; i < b->child_count; i++)
-        BASE_TRY(arrowi_builder_begin(&b->children[i]));
+        BASE_TRY(capi_builder_begin(&b->children[i]));
     if (has_data(b))
         BASE_TRY(base_buf_reserve(&b->data, b->expected_data_len + 1));
     BASE_TRY(base_buf_reserve(&b->offsets, b->expected_offsets_len));
     return has_offsets(b) ? base_buf_put_le32(&b->offsets, 0) : BASE_OK;
 }
 
-size_t arrowi_builder_get_size(const struct arrowi_builder *b)
+size_t capi_builder_get_size(const struct capi_builder *b)
 {
     size_t size = b->offsets.len + b->data.len;
     for (size_t i = 0; i < b->child_count; i++)
-        size += arrowi_builder_get_size(&b->children[i]);
+        size += capi_builder_get_size(&b->children[i]);
     return size;
 }
 
 /* Converts booleans to bits and dates to signed days, and validates text, which consumers trust. */
-static int finish_data(struct arrowi_builder *b)
+static int finish_data(struct capi_builder *b)
 {
     uint8_t *const data = b->data.data;
     if (b->type->kind == MODEL_TYPE_BOOLEAN) {
@@ -539,12 +538,12 @@ static int widen_offsets(struct base_buf *offsets)
 }
 
 /* Exports all values of the dictionary that are known so far. */
-static int end_dictionary(struct arrowi_builder *b, struct ArrowArray *out)
+static int end_dictionary(struct capi_builder *b, struct ArrowArray *out)
 {
-    const struct arrowi_dictionary *d = b->arrow_type->dictionary;
-    BASE_TRY(arrowi_builder_begin(b->dictionary));
-    BASE_TRY(arrowi_builder_append(b->dictionary, (const void *)d->values.data, d->table.count));
-    return arrowi_builder_end(b->dictionary, out);
+    const struct capi_dictionary *d = b->arrow_type->dictionary;
+    BASE_TRY(capi_builder_begin(b->dictionary));
+    BASE_TRY(capi_builder_append(b->dictionary, (const void *)d->values.data, d->table.count));
+    return capi_builder_end(b->dictionary, out);
 }
 
 struct array_memory {
@@ -576,13 +575,13 @@ static size_t move_buffer(struct base_buf *buf, struct ArrowArray *array)
     return len;
 }
 
-int arrowi_builder_end(struct arrowi_builder *b, struct ArrowArray *out)
+int capi_builder_end(struct capi_builder *b, struct ArrowArray *out)
 {
     *out = (struct ArrowArray){0};
 
     if (b->null_count)
         BASE_TRY(extend_validity(b, b->length));
-    if (has_data(b) && b->shape != ARROWI_SHAPE_ENCODED)
+    if (has_data(b) && b->shape != CAPI_SHAPE_ENCODED)
         BASE_TRY(finish_data(b));
     if (has_offsets(b) && b->arrow_type && b->arrow_type->format.code)
         BASE_TRY(widen_offsets(&b->offsets));
@@ -607,7 +606,7 @@ int arrowi_builder_end(struct arrowi_builder *b, struct ArrowArray *out)
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < b->child_count; i++, out->n_children++) {
         out->children[i] = &memory->children[i];
-        rc = arrowi_builder_end(&b->children[i], out->children[i]);
+        rc = capi_builder_end(&b->children[i], out->children[i]);
     }
     if (b->dictionary && (rc = end_dictionary(b, &memory->dictionary)) == BASE_OK)
         out->dictionary = &memory->dictionary;

@@ -2,8 +2,8 @@
  * filter is removed only if the keys that replace it select exactly the same rows. */
 #include "bindings/c/export/plan.h"
 
-#include "bindings/c/types.h"
 #include "base/container/arena_array.h"
+#include "bindings/c/types.h"
 #include "model/row/index_terms.h"
 #include "model/row/rank.h"
 #include "model/schema/sql_definition.h"
@@ -15,11 +15,11 @@
 
 static const uint8_t zeros[2][16] = {{0}, {0x80}}; /* without and with the sign bit */
 
-int arrowi_plan_init(struct arrowi_plan *plan, struct base_arena *arena,
-                     const struct model_table *table)
+int capi_plan_init(struct capi_plan *plan, struct base_arena *arena,
+                   const struct model_table *table)
 {
-    *plan = (struct arrowi_plan){
-        .arena = arena, .table = table, .cmd = MODEL_READ_INIT, .pkey_count = 1};
+    *plan =
+        (struct capi_plan){.arena = arena, .table = table, .cmd = MODEL_READ_INIT, .pkey_count = 1};
     plan->cmd.table_id = table->id;
     plan->cmd.slices = model_slices_all;
     plan->cmd.omits_values = true;
@@ -28,8 +28,8 @@ int arrowi_plan_init(struct arrowi_plan *plan, struct base_arena *arena,
     return plan->is_used && plan->pkeys ? BASE_OK : BASE_E_NOMEM;
 }
 
-int arrowi_plan_use_column(struct arrowi_plan *plan, struct base_slice name,
-                           const struct model_column **out, struct base_err *err)
+int capi_plan_use_column(struct capi_plan *plan, struct base_slice name,
+                         const struct model_column **out, struct base_err *err)
 {
     const struct model_table *table = plan->table;
     if ((*out = model_table_column(table, name))) {
@@ -48,7 +48,7 @@ int arrowi_plan_use_column(struct arrowi_plan *plan, struct base_slice name,
         BASE_SLICE_ARG(name), BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
-static struct base_buf make_buffer(const struct arrowi_plan *plan)
+static struct base_buf make_buffer(const struct capi_plan *plan)
 {
     struct base_buf buf;
     base_buf_init_in_arena(&buf, plan->arena, OPERAND_LEN_MAX);
@@ -57,7 +57,7 @@ static struct base_buf make_buffer(const struct arrowi_plan *plan)
 
 /* Conditions. */
 
-static int add_filter(struct arrowi_plan *plan, const struct model_column *column,
+static int add_filter(struct capi_plan *plan, const struct model_column *column,
                       enum model_filter_op op, struct base_slice operand)
 {
     BASE_TRY(base_arena_array_reserve(plan->arena, (void **)&plan->filters, &plan->filter_cap,
@@ -68,7 +68,7 @@ static int add_filter(struct arrowi_plan *plan, const struct model_column *colum
 }
 
 /* Adds a filter that every number or time passes. */
-static int exclude_nulls(struct arrowi_plan *plan, const struct model_column *column)
+static int exclude_nulls(struct capi_plan *plan, const struct model_column *column)
 {
     const struct model_type_traits *traits = model_type_traits[column->type->kind];
     if (traits->empty == MODEL_EMPTY_DISTINCT)
@@ -77,7 +77,7 @@ static int exclude_nulls(struct arrowi_plan *plan, const struct model_column *co
                       base_slice(zeros[traits->number], traits->size));
 }
 
-static int convert_operand(const struct arrowi_plan *plan, const struct model_column *column,
+static int convert_operand(const struct capi_plan *plan, const struct model_column *column,
                            const struct model_sql_value *in, enum model_operand *position,
                            struct base_slice *value, struct base_err *err)
 {
@@ -107,7 +107,7 @@ static int convert_operand(const struct arrowi_plan *plan, const struct model_co
     return BASE_OK;
 }
 
-static int add_alternatives(struct arrowi_plan *plan, const struct model_column *column,
+static int add_alternatives(struct capi_plan *plan, const struct model_column *column,
                             bool is_negated, const struct model_sql_value *operands, size_t count,
                             struct base_err *err)
 {
@@ -134,7 +134,7 @@ static int add_alternatives(struct arrowi_plan *plan, const struct model_column 
                       base_buf_view(&list));
 }
 
-static int add_inequality(struct arrowi_plan *plan, const struct model_column *column,
+static int add_inequality(struct capi_plan *plan, const struct model_column *column,
                           enum model_filter_op op, const struct model_sql_value *operand,
                           struct base_err *err)
 {
@@ -159,13 +159,13 @@ static int add_inequality(struct arrowi_plan *plan, const struct model_column *c
     return add_filter(plan, column, op, value);
 }
 
-int arrowi_plan_add_condition(struct arrowi_plan *plan, struct base_slice name,
-                              enum model_filter_op op, const struct model_sql_value *operands,
-                              size_t count, struct base_err *err)
+int capi_plan_add_condition(struct capi_plan *plan, struct base_slice name, enum model_filter_op op,
+                            const struct model_sql_value *operands, size_t count,
+                            struct base_err *err)
 {
     const struct model_column *column;
     int rc;
-    BASE_TRY(arrowi_plan_use_column(plan, name, &column, err));
+    BASE_TRY(capi_plan_use_column(plan, name, &column, err));
     if (model_type_is_multicell(column->type))
         rc = base_err_set(err, BASE_E_INVALID, "its type is not frozen; filter the result instead");
     else if (op == MODEL_FILTER_EQ || model_filter_strip_not(op) == MODEL_FILTER_IN)
@@ -178,14 +178,14 @@ int arrowi_plan_add_condition(struct arrowi_plan *plan, struct base_slice name,
                          : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(name));
 }
 
-int arrowi_plan_add_null_test(struct arrowi_plan *plan, struct base_slice name, bool is_null,
-                              struct base_err *err)
+int capi_plan_add_null_test(struct capi_plan *plan, struct base_slice name, bool is_null,
+                            struct base_err *err)
 {
-    struct arrowi_null_test *test = base_arena_alloc(plan->arena, sizeof *test);
+    struct capi_null_test *test = base_arena_alloc(plan->arena, sizeof *test);
     if (!test)
         return BASE_E_NOMEM;
-    *test = (struct arrowi_null_test){.is_null = is_null, .next = plan->null_tests};
-    BASE_TRY(arrowi_plan_use_column(plan, name, &test->column, err));
+    *test = (struct capi_null_test){.is_null = is_null, .next = plan->null_tests};
+    BASE_TRY(capi_plan_use_column(plan, name, &test->column, err));
 
     plan->null_tests = test;
     plan->cmd.takes_batches = false;
@@ -195,7 +195,7 @@ int arrowi_plan_add_null_test(struct arrowi_plan *plan, struct base_slice name, 
 /* Keys. */
 
 /* Returns the first filter on the column that has one of two operators, or NULL. */
-static struct model_filter *find_filter(const struct arrowi_plan *plan,
+static struct model_filter *find_filter(const struct capi_plan *plan,
                                         const struct model_column *column, enum model_filter_op a,
                                         enum model_filter_op b)
 {
@@ -218,7 +218,7 @@ struct product {
     size_t column_count, count;
 };
 
-static int find_product(const struct arrowi_plan *plan, const struct model_column *columns,
+static int find_product(const struct capi_plan *plan, const struct model_column *columns,
                         size_t count, struct product *p)
 {
     *p = (struct product){.count = 1};
@@ -256,7 +256,7 @@ static void select_combination(const struct product *p, size_t number)
     }
 }
 
-static int choose_partitions(struct arrowi_plan *plan)
+static int choose_partitions(struct capi_plan *plan)
 {
     struct base_buf pk = make_buffer(plan);
     struct product p;
@@ -286,7 +286,7 @@ static int choose_partitions(struct arrowi_plan *plan)
 
 /* Encodes one end of the range of the selected combination. `bound` is a filter on the next column,
  * which is marked for removal, or NULL. */
-static int encode_bound(const struct arrowi_plan *plan, const struct product *p,
+static int encode_bound(const struct capi_plan *plan, const struct product *p,
                         struct model_filter *bound, bool is_end, struct base_slice *out)
 {
     const struct model_column *columns = plan->table->columns + plan->table->partition_key_count;
@@ -309,7 +309,7 @@ static int encode_bound(const struct arrowi_plan *plan, const struct product *p,
     return BASE_OK;
 }
 
-static int choose_ranges(struct arrowi_plan *plan)
+static int choose_ranges(struct capi_plan *plan)
 {
     const struct model_column *columns = plan->table->columns + plan->table->partition_key_count;
     struct model_filter *bounds[2] = {NULL, NULL}; /* in clustering order */
@@ -345,7 +345,7 @@ static int choose_ranges(struct arrowi_plan *plan)
 
 /* Returns true if an index could find the rows by a clustering column. Without a partition key,
  * that is better than seeking a range in every partition. */
-static bool has_indexed_clustering_filter(const struct arrowi_plan *plan)
+static bool has_indexed_clustering_filter(const struct capi_plan *plan)
 {
     for (size_t i = 0; i < plan->cmd.filter_count; i++)
         if (model_index_find(plan->table, &plan->filters[i]) &&
@@ -355,7 +355,7 @@ static bool has_indexed_clustering_filter(const struct arrowi_plan *plan)
     return false;
 }
 
-int arrowi_plan_finish(struct arrowi_plan *plan)
+int capi_plan_finish(struct capi_plan *plan)
 {
     const struct model_table *table = plan->table;
     struct model_read *cmd = &plan->cmd;

@@ -5,7 +5,7 @@
 #include "model/row/times.h"
 #include "model/type/key.h"
 
-int arrowi_records_init(struct arrowi_records *r, struct arrowi_plan *plan, size_t field_count)
+int capi_records_init(struct capi_records *r, struct capi_plan *plan, size_t field_count)
 {
     const struct model_table *table = plan->table;
     r->plan = plan;
@@ -16,18 +16,18 @@ int arrowi_records_init(struct arrowi_records *r, struct arrowi_plan *plan, size
     r->pk_values = base_arena_alloc(plan->arena, table->partition_key_count * sizeof *r->pk_values);
     if (!r->outputs || !r->pk_values)
         return BASE_E_NOMEM;
-    return arrowi_builder_init_struct(&r->root, plan->arena, BASE_SLICE_LIT(""), field_count);
+    return capi_builder_init_struct(&r->root, plan->arena, BASE_SLICE_LIT(""), field_count);
 }
 
-void arrowi_records_fini(struct arrowi_records *r)
+void capi_records_fini(struct capi_records *r)
 {
-    arrowi_builder_fini(&r->root);
+    capi_builder_fini(&r->root);
     base_arena_fini(&r->arena);
     base_buf_fini(&r->scratch);
 }
 
 /* Returns `rc`, the result of appending to a column, with a message if it is a failure. */
-static inline int explain(const struct arrowi_builder *b, int rc, struct base_err *err)
+static inline int explain(const struct capi_builder *b, int rc, struct base_err *err)
 {
     if (BASE_LIKELY(rc == BASE_OK))
         return rc;
@@ -44,9 +44,8 @@ static inline int explain(const struct arrowi_builder *b, int rc, struct base_er
                                              : base_err_describe(rc));
 }
 
-static int add_field(struct arrowi_records *r, struct base_slice name,
-                     const struct model_type *type, struct arrowi_type *arrow_type,
-                     struct arrowi_builder **out, struct base_err *err)
+static int add_field(struct capi_records *r, struct base_slice name, const struct model_type *type,
+                     struct capi_type *arrow_type, struct capi_builder **out, struct base_err *err)
 {
     /* DuckDB would silently read the first of two such columns in place of the second. */
     for (size_t i = 0; i < r->field_count; i++)
@@ -60,7 +59,7 @@ static int add_field(struct arrowi_records *r, struct base_slice name,
     BASE_TRY(base_arena_copy(r->plan->arena, name, &name));
     BASE_ASSERT(r->field_count < r->root.child_count);
     *out = &r->root.children[r->field_count++];
-    const int rc = arrowi_builder_init(*out, r->plan->arena, name, type, arrow_type);
+    const int rc = capi_builder_init(*out, r->plan->arena, name, type, arrow_type);
     r->null_size += (*out)->null_size;
 
     if (rc == BASE_OK || rc == BASE_E_NOMEM)
@@ -70,11 +69,10 @@ static int add_field(struct arrowi_records *r, struct base_slice name,
                         BASE_SLICE_ARG(name));
 }
 
-int arrowi_records_add_column(struct arrowi_records *r, struct base_slice name,
-                              struct base_err *err)
+int capi_records_add_column(struct capi_records *r, struct base_slice name, struct base_err *err)
 {
     const struct model_column *column;
-    BASE_TRY(arrowi_plan_use_column(r->plan, name, &column, err));
+    BASE_TRY(capi_plan_use_column(r->plan, name, &column, err));
     if (column->kind == MODEL_COLUMN_CLUSTERING && column->position >= r->clustering_count)
         r->clustering_count = column->position + 1;
     r->plan->cmd.takes_batches &= model_vectors_supports(column);
@@ -83,13 +81,13 @@ int arrowi_records_add_column(struct arrowi_records *r, struct base_slice name,
     return add_field(r, name, column->type, r->types ? &r->types[i] : NULL, &r->outputs[i], err);
 }
 
-int arrowi_records_add_time(struct arrowi_records *r, struct base_slice name, bool is_ttl,
-                            struct base_err *err)
+int capi_records_add_time(struct capi_records *r, struct base_slice name, bool is_ttl,
+                          struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
     const struct model_column *column;
     for (size_t i = 0; i < table->column_count; i++) /* a row's times depend on all its cells */
-        BASE_TRY(arrowi_plan_use_column(r->plan, table->columns[i].name, &column, err));
+        BASE_TRY(capi_plan_use_column(r->plan, table->columns[i].name, &column, err));
     r->plan->cmd.times = true;
     r->plan->cmd.takes_batches = false;
     return add_field(r, name, model_type_scalar(is_ttl ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT), NULL,
@@ -99,14 +97,13 @@ int arrowi_records_add_time(struct arrowi_records *r, struct base_slice name, bo
 /* Rows. */
 
 /* Appends `count` copies of a value that is not null, even if its `data` is NULL. */
-static int repeat_value(struct arrowi_builder *b, struct base_slice value, size_t count)
+static int repeat_value(struct capi_builder *b, struct base_slice value, size_t count)
 {
-    return arrowi_builder_repeat(b, value.len ? value : BASE_SLICE_LIT(""), count);
+    return capi_builder_repeat(b, value.len ? value : BASE_SLICE_LIT(""), count);
 }
 
 /* Appends `count` copies of the value that an encoded row has in the column with this index. */
-static int repeat_column(struct arrowi_records *r, size_t index, struct base_slice row,
-                         size_t count)
+static int repeat_column(struct capi_records *r, size_t index, struct base_slice row, size_t count)
 {
     const struct model_column *column = &r->plan->table->columns[index];
     struct base_slice value;
@@ -114,13 +111,13 @@ static int repeat_column(struct arrowi_records *r, size_t index, struct base_sli
     base_buf_reset(&r->scratch);
     BASE_TRY(
         model_row_get_column(row, column->id, column->type, &r->scratch, &value, &is_null, NULL));
-    return is_null ? arrowi_builder_repeat(r->outputs[index], (struct base_slice){0}, count)
+    return is_null ? capi_builder_repeat(r->outputs[index], (struct base_slice){0}, count)
                    : repeat_value(r->outputs[index], value, count);
 }
 
 /* Appends `count` copies of the partition key and the static columns. */
-static int append_partition(struct arrowi_records *r, const struct model_live_row *row,
-                            size_t count, struct base_err *err)
+static int append_partition(struct capi_records *r, const struct model_live_row *row, size_t count,
+                            struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
     const size_t first_static = table->partition_key_count + table->clustering_count;
@@ -139,7 +136,7 @@ static int append_partition(struct arrowi_records *r, const struct model_live_ro
 }
 
 /* Appends the clustering columns of r->keys[0, count). */
-static int append_keys(struct arrowi_records *r, size_t count, struct base_err *err)
+static int append_keys(struct capi_records *r, size_t count, struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
     base_arena_reset(&r->arena);
@@ -147,16 +144,16 @@ static int append_keys(struct arrowi_records *r, size_t count, struct base_err *
         BASE_TRY(
             model_bulk_read_component(&table->columns[i], r->keys, count, &r->arena, r->values));
         if (r->outputs[i])
-            BASE_TRY(explain(r->outputs[i], arrowi_builder_append(r->outputs[i], r->values, count),
-                             err));
+            BASE_TRY(
+                explain(r->outputs[i], capi_builder_append(r->outputs[i], r->values, count), err));
     }
     return BASE_OK;
 }
 
-static int append_originals(struct arrowi_records *r, struct base_reader in, struct base_err *err)
+static int append_originals(struct capi_records *r, struct base_reader in, struct base_err *err)
 {
     for (size_t k = 0; k < r->clustering_count; k++) {
-        struct arrowi_builder *b = r->outputs[r->plan->table->partition_key_count + k];
+        struct capi_builder *b = r->outputs[r->plan->table->partition_key_count + k];
         struct base_slice value;
         if (!base_get_bytes(&in, &value))
             return BASE_E_CORRUPT;
@@ -167,7 +164,7 @@ static int append_originals(struct arrowi_records *r, struct base_reader in, str
 }
 
 /* Appends the clustering columns, and the regular columns that have cells. */
-static int append_cells(struct arrowi_records *r, const struct model_live_row *live,
+static int append_cells(struct capi_records *r, const struct model_live_row *live,
                         struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
@@ -186,7 +183,7 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
     for (size_t k = 0; k < table->column_count; k++) {
         const size_t i = table->columns_by_id[k];
         const struct model_column *column = &table->columns[i];
-        struct arrowi_builder *b = r->outputs[i];
+        struct capi_builder *b = r->outputs[i];
         if (!b || column->kind != MODEL_COLUMN_REGULAR)
             continue;
 
@@ -197,7 +194,7 @@ static int append_cells(struct arrowi_records *r, const struct model_live_row *l
 
         const bool is_whole = !(cell.flags & ~(MODEL_CELL_EXPIRING | MODEL_CELL_OWN_TS));
         const int rc =
-            is_whole ? arrowi_builder_append(b, &cell.value, 1) : repeat_column(r, i, live->row, 1);
+            is_whole ? capi_builder_append(b, &cell.value, 1) : repeat_column(r, i, live->row, 1);
         BASE_TRY(explain(b, rc, err));
     }
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
@@ -225,7 +222,7 @@ static int fail_mixed_times(const struct model_column *a, const struct model_col
 
 /* Adds the exported cells of an encoded row to *shared. Returns INVALID if a requested time
  * differs. Expiry times may differ by a second, which is their precision over cassandra://. */
-static int merge_times(const struct arrowi_records *r, struct base_slice encoded,
+static int merge_times(const struct capi_records *r, struct base_slice encoded,
                        struct times *shared, struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
@@ -257,7 +254,7 @@ static int merge_times(const struct arrowi_records *r, struct base_slice encoded
 }
 
 /* Appends those of a row's times that are not null. */
-static int append_times(struct arrowi_records *r, const struct model_live_row *live,
+static int append_times(struct capi_records *r, const struct model_live_row *live,
                         struct base_err *err)
 {
     const struct base_slice row = live->ckey.len ? live->row : live->static_row;
@@ -291,7 +288,7 @@ static int append_times(struct arrowi_records *r, const struct model_live_row *l
 }
 
 /* Sets *is_null for a column of the row. As in SQL, CQL's empty value counts as null. */
-static int test_null(struct arrowi_records *r, const struct model_live_row *row,
+static int test_null(struct capi_records *r, const struct model_live_row *row,
                      const struct model_column *column, bool *is_null)
 {
     const struct base_slice cells =
@@ -308,10 +305,10 @@ static int test_null(struct arrowi_records *r, const struct model_live_row *row,
     return BASE_OK;
 }
 
-int arrowi_records_append_row(struct arrowi_records *r, const struct model_live_row *row,
-                              struct base_err *err)
+int capi_records_append_row(struct capi_records *r, const struct model_live_row *row,
+                            struct base_err *err)
 {
-    for (const struct arrowi_null_test *test = r->plan->null_tests; test; test = test->next) {
+    for (const struct capi_null_test *test = r->plan->null_tests; test; test = test->next) {
         bool is_null;
         BASE_TRY(test_null(r, row, test->column, &is_null));
         if (is_null != test->is_null)
@@ -326,7 +323,7 @@ int arrowi_records_append_row(struct arrowi_records *r, const struct model_live_
     r->root.length++;
     for (size_t i = 0; i < r->field_count; i++)
         if (r->root.children[i].length < r->root.length)
-            BASE_TRY(arrowi_builder_append(&r->root.children[i], &(struct base_slice){0}, 1));
+            BASE_TRY(capi_builder_append(&r->root.children[i], &(struct base_slice){0}, 1));
     return BASE_OK;
 }
 
@@ -341,36 +338,36 @@ struct part {
 };
 
 /* Decodes a selected column into r->words. Returns false if that is not possible. */
-static bool decode_words(struct arrowi_records *r, const struct part *p, size_t index)
+static bool decode_words(struct capi_records *r, const struct part *p, size_t index)
 {
-    const enum arrowi_shape shape = r->outputs[index]->shape;
+    const enum capi_shape shape = r->outputs[index]->shape;
     const struct model_columnar *block = p->vectors->batch.block;
-    return block && p->is_dense && (shape == ARROWI_SHAPE_FIXED || shape == ARROWI_SHAPE_STRING) &&
+    return block && p->is_dense && (shape == CAPI_SHAPE_FIXED || shape == CAPI_SHAPE_STRING) &&
            model_bulk_get_words(block, &r->plan->table->columns[index], p->rows[0], p->count,
                                 &r->words);
 }
 
-static int append_vector(struct arrowi_records *r, const struct part *p, size_t index)
+static int append_vector(struct capi_records *r, const struct part *p, size_t index)
 {
     const struct base_slice *values;
     if (decode_words(r, p, index))
-        return arrowi_builder_append_words(r->outputs[index], &r->words, p->count);
+        return capi_builder_append_words(r->outputs[index], &r->words, p->count);
     BASE_TRY(model_vectors_get_column(p->vectors, &r->plan->table->columns[index], &values, NULL));
     if (p->is_dense)
-        return arrowi_builder_append(r->outputs[index], values + p->rows[0], p->count);
+        return capi_builder_append(r->outputs[index], values + p->rows[0], p->count);
     for (size_t i = 0; i < p->count; i++)
         r->values[i] = values[p->rows[i]];
-    return arrowi_builder_append(r->outputs[index], r->values, p->count);
+    return capi_builder_append(r->outputs[index], r->values, p->count);
 }
 
-static int append_batch_keys(struct arrowi_records *r, const struct part *p, struct base_err *err)
+static int append_batch_keys(struct capi_records *r, const struct part *p, struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
     const struct model_batch *batch = &p->vectors->batch;
     const size_t begin = p->rows[0], end = p->rows[p->count - 1] + 1u;
     if (table->clustering_count == 1 && decode_words(r, p, table->partition_key_count))
-        return arrowi_builder_append_words(r->outputs[table->partition_key_count], &r->words,
-                                           p->count);
+        return capi_builder_append_words(r->outputs[table->partition_key_count], &r->words,
+                                         p->count);
     if (batch->block)
         BASE_TRY(model_bulk_get_ckeys(batch->block, begin, end - begin, r->keys, &r->scratch));
     for (size_t i = 0; !(batch->block && p->is_dense) && i < p->count; i++)
@@ -379,9 +376,9 @@ static int append_batch_keys(struct arrowi_records *r, const struct part *p, str
     return append_keys(r, p->count, err);
 }
 
-int arrowi_records_append_batch(struct arrowi_records *r, const struct model_live_row *row,
-                                struct model_vectors *v, size_t first, size_t count,
-                                struct base_err *err)
+int capi_records_append_batch(struct capi_records *r, const struct model_live_row *row,
+                              struct model_vectors *v, size_t first, size_t count,
+                              struct base_err *err)
 {
     const struct model_table *table = r->plan->table;
     const uint16_t *rows = v->rows + first;

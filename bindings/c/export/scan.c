@@ -7,10 +7,10 @@
  * 4. In a standalone store, all reads of a scan see one snapshot. */
 #include <stdio.h>
 
-#include "bindings/c/export/records.h"
-#include "bindings/c/store.h"
 #include "base/container/arena_array.h"
 #include "base/json.h"
+#include "bindings/c/export/records.h"
+#include "bindings/c/store.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
 #include "node/serial/isolation.h"
@@ -23,11 +23,11 @@
 #define STEPS_PER_CHECK 65536 /* a null test may reject that many rows */
 
 struct scan {
-    struct arrowi_operation op;
+    struct capi_operation op;
     struct model_schema *schema;
     struct base_arena arena;
-    struct arrowi_plan plan;
-    struct arrowi_records records;
+    struct capi_plan plan;
+    struct capi_records records;
     struct node_read *read;
     struct node_snapshot_hold hold;
     bool is_held;
@@ -121,8 +121,8 @@ static int check_operand_zone(const struct scan *s, const struct model_column *c
     snprintf(zone, sizeof zone, "%.*s", (int)(text.len - at), (const char *)text.data + at);
 
     const bool is_utc = strcmp(zone, "Z") == 0 || strcmp(zone, "+00:00") == 0;
-    return arrowi_check_zone(&s->records.types[column - s->plan.table->columns], column->name,
-                             is_utc ? "UTC" : zone, err);
+    return capi_check_zone(&s->records.types[column - s->plan.table->columns], column->name,
+                           is_utc ? "UTC" : zone, err);
 }
 
 static int add_filter(struct scan *s, const struct ringlet_filter *filter, struct base_err *err)
@@ -137,7 +137,7 @@ static int add_filter(struct scan *s, const struct ringlet_filter *filter, struc
     const struct base_slice word = base_slice_str(filter->op ? filter->op : "");
     const bool is_null = base_slice_equal_nocase(word, BASE_SLICE_LIT("IS NULL"));
     if (filter->column && (is_null || base_slice_equal_nocase(word, BASE_SLICE_LIT("IS NOT NULL"))))
-        return arrowi_plan_add_null_test(&s->plan, base_slice_str(filter->column), is_null, err);
+        return capi_plan_add_null_test(&s->plan, base_slice_str(filter->column), is_null, err);
 
     if (!filter->column || !filter->op || !filter->value)
         return base_err_set(err, BASE_E_INVALID,
@@ -150,15 +150,15 @@ static int add_filter(struct scan *s, const struct ringlet_filter *filter, struc
                 filter->op);
 
     const struct model_column *column;
-    BASE_TRY(arrowi_plan_use_column(&s->plan, base_slice_str(filter->column), &column, err));
+    BASE_TRY(capi_plan_use_column(&s->plan, base_slice_str(filter->column), &column, err));
     const int rc = parse_operands(&s->arena, column->type, filter->value, op >= MODEL_FILTER_IN,
                                   &operands, &count, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "filter on column %s", filter->column);
     for (size_t i = 0; i < count; i++)
         BASE_TRY(check_operand_zone(s, column, operands[i].bytes, err));
-    return arrowi_plan_add_condition(&s->plan, base_slice_str(filter->column), op, operands, count,
-                                     err);
+    return capi_plan_add_condition(&s->plan, base_slice_str(filter->column), op, operands, count,
+                                   err);
 }
 
 static int add_fields(struct scan *s, const struct ringlet_export_options *options,
@@ -170,7 +170,7 @@ static int add_fields(struct scan *s, const struct ringlet_export_options *optio
     size_t field_count = count + !!options->ttl + !!options->writetime;
     for (size_t i = 0; !options->column_count && i < count; i++)
         field_count -= model_sql_is_hidden_column(&table->columns[i]);
-    BASE_TRY(arrowi_records_init(&s->records, &s->plan, field_count));
+    BASE_TRY(capi_records_init(&s->records, &s->plan, field_count));
 
     for (size_t i = 0; i < count; i++) {
         if (!options->column_count &&
@@ -181,15 +181,14 @@ static int add_fields(struct scan *s, const struct ringlet_export_options *optio
                                            : table->columns[table->columns_by_id[i]].name;
         const bool is_ttl = base_slice_equal(name, ttl);
         if ((is_ttl || base_slice_equal(name, writetime)) && !model_table_column(table, name))
-            BASE_TRY(arrowi_records_add_time(&s->records, name, is_ttl, err));
+            BASE_TRY(capi_records_add_time(&s->records, name, is_ttl, err));
         else
-            BASE_TRY(arrowi_records_add_column(&s->records, name, err));
+            BASE_TRY(capi_records_add_column(&s->records, name, err));
     }
     if (options->ttl)
-        BASE_TRY(arrowi_records_add_time(&s->records, ttl, true, err));
+        BASE_TRY(capi_records_add_time(&s->records, ttl, true, err));
     s->records.is_writetime_exact = options->writetime;
-    return options->writetime ? arrowi_records_add_time(&s->records, writetime, false, err)
-                              : BASE_OK;
+    return options->writetime ? capi_records_add_time(&s->records, writetime, false, err) : BASE_OK;
 }
 
 static int prepare(struct scan *s, const char *name, const struct ringlet_export_options *options,
@@ -197,18 +196,18 @@ static int prepare(struct scan *s, const char *name, const struct ringlet_export
 {
     const struct model_table *table;
     s->schema = node_schema(s->op.node);
-    BASE_TRY(arrowi_find_table(&s->op, s->schema, name, &table, NULL, err));
-    BASE_TRY(arrowi_plan_init(&s->plan, &s->arena, table));
+    BASE_TRY(capi_find_table(&s->op, s->schema, name, &table, NULL, err));
+    BASE_TRY(capi_plan_init(&s->plan, &s->arena, table));
     s->plan.cmd.epoch = s->schema->epoch;
     if (!uses_cql_types)
-        BASE_TRY(arrowi_read_types(&s->arena, s->schema, table, &s->records.types));
+        BASE_TRY(capi_read_types(&s->arena, s->schema, table, &s->records.types));
     s->plan.types = s->records.types;
     BASE_TRY(add_fields(s, options, err));
     for (size_t i = 0; i < options->filter_count; i++)
         BASE_TRY(add_filter(s, &options->filters[i], err));
     model_vectors_init(&s->vectors, table);
     s->vectors.accepts_spans = node_is_standalone(s->op.node) && !table->static_count;
-    return arrowi_plan_finish(&s->plan);
+    return capi_plan_finish(&s->plan);
 }
 
 /* Reading. */
@@ -229,7 +228,7 @@ static int open_next_read(struct scan *s, struct base_err *err)
 
     cmd->pkey = s->plan.pkeys[s->read_count++];
     if (s->read_count % READS_PER_CHECK == 0)
-        BASE_TRY(arrowi_check(&s->op, err));
+        BASE_TRY(capi_check(&s->op, err));
     return node_read_open(s->op.session, s->plan.table, cmd, s->op.consistency, &s->read, err);
 }
 
@@ -237,7 +236,7 @@ static int open_next_read(struct scan *s, struct base_err *err)
 static int advance(struct scan *s, struct base_err *err)
 {
     if (++s->step_count % STEPS_PER_CHECK == 0)
-        BASE_TRY(arrowi_check(&s->op, err));
+        BASE_TRY(capi_check(&s->op, err));
     if (!s->row.pkey.len)
         BASE_TRY(open_next_read(s, err));
     BASE_TRY(node_read_next_or_batch(s->read, &s->row,
@@ -246,7 +245,7 @@ static int advance(struct scan *s, struct base_err *err)
     if (!s->row.pkey.len)
         node_read_close(s->read);
     else if (!s->rows_left)
-        return arrowi_records_append_row(&s->records, &s->row, err);
+        return capi_records_append_row(&s->records, &s->row, err);
     return BASE_OK;
 }
 
@@ -262,16 +261,16 @@ static int consume_batch(struct scan *s, struct base_err *err)
     if (count > BATCH_BYTES_MAX / row_size)
         count = BATCH_BYTES_MAX / row_size + 1;
     s->rows_left -= count;
-    return arrowi_records_append_batch(&s->records, &s->row, &s->vectors, first, count, err);
+    return capi_records_append_batch(&s->records, &s->row, &s->vectors, first, count, err);
 }
 
 static int read_record_batch(struct scan *s, struct ArrowArray *out, struct base_err *err)
 {
-    struct arrowi_builder *root = &s->records.root;
-    BASE_TRY(arrowi_check(&s->op, err));
-    BASE_TRY(arrowi_builder_begin(root));
+    struct capi_builder *root = &s->records.root;
+    BASE_TRY(capi_check(&s->op, err));
+    BASE_TRY(capi_builder_begin(root));
     while (!has_ended(s) && root->length < BATCH_ROWS_MAX &&
-           arrowi_builder_get_size(root) < BATCH_BYTES_MAX) {
+           capi_builder_get_size(root) < BATCH_BYTES_MAX) {
         if (!s->rows_left)
             BASE_TRY(advance(s, err));
         if (s->rows_left)
@@ -282,7 +281,7 @@ static int read_record_batch(struct scan *s, struct ArrowArray *out, struct base
     if (has_ended(s) && s->read_count > 1 && node_is_cql_only(s->op.node))
         BASE_TRY(node_refresh_schema(s->op.session, true, err));
     BASE_TRY(node_check_table_intact(s->op.node, s->plan.table, s->schema->epoch, err));
-    return root->length ? arrowi_builder_end(root, out) : BASE_OK;
+    return root->length ? capi_builder_end(root, out) : BASE_OK;
 }
 
 /* The stream. */
@@ -292,15 +291,15 @@ static int report(const struct scan *s, int rc, struct base_err *err, struct rin
     if (rc != BASE_OK && s->plan.table)
         base_err_set(err, rc, "export %.*s: %s", BASE_SLICE_ARG(s->plan.table->name),
                      base_err_message(err, rc));
-    return arrowi_report(rc, err, error);
+    return capi_report(rc, err, error);
 }
 
 /* Releases the files and memtables that the scan pins. */
 static void free_read(struct scan *s)
 {
-    if (s->read && !arrowi_is_inherited(&s->op))
+    if (s->read && !capi_is_inherited(&s->op))
         node_read_free(s->read);
-    if (s->is_held && !arrowi_is_inherited(&s->op))
+    if (s->is_held && !capi_is_inherited(&s->op))
         node_session_release_snapshot(s->op.session, s->hold);
     s->read = NULL;
     s->is_held = false;
@@ -310,7 +309,7 @@ static int get_schema(struct ArrowArrayStream *stream, struct ArrowSchema *out)
 {
     struct scan *s = stream->private_data;
     struct base_err err = {0};
-    const int rc = arrowi_builder_describe(&s->records.root, out, &err);
+    const int rc = capi_builder_describe(&s->records.root, out, &err);
     return rc == BASE_OK ? 0 : report(s, rc, &err, &s->error);
 }
 
@@ -337,10 +336,10 @@ static void release(struct ArrowArrayStream *stream)
     struct scan *s = stream->private_data;
     free_read(s);
     model_vectors_fini(&s->vectors);
-    arrowi_records_fini(&s->records);
+    capi_records_fini(&s->records);
     base_arena_fini(&s->arena);
     model_schema_release(s->schema);
-    arrowi_end(&s->op);
+    capi_end(&s->op);
     free(s);
     stream->release = NULL;
 }
@@ -354,10 +353,10 @@ static int open_stream(struct ringlet_store *store, const char *table,
     struct scan *s = calloc(1, sizeof *s);
     *out = (struct ArrowArrayStream){0};
     if (!s)
-        return arrowi_report(base_err_no_memory(&err, "export"), &err, error);
+        return capi_report(base_err_no_memory(&err, "export"), &err, error);
     *out = (struct ArrowArrayStream){get_schema, get_next, get_last_error, release, s};
     base_arena_init(&s->arena);
-    int rc = arrowi_begin(store, &s->op, &err);
+    int rc = capi_begin(store, &s->op, &err);
     if (rc == BASE_OK)
         rc = prepare(s, table, options ? options : &defaults, uses_cql_types, &err);
     const int failure = report(s, rc, &err, error);

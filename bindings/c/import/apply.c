@@ -12,7 +12,7 @@ enum { MUTATION_SIZE = 32 << 10, MUTATION_ROWS_MAX = 256, BUCKET_BITS = 14, TICK
 #define LOCK_TIMEOUT_NS UINT64_C(60000000000) /* other loads may have to finish first */
 
 struct writer {
-    struct arrowi_load *load;
+    struct capi_load *load;
     struct base_buf block, records, sorted, rows, static_row, mutations;
     size_t mutation_count;
     uint64_t row_count; /* in the blocks before the current one */
@@ -31,7 +31,7 @@ struct writer {
     bool has_null, has_row_value, has_writetime;
     uint16_t order[MODEL_COLUMNS_MAX]; /* the targets outside the key, by ascending column id */
     struct model_mutation_row_part parts[MUTATION_ROWS_MAX];
-    struct arrowi_record *buckets[1 << BUCKET_BITS];
+    struct capi_record *buckets[1 << BUCKET_BITS];
 };
 
 static int report_corrupt(struct writer *w)
@@ -56,9 +56,9 @@ static int32_t get_ttl(const struct writer *w, int64_t expires_s)
                                            : (int32_t)left_s;
 }
 
-static bool decode_record(struct writer *w, const struct arrowi_record *record)
+static bool decode_record(struct writer *w, const struct capi_record *record)
 {
-    const struct arrowi_load *load = w->load;
+    const struct capi_load *load = w->load;
     struct base_reader in = {record->ckey.data + record->ckey.len, record->end};
     uint64_t ttl = 0, ts = base_zigzag(MODEL_TS_NONE), len;
 
@@ -139,9 +139,9 @@ enum { PUT_VALUES = 1, PUT_NULLS = 2 };
 static int finish_row(struct writer *w, struct model_row_builder *row, enum model_column_kind kind,
                       int64_t expires_s, bool exists, unsigned parts)
 {
-    const struct arrowi_load *load = w->load;
+    const struct capi_load *load = w->load;
     for (size_t i = 0; i < load->target_count - load->key_count; i++) {
-        const struct arrowi_target *target = &load->targets[w->order[i]];
+        const struct capi_target *target = &load->targets[w->order[i]];
         if (target->column.kind != kind || (exists && !target->field))
             continue;
         if (target->lacks_default)
@@ -164,10 +164,10 @@ static int finish_row(struct writer *w, struct model_row_builder *row, enum mode
 /* Builds the static row. Writing it twice at one timestamp would repeat the elements of a list, so
  * it either takes a new timestamp or is written only once. As in SQL, a NULL erases a value in
  * an update, but not in an insert. */
-static int build_static_row(struct writer *w, const struct arrowi_record *record)
+static int build_static_row(struct writer *w, const struct capi_record *record)
 {
-    struct arrowi_load *load = w->load;
-    struct arrowi_static_times *times = arrowi_find_static_times(load, record->pkey);
+    struct capi_load *load = w->load;
+    struct capi_static_times *times = capi_find_static_times(load, record->pkey);
     struct model_row_builder row;
     unsigned parts = record->updates_partition ? PUT_NULLS : 0;
 
@@ -190,7 +190,7 @@ static int build_static_row(struct writer *w, const struct arrowi_record *record
 
 /* Returns INVALID if the values of an existing row would not expire together. With write times, the
  * frame restores single columns, and may mean that. */
-static int check_expiry(struct writer *w, const struct arrowi_record *record)
+static int check_expiry(struct writer *w, const struct capi_record *record)
 {
     if (w->expires_s == MODEL_EXPIRY_UNKNOWN)
         return base_err_set(w->load->err, BASE_E_INVALID,
@@ -203,7 +203,7 @@ static int check_expiry(struct writer *w, const struct arrowi_record *record)
     return BASE_OK;
 }
 
-static int build_row(struct writer *w, const struct arrowi_record *record, bool is_first)
+static int build_row(struct writer *w, const struct capi_record *record, bool is_first)
 {
     struct model_row_builder row;
     if (!decode_record(w, record))
@@ -234,17 +234,17 @@ static int build_row(struct writer *w, const struct arrowi_record *record, bool 
 /* Mutations. */
 
 /* Returns true if the frame gives the timestamp of the record. */
-static bool has_given_timestamp(struct writer *w, const struct arrowi_record *record)
+static bool has_given_timestamp(struct writer *w, const struct capi_record *record)
 {
     return w->load->writetime && decode_record(w, record) && w->has_writetime;
 }
 
 /* Adds a mutation for some leading records of the sorted range [*next, end), and advances *next.
  * Either all its timestamps are given, or none. */
-static int add_mutation(struct writer *w, const struct arrowi_record **next,
-                        const struct arrowi_record *end)
+static int add_mutation(struct writer *w, const struct capi_record **next,
+                        const struct capi_record *end)
 {
-    const struct arrowi_record *first = *next, *record = first;
+    const struct capi_record *first = *next, *record = first;
     size_t count = 0, key_size = 0;
     BASE_ASSERT(first < end);
     w->rows.len = w->static_row.len = 0;
@@ -279,7 +279,7 @@ static int add_mutation(struct writer *w, const struct arrowi_record **next,
 /* Passes the mutations to the session. In a cluster they are the next `row_count` rows. */
 static int submit(struct writer *w, size_t row_count)
 {
-    struct arrowi_load *load = w->load;
+    struct capi_load *load = w->load;
     const struct model_write spec = {.mutations = base_buf_view(&w->mutations),
                                      .mutation_count = w->mutation_count,
                                      .consistency = load->op.consistency};
@@ -305,13 +305,13 @@ static int submit(struct writer *w, size_t row_count)
 
 static int compare_records(const void *left, const void *right)
 {
-    const struct arrowi_record *a = left, *b = right;
+    const struct capi_record *a = left, *b = right;
     const int order = base_slice_compare(a->pkey, b->pkey);
     return order ? order : base_slice_compare(a->ckey, b->ckey);
 }
 
 /* Appends the records of a bucket to w->sorted. */
-static int sort_bucket(struct writer *w, const struct arrowi_record *record)
+static int sort_bucket(struct writer *w, const struct capi_record *record)
 {
     const size_t start = w->sorted.len;
     bool is_sorted = true;
@@ -327,11 +327,11 @@ static int sort_bucket(struct writer *w, const struct arrowi_record *record)
 }
 
 /* Distributes the records by token first, which leaves a time series nothing more to sort. */
-static int write_sorted(struct writer *w, struct arrowi_record *records, size_t count)
+static int write_sorted(struct writer *w, struct capi_record *records, size_t count)
 {
     memset(w->buckets, 0, sizeof w->buckets);
-    for (struct arrowi_record *record = records + count; record > records;) {
-        struct arrowi_record **bucket =
+    for (struct capi_record *record = records + count; record > records;) {
+        struct capi_record **bucket =
             &w->buckets[base_get_be16((--record)->pkey.data) >> (16 - BUCKET_BITS)];
         record->next = *bucket;
         *bucket = record;
@@ -343,9 +343,9 @@ static int write_sorted(struct writer *w, struct arrowi_record *records, size_t 
             BASE_TRY(sort_bucket(w, w->buckets[i]));
     records = (void *)w->sorted.data;
     if (w->reader)
-        BASE_TRY(arrowi_look_up_rows(w->load, w->reader, records, count));
+        BASE_TRY(capi_look_up_rows(w->load, w->reader, records, count));
 
-    for (const struct arrowi_record *next = records; next < records + count;) {
+    for (const struct capi_record *next = records; next < records + count;) {
         BASE_TRY(add_mutation(w, &next, records + count));
         if (w->load->is_atomic)
             BASE_TRY(submit(w, 0));
@@ -354,9 +354,9 @@ static int write_sorted(struct writer *w, struct arrowi_record *records, size_t 
 }
 
 /* Writes rows that must not exist yet. */
-static int write_new(struct writer *w, const struct arrowi_record *records, size_t count)
+static int write_new(struct writer *w, const struct capi_record *records, size_t count)
 {
-    for (const struct arrowi_record *next = records; next < records + count;) {
+    for (const struct capi_record *next = records; next < records + count;) {
         const unsigned long long row = next->row;
         BASE_TRY(add_mutation(w, &next, next + 1));
         const int rc = submit(w, 1);
@@ -377,7 +377,7 @@ static int write_block(struct writer *w)
     const int64_t expires_s = compute_expiry(w, w->load->table->options.default_time_to_live_s);
 
     for (w->records.len = 0; base_reader_left(&in); count++) {
-        struct arrowi_record record = {
+        struct capi_record record = {
             .row = w->row_count + count, .expires_s = expires_s, .static_expires_s = expires_s};
         struct base_slice bytes;
         uint32_t len;
@@ -392,7 +392,7 @@ static int write_block(struct writer *w)
     }
     w->row_count += count;
     w->block_ts = node_table_timestamp(w->load->op.node, w->load->table->id);
-    struct arrowi_record *records = (void *)w->records.data;
+    struct capi_record *records = (void *)w->records.data;
     return w->load->rejects_duplicates ? write_new(w, records, count)
                                        : write_sorted(w, records, count);
 }
@@ -401,7 +401,7 @@ static int write_block(struct writer *w)
 
 static enum node_isolation choose_isolation(void *ctx)
 {
-    const struct arrowi_load *load = ctx;
+    const struct capi_load *load = ctx;
     return load->is_locking ? NODE_ISOLATION_LOCK_TABLES : NODE_ISOLATION_TRANSACTION;
 }
 
@@ -431,7 +431,7 @@ static const struct node_tracker tracker = {.choose_isolation = choose_isolation
  * load's own writes, and the commit returns CONFLICT if the table has changed since. */
 static int open_reader(struct writer *w)
 {
-    struct arrowi_load *load = w->load;
+    struct capi_load *load = w->load;
     struct node_snapshot_hold hold;
     if (!load->is_atomic) {
         w->reader = load->op.session;
@@ -448,7 +448,7 @@ static int open_reader(struct writer *w)
 /* Sets w->order, and returns true if the result depends on the rows that exist. */
 static bool order_targets(struct writer *w)
 {
-    const struct arrowi_load *load = w->load;
+    const struct capi_load *load = w->load;
     const struct model_table *table = load->table;
     bool has_omitted_target = false;
     w->erasure = ERASE_ROW;
@@ -474,7 +474,7 @@ static bool order_targets(struct writer *w)
 
 static int prepare(struct writer *w)
 {
-    const struct arrowi_load *load = w->load;
+    const struct capi_load *load = w->load;
     const struct model_table *table = load->table;
     bool is_empty = load->has_created && !load->is_locking;
     if (load->first_bare_row && !model_table_writes_row_markers(table))
@@ -505,21 +505,21 @@ static int prepare(struct writer *w)
 
 static int write_blocks(struct writer *w)
 {
-    struct arrowi_load *load = w->load;
+    struct capi_load *load = w->load;
     BASE_TRY(prepare(w));
     for (size_t i = 0; w->row_count < load->row_count; i++) {
-        BASE_TRY(arrowi_report_progress(load, w->row_count));
-        BASE_TRY(arrowi_spool_read_block(load->spool, i, &w->block, load->err));
+        BASE_TRY(capi_report_progress(load, w->row_count));
+        BASE_TRY(capi_spool_read_block(load->spool, i, &w->block, load->err));
         BASE_TRY(w->block.len ? write_block(w) : report_corrupt(w));
         if (load->is_atomic)
             node_txn_prefer_spill(load->op.session);
     }
-    return arrowi_report_progress(load, w->row_count);
+    return capi_report_progress(load, w->row_count);
 }
 
 /* Writes the spool, and commits it if the load is atomic. Frees the spool unless the commit depends
  * on the rows of the table, in which case it returns CONFLICT if they have changed. */
-static int write_spool(struct arrowi_load *load)
+static int write_spool(struct capi_load *load)
 {
     struct writer *w = calloc(1, sizeof *w);
     if (!w)
@@ -527,7 +527,7 @@ static int write_spool(struct arrowi_load *load)
     struct base_buf *const buffers[] = {&w->block, &w->records,    &w->sorted,
                                         &w->rows,  &w->static_row, &w->mutations};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
-        base_buf_init(buffers[i], ARROWI_ROW_SIZE_MAX);
+        base_buf_init(buffers[i], CAPI_ROW_SIZE_MAX);
     w->load = load;
 
     int rc = write_blocks(w);
@@ -535,7 +535,7 @@ static int write_spool(struct arrowi_load *load)
     if (has_snapshot)
         node_session_free(w->reader);
     if (!w->needs_empty && !has_snapshot) { /* the commit may need its disk space */
-        arrowi_spool_free(load->spool);
+        capi_spool_free(load->spool);
         load->spool = NULL;
     }
 
@@ -553,7 +553,7 @@ static int write_spool(struct arrowi_load *load)
     return rc;
 }
 
-int arrowi_apply_rows(struct arrowi_load *load)
+int capi_apply_rows(struct capi_load *load)
 {
     const int rc = write_spool(load);
     if (rc != BASE_E_CONFLICT || !load->spool)
@@ -563,7 +563,7 @@ int arrowi_apply_rows(struct arrowi_load *load)
     load->is_locking = true;
     base_err_clear(load->err);
     node_txn_end(load->op.session);
-    BASE_HASH_FOREACH (struct arrowi_static_times, times, &load->static_times, entry)
+    BASE_HASH_FOREACH (struct capi_static_times, times, &load->static_times, entry)
         times->is_written = false;
     return write_spool(load);
 }

@@ -10,7 +10,7 @@
 
 /* One value that is not null, and its destination. */
 struct conversion {
-    const struct arrowi_source *field;
+    const struct capi_source *field;
     int64_t slot;
     const struct model_type *type;
     struct base_buf *out;
@@ -79,7 +79,7 @@ static int convert_real(const struct conversion *c, double value)
 static double get_real(const struct conversion *c)
 {
     const int32_t width = c->field->format.width;
-    const uint64_t bits = (uint64_t)arrowi_get_integer(c->field, c->slot);
+    const uint64_t bits = (uint64_t)capi_get_integer(c->field, c->slot);
     const union {
         uint64_t bits;
         double wide;
@@ -121,7 +121,7 @@ static int convert_decimal(const struct conversion *c)
 
     /* CQL stores the scale and then the shortest big-endian form of the unscaled value. */
     memcpy(little, c->field->values + (size_t)c->slot * len, len);
-    len += c->field->format.family == ARROWI_UNSIGNED;
+    len += c->field->format.family == CAPI_UNSIGNED;
     while (len > 1 && little[len - 1] == (little[len - 2] & 0x80 ? 0xFF : 0))
         len--;
     base_put_be32(bytes, (uint32_t)c->field->format.scale);
@@ -146,7 +146,7 @@ static int convert_decimal(const struct conversion *c)
 
 static int convert_integer(const struct conversion *c, int64_t value)
 {
-    if (value < 0 && c->field->format.family == ARROWI_UNSIGNED)
+    if (value < 0 && c->field->format.family == CAPI_UNSIGNED)
         return convert_decimal(c);
     if (c->type->kind == MODEL_TYPE_BOOLEAN)
         return value == 0 || value == 1 ? put_number(c->out, (uint64_t)value, 1) : refuse_loss(c);
@@ -181,8 +181,7 @@ static int convert_interval(const struct conversion *c)
 static int convert_elapsed(const struct conversion *c)
 {
     int64_t ns;
-    if (__builtin_mul_overflow(arrowi_get_integer(c->field, c->slot), c->field->format.unit_ns,
-                               &ns))
+    if (__builtin_mul_overflow(capi_get_integer(c->field, c->slot), c->field->format.unit_ns, &ns))
         return refuse(c, "the value is out of range");
     if (c->type->kind != MODEL_TYPE_TIME)
         return put_duration(c, (struct model_duration){.ns = ns});
@@ -197,8 +196,8 @@ static int convert_instant(const struct conversion *c)
     if (!is_date && c->type->kind != MODEL_TYPE_TIMESTAMP)
         return refuse_type(c);
 
-    const int64_t unit_ns = is_date ? DAY_NS : arrowi_get_timestamp_unit_ns(c->type);
-    const int64_t value = (int64_t)arrowi_get_integer(c->field, c->slot);
+    const int64_t unit_ns = is_date ? DAY_NS : capi_get_timestamp_unit_ns(c->type);
+    const int64_t value = (int64_t)capi_get_integer(c->field, c->slot);
     const __int128 ns = (__int128)value * c->field->format.unit_ns, count = ns / unit_ns;
 
     /* DuckDB writes infinity as the greatest magnitude. In milliseconds, that is a valid value. */
@@ -224,11 +223,11 @@ static int convert_string(const struct conversion *c)
 {
     const enum model_type_kind kind = c->type->kind;
     const size_t start = c->out->len;
-    struct model_sql_value sql = {.kind = c->field->format.family == ARROWI_TEXT ? MODEL_SQL_TEXT
-                                                                                 : MODEL_SQL_BLOB};
+    struct model_sql_value sql = {.kind = c->field->format.family == CAPI_TEXT ? MODEL_SQL_TEXT
+                                                                               : MODEL_SQL_BLOB};
     double number;
 
-    BASE_TRY(arrowi_get_bytes(c->field, c->slot, &sql.bytes, c->err));
+    BASE_TRY(capi_get_bytes(c->field, c->slot, &sql.bytes, c->err));
     if (sql.bytes.len == 0 && kind != MODEL_TYPE_BLOB)
         return refuse(c, "the value is empty; replace it by a null");
 
@@ -262,7 +261,7 @@ static int convert(struct conversion c, bool *is_null);
 
 /* Appends element number `position` from `field`, which is NULL for an absent one. */
 static int put_element(const struct conversion *c, uint32_t position,
-                       const struct arrowi_source *field, int64_t index, struct base_buf *scratch)
+                       const struct capi_source *field, int64_t index, struct base_buf *scratch)
 {
     const struct model_type *type = model_type_element(c->type, position);
     const bool is_bare = c->type->kind == MODEL_TYPE_VECTOR && type->kind == MODEL_TYPE_FLOAT;
@@ -281,8 +280,8 @@ static int put_element(const struct conversion *c, uint32_t position,
 /* Appends an entry of a map from a struct of two fields. */
 static int put_entry(const struct conversion *c, int64_t at, struct base_buf *scratch)
 {
-    const struct arrowi_source *pair = c->field->children;
-    BASE_TRY(arrowi_locate(&pair, &at, c->err));
+    const struct capi_source *pair = c->field->children;
+    BASE_TRY(capi_locate(&pair, &at, c->err));
     if (!pair || pair->child_count != 2)
         return refuse(c, "an entry is not a pair of a key and a value");
     BASE_TRY(put_element(c, 0, &pair->children[0], at, scratch));
@@ -295,7 +294,7 @@ static int convert_list(const struct conversion *c, struct base_buf *scratch)
     const size_t start = c->out->len;
     int64_t from, upto;
 
-    BASE_TRY(arrowi_get_range(c->field, c->slot, &from, &upto, c->err));
+    BASE_TRY(capi_get_range(c->field, c->slot, &from, &upto, c->err));
     if (model_type_is_collection(c->type))
         BASE_TRY(put_number(c->out, (uint64_t)(upto - from), 4));
     else if (kind != MODEL_TYPE_VECTOR)
@@ -320,11 +319,11 @@ static int convert_list(const struct conversion *c, struct base_buf *scratch)
 }
 
 /* Returns the child with this name, or NULL. The search starts at `likely`. */
-static const struct arrowi_source *find_child(const struct arrowi_source *field,
-                                              struct base_slice name, uint32_t likely)
+static const struct capi_source *find_child(const struct capi_source *field, struct base_slice name,
+                                            uint32_t likely)
 {
     for (uint32_t i = 0; i < field->child_count; i++) {
-        const struct arrowi_source *child = &field->children[(likely + i) % field->child_count];
+        const struct capi_source *child = &field->children[(likely + i) % field->child_count];
         if (base_slice_equal(child->name, name))
             return child;
     }
@@ -335,12 +334,12 @@ static int convert_duration_parts(const struct conversion *c, struct base_buf *s
 {
     static const char *const names[] = {"months", "days", "nanoseconds"};
     for (uint32_t i = 0; i < BASE_COUNT(names); i++) {
-        const struct arrowi_source *part = find_child(c->field, base_slice_str(names[i]), i);
+        const struct capi_source *part = find_child(c->field, base_slice_str(names[i]), i);
         bool is_null = true;
         if (part && c->field->child_count == BASE_COUNT(names))
-            BASE_TRY(arrowi_convert(part, c->slot,
-                                    model_type_scalar(i < 2 ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT),
-                                    false, scratch, &is_null, c->err));
+            BASE_TRY(capi_convert(part, c->slot,
+                                  model_type_scalar(i < 2 ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT),
+                                  false, scratch, &is_null, c->err));
         if (is_null)
             return refuse(c, "it must consist of months, days and nanoseconds");
     }
@@ -359,10 +358,10 @@ static int convert_struct(const struct conversion *c, struct base_buf *scratch)
     if (!model_type_has_fields(c->type))
         return refuse_type(c);
     for (uint32_t i = 0; i < c->type->param_count; i++) {
-        const struct arrowi_source *child = c->type->kind == MODEL_TYPE_UDT
-                                                ? find_child(c->field, c->type->field_names[i], i)
-                                            : i < c->field->child_count ? &c->field->children[i]
-                                                                        : NULL;
+        const struct capi_source *child = c->type->kind == MODEL_TYPE_UDT
+                                              ? find_child(c->field, c->type->field_names[i], i)
+                                          : i < c->field->child_count ? &c->field->children[i]
+                                                                      : NULL;
         used += child != NULL;
         BASE_TRY(put_element(c, i, child, c->slot, scratch));
     }
@@ -374,24 +373,24 @@ static int convert_struct(const struct conversion *c, struct base_buf *scratch)
 __attribute__((noinline)) static int convert_value(const struct conversion *c)
 {
     switch (c->field->format.family) {
-    case ARROWI_BOOL:
-        return convert_integer(c, arrowi_get_bit(c->field->values, c->slot));
-    case ARROWI_SIGNED:
-    case ARROWI_UNSIGNED:
-        return convert_integer(c, arrowi_get_integer(c->field, c->slot));
-    case ARROWI_FLOAT:
+    case CAPI_BOOL:
+        return convert_integer(c, capi_get_bit(c->field->values, c->slot));
+    case CAPI_SIGNED:
+    case CAPI_UNSIGNED:
+        return convert_integer(c, capi_get_integer(c->field, c->slot));
+    case CAPI_FLOAT:
         return convert_real(c, get_real(c));
-    case ARROWI_DECIMAL:
+    case CAPI_DECIMAL:
         return convert_decimal(c);
-    case ARROWI_TEXT:
-    case ARROWI_BINARY:
+    case CAPI_TEXT:
+    case CAPI_BINARY:
         return convert_string(c);
-    case ARROWI_INSTANT:
+    case CAPI_INSTANT:
         return convert_instant(c);
-    case ARROWI_TIME:
-    case ARROWI_DURATION:
+    case CAPI_TIME:
+    case CAPI_DURATION:
         return convert_elapsed(c);
-    case ARROWI_INTERVAL:
+    case CAPI_INTERVAL:
         return convert_interval(c);
     default:
         break;
@@ -399,8 +398,8 @@ __attribute__((noinline)) static int convert_value(const struct conversion *c)
 
     struct base_buf scratch;
     base_buf_init(&scratch, c->out->len_max);
-    const int rc = c->field->format.family == ARROWI_STRUCT ? convert_struct(c, &scratch)
-                                                            : convert_list(c, &scratch);
+    const int rc = c->field->format.family == CAPI_STRUCT ? convert_struct(c, &scratch)
+                                                          : convert_list(c, &scratch);
     base_buf_fini(&scratch);
     return rc;
 }
@@ -409,47 +408,47 @@ __attribute__((noinline)) static int convert_value(const struct conversion *c)
  * the empty text of a CSV file. The type must not be textual if the field is. */
 static int test_placeholder(const struct conversion *c, bool *is_null)
 {
-    const struct arrowi_format *format = &c->field->format;
+    const struct capi_format *format = &c->field->format;
     struct base_slice text;
-    if (format->family == ARROWI_TEXT) {
-        BASE_TRY(arrowi_get_bytes(c->field, c->slot, &text, c->err));
+    if (format->family == CAPI_TEXT) {
+        BASE_TRY(capi_get_bytes(c->field, c->slot, &text, c->err));
         *is_null = text.len == 0;
-    } else if (format->family == ARROWI_FLOAT && c->type->kind != MODEL_TYPE_FLOAT &&
+    } else if (format->family == CAPI_FLOAT && c->type->kind != MODEL_TYPE_FLOAT &&
                c->type->kind != MODEL_TYPE_DOUBLE) {
         *is_null = isnan(get_real(c));
     }
     return BASE_OK;
 }
 
-/* Implements arrowi_convert(). At first, c.slot is the index of the value. */
+/* Implements capi_convert(). At first, c.slot is the index of the value. */
 static inline int convert(struct conversion c, bool *is_null)
 {
-    if (c.field->validity || c.field->dictionary || c.field->format.family == ARROWI_NULL)
-        BASE_TRY(arrowi_locate(&c.field, &c.slot, c.err));
+    if (c.field->validity || c.field->dictionary || c.field->format.family == CAPI_NULL)
+        BASE_TRY(capi_locate(&c.field, &c.slot, c.err));
     else
         c.slot += c.field->offset;
     if ((*is_null = !c.field))
         return BASE_OK;
 
-    const struct arrowi_format *format = &c.field->format;
+    const struct capi_format *format = &c.field->format;
     if (format->inferred == c.type->kind &&
-        (format->family == ARROWI_SIGNED || (format->family == ARROWI_FLOAT && format->width > 2)))
-        return put_number(c.out, (uint64_t)arrowi_get_integer(c.field, c.slot),
+        (format->family == CAPI_SIGNED || (format->family == CAPI_FLOAT && format->width > 2)))
+        return put_number(c.out, (uint64_t)capi_get_integer(c.field, c.slot),
                           (size_t)format->width);
-    if ((format->family != ARROWI_TEXT && format->family != ARROWI_BINARY) ||
+    if ((format->family != CAPI_TEXT && format->family != CAPI_BINARY) ||
         !model_type_is_textual(c.type)) {
         BASE_TRY(test_placeholder(&c, is_null));
         return *is_null ? BASE_OK : convert_value(&c);
     }
 
     struct base_slice text;
-    BASE_TRY(arrowi_get_bytes(c.field, c.slot, &text, c.err));
+    BASE_TRY(capi_get_bytes(c.field, c.slot, &text, c.err));
     BASE_TRY(base_buf_put_slice(c.out, text));
     return base_ascii_valid(text) ? BASE_OK : model_value_validate(c.type, text, c.err);
 }
 
-int arrowi_convert(const struct arrowi_source *field, int64_t index, const struct model_type *type,
-                   bool is_strict, struct base_buf *out, bool *is_null, struct base_err *err)
+int capi_convert(const struct capi_source *field, int64_t index, const struct model_type *type,
+                 bool is_strict, struct base_buf *out, bool *is_null, struct base_err *err)
 {
     return convert((struct conversion){field, index, type, out, err, false, is_strict}, is_null);
 }

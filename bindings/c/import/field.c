@@ -1,8 +1,8 @@
 /* Parses schemas and validates arrays (field.h). */
 #include "bindings/c/import/field.h"
 
-#include "bindings/c/ringlet.h"
 #include "base/json.h"
+#include "bindings/c/ringlet.h"
 
 #define SLOTS_MAX (INT64_C(1) << 48) /* more than any address space holds */
 enum { DEPTH_MAX = 2 * MODEL_TYPE_DEPTH_MAX + 2, SCHEMA_SIZE_MAX = 64 << 20, VIEW_INLINE_MAX = 12 };
@@ -12,7 +12,7 @@ static int report_inconsistent(struct base_err *err, const char *defect)
     return base_err_set(err, BASE_E_INVALID, "inconsistent Arrow data: %s", defect);
 }
 
-static int name_child(const struct arrowi_source *child, int depth, int rc, struct base_err *err)
+static int name_child(const struct capi_source *child, int depth, int rc, struct base_err *err)
 {
     return rc == BASE_OK || depth > 0
                ? rc
@@ -21,7 +21,7 @@ static int name_child(const struct arrowi_source *child, int depth, int rc, stru
 
 /* Schemas. */
 
-static bool parse_metadata(const uint8_t *p, struct arrowi_source *field,
+static bool parse_metadata(const uint8_t *p, struct capi_source *field,
                            struct base_slice *extension)
 {
     int32_t count = (int32_t)base_get_le32(p);
@@ -39,8 +39,7 @@ static bool parse_metadata(const uint8_t *p, struct arrowi_source *field,
 }
 
 /* Accepts only the extension types whose storage is known to be the value itself. */
-static int apply_extension(struct base_slice name, struct arrowi_source *field,
-                           struct base_err *err)
+static int apply_extension(struct base_slice name, struct capi_source *field, struct base_err *err)
 {
     static const struct {
         const char *name, *cql_type;
@@ -65,22 +64,21 @@ static int apply_extension(struct base_slice name, struct arrowi_source *field,
 }
 
 static int parse_field(struct base_arena *arena, const struct ArrowSchema *schema, int depth,
-                       struct arrowi_source *out, struct base_err *err)
+                       struct capi_source *out, struct base_err *err)
 {
-    *out =
-        (struct arrowi_source){.name = base_slice_str(schema && schema->name ? schema->name : "")};
+    *out = (struct capi_source){.name = base_slice_str(schema && schema->name ? schema->name : "")};
 
     if (!schema || !schema->release || !schema->format)
         return report_inconsistent(err, "a schema is missing or was released");
     if (depth > DEPTH_MAX || schema->n_children > UINT16_MAX || arena->size_bytes > SCHEMA_SIZE_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the schema is too large or too deeply nested");
-    if (!arrowi_parse_format(schema->format, &out->format))
+    if (!capi_parse_format(schema->format, &out->format))
         return base_err_set(
             err, BASE_E_INVALID,
             "the Arrow format '%s' is not supported: cast the column to another type",
             schema->format);
 
-    const enum arrowi_family family = out->format.family;
+    const enum capi_family family = out->format.family;
     struct base_slice extension = {0};
     if (!base_utf8_valid(out->name) ||
         (schema->metadata && !parse_metadata((const uint8_t *)schema->metadata, out, &extension)))
@@ -89,8 +87,8 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
         BASE_TRY(apply_extension(extension, out, err));
 
     if (schema->n_children < 0 || (schema->n_children && !schema->children) ||
-        (family != ARROWI_STRUCT && schema->n_children != (family >= ARROWI_LIST)) ||
-        (schema->dictionary && family != ARROWI_SIGNED && family != ARROWI_UNSIGNED))
+        (family != CAPI_STRUCT && schema->n_children != (family >= CAPI_LIST)) ||
+        (schema->dictionary && family != CAPI_SIGNED && family != CAPI_UNSIGNED))
         return report_inconsistent(err, "the children of a schema do not match its format");
 
     out->child_count = (uint32_t)schema->n_children;
@@ -100,7 +98,7 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
         const int rc = parse_field(arena, schema->children[i], depth + 1, &out->children[i], err);
         BASE_TRY(name_child(&out->children[i], depth, rc, err));
     }
-    if (family == ARROWI_MAP && out->children->child_count != 2)
+    if (family == CAPI_MAP && out->children->child_count != 2)
         return report_inconsistent(err, "the entries of a map are not pairs");
 
     if (!schema->dictionary)
@@ -110,11 +108,11 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
     return parse_field(arena, schema->dictionary, depth + 1, out->dictionary, err);
 }
 
-int arrowi_parse_frame(struct base_arena *arena, const struct ArrowSchema *schema,
-                       struct arrowi_source *out, struct base_err *err)
+int capi_parse_frame(struct base_arena *arena, const struct ArrowSchema *schema,
+                     struct capi_source *out, struct base_err *err)
 {
     BASE_TRY(parse_field(arena, schema, 0, out, err));
-    return out->format.family == ARROWI_STRUCT
+    return out->format.family == CAPI_STRUCT
                ? BASE_OK
                : base_err_set(err, BASE_E_INVALID,
                               "the stream holds a single array: pass a table or a data frame");
@@ -123,11 +121,10 @@ int arrowi_parse_frame(struct base_arena *arena, const struct ArrowSchema *schem
 /* Arrays. */
 
 /* Returns true if the array has the buffers of its format. The bytes of strings may be absent. */
-static bool has_buffers(const struct arrowi_format *format, const struct ArrowArray *array)
+static bool has_buffers(const struct capi_format *format, const struct ArrowArray *array)
 {
-    const bool is_nested = format->family >= ARROWI_LIST,
-               has_views = format->layout == ARROWI_VIEWS;
-    const int64_t count = has_views ? 3 : 1 + !is_nested + (format->layout == ARROWI_OFFSETS);
+    const bool is_nested = format->family >= CAPI_LIST, has_views = format->layout == CAPI_VIEWS;
+    const int64_t count = has_views ? 3 : 1 + !is_nested + (format->layout == CAPI_OFFSETS);
     if (!array->buffers ||
         (has_views && !is_nested ? array->n_buffers < count : array->n_buffers != count))
         return false;
@@ -144,13 +141,13 @@ static int64_t count_nulls(const struct ArrowArray *array)
 {
     int64_t count = 0;
     for (int64_t i = 0; array->buffers[0] && i < array->length; i++)
-        count += !arrowi_get_bit(array->buffers[0], array->offset + i);
+        count += !capi_get_bit(array->buffers[0], array->offset + i);
     return count;
 }
 
 /* Binds an array of which its parent uses at least `length_min` values. */
-static int bind_array(struct arrowi_source *field, const struct ArrowArray *array,
-                      int64_t length_min, int depth, struct base_err *err)
+static int bind_array(struct capi_source *field, const struct ArrowArray *array, int64_t length_min,
+                      int depth, struct base_err *err)
 {
     int64_t extent;
     if (!array || !array->release)
@@ -162,7 +159,7 @@ static int bind_array(struct arrowi_source *field, const struct ArrowArray *arra
 
     field->array = array;
     field->offset = array->offset;
-    if (field->format.family == ARROWI_NULL)
+    if (field->format.family == CAPI_NULL)
         return BASE_OK;
 
     if (!has_buffers(&field->format, array) || array->n_children != field->child_count ||
@@ -179,7 +176,7 @@ static int bind_array(struct arrowi_source *field, const struct ArrowArray *arra
     field->validity = array->null_count ? array->buffers[0] : NULL;
     field->values = array->n_buffers > 1 ? array->buffers[1] : NULL;
 
-    if (field->format.layout != ARROWI_FIXED || array->length == 0)
+    if (field->format.layout != CAPI_FIXED || array->length == 0)
         extent = 0;
     for (uint32_t i = 0; i < field->child_count; i++) {
         const int rc = bind_array(&field->children[i], array->children[i], extent, depth + 1, err);
@@ -189,55 +186,54 @@ static int bind_array(struct arrowi_source *field, const struct ArrowArray *arra
                              : BASE_OK;
 }
 
-int arrowi_bind_batch(struct arrowi_source *frame, const struct ArrowArray *batch,
-                      struct base_err *err)
+int capi_bind_batch(struct capi_source *frame, const struct ArrowArray *batch, struct base_err *err)
 {
     return bind_array(frame, batch, 0, 0, err);
 }
 
-int arrowi_locate(const struct arrowi_source **field, int64_t *at, struct base_err *err)
+int capi_locate(const struct capi_source **field, int64_t *at, struct base_err *err)
 {
-    for (const struct arrowi_source *f = *field;; f = f->dictionary) {
+    for (const struct capi_source *f = *field;; f = f->dictionary) {
         *at += f->offset;
         const bool is_null =
-            f->validity ? !arrowi_get_bit(f->validity, *at) : f->format.family == ARROWI_NULL;
+            f->validity ? !capi_get_bit(f->validity, *at) : f->format.family == CAPI_NULL;
         *field = is_null ? NULL : f;
         if (is_null || !f->dictionary)
             return BASE_OK;
-        *at = arrowi_get_integer(f, *at);
+        *at = capi_get_integer(f, *at);
         if (*at < 0 || *at >= f->dictionary->array->length)
             return report_inconsistent(err, "an index lies outside its dictionary");
     }
 }
 
 /* This also serves for the bytes of strings that are not views. */
-int arrowi_get_range(const struct arrowi_source *field, int64_t slot, int64_t *from, int64_t *upto,
-                     struct base_err *err)
+int capi_get_range(const struct capi_source *field, int64_t slot, int64_t *from, int64_t *upto,
+                   struct base_err *err)
 {
-    if (field->format.layout == ARROWI_FIXED) {
+    if (field->format.layout == CAPI_FIXED) {
         *from = slot * field->format.width;
         *upto = *from + field->format.width;
         return BASE_OK;
     }
 
-    *from = arrowi_get_integer(field, slot);
-    if (field->format.layout == ARROWI_VIEWS) {
-        const struct arrowi_source sizes = {.format = field->format,
-                                            .values = field->array->buffers[2]};
-        *upto = (int64_t)((uint64_t)*from + (uint64_t)arrowi_get_integer(&sizes, slot));
+    *from = capi_get_integer(field, slot);
+    if (field->format.layout == CAPI_VIEWS) {
+        const struct capi_source sizes = {.format = field->format,
+                                          .values = field->array->buffers[2]};
+        *upto = (int64_t)((uint64_t)*from + (uint64_t)capi_get_integer(&sizes, slot));
     } else {
-        *upto = arrowi_get_integer(field, slot + 1);
+        *upto = capi_get_integer(field, slot + 1);
     }
 
     const int64_t end = field->child_count
                             ? field->children->array->length
-                            : arrowi_get_integer(field, field->offset + field->array->length);
+                            : capi_get_integer(field, field->offset + field->array->length);
     return *from >= 0 && *from <= *upto && *upto <= end
                ? BASE_OK
                : report_inconsistent(err, "offsets descend or are out of range");
 }
 
-static int get_view(const struct arrowi_source *field, int64_t slot, struct base_slice *out,
+static int get_view(const struct capi_source *field, int64_t slot, struct base_slice *out,
                     struct base_err *err)
 {
     const struct ArrowArray *array = field->array;
@@ -257,13 +253,13 @@ static int get_view(const struct arrowi_source *field, int64_t slot, struct base
                : report_inconsistent(err, "a view has the wrong prefix");
 }
 
-int arrowi_get_bytes(const struct arrowi_source *field, int64_t slot, struct base_slice *out,
-                     struct base_err *err)
+int capi_get_bytes(const struct capi_source *field, int64_t slot, struct base_slice *out,
+                   struct base_err *err)
 {
     int64_t from, upto;
-    if (field->format.layout == ARROWI_VIEWS)
+    if (field->format.layout == CAPI_VIEWS)
         return get_view(field, slot, out, err);
-    BASE_TRY(arrowi_get_range(field, slot, &from, &upto, err));
+    BASE_TRY(capi_get_range(field, slot, &from, &upto, err));
     const uint8_t *data = field->array->buffers[field->array->n_buffers - 1];
     *out = data ? base_slice(data + from, (size_t)(upto - from)) : BASE_SLICE_LIT("");
     return data || from == upto ? BASE_OK

@@ -5,7 +5,7 @@
 
 #include "bindings/c/import/spool.h"
 
-int arrowi_report_progress(struct arrowi_load *load, uint64_t written)
+int capi_report_progress(struct capi_load *load, uint64_t written)
 {
     const struct ringlet_import_options *options = load->options;
     const uint64_t previous = load->progress;
@@ -13,10 +13,10 @@ int arrowi_report_progress(struct arrowi_load *load, uint64_t written)
     if (options->progress && load->progress > previous &&
         options->progress(options->context, load->progress) != 0)
         return base_err_set(load->err, BASE_E_INTERRUPTED, "interrupted");
-    return arrowi_check(&load->op, load->err);
+    return capi_check(&load->op, load->err);
 }
 
-int arrowi_check_stream(struct ArrowArrayStream *stream, int errnum, struct base_err *err)
+int capi_check_stream(struct ArrowArrayStream *stream, int errnum, struct base_err *err)
 {
     if (errnum == 0)
         return BASE_OK;
@@ -28,8 +28,8 @@ int arrowi_check_stream(struct ArrowArrayStream *stream, int errnum, struct base
 }
 
 /* The caller keeps *schema and *name until the load ends, because that borrows from them. */
-static int run(struct arrowi_load *load, const char *table, struct ArrowArrayStream *stream,
-               struct ArrowSchema *schema, struct arrowi_name *name)
+static int run(struct capi_load *load, const char *table, struct ArrowArrayStream *stream,
+               struct ArrowSchema *schema, struct capi_name *name)
 {
     if (!stream || !stream->release || !stream->get_schema || !stream->get_next)
         return base_err_set(load->err, BASE_E_INVALID, "the stream is missing or was released");
@@ -38,25 +38,25 @@ static int run(struct arrowi_load *load, const char *table, struct ArrowArrayStr
     load->is_atomic = node_is_standalone(load->op.node);
     load->schema = node_schema(load->op.node);
 
-    const int rc = arrowi_find_table(&load->op, load->schema, table, &load->table, name, load->err);
+    const int rc = capi_find_table(&load->op, load->schema, table, &load->table, name, load->err);
     if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
         return rc;
     base_err_clear(load->err);
 
     load->keyspace = base_slice_str(name->keyspace);
     load->name = base_slice_str(name->table);
-    BASE_TRY(arrowi_check_stream(stream, stream->get_schema(stream, schema), load->err));
-    BASE_TRY(arrowi_parse_frame(&load->arena, schema, &load->frame, load->err));
-    BASE_TRY(arrowi_plan_load(load));
+    BASE_TRY(capi_check_stream(stream, stream->get_schema(stream, schema), load->err));
+    BASE_TRY(capi_parse_frame(&load->arena, schema, &load->frame, load->err));
+    BASE_TRY(capi_plan_load(load));
 
-    if (!(load->spool = arrowi_spool_new(node_dir(load->op.node))))
+    if (!(load->spool = capi_spool_new(node_dir(load->op.node))))
         return BASE_E_NOMEM;
-    BASE_TRY(arrowi_stage_rows(load, stream));
-    BASE_TRY(arrowi_bind_table(load));
-    return arrowi_apply_rows(load);
+    BASE_TRY(capi_stage_rows(load, stream));
+    BASE_TRY(capi_bind_table(load));
+    return capi_apply_rows(load);
 }
 
-static int describe_failure(const struct arrowi_load *load, const char *table, int rc)
+static int describe_failure(const struct capi_load *load, const char *table, int rc)
 {
     const unsigned long long written = load->result.written, uncertain = load->result.uncertain;
     const char *cause = base_err_message(load->err, rc);
@@ -77,14 +77,14 @@ static int import(struct ringlet_store *store, const char *table, struct ArrowAr
 {
     static const struct ringlet_import_options defaults;
     struct base_err err = {0};
-    struct arrowi_load load = {
+    struct capi_load load = {
         .options = options ? options : &defaults, .must_create = must_create, .err = &err};
     struct ArrowSchema schema = {0};
-    struct arrowi_name name = {0};
+    struct capi_name name = {0};
     table = table ? table : "";
     base_arena_init(&load.arena);
 
-    int rc = arrowi_begin(store, &load.op, &err);
+    int rc = capi_begin(store, &load.op, &err);
     if (rc == BASE_OK)
         rc = run(&load, table, stream, &schema, &name);
     if (rc != BASE_OK)
@@ -96,13 +96,13 @@ static int import(struct ringlet_store *store, const char *table, struct ArrowAr
         schema.release(&schema);
     if (stream && stream->release)
         stream->release(stream);
-    arrowi_spool_free(load.spool);
+    capi_spool_free(load.spool);
     base_hash_fini(&load.static_times);
     model_schema_release(load.schema);
     model_schema_release(load.planned_schema);
     base_arena_fini(&load.arena);
-    arrowi_end(&load.op);
-    return arrowi_report(rc, &err, error);
+    capi_end(&load.op);
+    return capi_report(rc, &err, error);
 }
 
 int ringlet_import(struct ringlet_store *store, const char *table, struct ArrowArrayStream *stream,

@@ -7,23 +7,23 @@
 #include "bindings/c/store.h"
 #include "bindings/c/types.h"
 
-#define ARROWI_ROW_SIZE_MAX ((size_t)1 << 30)
+#define CAPI_ROW_SIZE_MAX ((size_t)1 << 30)
 
 /* A column that the load writes. */
-struct arrowi_target {
-    struct model_column column;        /* its id is set by arrowi_bind_table() */
-    const struct arrowi_source *field; /* NULL if the frame omits it */
-    struct base_slice default_value;   /* for the new rows, if the frame omits it */
-    bool lacks_default;                /* the frame omits it, so it cannot add rows */
+struct capi_target {
+    struct model_column column;      /* its id is set by capi_bind_table() */
+    const struct capi_source *field; /* NULL if the frame omits it */
+    struct base_slice default_value; /* for the new rows, if the frame omits it */
+    bool lacks_default;              /* the frame omits it, so it cannot add rows */
     bool is_not_null;
     bool refuses_nan;                       /* the SQL definition makes it a key or NOT NULL */
     bool is_finite;                         /* it is a FLOAT[n] */
-    struct arrowi_type *arrow_type;         /* NULL if it is the default */
+    struct capi_type *arrow_type;           /* NULL if it is the default */
     const struct model_column *constrained; /* while staging, the column if it has a CHECK */
 };
 
 /* The times of a partition's static row, which are the latest of those of its rows. */
-struct arrowi_static_times {
+struct capi_static_times {
     struct base_hash_entry entry;
     struct base_slice pkey;
     int64_t ts;
@@ -31,8 +31,8 @@ struct arrowi_static_times {
     bool is_written;
 };
 
-struct arrowi_load {
-    struct arrowi_operation op;
+struct capi_load {
+    struct capi_operation op;
     const struct ringlet_import_options *options;
     struct ringlet_import_result result;
     struct base_err *err;
@@ -43,18 +43,18 @@ struct arrowi_load {
     bool has_created;  /* the load has created the table */
     uint64_t progress; /* as last reported */
 
-    struct arrowi_source frame;
-    const struct arrowi_source *ttl, *writetime; /* NULL unless requested */
+    struct capi_source frame;
+    const struct capi_source *ttl, *writetime; /* NULL unless requested */
     struct model_schema *schema, *planned_schema;
     const struct model_table *table; /* in `schema`; NULL until a new table has been created */
-    struct arrowi_target *targets;   /* the primary key in its order, and then the others */
+    struct capi_target *targets;     /* the primary key in its order, and then the others */
     size_t target_count, partition_key_count, key_count;
     bool has_statics, rejects_duplicates;
-    struct arrowi_type *types; /* indexed like table->columns, or like the targets of a new one */
-    bool has_changed_types;    /* they differ from those that the table stores */
-    bool is_locking;           /* the load locks the table before it looks up rows */
+    struct capi_type *types; /* indexed like table->columns, or like the targets of a new one */
+    bool has_changed_types;  /* they differ from those that the table stores */
+    bool is_locking;         /* the load locks the table before it looks up rows */
 
-    struct arrowi_spool *spool;
+    struct capi_spool *spool;
     struct base_hash_table static_times; /* empty unless the frame gives times */
     uint64_t row_count;                  /* in the spool */
     uint64_t first_bare_row;             /* 1 plus the first row that has only its key, or 0 */
@@ -70,11 +70,11 @@ struct arrowi_load {
 
 /* A record in memory, and what the table has under its key. Expiry times are those of
  * model/row/times.h. */
-struct arrowi_record {
+struct capi_record {
     struct base_slice pkey, ckey;
     const uint8_t *end; /* of the fields that follow the ckey */
     uint64_t row;
-    struct arrowi_record *next;          /* in the same bucket */
+    struct capi_record *next;            /* in the same bucket */
     int64_t expires_s, static_expires_s; /* unless the frame has TTLs; at first the default */
     bool exists, has_static_row;
     bool updates_partition; /* a record of this partition in this block exists */
@@ -85,35 +85,33 @@ struct arrowi_record {
 
 /* Reads the stored rows of `count` records, which are sorted by key, through `reader`. Sets their
  * flags, and replaces their expiry times by those that an UPDATE would keep. Fails like a read. */
-BASE_MUST int arrowi_look_up_rows(struct arrowi_load *load, struct node_session *reader,
-                                  struct arrowi_record *records, size_t count);
+BASE_MUST int capi_look_up_rows(struct capi_load *load, struct node_session *reader,
+                                struct capi_record *records, size_t count);
 
 /* table.c. */
 
 /* Chooses the targets, from load->table or else from the frame. Changes nothing in the store. */
-BASE_MUST int arrowi_plan_load(struct arrowi_load *load);
+BASE_MUST int capi_plan_load(struct capi_load *load);
 /* Creates the table if it is new, stores its Arrow types, and moves to the current schema. Returns
  * STALE if the table no longer matches the targets. */
-BASE_MUST int arrowi_bind_table(struct arrowi_load *load);
+BASE_MUST int capi_bind_table(struct capi_load *load);
 
 /* stage.c. */
 
 /* Reads the whole stream into the spool, and checks its values and keys. */
-BASE_MUST int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream);
+BASE_MUST int capi_stage_rows(struct capi_load *load, struct ArrowArrayStream *stream);
 /* Returns a partition's entry in load->static_times, or NULL if it has none. */
-struct arrowi_static_times *arrowi_find_static_times(struct arrowi_load *load,
-                                                     struct base_slice pkey);
+struct capi_static_times *capi_find_static_times(struct capi_load *load, struct base_slice pkey);
 
 /* apply.c: writes the spool to the table, and counts the rows in load->result. */
-BASE_MUST int arrowi_apply_rows(struct arrowi_load *load);
+BASE_MUST int capi_apply_rows(struct capi_load *load);
 
 /* load.c. */
 
 /* Reports that `written` rows have been passed to the store. Returns INTERRUPTED to end the
  * load. */
-BASE_MUST int arrowi_report_progress(struct arrowi_load *load, uint64_t written);
+BASE_MUST int capi_report_progress(struct capi_load *load, uint64_t written);
 /* Returns the error for the result of a stream's callback, or BASE_OK for 0. */
-BASE_MUST int arrowi_check_stream(struct ArrowArrayStream *stream, int errnum,
-                                  struct base_err *err);
+BASE_MUST int capi_check_stream(struct ArrowArrayStream *stream, int errnum, struct base_err *err);
 
 #endif

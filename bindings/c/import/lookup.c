@@ -1,7 +1,7 @@
 /* Finds the stored rows that a frame updates, so that they keep their expiry and their other
  * values, as they do in SQL's UPDATE (docs/decisions/0082). */
-#include "bindings/c/import/load.h"
 #include "base/consistency.h"
+#include "bindings/c/import/load.h"
 #include "model/row/read.h"
 #include "model/row/times.h"
 
@@ -12,11 +12,11 @@ struct part {
     struct node_read *read;
     struct model_read cmd;
     struct model_range ranges[ROWS_PER_READ];
-    struct arrowi_record *first, *end;
+    struct capi_record *first, *end;
 };
 
 /* Returns true if the frame has a value for the column. */
-static bool is_in_frame(const struct arrowi_load *load, uint32_t column_id)
+static bool is_in_frame(const struct capi_load *load, uint32_t column_id)
 {
     for (size_t i = 0; i < load->target_count; i++)
         if (load->targets[i].column.id == column_id)
@@ -24,7 +24,7 @@ static bool is_in_frame(const struct arrowi_load *load, uint32_t column_id)
     return false;
 }
 
-static bool has_other_values(const struct arrowi_load *load, struct base_slice encoded)
+static bool has_other_values(const struct capi_load *load, struct base_slice encoded)
 {
     struct model_row row;
     struct model_cell cell;
@@ -40,10 +40,10 @@ static bool has_other_values(const struct arrowi_load *load, struct base_slice e
 
 /* Starts the read of the records from part->first, and sets part->end. A record of static values is
  * read alone, because any row of its partition comes with them. */
-static int open_part(struct arrowi_load *load, struct node_session *reader, struct part *part,
-                     const struct arrowi_record *end)
+static int open_part(struct capi_load *load, struct node_session *reader, struct part *part,
+                     const struct capi_record *end)
 {
-    const struct arrowi_record *first = part->first;
+    const struct capi_record *first = part->first;
     size_t count = 0;
     do
         part->ranges[count] = (struct model_range){first[count].ckey, first[count].ckey};
@@ -64,9 +64,9 @@ static int open_part(struct arrowi_load *load, struct node_session *reader, stru
     return node_read_open(reader, load->table, &part->cmd, level, &part->read, load->err);
 }
 
-static int read_part(struct arrowi_load *load, struct part *part)
+static int read_part(struct capi_load *load, struct part *part)
 {
-    for (struct arrowi_record *record = part->first; record < part->end;) {
+    for (struct capi_record *record = part->first; record < part->end;) {
         struct model_live_row live;
         int64_t expires_s, static_expires_s, writetime_us;
         BASE_TRY(node_read_next(part->read, &live, load->err));
@@ -95,8 +95,8 @@ static int read_part(struct arrowi_load *load, struct part *part)
 }
 
 /* Reads a group of parts at a time, which a cluster does concurrently. */
-static int read_parts(struct arrowi_load *load, struct node_session *reader, struct part *parts,
-                      struct arrowi_record *next, const struct arrowi_record *end)
+static int read_parts(struct capi_load *load, struct node_session *reader, struct part *parts,
+                      struct capi_record *next, const struct capi_record *end)
 {
     while (next < end) {
         const unsigned count_max = node_max_grouped_reads(reader, load->table);
@@ -117,10 +117,10 @@ static int read_parts(struct arrowi_load *load, struct node_session *reader, str
 }
 
 /* Makes the static values of each partition last as long as they did, and as long as its rows. */
-static void share_static_expiry(struct arrowi_record *next, const struct arrowi_record *end)
+static void share_static_expiry(struct capi_record *next, const struct capi_record *end)
 {
     while (next < end) {
-        struct arrowi_record *first = next;
+        struct capi_record *first = next;
         int64_t expires_s = MODEL_EXPIRY_UNKNOWN, static_expires_s = first->static_expires_s;
         bool has_static_row = false, updates_partition = false;
         for (; next < end && base_slice_equal(next->pkey, first->pkey); next++) {
@@ -140,8 +140,8 @@ static void share_static_expiry(struct arrowi_record *next, const struct arrowi_
     }
 }
 
-int arrowi_look_up_rows(struct arrowi_load *load, struct node_session *reader,
-                        struct arrowi_record *records, size_t count)
+int capi_look_up_rows(struct capi_load *load, struct node_session *reader,
+                      struct capi_record *records, size_t count)
 {
     struct part *parts = calloc(NODE_GROUPED_READS_MAX, sizeof *parts);
     if (!parts)

@@ -24,29 +24,29 @@ struct tape {
     struct base_buf tail; /* what follows the last block */
 };
 
-struct arrowi_spool {
+struct capi_spool {
     const char *dir;
     int fd; /* -1 until the file is needed */
     uint64_t file_end;
     struct base_buf memory, block, slots;
-    struct tape tapes[ARROWI_SPOOL_BUCKETS + 1]; /* the buckets, and then the rows */
+    struct tape tapes[CAPI_SPOOL_BUCKETS + 1]; /* the buckets, and then the rows */
 };
 
-struct arrowi_spool *arrowi_spool_new(const char *dir)
+struct capi_spool *capi_spool_new(const char *dir)
 {
-    struct arrowi_spool *spool = malloc(sizeof *spool);
+    struct capi_spool *spool = malloc(sizeof *spool);
     if (!spool)
         return NULL;
-    *spool = (struct arrowi_spool){.dir = dir, .fd = -1, .file_end = MEMORY_SIZE};
+    *spool = (struct capi_spool){.dir = dir, .fd = -1, .file_end = MEMORY_SIZE};
     base_buf_init(&spool->memory, MEMORY_SIZE);
     base_buf_init(&spool->block, BUCKET_BUFFER_SIZE);
     base_buf_init(&spool->slots, SIZE_MAX / 2);
-    for (size_t i = 0; i < ARROWI_SPOOL_BUCKETS; i++)
+    for (size_t i = 0; i < CAPI_SPOOL_BUCKETS; i++)
         base_buf_init(&spool->tapes[i].tail, BUCKET_BUFFER_SIZE);
     return spool;
 }
 
-void arrowi_spool_free(struct arrowi_spool *spool)
+void capi_spool_free(struct capi_spool *spool)
 {
     if (!spool)
         return;
@@ -62,7 +62,7 @@ void arrowi_spool_free(struct arrowi_spool *spool)
     free(spool);
 }
 
-static int create_file(struct arrowi_spool *spool, struct base_err *err)
+static int create_file(struct capi_spool *spool, struct base_err *err)
 {
     char path[4096];
     if ((spool->fd = open(spool->dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600)) >= 0)
@@ -76,8 +76,8 @@ static int create_file(struct arrowi_spool *spool, struct base_err *err)
 }
 
 /* Writes a block from `from`, or reads it into `to` if that is not NULL. */
-static int transfer(struct arrowi_spool *spool, struct block block, const uint8_t *from,
-                    uint8_t *to, struct base_err *err)
+static int transfer(struct capi_spool *spool, struct block block, const uint8_t *from, uint8_t *to,
+                    struct base_err *err)
 {
     for (size_t done = 0; done < block.len;) {
         const off_t at = (off_t)(block.offset - MEMORY_SIZE + done);
@@ -92,7 +92,7 @@ static int transfer(struct arrowi_spool *spool, struct block block, const uint8_
     return BASE_OK;
 }
 
-static int add_block(struct arrowi_spool *spool, struct tape *tape, struct base_slice bytes,
+static int add_block(struct capi_spool *spool, struct tape *tape, struct base_slice bytes,
                      struct base_err *err)
 {
     struct block block = {spool->memory.len, bytes.len};
@@ -108,7 +108,7 @@ static int add_block(struct arrowi_spool *spool, struct tape *tape, struct base_
     return BASE_OK;
 }
 
-static int read_block(struct arrowi_spool *spool, const struct tape *tape, size_t index,
+static int read_block(struct capi_spool *spool, const struct tape *tape, size_t index,
                       struct base_buf *out, struct base_err *err)
 {
     base_buf_reset(out);
@@ -122,24 +122,23 @@ static int read_block(struct arrowi_spool *spool, const struct tape *tape, size_
     return transfer(spool, block, NULL, out->data, err);
 }
 
-int arrowi_spool_add_block(struct arrowi_spool *spool, struct base_slice block,
-                           struct base_err *err)
+int capi_spool_add_block(struct capi_spool *spool, struct base_slice block, struct base_err *err)
 {
-    return add_block(spool, &spool->tapes[ARROWI_SPOOL_BUCKETS], block, err);
+    return add_block(spool, &spool->tapes[CAPI_SPOOL_BUCKETS], block, err);
 }
 
-int arrowi_spool_read_block(struct arrowi_spool *spool, size_t index, struct base_buf *out,
-                            struct base_err *err)
+int capi_spool_read_block(struct capi_spool *spool, size_t index, struct base_buf *out,
+                          struct base_err *err)
 {
-    return read_block(spool, &spool->tapes[ARROWI_SPOOL_BUCKETS], index, out, err);
+    return read_block(spool, &spool->tapes[CAPI_SPOOL_BUCKETS], index, out, err);
 }
 
-int arrowi_spool_add_key(struct arrowi_spool *spool, struct base_slice key, uint64_t content,
-                         uint64_t row, struct base_err *err)
+int capi_spool_add_key(struct capi_spool *spool, struct base_slice key, uint64_t content,
+                       uint64_t row, struct base_err *err)
 {
     struct key_entry entry = {.content = content, .number = row + 1};
     base_digest(key.data, key.len, (uint8_t *)entry.digest);
-    struct tape *tape = &spool->tapes[entry.digest[0] % ARROWI_SPOOL_BUCKETS];
+    struct tape *tape = &spool->tapes[entry.digest[0] % CAPI_SPOOL_BUCKETS];
     if (tape->tail.len == BUCKET_BUFFER_SIZE) {
         BASE_TRY(add_block(spool, tape, base_buf_view(&tape->tail), err));
         base_buf_reset(&tape->tail);
@@ -155,7 +154,7 @@ static size_t reduce(uint64_t digest, size_t count)
 
 /* Adds an entry to a hash table, or records its conflict. Returns false if the table is full. */
 static bool insert_entry(struct key_entry *slots, size_t count, const struct key_entry *entry,
-                         struct arrowi_conflict *first)
+                         struct capi_conflict *first)
 {
     size_t at = reduce(entry->digest[1], count);
     for (size_t left = count;
@@ -168,14 +167,14 @@ static bool insert_entry(struct key_entry *slots, size_t count, const struct key
     else if ((!entry->content || entry->content != slots[at].content) &&
              (!first->row || entry->number <= first->row))
         *first =
-            (struct arrowi_conflict){entry->number - 1, slots[at].number - 1, entry->content != 0};
+            (struct capi_conflict){entry->number - 1, slots[at].number - 1, entry->content != 0};
     return true;
 }
 
-int arrowi_spool_find_conflict(struct arrowi_spool *spool, size_t bucket,
-                               struct arrowi_conflict *first, struct base_err *err)
+int capi_spool_find_conflict(struct capi_spool *spool, size_t bucket, struct capi_conflict *first,
+                             struct base_err *err)
 {
-    BASE_ASSERT(bucket < ARROWI_SPOOL_BUCKETS);
+    BASE_ASSERT(bucket < CAPI_SPOOL_BUCKETS);
     const struct tape *tape = &spool->tapes[bucket];
     const size_t count =
         (tape->count * BUCKET_BUFFER_SIZE + tape->tail.len) / sizeof(struct key_entry);

@@ -7,33 +7,33 @@
 
 #include "base/bytes.h"
 
-enum { ARROWI_SPOOL_BUCKETS = 256 };
+enum { CAPI_SPOOL_BUCKETS = 256 };
 
-struct arrowi_spool;
+struct capi_spool;
 
 /* Returns an empty spool, or NULL if memory runs out. The file goes in `dir` if that is a writable
  * directory, and otherwise in TMPDIR. `dir` must outlive the spool. */
-struct arrowi_spool *arrowi_spool_new(const char *dir);
-void arrowi_spool_free(struct arrowi_spool *spool); /* accepts NULL */
+struct capi_spool *capi_spool_new(const char *dir);
+void capi_spool_free(struct capi_spool *spool); /* accepts NULL */
 
 /* Appends a copy of a block that is not empty. */
-BASE_MUST int arrowi_spool_add_block(struct arrowi_spool *spool, struct base_slice block,
-                                     struct base_err *err);
+BASE_MUST int capi_spool_add_block(struct capi_spool *spool, struct base_slice block,
+                                   struct base_err *err);
 /* Replaces the contents of `out` by block number `index`, or empties it if there is none. */
-BASE_MUST int arrowi_spool_read_block(struct arrowi_spool *spool, size_t index,
-                                      struct base_buf *out, struct base_err *err);
+BASE_MUST int capi_spool_read_block(struct capi_spool *spool, size_t index, struct base_buf *out,
+                                    struct base_err *err);
 
 /* Two rows conflict if they have the same key, unless they have the same nonzero `content`. Keys
  * are compared by their 128-bit digests. Rows must be added in ascending order. */
-BASE_MUST int arrowi_spool_add_key(struct arrowi_spool *spool, struct base_slice key,
-                                   uint64_t content, uint64_t row, struct base_err *err);
-struct arrowi_conflict {
+BASE_MUST int capi_spool_add_key(struct capi_spool *spool, struct base_slice key, uint64_t content,
+                                 uint64_t row, struct base_err *err);
+struct capi_conflict {
     uint64_t row, earlier_row; /* `row` is 0 if there is no conflict */
     bool has_content;
 };
-/* Searches one of the ARROWI_SPOOL_BUCKETS parts of the keys, and updates *first if it finds a
+/* Searches one of the CAPI_SPOOL_BUCKETS parts of the keys, and updates *first if it finds a
  * conflict in an earlier row. */
-BASE_MUST int arrowi_spool_find_conflict(struct arrowi_spool *spool, size_t bucket,
-                                         struct arrowi_conflict *first, struct base_err *err);
+BASE_MUST int capi_spool_find_conflict(struct capi_spool *spool, size_t bucket,
+                                       struct capi_conflict *first, struct base_err *err);
 
 #endif

@@ -3,8 +3,8 @@
 
 #include <math.h>
 
-#include "bindings/c/import/spool.h"
 #include "base/checksum.h"
+#include "bindings/c/import/spool.h"
 #include "model/row/nearest.h"
 #include "model/row/row.h"
 #include "model/schema/constraint.h"
@@ -19,14 +19,14 @@ enum { STATIC_TIMES_SIZE_MAX = 256 << 20 };
 #define PRESENT_S (5 * 365 * 86400.0) /* a time that is this close counts as the present */
 
 struct stager {
-    struct arrowi_load *load;
+    struct capi_load *load;
     int64_t index;            /* of the row in its batch */
     struct base_slice column; /* the name of the column that has failed, if any */
     struct base_slice *parts; /* the values of the partition key */
     struct base_buf block, value, pk, key, originals;
     size_t pkey_len; /* in `key`, where the ckey follows */
     /* The first clustering column that is NULL, and whether the row has other values. */
-    const struct arrowi_target *null_key;
+    const struct capi_target *null_key;
     bool has_row_value, has_static_value;
     uint64_t static_hash;
     int64_t ttl, ts;
@@ -39,7 +39,7 @@ static int fail(struct stager *s, struct base_slice column, const char *text)
     return base_err_set(s->load->err, BASE_E_INVALID, "%s", text);
 }
 
-static int fail_null_key(struct stager *s, const struct arrowi_target *target)
+static int fail_null_key(struct stager *s, const struct capi_target *target)
 {
     return fail(s, target->field->name,
                 "a primary key column cannot be NULL: fill or drop such rows");
@@ -52,7 +52,7 @@ static bool is_nan(const struct model_type *type, struct base_slice value)
 }
 
 /* Applies the constraints of a column to a value, and widens its Arrow type. */
-static int check_value(struct arrowi_load *load, const struct arrowi_target *target,
+static int check_value(struct capi_load *load, const struct capi_target *target,
                        struct base_slice value)
 {
     const struct model_column *column = &target->column;
@@ -68,7 +68,7 @@ static int check_value(struct arrowi_load *load, const struct arrowi_target *tar
     if (!target->arrow_type)
         return BASE_OK;
 
-    const int rc = arrowi_widen(target->arrow_type, &load->arena, value, &load->has_changed_types);
+    const int rc = capi_widen(target->arrow_type, &load->arena, value, &load->has_changed_types);
     if (rc == BASE_E_CONDITION && column->type->kind == MODEL_TYPE_TIME)
         return base_err_set(load->err, BASE_E_INVALID,
                             "the value does not fit TIME(6): round it, or use a wider type");
@@ -80,7 +80,7 @@ static int check_value(struct arrowi_load *load, const struct arrowi_target *tar
                      target->arrow_type->format.precision, target->arrow_type->format.scale);
 }
 
-static inline int put_value(struct stager *s, const struct arrowi_target *target,
+static inline int put_value(struct stager *s, const struct capi_target *target,
                             struct base_buf *out, bool *is_null)
 {
     *is_null = false;
@@ -89,8 +89,7 @@ static inline int put_value(struct stager *s, const struct arrowi_target *target
     const size_t start = out->len;
     const struct model_type *type =
         target->arrow_type ? target->arrow_type->cql : target->column.type;
-    int rc =
-        arrowi_convert(target->field, s->index, type, s->is_strict, out, is_null, s->load->err);
+    int rc = capi_convert(target->field, s->index, type, s->is_strict, out, is_null, s->load->err);
     if (rc == BASE_OK && !*is_null &&
         (target->constrained || target->is_finite || target->refuses_nan || target->arrow_type))
         rc = check_value(s->load, target, base_slice(out->data + start, out->len - start));
@@ -103,7 +102,7 @@ static inline int put_value(struct stager *s, const struct arrowi_target *target
 
 static int build_pkey(struct stager *s)
 {
-    const struct arrowi_load *load = s->load;
+    const struct capi_load *load = s->load;
     bool is_null;
 
     s->value.len = s->pk.len = s->key.len = 0;
@@ -132,14 +131,14 @@ static int build_pkey(struct stager *s)
 
 static int build_ckey(struct stager *s)
 {
-    const struct arrowi_load *load = s->load;
+    const struct capi_load *load = s->load;
     bool is_exact = true, is_null;
     size_t len = 0;
     s->originals.len = 0;
     s->null_key = NULL;
 
     for (size_t i = load->partition_key_count; i < load->key_count; i++) {
-        const struct arrowi_target *target = &load->targets[i];
+        const struct capi_target *target = &load->targets[i];
         s->value.len = 0;
         BASE_TRY(put_value(s, target, &s->value, &is_null));
         if (is_null) {
@@ -162,11 +161,11 @@ static int build_ckey(struct stager *s)
 }
 
 /* Reads a TTL or a write time into *out, which stays unchanged for a NULL. */
-static int get_time(struct stager *s, const struct arrowi_source *field, int64_t min, int64_t max,
+static int get_time(struct stager *s, const struct capi_source *field, int64_t min, int64_t max,
                     const char *rule, int64_t *out)
 {
-    const struct arrowi_target target = {.column.type = model_type_scalar(MODEL_TYPE_BIGINT),
-                                         .field = field};
+    const struct capi_target target = {.column.type = model_type_scalar(MODEL_TYPE_BIGINT),
+                                       .field = field};
     bool is_null;
     s->value.len = 0;
     BASE_TRY(put_value(s, &target, &s->value, &is_null));
@@ -180,7 +179,7 @@ static int get_time(struct stager *s, const struct arrowi_source *field, int64_t
 
 static int put_times(struct stager *s)
 {
-    const struct arrowi_load *load = s->load;
+    const struct capi_load *load = s->load;
     s->ttl = 0;
     s->ts = MODEL_TS_NONE;
 
@@ -203,7 +202,7 @@ static int put_times(struct stager *s)
 }
 
 /* Appends a value outside the key. It is converted in place, and moved if its length is long. */
-static int put_cell(struct stager *s, const struct arrowi_target *target)
+static int put_cell(struct stager *s, const struct capi_target *target)
 {
     struct base_buf *out = &s->block;
     const size_t start = out->len;
@@ -237,10 +236,9 @@ static int put_cell(struct stager *s, const struct arrowi_target *target)
     return BASE_OK;
 }
 
-struct arrowi_static_times *arrowi_find_static_times(struct arrowi_load *load,
-                                                     struct base_slice pkey)
+struct capi_static_times *capi_find_static_times(struct capi_load *load, struct base_slice pkey)
 {
-    BASE_HASH_FOREACH_MATCH (struct arrowi_static_times, times, &load->static_times,
+    BASE_HASH_FOREACH_MATCH (struct capi_static_times, times, &load->static_times,
                              base_get_le64(pkey.data), entry)
         if (base_slice_equal(times->pkey, pkey))
             return times;
@@ -250,17 +248,17 @@ struct arrowi_static_times *arrowi_find_static_times(struct arrowi_load *load,
 /* Makes the static values of the partition last as long as this row. */
 static int extend_static_times(struct stager *s, struct base_slice pkey)
 {
-    struct arrowi_load *load = s->load;
+    struct capi_load *load = s->load;
     if (load->arena.size_bytes > STATIC_TIMES_SIZE_MAX)
         return base_err_set(load->err, BASE_E_LIMIT,
                             "too many partitions have static values with their own times: write "
                             "the frame in parts");
 
-    struct arrowi_static_times *times = arrowi_find_static_times(load, pkey);
+    struct capi_static_times *times = capi_find_static_times(load, pkey);
     if (!times) {
         if (!(times = base_arena_alloc(&load->arena, sizeof *times)))
             return BASE_E_NOMEM;
-        *times = (struct arrowi_static_times){.ts = s->ts, .ttl = (int32_t)s->ttl};
+        *times = (struct capi_static_times){.ts = s->ts, .ttl = (int32_t)s->ttl};
         base_hash_insert(&load->static_times, &times->entry, base_get_le64(pkey.data));
         return base_arena_copy(&load->arena, pkey, &times->pkey);
     }
@@ -274,7 +272,7 @@ static int extend_static_times(struct stager *s, struct base_slice pkey)
 
 static int stage_row(struct stager *s)
 {
-    struct arrowi_load *load = s->load;
+    struct capi_load *load = s->load;
     const size_t start = s->block.len;
 
     BASE_TRY(build_pkey(s));
@@ -300,7 +298,7 @@ static int stage_row(struct stager *s)
         load->first_bare_row = load->row_count + 1;
 
     BASE_TRY(
-        arrowi_spool_add_key(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
+        capi_spool_add_key(load->spool, base_buf_view(&s->key), 0, load->row_count, load->err));
     if (!load->has_statics)
         return BASE_OK;
 
@@ -308,40 +306,40 @@ static int stage_row(struct stager *s)
         BASE_TRY(extend_static_times(s, pkey));
     s->key.len = pkey.len;
     BASE_TRY(model_ckey_end(MODEL_KEY_STATIC, &s->key));
-    return arrowi_spool_add_key(load->spool, base_buf_view(&s->key), s->static_hash | 1,
-                                load->row_count, load->err);
+    return capi_spool_add_key(load->spool, base_buf_view(&s->key), s->static_hash | 1,
+                              load->row_count, load->err);
 }
 
 static int end_block(struct stager *s)
 {
     if (s->block.len)
-        BASE_TRY(arrowi_spool_add_block(s->load->spool, base_buf_view(&s->block), s->load->err));
+        BASE_TRY(capi_spool_add_block(s->load->spool, base_buf_view(&s->block), s->load->err));
     base_buf_reset(&s->block);
-    return arrowi_report_progress(s->load, 0);
+    return capi_report_progress(s->load, 0);
 }
 
 /* Adds the values of a batch's dictionary to the column's, in their order and even if no row has
  * them. An invalid one is an error only in a row. */
-static int add_categories(struct stager *s, const struct arrowi_target *target)
+static int add_categories(struct stager *s, const struct capi_target *target)
 {
-    const struct arrowi_source *values = target->field->dictionary;
+    const struct capi_source *values = target->field->dictionary;
     for (int64_t i = 0; target->arrow_type->dictionary && i < values->array->length; i++) {
         bool is_null;
         s->value.len = 0;
-        if (arrowi_convert(values, i, target->column.type, s->is_strict, &s->value, &is_null,
-                           NULL) == BASE_OK &&
+        if (capi_convert(values, i, target->column.type, s->is_strict, &s->value, &is_null, NULL) ==
+                BASE_OK &&
             !is_null)
-            BASE_TRY(arrowi_widen(target->arrow_type, &s->load->arena, base_buf_view(&s->value),
-                                  &s->load->has_changed_types));
+            BASE_TRY(capi_widen(target->arrow_type, &s->load->arena, base_buf_view(&s->value),
+                                &s->load->has_changed_types));
     }
     return BASE_OK;
 }
 
 static int stage_batch(struct stager *s, const struct ArrowArray *batch)
 {
-    struct arrowi_load *load = s->load;
-    BASE_TRY(arrowi_bind_batch(&load->frame, batch, load->err));
-    for (const struct arrowi_target *t = load->targets; t < load->targets + load->target_count; t++)
+    struct capi_load *load = s->load;
+    BASE_TRY(capi_bind_batch(&load->frame, batch, load->err));
+    for (const struct capi_target *t = load->targets; t < load->targets + load->target_count; t++)
         if (t->arrow_type && t->field->dictionary)
             BASE_TRY(add_categories(s, t));
 
@@ -356,15 +354,15 @@ static int stage_batch(struct stager *s, const struct ArrowArray *batch)
         if (s->block.len >= (load->is_atomic ? BLOCK_SIZE : CLUSTER_BLOCK_SIZE))
             BASE_TRY(end_block(s));
     }
-    return arrowi_report_progress(load, 0);
+    return capi_report_progress(load, 0);
 }
 
-static int check_conflicts(struct arrowi_load *load)
+static int check_conflicts(struct capi_load *load)
 {
-    struct arrowi_conflict first = {0};
-    for (size_t i = 0; i < ARROWI_SPOOL_BUCKETS; i++) {
-        BASE_TRY(arrowi_spool_find_conflict(load->spool, i, &first, load->err));
-        BASE_TRY(arrowi_report_progress(load, 0));
+    struct capi_conflict first = {0};
+    for (size_t i = 0; i < CAPI_SPOOL_BUCKETS; i++) {
+        BASE_TRY(capi_spool_find_conflict(load->spool, i, &first, load->err));
+        BASE_TRY(capi_report_progress(load, 0));
     }
     if (!first.row)
         return BASE_OK;
@@ -377,21 +375,21 @@ static int check_conflicts(struct arrowi_load *load)
         (unsigned long long)first.row, (unsigned long long)first.earlier_row);
 }
 
-int arrowi_stage_rows(struct arrowi_load *load, struct ArrowArrayStream *stream)
+int capi_stage_rows(struct capi_load *load, struct ArrowArrayStream *stream)
 {
     struct stager s = {.load = load,
                        .is_strict = load->table && model_table_is_strict(load->table),
                        .column = BASE_SLICE_LIT("")};
     struct base_buf *const buffers[] = {&s.block, &s.value, &s.pk, &s.key, &s.originals};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
-        base_buf_init(buffers[i], ARROWI_ROW_SIZE_MAX);
+        base_buf_init(buffers[i], CAPI_ROW_SIZE_MAX);
 
     s.parts = base_arena_alloc(&load->arena, load->partition_key_count * sizeof *s.parts);
     int rc = s.parts ? base_buf_reserve(&s.value, 1) : BASE_E_NOMEM;
 
     while (rc == BASE_OK) {
         struct ArrowArray batch = {0};
-        rc = arrowi_check_stream(stream, stream->get_next(stream, &batch), load->err);
+        rc = capi_check_stream(stream, stream->get_next(stream, &batch), load->err);
         if (rc != BASE_OK || !batch.release)
             break;
         rc = stage_batch(&s, &batch);

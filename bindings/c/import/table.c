@@ -9,27 +9,26 @@
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/sql/column.h"
-#include "model/type/key.h"
-#include "node/query/create_table.h"
 #include "model/sql/text/definition.h"
 #include "model/sql/text/token.h"
+#include "model/type/key.h"
+#include "node/query/create_table.h"
 
 #define STATEMENT_SIZE_MAX (16u << 20)
 
-static int fail_column(struct arrowi_load *load, struct base_slice name, const char *problem)
+static int fail_column(struct capi_load *load, struct base_slice name, const char *problem)
 {
     return base_err_set(load->err, BASE_E_INVALID, "column %.*s %s", BASE_SLICE_ARG(name), problem);
 }
 
 /* Returns the column of the frame with this name, or NULL. Case is ignored unless that would be
  * ambiguous, in the frame or in the table. */
-static const struct arrowi_source *find_field(const struct arrowi_load *load,
-                                              struct base_slice name)
+static const struct capi_source *find_field(const struct capi_load *load, struct base_slice name)
 {
-    const struct arrowi_source *similar = NULL;
+    const struct capi_source *similar = NULL;
     size_t count = 0;
     for (uint32_t i = 0; i < load->frame.child_count; i++) {
-        const struct arrowi_source *field = &load->frame.children[i];
+        const struct capi_source *field = &load->frame.children[i];
         if (field == load->ttl || field == load->writetime ||
             !base_slice_equal_nocase(field->name, name))
             continue;
@@ -42,8 +41,8 @@ static const struct arrowi_source *find_field(const struct arrowi_load *load,
     return count <= 2 ? similar : NULL;
 }
 
-static const struct arrowi_target *find_target(const struct arrowi_load *load,
-                                               const struct arrowi_source *field)
+static const struct capi_target *find_target(const struct capi_load *load,
+                                             const struct capi_source *field)
 {
     for (size_t i = 0; i < load->target_count; i++)
         if (load->targets[i].field == field)
@@ -51,14 +50,13 @@ static const struct arrowi_target *find_target(const struct arrowi_load *load,
     return NULL;
 }
 
-static bool is_used(const struct arrowi_load *load, const struct arrowi_source *field)
+static bool is_used(const struct capi_load *load, const struct capi_source *field)
 {
     return find_target(load, field) || field == load->ttl || field == load->writetime;
 }
 
 /* Sets *out to the column that an option names, or to NULL if `name` is NULL. */
-static int require_field(struct arrowi_load *load, const char *name,
-                         const struct arrowi_source **out)
+static int require_field(struct capi_load *load, const char *name, const struct capi_source **out)
 {
     *out = name ? find_field(load, base_slice_str(name)) : NULL;
     return *out || !name ? BASE_OK : fail_column(load, base_slice_str(name), "is not in the frame");
@@ -77,7 +75,7 @@ static const char *get_key_name(const struct ringlet_import_options *options, si
 static const struct model_type *resolve_user_type(void *ctx, struct base_slice keyspace,
                                                   struct base_slice name)
 {
-    struct arrowi_load *load = ctx;
+    struct capi_load *load = ctx;
     const struct model_user_type *known = model_schema_type(load->schema, load->keyspace, name);
     (void)keyspace;
     return known ? known->type
@@ -86,11 +84,11 @@ static const struct model_type *resolve_user_type(void *ctx, struct base_slice k
 }
 
 /* Recognizes the structs that stand for durations and tuples. */
-static enum model_type_kind infer_kind(const struct arrowi_source *field)
+static enum model_type_kind infer_kind(const struct capi_source *field)
 {
     static const char *const parts[] = {"months", "days", "nanoseconds"};
     bool is_duration = field->child_count == BASE_COUNT(parts), is_tuple = true;
-    if (field->format.family != ARROWI_STRUCT)
+    if (field->format.family != CAPI_STRUCT)
         return field->format.inferred;
     for (uint32_t i = 0; i < field->child_count; i++) {
         const struct base_slice name = field->children[i].name;
@@ -113,7 +111,7 @@ static void add_item(struct base_buf *out, size_t i, struct base_slice name,
         base_buf_record(out, model_type_print(type, out));
 }
 
-static void add_primary_key(const struct arrowi_load *load, struct base_buf *out)
+static void add_primary_key(const struct capi_load *load, struct base_buf *out)
 {
     base_buf_add_str(out, "PRIMARY KEY (");
     for (size_t i = 0; i < load->key_count; i++) {
@@ -124,7 +122,7 @@ static void add_primary_key(const struct arrowi_load *load, struct base_buf *out
 }
 
 /* Names a user type after its fields, so that equal structs share one and others do not collide. */
-static int name_user_type(struct arrowi_load *load, struct model_type *type)
+static int name_user_type(struct capi_load *load, struct model_type *type)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, &load->arena, STATEMENT_SIZE_MAX);
@@ -139,7 +137,7 @@ static int name_user_type(struct arrowi_load *load, struct model_type *type)
 
 /* Sets *out to the type for a field. `hint` is the type that its parent's metadata gives it, or
  * NULL. Without one a type is frozen, because only that distinguishes an empty value from NULL. */
-static int infer_type(struct arrowi_load *load, const struct arrowi_source *field,
+static int infer_type(struct capi_load *load, const struct capi_source *field,
                       const struct model_type *hint, const struct model_type **out)
 {
     if (!hint && field->cql_type.len)
@@ -194,11 +192,11 @@ static int infer_type(struct arrowi_load *load, const struct arrowi_source *fiel
 }
 
 /* Gives a type the formats of a field and its children. They borrow from the frame's schema. */
-static void copy_formats(const struct arrowi_source *field, struct arrowi_type *type)
+static void copy_formats(const struct capi_source *field, struct capi_type *type)
 {
     while (field->dictionary)
         field = field->dictionary;
-    arrowi_type_set_format(type, field->format.code);
+    capi_type_set_format(type, field->format.code);
 
     if (type->cql->kind == MODEL_TYPE_MAP && field->child_count)
         field = field->children;
@@ -211,7 +209,7 @@ static void copy_formats(const struct arrowi_source *field, struct arrowi_type *
 /* Planning. */
 
 /* Returns true if the table options sort this column in descending order. The keys are encoded
- * before the table exists, and arrowi_bind_table() verifies the result. */
+ * before the table exists, and capi_bind_table() verifies the result. */
 static bool is_descending(const char *with, struct base_slice name)
 {
     struct base_slice text = base_slice_str(with ? with : ""), previous = {0}, token;
@@ -225,7 +223,7 @@ static bool is_descending(const char *with, struct base_slice name)
 /* Returns true if a new column keeps the microseconds of its field, given the type that has been
  * inferred. Apache Cassandra could not record that its bigint is a time, so there it is one
  * only if the field's metadata says so. */
-static bool keeps_microseconds(struct arrowi_load *load, const struct arrowi_source *field,
+static bool keeps_microseconds(struct capi_load *load, const struct capi_source *field,
                                const struct model_type *inferred)
 {
     const bool has_hint = field->cql_type.len > 0;
@@ -237,7 +235,7 @@ static bool keeps_microseconds(struct arrowi_load *load, const struct arrowi_sou
                 : node_check_stores_extensions(load->op.session, &(struct base_err){0}) == BASE_OK);
 }
 
-static int add_new_target(struct arrowi_load *load, const struct arrowi_source *field)
+static int add_new_target(struct capi_load *load, const struct capi_source *field)
 {
     const size_t i = load->target_count;
     struct model_column column = {.name = field->name, .kind = MODEL_COLUMN_REGULAR};
@@ -259,28 +257,28 @@ static int add_new_target(struct arrowi_load *load, const struct arrowi_source *
     if (rc != BASE_OK)
         return base_err_wrap(load->err, rc, "column %.*s", BASE_SLICE_ARG(field->name));
 
-    struct arrowi_type *type = &load->types[i];
+    struct capi_type *type = &load->types[i];
     const bool has_us = keeps_microseconds(load, field, column.type);
-    BASE_TRY(arrowi_type_init(type, &load->arena, has_us ? &model_sql_datetime_us : column.type));
+    BASE_TRY(capi_type_init(type, &load->arena, has_us ? &model_sql_datetime_us : column.type));
     column.type = model_sql_get_cql_type(type->cql);
     copy_formats(field, type);
     if (field->dictionary)
         BASE_TRY(
-            arrowi_type_add_dictionary(type, &load->arena, field->format.code, field->is_ordered));
+            capi_type_add_dictionary(type, &load->arena, field->format.code, field->is_ordered));
 
     /* A field's own values fit its type, unless they exceed the precision of a decimal. */
     const bool may_widen =
-        type->children || type->dictionary || type->format.family == ARROWI_DECIMAL;
-    load->targets[load->target_count++] = (struct arrowi_target){
+        type->children || type->dictionary || type->format.family == CAPI_DECIMAL;
+    load->targets[load->target_count++] = (struct capi_target){
         .column = column,
         .field = field,
-        .arrow_type = has_us || (may_widen && !arrowi_type_is_default(type)) ? type : NULL};
+        .arrow_type = has_us || (may_widen && !capi_type_is_default(type)) ? type : NULL};
     return BASE_OK;
 }
 
-static int plan_new_table(struct arrowi_load *load)
+static int plan_new_table(struct capi_load *load)
 {
-    const struct arrowi_source *field;
+    const struct capi_source *field;
     if (load->partition_key_count == 0)
         return base_err_set(load->err, BASE_E_NOTFOUND,
                             "the table does not exist: give a partition_key to create it, use its "
@@ -301,25 +299,25 @@ static int plan_new_table(struct arrowi_load *load)
 
 /* Adds a target for a column of the table, if the frame or the SQL definition gives it a value, or
  * if a new row would need one. */
-static int add_target(struct arrowi_load *load, const struct model_column *column,
+static int add_target(struct capi_load *load, const struct model_column *column,
                       const struct sql_definition *definition, struct sql_current_time *now)
 {
     const struct sql_declared_column *declared = sql_definition_find_column(
         definition, column->name, sql_get_key_position(load->table, column));
-    struct arrowi_target target = {*column, find_field(load, column->name),
-                                   .is_not_null = (declared && declared->is_not_null) ||
-                                                  model_check_is_not_null(column),
-                                   .constrained = column->check.len ? column : NULL};
-    struct arrowi_type *type = &load->types[column - load->table->columns];
+    struct capi_target target = {*column, find_field(load, column->name),
+                                 .is_not_null = (declared && declared->is_not_null) ||
+                                                model_check_is_not_null(column),
+                                 .constrained = column->check.len ? column : NULL};
+    struct capi_type *type = &load->types[column - load->table->columns];
 
     target.refuses_nan = declared && (declared->is_not_null || declared->key_position);
     target.is_finite =
         declared && declared->format == SQL_FORMAT_BLOB && column->type->kind == MODEL_TYPE_VECTOR;
 
     if (target.field)
-        BASE_TRY(arrowi_check_zone(type, column->name, arrowi_get_zone(&target.field->format),
-                                   load->err));
-    if (target.field && !arrowi_type_is_default(type))
+        BASE_TRY(
+            capi_check_zone(type, column->name, capi_get_zone(&target.field->format), load->err));
+    if (target.field && !capi_type_is_default(type))
         target.arrow_type = type;
 
     const enum sql_default_kind kind =
@@ -369,7 +367,7 @@ static bool has_keyword(const char *with, const char *keyword)
 }
 
 /* Fails unless load->table already has the options that the caller has given. */
-static int check_options(struct arrowi_load *load)
+static int check_options(struct capi_load *load)
 {
     const struct model_table *table = load->table;
     const char *given = load->options->with;
@@ -416,7 +414,7 @@ static int check_options(struct arrowi_load *load)
                          "options cannot change an existing table (omit them, or use ALTER TABLE)");
 }
 
-static int plan_append(struct arrowi_load *load)
+static int plan_append(struct capi_load *load)
 {
     const struct model_table *table = load->table;
     const struct ringlet_import_options *options = load->options;
@@ -444,7 +442,7 @@ static int plan_append(struct arrowi_load *load)
 
     BASE_TRY(sql_definition_parse_stored(&load->arena, table, &definition, load->err));
     load->rejects_duplicates = definition.rejects_duplicates;
-    BASE_TRY(arrowi_read_types(&load->arena, load->schema, table, &load->types));
+    BASE_TRY(capi_read_types(&load->arena, load->schema, table, &load->types));
 
     for (size_t i = 0; i < table->column_count; i++)
         BASE_TRY(add_target(load, &table->columns[i], &definition, &now));
@@ -457,9 +455,9 @@ static int plan_append(struct arrowi_load *load)
     return check_options(load);
 }
 
-int arrowi_plan_load(struct arrowi_load *load)
+int capi_plan_load(struct capi_load *load)
 {
-    const struct arrowi_source *frame = &load->frame;
+    const struct capi_source *frame = &load->frame;
     if (frame->child_count > MODEL_COLUMNS_MAX + 2)
         return base_err_set(load->err, BASE_E_LIMIT, "a table has at most %d columns",
                             MODEL_COLUMNS_MAX);
@@ -478,7 +476,7 @@ int arrowi_plan_load(struct arrowi_load *load)
 
 /* Creating the table. */
 
-static struct base_buf begin_statement(struct arrowi_load *load, const char *what,
+static struct base_buf begin_statement(struct capi_load *load, const char *what,
                                        struct base_slice name)
 {
     struct base_buf text;
@@ -490,7 +488,7 @@ static struct base_buf begin_statement(struct arrowi_load *load, const char *wha
     return text;
 }
 
-static int execute(struct arrowi_load *load, struct base_buf *text)
+static int execute(struct capi_load *load, struct base_buf *text)
 {
     struct base_buf result;
     base_buf_init_in_arena(&result, &load->arena, STATEMENT_SIZE_MAX);
@@ -498,7 +496,7 @@ static int execute(struct arrowi_load *load, struct base_buf *text)
     return node_cql(load->op.session, base_buf_view(text), &result, load->err);
 }
 
-static int create_user_types(struct arrowi_load *load, const struct model_type *type)
+static int create_user_types(struct capi_load *load, const struct model_type *type)
 {
     for (uint32_t i = 0; i < type->param_count; i++)
         BASE_TRY(create_user_types(load, type->params[i]));
@@ -513,7 +511,7 @@ static int create_user_types(struct arrowi_load *load, const struct model_type *
 
 /* Appends the option `extensions` with the Arrow types. `table` is the one that load->types was
  * read from, or NULL for a new one. */
-static void add_types_option(struct arrowi_load *load, const struct model_table *table,
+static void add_types_option(struct capi_load *load, const struct model_table *table,
                              struct model_options extensions, struct base_buf *out)
 {
     struct base_buf json;
@@ -522,9 +520,9 @@ static void add_types_option(struct arrowi_load *load, const struct model_table 
     base_json_writer_init(&w, &json);
     base_json_open_object(&w, NULL);
     for (size_t i = 0; i < (table ? table->column_count : load->target_count); i++)
-        arrowi_write_type(&w, &load->arena,
-                          table ? table->columns[i].name : load->targets[i].column.name,
-                          i < load->key_count ? i + 1 : 0, &load->types[i]);
+        capi_write_type(&w, &load->arena,
+                        table ? table->columns[i].name : load->targets[i].column.name,
+                        i < load->key_count ? i + 1 : 0, &load->types[i]);
     base_json_close_object(&w);
     base_buf_record(out, base_json_finish(&w));
 
@@ -541,7 +539,7 @@ static void add_types_option(struct arrowi_load *load, const struct model_table 
 
 /* Stores the Arrow types with load->table. The other entries of SQL stay even if the statement
  * omits them, which it does so as not to undo a concurrent change. */
-static int alter_types(struct arrowi_load *load, const struct model_table *planned)
+static int alter_types(struct capi_load *load, const struct model_table *planned)
 {
     const struct model_options *all = &load->table->options.extensions;
     struct model_options others = {0};
@@ -557,12 +555,12 @@ static int alter_types(struct arrowi_load *load, const struct model_table *plann
 }
 
 /* Creates the table with the frame's order of columns, unless another writer has done so. */
-static int create_table(struct arrowi_load *load)
+static int create_table(struct capi_load *load)
 {
     const char *with = load->options->with ? load->options->with : "";
     struct base_buf text = begin_statement(load, "CREATE TABLE", load->name);
     for (size_t i = 0, count = 0; i < load->frame.child_count; i++) {
-        const struct arrowi_target *target = find_target(load, &load->frame.children[i]);
+        const struct capi_target *target = find_target(load, &load->frame.children[i]);
         const struct model_column *column = target ? &target->column : NULL;
         const int rc = column ? create_user_types(load, column->type) : BASE_OK;
         if (rc != BASE_OK)
@@ -590,7 +588,7 @@ static int create_table(struct arrowi_load *load)
 }
 
 /* Replaces the column of a target by that of `table`, if its staged values are valid there. */
-static bool rebind(struct arrowi_load *load, const struct model_table *table,
+static bool rebind(struct capi_load *load, const struct model_table *table,
                    struct model_column *old)
 {
     const struct model_column *column = model_table_column(table, old->name);
@@ -604,7 +602,7 @@ static bool rebind(struct arrowi_load *load, const struct model_table *table,
 }
 
 /* Moves the targets to the current schema. `has_changed` says that the load has just changed it. */
-static int refresh_table(struct arrowi_load *load, bool has_changed)
+static int refresh_table(struct capi_load *load, bool has_changed)
 {
     const struct model_table *old = load->table;
     BASE_TRY(node_refresh_schema(load->op.session, has_changed, load->err));
@@ -635,7 +633,7 @@ static int refresh_table(struct arrowi_load *load, bool has_changed)
     return BASE_OK;
 }
 
-int arrowi_bind_table(struct arrowi_load *load)
+int capi_bind_table(struct capi_load *load)
 {
     const struct model_table *planned = load->table;
     if (!planned)

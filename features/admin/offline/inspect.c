@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "features/admin/offline/offline.h"
-#include "features/admin/offline/offline_private.h"
 #include "base/checksum.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
+#include "features/admin/offline/offline.h"
+#include "features/admin/offline/offline_private.h"
 #include "lsm/catalog/lmdb_file.h"
 #include "lsm/inspect/inspect.h"
 #include "model/schema/schema.h"

@@ -2,10 +2,10 @@
  * metadata log, the schema as CQL, the members and the local state. */
 #include <stdio.h>
 
+#include "cql/cql.h"
 #include "features/admin/offline/offline_private.h"
 #include "lsm/catalog/catalog.h"
 #include "lsm/catalog/lmdb_file.h"
-#include "cql/cql.h"
 #include "node/os/host.h"
 #include "ring/members.h"
 

@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "features/admin/offline/offline_private.h"
 #include "base/compress.h"
+#include "features/admin/offline/offline_private.h"
 #include "lsm/inspect/inspect.h"
 #include "model/schema/index_options.h"
 #include "model/schema/table.h"

@@ -1,5 +1,5 @@
-/* Text and JSON output lines (features/admin/offline/line.h). File contents are untrusted, so control
- * characters are never written to the terminal. */
+/* Text and JSON output lines (features/admin/offline/line.h). File contents are untrusted, so
+ * control characters are never written to the terminal. */
 #include "features/admin/offline/line.h"
 
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-/* The public API of features/admin/offline/: `ringlet sstable` and `ringlet inspect`, which read the files
- * of a data directory without opening a node. */
+/* The public API of features/admin/offline/: `ringlet sstable` and `ringlet inspect`, which read
+ * the files of a data directory without opening a node. */
 #ifndef FEATURES_ADMIN_OFFLINE_OFFLINE_H
 #define FEATURES_ADMIN_OFFLINE_OFFLINE_H
 

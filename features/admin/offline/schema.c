@@ -82,7 +82,8 @@ static struct model_schema *load_schema(const char *file)
 
 struct model_schema *admini_load_enclosing_schema(const char *path)
 {
-    /* `path` may be in the data directory itself, in its store/ or lsm/catalog/, or in store/sst/. */
+    /* `path` may be in the data directory itself, in its store/ or lsm/catalog/, or in
+     * store/sst/. */
     static const char *const parent_suffixes[] = {"", "/..", "/../.."};
     const char *slash = strrchr(path, '/');
     int len = admini_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;

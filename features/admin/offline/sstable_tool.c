@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/fs.h"
 #include "features/admin/offline/offline.h"
 #include "features/admin/offline/offline_private.h"
-#include "base/fs.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/os/host.h"

@@ -4,8 +4,8 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "features/admin/render/render.h"
 #include "base/json.h"
+#include "features/admin/render/render.h"
 
 struct label {
     const char *key, *text;

@@ -2,8 +2,8 @@
  * column widths adapt to the values. */
 #include <stdio.h>
 
-#include "features/admin/render/render.h"
 #include "base/json.h"
+#include "features/admin/render/render.h"
 
 /* The status and ring commands. */
 

@@ -1,6 +1,6 @@
 /* The audit records of logins, commands, databases and requests that could not be read. */
-#include "features/auth/audit/audit_private.h"
 #include "base/err.h"
+#include "features/auth/audit/audit_private.h"
 #include "model/schema/table.h"
 #include "node/client.h"
 

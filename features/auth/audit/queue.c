@@ -13,13 +13,13 @@
 #include <stdatomic.h>
 #include <time.h>
 
-#include "features/auth/audit/audit_private.h"
-#include "features/auth/audit/files.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/fs.h"
 #include "base/log.h"
+#include "features/auth/audit/audit_private.h"
+#include "features/auth/audit/files.h"
 #include "node/core/parts.h"
 
 enum {

@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "features/auth/audit/audit_private.h"
 #include "base/err.h"
 #include "base/json.h"
 #include "base/redact/redact.h"
 #include "cql/auth/permission.h"
+#include "features/auth/audit/audit_private.h"
 
 enum {
     NAME_MAX_BYTES = 256,

@@ -2,8 +2,8 @@
  * that it records the requests that end during the shutdown. */
 #include <stdio.h>
 
-#include "features/auth/audit/audit.h"
 #include "base/health/degraded.h"
+#include "features/auth/audit/audit.h"
 #include "node/cluster/service.h"
 
 struct auth_audit *auth_audit_get(const struct node *node)

@@ -4,12 +4,12 @@
  * Overload makes every query slow, so the number of lines is limited, as in Cassandra. */
 #include <inttypes.h>
 
-#include "features/auth/audit/audit_private.h"
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/redact/redact.h"
 #include "cql/core/ast.h"
+#include "features/auth/audit/audit_private.h"
 
 enum { TEXT_MAX = 600 };
 

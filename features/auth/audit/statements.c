@@ -7,13 +7,13 @@
  * bytes, further statements are recorded without their texts. */
 #include <stdio.h>
 
-#include "features/auth/audit/audit_private.h"
 #include "base/arena.h"
 #include "base/err.h"
 #include "cql/auth/permission.h"
 #include "cql/auth/requirements.h"
 #include "cql/core/ast.h"
 #include "cql/cql.h"
+#include "features/auth/audit/audit_private.h"
 #include "model/schema/database.h"
 
 enum { TEXT_BUDGET = 1 << 20 };

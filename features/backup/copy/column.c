@@ -7,8 +7,8 @@
  *
  * A cell's "floor" is the latest write time at which target data yields to the source. Anything
  * later was written by another client during the copy. README.md explains the timestamps. */
-#include "features/backup/copy/copy_private.h"
 #include "base/checksum.h"
+#include "features/backup/copy/copy_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
 #include "node/client.h"

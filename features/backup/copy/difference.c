@@ -3,8 +3,8 @@
  *
  * A cell's "floor" is the latest write time at which it yields to the source. It is just before the
  * start of the copy, unless the copy has since written the cell (README.md). */
-#include "features/backup/copy/copy_private.h"
 #include "base/consistency.h"
+#include "features/backup/copy/copy_private.h"
 #include "model/row/condition.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "features/backup/copy/copy_private.h"
 #include "base/checksum.h"
+#include "features/backup/copy/copy_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 

@@ -2,14 +2,14 @@
  * but may have different ids.
  *
  * Every cell keeps its write time and TTL (column.c). A cassandra:// source does not report the row
- * marker (features/driver/README.md), so the copied marker gets the latest write time in the row, or
- * a default if none is known, and expires with the last cell if all cells expire. Only the
+ * marker (features/driver/README.md), so the copied marker gets the latest write time in the row,
+ * or a default if none is known, and expires with the last cell if all cells expire. Only the
  * differences from the target's row are written. A cell's "floor" is the latest write time at which
  * target data yields to the source with --delete. README.md explains the timestamps. */
 #include <stdlib.h>
 
-#include "features/backup/copy/copy_private.h"
 #include "base/checksum.h"
+#include "features/backup/copy/copy_private.h"
 #include "model/row/index_terms.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"

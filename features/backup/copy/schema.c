@@ -2,10 +2,10 @@
  * prints for the source. */
 #include <stdlib.h>
 
-#include "features/auth/auth.h"
-#include "features/backup/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "features/auth/auth.h"
+#include "features/backup/copy/copy_private.h"
 #include "model/schema/database.h"
 #include "model/schema/legacy.h"
 #include "model/schema/outbox.h"

@@ -4,8 +4,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "features/backup/copy/copy_private.h"
 #include "base/checksum.h"
+#include "features/backup/copy/copy_private.h"
 #include "model/type/type.h"
 
 #define ROWS_INITIAL ((size_t)1 << 12)

@@ -10,11 +10,11 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-#include "features/backup/local/shared.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/scoped.h"
+#include "features/backup/local/shared.h"
 #include "lsm/core/shipping.h"
 #include "lsm/core/snapshot.h"
 #include "lsm/fence.h"

@@ -58,8 +58,8 @@ BASE_MUST int backup_checkpoint_read_log(struct node *node, uint64_t position, u
 BASE_MUST int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err);
 /* Removes the checkpoint, in whatever state it is. An unknown ID is not an error. */
 BASE_MUST int backup_checkpoint_end(struct node *node, const char *id, struct base_err *err);
-/* The catalog's entry that says whether a continuous backup is expected (features/admin/monitor.h). It is
- * zero in a checkpoint, because nothing follows a restored store. */
+/* The catalog's entry that says whether a continuous backup is expected (features/admin/monitor.h).
+ * It is zero in a checkpoint, because nothing follows a restored store. */
 #define BACKUP_FOLLOWING_KEY "following"
 /* Durably records the time of the node's last backup, in seconds since 1970. */
 BASE_MUST int backup_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err);

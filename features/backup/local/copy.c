@@ -1,8 +1,9 @@
 /* Copying a standalone store (copy.h).
  *
  * The owner of the store, which may be another process, writes a checkpoint
- * (features/backup/local/checkpoint.h). This process copies its files, so the owner needs no access to the
- * destination. The file is renamed last, so that it never exists without its data directory. */
+ * (features/backup/local/checkpoint.h). This process copies its files, so the owner needs no access
+ * to the destination. The file is renamed last, so that it never exists without its data
+ * directory. */
 #include "features/backup/local/copy.h"
 
 #include <arpa/inet.h>
@@ -12,11 +13,11 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "features/backup/local/checkpoint.h"
-#include "features/backup/local/marks.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/scoped.h"
+#include "features/backup/local/checkpoint.h"
+#include "features/backup/local/marks.h"
 #include "lsm/inspect/checksums.h"
 #include "model/schema/schema.h"
 #include "node/client.h"

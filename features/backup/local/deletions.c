@@ -1,7 +1,7 @@
 /* Finds the rows of a live table from which saved tombstones or TTLs would remove data
  * (protection.h). Both sides are in ring order, so one scan of each suffices. */
-#include "features/backup/local/protection.h"
 #include "base/consistency.h"
+#include "features/backup/local/protection.h"
 #include "model/row/merge.h"
 #include "model/row/read.h"
 #include "model/schema/table.h"

@@ -1,12 +1,12 @@
 /* Imports snapshots into a live table (snapshots.h). Their SSTables are merged and written through
  * backup_load_source(), so the store never adopts a file, and the rows reach the present
  * replicas. */
+#include "base/fs.h"
+#include "base/json.h"
 #include "features/backup/local/load.h"
 #include "features/backup/local/protection.h"
 #include "features/backup/local/snapshot_files.h"
 #include "features/backup/local/snapshots.h"
-#include "base/fs.h"
-#include "base/json.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"
 #include "model/row/merge.h"

@@ -1,9 +1,9 @@
 /* The lifecycle of node->backups, and the job that removes what has expired (shared.h). */
 #include "features/backup/local/shared.h"
 
+#include "base/fs.h"
 #include "features/backup/local/checkpoint.h"
 #include "features/backup/local/snapshots.h"
-#include "base/fs.h"
 #include "node/core/parts.h"
 
 /* Removes what has expired, and returns whether anything remains that will expire later. */

@@ -1,12 +1,12 @@
 /* Writes and reads the files of one table's snapshot (snapshot_files.h). */
 #include "features/backup/local/snapshot_files.h"
 
-#include "features/backup/local/snapshots.h"
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/scoped.h"
 #include "cql/ddl/describe.h"
+#include "features/backup/local/snapshots.h"
 #include "lsm/core/snapshot.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"

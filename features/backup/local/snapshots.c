@@ -13,13 +13,13 @@
 
 #include <stdio.h>
 
-#include "features/backup/local/snapshot_files.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
 #include "base/hex.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/scoped.h"
+#include "features/backup/local/snapshot_files.h"
 #include "lsm/core/snapshot.h"
 #include "model/schema/schema.h"
 #include "node/core/parts.h"

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "features/backup/objects/objects.h"
 #include "base/clock.h"
+#include "features/backup/objects/objects.h"
 #include "node/os/host.h"
 
 #define PARTIAL_DIR "partial~" /* not a valid key */

@@ -14,10 +14,10 @@
 #include <time.h>
 #include <xxhash.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/container/compare.h"
+#include "features/backup/repository/backup_private.h"
 #include "lsm/inspect/checksums.h"
 #include "node/os/host.h"
 #include "ring/members.h"

@@ -8,9 +8,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "features/backup/repository/backup_private.h"
 #include "node/os/host.h"
 
 enum { LEASE_S = 600, TRUSTED_S = LEASE_S / 2, RENEW_S = 60 };

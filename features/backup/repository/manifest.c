@@ -2,10 +2,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/hex.h"
 #include "base/json.h"
+#include "features/backup/repository/backup_private.h"
 #include "model/schema/schema.h"
 #include "ring/members.h"
 

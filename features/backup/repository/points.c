@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "features/backup/repository/backup_private.h"
 #include "node/os/host.h"
 
 #define OFFSET_MAX_MS INT64_C(9999999999)

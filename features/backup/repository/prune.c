@@ -2,8 +2,8 @@
  * their bases, and manifests before any file, so that no backup is ever incomplete. */
 #include <stdio.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/clock.h"
+#include "features/backup/repository/backup_private.h"
 #include "node/os/host.h"
 
 struct pruner {

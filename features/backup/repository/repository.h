@@ -9,8 +9,8 @@
 #ifndef FEATURES_BACKUP_REPOSITORY_REPOSITORY_H
 #define FEATURES_BACKUP_REPOSITORY_REPOSITORY_H
 
-#include "features/backup/objects/keys.h"
 #include "base/arena.h"
+#include "features/backup/objects/keys.h"
 
 struct model_keyspace;
 struct model_schema;

@@ -5,8 +5,8 @@
  * backup is found before the target is changed. */
 #include <stdatomic.h>
 
-#include "features/backup/restore/restore_private.h"
 #include "base/container/compare.h"
+#include "features/backup/restore/restore_private.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"
 

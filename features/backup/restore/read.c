@@ -5,9 +5,9 @@
  * be wrong: it may purge an old tombstone before the rows that it covers arrive. */
 #include <stdio.h>
 
-#include "features/backup/restore/restore_private.h"
 #include "base/clock.h"
 #include "base/fs.h"
+#include "features/backup/restore/restore_private.h"
 #include "lsm/core/shipping.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"

@@ -10,9 +10,9 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "features/backup/restore/restore_private.h"
 #include "base/checksum.h"
 #include "base/fs.h"
+#include "features/backup/restore/restore_private.h"
 #include "model/schema/schema.h"
 #include "node/os/testing.h"
 

@@ -1,8 +1,8 @@
 /* Opens and closes an S3 client, whose settings are its URL and the AWS environment variables. */
 #include <stdio.h>
 
-#include "features/backup/s3/s3_private.h"
 #include "base/json.h"
+#include "features/backup/s3/s3_private.h"
 
 #define LOWER_CASE_NAME "abcdefghijklmnopqrstuvwxyz0123456789-"
 #define ANY_NAME LOWER_CASE_NAME "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"

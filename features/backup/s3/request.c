@@ -9,10 +9,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "features/backup/s3/s3_private.h"
 #include "base/clock.h"
 #include "base/hex.h"
 #include "config.h"
+#include "features/backup/s3/s3_private.h"
 #include "net/transfer.h"
 #include "node/os/host.h"
 

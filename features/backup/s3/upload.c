@@ -4,8 +4,8 @@
 #include <gnutls/crypto.h>
 #include <stdio.h>
 
-#include "features/backup/s3/s3_private.h"
 #include "base/hex.h"
+#include "features/backup/s3/s3_private.h"
 
 #define OBJECT_BYTES_MAX (UINT64_C(5) << 40)
 

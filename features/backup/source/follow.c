@@ -10,9 +10,9 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "features/backup/source/source_private.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "features/backup/source/source_private.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define RETRY_NS (2 * SECOND_NS)

@@ -3,10 +3,10 @@
  * by the same steps. */
 #include <stdio.h>
 
-#include "features/backup/source/source_private.h"
-#include "features/backup/target/target.h"
 #include "base/clock.h"
 #include "base/json.h"
+#include "features/backup/source/source_private.h"
+#include "features/backup/target/target.h"
 #include "model/schema/schema.h"
 #include "node/os/testing.h"
 

@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "features/backup/target/target_private.h"
 #include "base/checksum.h"
+#include "features/backup/target/target_private.h"
 #include "node/query/owned_tables.h"
 
 enum { BUSY_TIMEOUT_MS = 5000, RECORDS_SIZE_MAX = 16 << 20 };

@@ -2,9 +2,9 @@
  * number of nodes could make QUORUM unreachable, and an unknown data centre would hold no data. */
 #include <stdio.h>
 
-#include "features/backup/target/target_private.h"
 #include "base/container/compare.h"
 #include "cql/ddl/describe.h"
+#include "features/backup/target/target_private.h"
 #include "model/schema/schema.h"
 
 #define CLASS_KEY BASE_SLICE_LIT("class")

@@ -10,13 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "features/auth/auth.h"
-#include "features/backup/local/load.h"
-#include "features/backup/target/target_private.h"
 #include "base/consistency.h"
 #include "cql/auth/permission.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
+#include "features/auth/auth.h"
+#include "features/backup/local/load.h"
+#include "features/backup/target/target_private.h"
 #include "model/row/multicell.h"
 #include "model/row/read.h"
 #include "model/type/key.h"

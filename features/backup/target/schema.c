@@ -20,14 +20,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "features/auth/auth.h"
-#include "features/backup/local/load.h"
-#include "features/backup/local/marks.h"
-#include "features/backup/target/target_private.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "features/auth/auth.h"
+#include "features/backup/local/load.h"
+#include "features/backup/local/marks.h"
+#include "features/backup/target/target_private.h"
 #include "model/row/read.h"
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"

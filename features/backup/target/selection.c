@@ -2,9 +2,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/checksum.h"
 #include "features/backup/local/marks.h"
 #include "features/backup/target/target_private.h"
-#include "base/checksum.h"
 #include "model/schema/database.h"
 #include "model/schema/outbox.h"
 

@@ -7,9 +7,9 @@
  *    older node responds in its own version. */
 #include "features/driver/client/client.h"
 #include "base/arena.h"
-#include "features/driver/client/server_error.h"
 #include "config.h"
 #include "cql/wire/extensions.h"
+#include "features/driver/client/server_error.h"
 #include "net/fork.h"
 #include "net/tls_client.h"
 
@@ -33,7 +33,7 @@ static int64_t now_ms(void)
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-bool cass_is_flagged(void *flag)
+bool driver_is_flagged(void *flag)
 {
     return *(volatile sig_atomic_t *)flag != 0;
 }
@@ -43,7 +43,7 @@ bool cass_is_flagged(void *flag)
 enum { WAIT_MAX = 4, LOGIN_TIMEOUT_MS_MIN = 30000 };
 
 /* Waits until one of `fds` is ready. Fails with TIMEOUT at `until_ms`, or with INTERRUPTED. */
-static int wait_any(const struct cass_connection *c, struct pollfd *fds, size_t count,
+static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_t count,
                     int64_t until_ms, struct base_err *err)
 {
     for (;;) {
@@ -61,15 +61,15 @@ static int wait_any(const struct cass_connection *c, struct pollfd *fds, size_t 
     }
 }
 
-static int wait_for(struct cass_connection *c, int fd, short events, int64_t until_ms,
+static int wait_for(struct driver_connection *c, int fd, short events, int64_t until_ms,
                     struct base_err *err)
 {
     struct pollfd p = {.fd = fd, .events = events};
     return wait_any(c, &p, 1, until_ms, err);
 }
 
-int cass_wait(struct cass_connection *const *cql, size_t count, int timeout_ms, size_t *first,
-              struct base_err *err)
+int driver_wait(struct driver_connection *const *cql, size_t count, int timeout_ms, size_t *first,
+                struct base_err *err)
 {
     struct pollfd fds[WAIT_MAX];
     BASE_ASSERT(count > 0 && count <= WAIT_MAX);
@@ -85,8 +85,8 @@ int cass_wait(struct cass_connection *const *cql, size_t count, int timeout_ms, 
     return rc;
 }
 
-static int connect_one(struct cass_connection *c, const struct addrinfo *address, int64_t until_ms,
-                       struct base_err *err)
+static int connect_one(struct driver_connection *c, const struct addrinfo *address,
+                       int64_t until_ms, struct base_err *err)
 {
     int error_code = 0, one = 1;
     socklen_t len = sizeof error_code;
@@ -118,7 +118,7 @@ static int connect_one(struct cass_connection *c, const struct addrinfo *address
 }
 
 /* Tries each address of the host in turn until one accepts the connection. */
-static int connect_any(struct cass_connection *c, int64_t until_ms, struct base_err *err)
+static int connect_any(struct driver_connection *c, int64_t until_ms, struct base_err *err)
 {
     char port[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
@@ -135,7 +135,7 @@ static int connect_any(struct cass_connection *c, int64_t until_ms, struct base_
     return rc;
 }
 
-int cass_write(struct cass_connection *c, struct base_err *err)
+int driver_write(struct driver_connection *c, struct base_err *err)
 {
     int rc = cql_wire_flush(&c->out);
     if (rc != BASE_OK)
@@ -170,7 +170,7 @@ int cass_write(struct cass_connection *c, struct base_err *err)
 }
 
 /* Makes space in c->received and performs one read. Returns BUSY if no data is available. */
-static int read_once(struct cass_connection *c, struct base_err *err)
+static int read_once(struct driver_connection *c, struct base_err *err)
 {
     size_t left = c->received.len - c->read_at;
     size_t required_size =
@@ -205,7 +205,7 @@ static int read_once(struct cass_connection *c, struct base_err *err)
     if (errno == EAGAIN || errno == EWOULDBLOCK)
         return BASE_E_BUSY;
     if (c->tls && errno == EACCES) {
-        c->denial = CASS_DENIAL_CLIENT_CERTIFICATE;
+        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "%s:%u: TLS: the server requires a trusted client certificate",
                             c->config.host, c->config.port);
@@ -214,7 +214,7 @@ static int read_once(struct cass_connection *c, struct base_err *err)
                         c->config.port, strerror(errno));
 }
 
-int cass_read(struct cass_connection *c, struct base_err *err)
+int driver_read(struct driver_connection *c, struct base_err *err)
 {
     int rc = read_once(c, err), more = rc;
     while (c->tls && more == BASE_OK) /* buffered TLS data does not make the socket readable */
@@ -222,8 +222,8 @@ int cass_read(struct cass_connection *c, struct base_err *err)
     return rc;
 }
 
-enum cql_wire_step cass_next_message(struct cass_connection *c, struct cql_message *message,
-                                     struct base_err *err)
+enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_message *message,
+                                       struct base_err *err)
 {
     size_t used = 0;
     struct base_slice rest =
@@ -240,21 +240,21 @@ enum cql_wire_step cass_next_message(struct cass_connection *c, struct cql_messa
 
 /* Blocking calls. */
 
-static int send_all(struct cass_connection *c, int64_t until_ms, struct base_err *err)
+static int send_all(struct driver_connection *c, int64_t until_ms, struct base_err *err)
 {
     int rc;
-    while ((rc = cass_write(c, err)) == BASE_E_BUSY)
+    while ((rc = driver_write(c, err)) == BASE_E_BUSY)
         BASE_TRY(wait_for(c, c->fd, POLLOUT, until_ms, err));
     return rc;
 }
 
 /* Waits for a response on a stream from `first_stream` up to that of the last request. Skips events
  * and responses to abandoned calls. */
-static int receive(struct cass_connection *c, int first_stream, int64_t until_ms,
+static int receive(struct driver_connection *c, int first_stream, int64_t until_ms,
                    struct cql_message *message, struct base_err *err)
 {
     for (;;) {
-        enum cql_wire_step step = cass_next_message(c, message, err);
+        enum cql_wire_step step = driver_next_message(c, message, err);
         if (step == CQL_WIRE_BAD)
             return base_err_wrap(err, BASE_E_INVALID, "%s:%u", c->config.host, c->config.port);
         if (step == CQL_WIRE_MESSAGE) {
@@ -268,15 +268,15 @@ static int receive(struct cass_connection *c, int first_stream, int64_t until_ms
                                 c->config.port);
         }
 
-        const int rc = cass_read(c, err);
+        const int rc = driver_read(c, err);
         BASE_TRY(rc == BASE_E_BUSY ? wait_for(c, c->fd, POLLIN, until_ms, err) : rc);
     }
 }
 
-static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint8_t flags,
+static int begin_request(struct driver_connection *c, enum cql_opcode opcode, uint8_t flags,
                          struct base_err *err)
 {
-    c->stream = (int16_t)(c->stream >= CASS_CALL_STREAM_MAX ? 1 : c->stream + 1);
+    c->stream = (int16_t)(c->stream >= DRIVER_CALL_STREAM_MAX ? 1 : c->stream + 1);
     const bool syncs = c->can_sync && c->requests_sync;
     int rc =
         cql_wire_begin(&c->out, opcode, c->stream, syncs ? flags | CQL_FLAG_CUSTOM_PAYLOAD : flags);
@@ -291,7 +291,7 @@ static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint
 
 /* Finishes and sends the request being built. `rc` is the result of encoding its body; on an error
  * the request is discarded. */
-static int send_request(struct cass_connection *c, int rc, int64_t until_ms, struct base_err *err)
+static int send_request(struct driver_connection *c, int rc, int64_t until_ms, struct base_err *err)
 {
     rc = cql_wire_finish(&c->out, rc);
     if (rc != BASE_OK)
@@ -299,7 +299,7 @@ static int send_request(struct cass_connection *c, int rc, int64_t until_ms, str
     return send_all(c, until_ms, err);
 }
 
-static int send_and_receive(struct cass_connection *c, int rc, int timeout_ms,
+static int send_and_receive(struct driver_connection *c, int rc, int timeout_ms,
                             struct cql_message *message, struct base_err *err)
 {
     int64_t until_ms = now_ms() + timeout_ms;
@@ -308,7 +308,7 @@ static int send_and_receive(struct cass_connection *c, int rc, int timeout_ms,
 }
 
 /* Rejects a result that decodes but that no correct server sends (README.md, invariant 4). */
-static int check_result(const struct cass_connection *c, const struct cql_result_info *result,
+static int check_result(const struct driver_connection *c, const struct cql_result_info *result,
                         bool may_skip_metadata, struct base_err *err)
 {
     const char *problem = NULL;
@@ -323,9 +323,9 @@ static int check_result(const struct cass_connection *c, const struct cql_result
                    : BASE_OK;
 }
 
-static int decode_reply(struct cass_connection *c, struct base_arena *arena,
+static int decode_reply(struct driver_connection *c, struct base_arena *arena,
                         struct cql_message *message, bool may_skip_metadata,
-                        struct cass_reply *reply, struct base_err *err)
+                        struct driver_reply *reply, struct base_err *err)
 {
     int rc = base_arena_copy(arena, message->body, &message->body);
     if (rc != BASE_OK)
@@ -344,32 +344,34 @@ static int decode_reply(struct cass_connection *c, struct base_arena *arena,
     }
 }
 
-int cass_decode_reply(struct cass_connection *c, struct base_arena *arena,
-                      struct cql_message *message, struct cass_reply *reply, struct base_err *err)
+int driver_decode_reply(struct driver_connection *c, struct base_arena *arena,
+                        struct cql_message *message, struct driver_reply *reply,
+                        struct base_err *err)
 {
     return decode_reply(c, arena, message, false, reply, err);
 }
 
 /* Sends the request being built and decodes its response. `rc` is the result of encoding its
  * body. */
-static int complete_call(struct cass_connection *c, struct base_arena *arena, int rc,
-                         struct cass_reply *reply, struct base_err *err)
+static int complete_call(struct driver_connection *c, struct base_arena *arena, int rc,
+                         struct driver_reply *reply, struct base_err *err)
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
     rc = send_and_receive(c, rc, c->config.request_timeout_ms, &message, err);
-    return rc == BASE_OK ? cass_decode_reply(c, arena, &message, reply, err) : rc;
+    return rc == BASE_OK ? driver_decode_reply(c, arena, &message, reply, err) : rc;
 }
 
-int cass_query(struct cass_connection *c, struct base_arena *arena, const struct cql_query *query,
-               bool tracing, struct cass_reply *reply, struct base_err *err)
+int driver_query(struct driver_connection *c, struct base_arena *arena,
+                 const struct cql_query *query, bool tracing, struct driver_reply *reply,
+                 struct base_err *err)
 {
     BASE_TRY(begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0, err));
     return complete_call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
 }
 
-int cass_prepare(struct cass_connection *c, struct base_arena *arena, struct base_slice text,
-                 struct cass_reply *reply, struct base_err *err)
+int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct base_slice text,
+                   struct driver_reply *reply, struct base_err *err)
 {
     struct cql_prepare_request request = {.text = text};
     BASE_TRY(begin_request(c, CQL_OPCODE_PREPARE, 0, err));
@@ -382,23 +384,24 @@ int cass_prepare(struct cass_connection *c, struct base_arena *arena, struct bas
     return BASE_OK;
 }
 
-int cass_execute_begin(struct cass_connection *c, const struct cql_execute *execute,
-                       struct base_err *err)
+int driver_execute_begin(struct driver_connection *c, const struct cql_execute *execute,
+                         struct base_err *err)
 {
     BASE_TRY(begin_request(c, CQL_OPCODE_EXECUTE, 0, err));
     return send_request(c, cql_put_execute(&c->out.bytes, c->version, execute),
                         now_ms() + c->config.request_timeout_ms, err);
 }
 
-int cass_query_begin(struct cass_connection *c, const struct cql_query *query, struct base_err *err)
+int driver_query_begin(struct driver_connection *c, const struct cql_query *query,
+                       struct base_err *err)
 {
     BASE_TRY(begin_request(c, CQL_OPCODE_QUERY, 0, err));
     return send_request(c, cql_put_query(&c->out.bytes, c->version, query),
                         now_ms() + c->config.request_timeout_ms, err);
 }
 
-int cass_execute_end(struct cass_connection *c, struct base_arena *arena, struct cass_reply *reply,
-                     struct base_err *err)
+int driver_execute_end(struct driver_connection *c, struct base_arena *arena,
+                       struct driver_reply *reply, struct base_err *err)
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
@@ -406,21 +409,21 @@ int cass_execute_end(struct cass_connection *c, struct base_arena *arena, struct
     return decode_reply(c, arena, &message, true, reply, err);
 }
 
-int cass_batch(struct cass_connection *c, struct base_arena *arena,
-               const struct cql_batch_request *batch, struct cass_reply *reply,
-               struct base_err *err)
+int driver_batch(struct driver_connection *c, struct base_arena *arena,
+                 const struct cql_batch_request *batch, struct driver_reply *reply,
+                 struct base_err *err)
 {
     BASE_TRY(begin_request(c, CQL_OPCODE_BATCH, 0, err));
     return complete_call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
 }
 
-int cass_batches(struct cass_connection *c, struct base_arena *arena,
-                 const struct cql_batch_request *batches, size_t count, struct cass_reply *replies,
-                 struct base_err *err)
+int driver_batches(struct driver_connection *c, struct base_arena *arena,
+                   const struct cql_batch_request *batches, size_t count,
+                   struct driver_reply *replies, struct base_err *err)
 {
     const int64_t until_ms = now_ms() + c->config.request_timeout_ms;
-    BASE_ASSERT(count < CASS_CALL_STREAM_MAX / 2);
-    if ((size_t)c->stream + count > CASS_CALL_STREAM_MAX) /* The streams must be consecutive. */
+    BASE_ASSERT(count < DRIVER_CALL_STREAM_MAX / 2);
+    if ((size_t)c->stream + count > DRIVER_CALL_STREAM_MAX) /* The streams must be consecutive. */
         c->stream = 0;
     const int first_stream = c->stream + 1;
 
@@ -434,24 +437,24 @@ int cass_batches(struct cass_connection *c, struct base_arena *arena,
 
     /* A batch counts as failed if the server answers another one twice in its place. */
     for (size_t i = 0; i < count; i++)
-        replies[i] = (struct cass_reply){.is_error = true};
+        replies[i] = (struct driver_reply){.is_error = true};
     for (size_t i = 0; i < count; i++) {
         struct cql_message message;
         BASE_TRY(receive(c, first_stream, until_ms, &message, err));
-        struct cass_reply *reply = &replies[message.stream - first_stream];
-        *reply = (struct cass_reply){0};
-        BASE_TRY(cass_decode_reply(c, arena, &message, reply, err));
+        struct driver_reply *reply = &replies[message.stream - first_stream];
+        *reply = (struct driver_reply){0};
+        BASE_TRY(driver_decode_reply(c, arena, &message, reply, err));
     }
     return BASE_OK;
 }
 
-int cass_simple_query(struct cass_connection *c, struct base_arena *arena, const char *text,
-                      struct cass_reply *reply, struct base_err *err)
+int driver_simple_query(struct driver_connection *c, struct base_arena *arena, const char *text,
+                        struct driver_reply *reply, struct base_err *err)
 {
     struct cql_query query = {
         .text = base_slice_str(text),
         .options = {.consistency = 1, .serial_consistency = CQL_SERIAL_DEFAULT}};
-    BASE_TRY(cass_query(c, arena, &query, false, reply, err));
+    BASE_TRY(driver_query(c, arena, &query, false, reply, err));
     if (reply->is_error)
         return base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
     return BASE_OK;
@@ -460,7 +463,7 @@ int cass_simple_query(struct cass_connection *c, struct base_arena *arena, const
 /* Connection setup. */
 
 /* Resets the codec and the buffers for a new connection attempt with `version`. */
-static void wire_init(struct cass_connection *c, uint8_t version)
+static void wire_init(struct driver_connection *c, uint8_t version)
 {
     cql_wire_in_init(&c->in, true, CQL_WIRE_FRAME_SIZE_MAX_DEFAULT * 16);
     cql_wire_out_init(&c->out, true, BUFFER_SIZE_MAX);
@@ -472,7 +475,7 @@ static void wire_init(struct cass_connection *c, uint8_t version)
     c->stream = 0;
 }
 
-void cass_close(struct cass_connection *c)
+void driver_close(struct driver_connection *c)
 {
     if (c->fd < 0)
         return;
@@ -486,7 +489,7 @@ void cass_close(struct cass_connection *c)
 }
 
 /* Returns the error for a response that does not continue the handshake. */
-static int fail_handshake(struct cass_connection *c, struct base_arena *arena,
+static int fail_handshake(struct driver_connection *c, struct base_arena *arena,
                           const struct cql_message *message, struct base_err *err)
 {
     struct cql_error error;
@@ -495,18 +498,18 @@ static int fail_handshake(struct cass_connection *c, struct base_arena *arena,
                             "%s:%u sent an unexpected response during the handshake (opcode %u)",
                             c->config.host, c->config.port, message->opcode);
     BASE_TRY(cql_get_error(arena, message->version, message->body, &error, err));
-    int rc = error.code == CQL_ERROR_CREDENTIALS ? cass_translate_error(&error, NULL)
+    int rc = error.code == CQL_ERROR_CREDENTIALS ? driver_translate_error(&error, NULL)
              : error.code == CQL_ERROR_PROTOCOL  ? BASE_E_VERSION
                                                  : BASE_E_INVALID;
     if (rc == BASE_E_UNAVAILABLE)
-        c->denial = CASS_DENIAL_OUTAGE;
+        c->denial = DRIVER_DENIAL_OUTAGE;
     return base_err_set(err, rc, "%s:%u: %.*s", c->config.host, c->config.port,
                         BASE_SLICE_ARG(error.message));
 }
 
 /* Sends OPTIONS to find out whether the node supports our protocol version and LZ4. A node that
  * does not support the version responds with an error in its own version. */
-static int request_options(struct cass_connection *c, struct base_arena *arena, bool *lz4,
+static int request_options(struct driver_connection *c, struct base_arena *arena, bool *lz4,
                            struct base_err *err)
 {
     struct cql_message message = {0};
@@ -548,7 +551,7 @@ static int request_options(struct cass_connection *c, struct base_arena *arena, 
 }
 
 /* Authenticates with SASL PLAIN. */
-static int authenticate(struct cass_connection *c, struct base_arena *arena, struct base_err *err)
+static int authenticate(struct driver_connection *c, struct base_arena *arena, struct base_err *err)
 {
     struct cql_message message;
     struct base_buf token;
@@ -584,7 +587,7 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
 
 /* Sends STARTUP, switches to the negotiated framing and compression, and authenticates if the node
  * requires it. */
-static int send_startup(struct cass_connection *c, struct base_arena *arena, bool lz4,
+static int send_startup(struct driver_connection *c, struct base_arena *arena, bool lz4,
                         struct base_err *err)
 {
     struct cql_message message;
@@ -615,7 +618,7 @@ static int send_startup(struct cass_connection *c, struct base_arena *arena, boo
     return message.opcode == CQL_OPCODE_READY ? BASE_OK : authenticate(c, arena, err);
 }
 
-static int start_tls(struct cass_connection *c, int64_t until_ms, struct base_err *err)
+static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_err *err)
 {
     int rc = net_tls_client_open(c->fd, c->config.host, &c->config.tls, &c->tls, err);
     const bool is_configured = rc == BASE_OK;
@@ -623,9 +626,9 @@ static int start_tls(struct cass_connection *c, int64_t until_ms, struct base_er
         rc = wait_for(c, c->fd, net_tls_client_wants_write(c->tls) ? POLLOUT : POLLIN, until_ms,
                       err);
     if (rc == BASE_E_UNAUTHORIZED) {
-        c->denial = CASS_DENIAL_CLIENT_CERTIFICATE;
+        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
     } else if (rc == BASE_E_CONFIG && is_configured) {
-        c->denial = CASS_DENIAL_SERVER_CERTIFICATE;
+        c->denial = DRIVER_DENIAL_SERVER_CERTIFICATE;
         rc = BASE_E_UNAUTHORIZED;
     }
     return rc == BASE_OK     ? rc
@@ -636,7 +639,7 @@ static int start_tls(struct cass_connection *c, int64_t until_ms, struct base_er
 
 /* Connects and performs the handshake with one protocol version. Returns VERSION if the node
  * rejects it. */
-static int try_version(struct cass_connection *c, uint8_t version, struct base_err *err)
+static int try_version(struct driver_connection *c, uint8_t version, struct base_err *err)
 {
     struct base_arena arena;
     bool lz4 = false;
@@ -655,11 +658,12 @@ static int try_version(struct cass_connection *c, uint8_t version, struct base_e
 
     base_arena_fini(&arena);
     if (rc != BASE_OK)
-        cass_close(c);
+        driver_close(c);
     return rc;
 }
 
-int cass_open(struct cass_connection *c, const struct cass_config *config, struct base_err *err)
+int driver_open(struct driver_connection *c, const struct driver_config *config,
+                struct base_err *err)
 {
     memset(c, 0, sizeof *c);
     c->config = *config;

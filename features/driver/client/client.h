@@ -2,8 +2,8 @@
  * works with Ringlet, Apache Cassandra (3.x to 5) and ScyllaDB, and negotiates the newest protocol
  * version that both sides support.
  *
- * There are two interfaces. Blocking calls such as cass_query() run one request at a time, as the
- * shell does. cass_write(), cass_read() and cass_next_message() keep many requests in flight
+ * There are two interfaces. Blocking calls such as driver_query() run one request at a time, as the
+ * shell does. driver_write(), driver_read() and driver_next_message() keep many requests in flight
  * without blocking, driven by socket readiness, as stress does. Only one thread may use a
  * connection at a time. */
 #ifndef FEATURES_DRIVER_CLIENT_CLIENT_H
@@ -15,7 +15,7 @@
 
 struct net_tls_client;
 
-struct cass_config {
+struct driver_config {
     const char *host;
     uint16_t port;
     int version;                     /* protocol version, 3 to 5; 0 negotiates the newest */
@@ -36,22 +36,22 @@ struct cass_config {
 
 /* Implements config.interrupted for a volatile sig_atomic_t, passed as `flag`, that a signal
  * handler sets. */
-bool cass_is_flagged(void *flag);
+bool driver_is_flagged(void *flag);
 
 /* Highest stream id that blocking calls use. Higher ids are free for non-blocking requests on the
  * same connection. */
-#define CASS_CALL_STREAM_MAX 16383
+#define DRIVER_CALL_STREAM_MAX 16383
 
-/* The reason for which cass_open() has returned UNAUTHORIZED, or UNAVAILABLE for the last. */
-enum cass_denial {
-    CASS_DENIAL_LOGIN,              /* the user name or password is missing or wrong */
-    CASS_DENIAL_CLIENT_CERTIFICATE, /* the server requires a trusted client certificate */
-    CASS_DENIAL_SERVER_CERTIFICATE, /* the server's certificate is not trusted */
-    CASS_DENIAL_OUTAGE,             /* the server responds, but cannot read the role */
+/* The reason for which driver_open() has returned UNAUTHORIZED, or UNAVAILABLE for the last. */
+enum driver_denial {
+    DRIVER_DENIAL_LOGIN,              /* the user name or password is missing or wrong */
+    DRIVER_DENIAL_CLIENT_CERTIFICATE, /* the server requires a trusted client certificate */
+    DRIVER_DENIAL_SERVER_CERTIFICATE, /* the server's certificate is not trusted */
+    DRIVER_DENIAL_OUTAGE,             /* the server responds, but cannot read the role */
 };
 
-struct cass_connection {
-    struct cass_config config;
+struct driver_connection {
+    struct driver_config config;
     int fd;                     /* -1 if closed */
     struct net_tls_client *tls; /* NULL without TLS */
     uint8_t version;
@@ -66,19 +66,19 @@ struct cass_connection {
     size_t wanted;  /* bytes needed before decoding can make progress */
     size_t sent_at; /* bytes of out.bytes already sent */
     int16_t stream; /* stream id of the last blocking call */
-    enum cass_denial denial;
+    enum driver_denial denial;
 };
 
 /* Connects, negotiates a protocol version and authenticates. Returns UNAVAILABLE if the node is
  * unreachable, UNAUTHORIZED with the reason in c->denial, INVALID if the server uses a
  * different protocol, TIMEOUT, VERSION or IO. After a failure there is nothing to close. */
-BASE_MUST int cass_open(struct cass_connection *c, const struct cass_config *config,
-                        struct base_err *err);
-void cass_close(struct cass_connection *c);
+BASE_MUST int driver_open(struct driver_connection *c, const struct driver_config *config,
+                          struct base_err *err);
+void driver_close(struct driver_connection *c);
 
 /* Blocking interface. */
 
-struct cass_reply {
+struct driver_reply {
     struct cql_prefix prefix;
     bool is_error;
     struct cql_error error;        /* valid if is_error */
@@ -87,53 +87,55 @@ struct cass_reply {
 /* Send a request and wait for the response. They return OK if the node responded, even with an
  * error (reply->is_error). All data in *reply is allocated in `arena`. The connection remains
  * usable after TIMEOUT or INTERRUPTED, but not after CLOSED, IO or INVALID. */
-BASE_MUST int cass_query(struct cass_connection *c, struct base_arena *arena,
-                         const struct cql_query *query, bool tracing, struct cass_reply *reply,
-                         struct base_err *err);
-BASE_MUST int cass_prepare(struct cass_connection *c, struct base_arena *arena,
-                           struct base_slice text, struct cass_reply *reply, struct base_err *err);
-BASE_MUST int cass_batch(struct cass_connection *c, struct base_arena *arena,
-                         const struct cql_batch_request *batch, struct cass_reply *reply,
-                         struct base_err *err);
+BASE_MUST int driver_query(struct driver_connection *c, struct base_arena *arena,
+                           const struct cql_query *query, bool tracing, struct driver_reply *reply,
+                           struct base_err *err);
+BASE_MUST int driver_prepare(struct driver_connection *c, struct base_arena *arena,
+                             struct base_slice text, struct driver_reply *reply,
+                             struct base_err *err);
+BASE_MUST int driver_batch(struct driver_connection *c, struct base_arena *arena,
+                           const struct cql_batch_request *batch, struct driver_reply *reply,
+                           struct base_err *err);
 /* Sends up to 8,000 batches at once, and waits for all responses within one request timeout.
  * replies[i] is set to the response to batches[i]. Any failure leaves the connection unusable. */
-BASE_MUST int cass_batches(struct cass_connection *c, struct base_arena *arena,
-                           const struct cql_batch_request *batches, size_t count,
-                           struct cass_reply *replies, struct base_err *err);
+BASE_MUST int driver_batches(struct driver_connection *c, struct base_arena *arena,
+                             const struct cql_batch_request *batches, size_t count,
+                             struct driver_reply *replies, struct base_err *err);
 /* Execute a prepared statement in two steps: the first sends the request and the second waits for
  * the response. Only one may be outstanding per connection. */
-BASE_MUST int cass_execute_begin(struct cass_connection *c, const struct cql_execute *execute,
+BASE_MUST int driver_execute_begin(struct driver_connection *c, const struct cql_execute *execute,
+                                   struct base_err *err);
+/* Like driver_execute_begin(), for a statement that is not prepared. */
+BASE_MUST int driver_query_begin(struct driver_connection *c, const struct cql_query *query,
                                  struct base_err *err);
-/* Like cass_execute_begin(), for a statement that is not prepared. */
-BASE_MUST int cass_query_begin(struct cass_connection *c, const struct cql_query *query,
-                               struct base_err *err);
-BASE_MUST int cass_execute_end(struct cass_connection *c, struct base_arena *arena,
-                               struct cass_reply *reply, struct base_err *err);
+BASE_MUST int driver_execute_end(struct driver_connection *c, struct base_arena *arena,
+                                 struct driver_reply *reply, struct base_err *err);
 /* Waits at most `timeout_ms` until one of the connections has input, and stores its index in
  * *first. Uses the interrupt callback of the first connection. After TIMEOUT, INTERRUPTED or IO,
  * the caller may wait again. */
-BASE_MUST int cass_wait(struct cass_connection *const *cql, size_t count, int timeout_ms,
-                        size_t *first, struct base_err *err);
+BASE_MUST int driver_wait(struct driver_connection *const *cql, size_t count, int timeout_ms,
+                          size_t *first, struct base_err *err);
 /* Executes `text` at consistency level ONE, without bind values or paging. An error response is
  * returned as INVALID with the node's message. */
-BASE_MUST int cass_simple_query(struct cass_connection *c, struct base_arena *arena,
-                                const char *text, struct cass_reply *reply, struct base_err *err);
+BASE_MUST int driver_simple_query(struct driver_connection *c, struct base_arena *arena,
+                                  const char *text, struct driver_reply *reply,
+                                  struct base_err *err);
 
 /* Non-blocking interface. */
 
 /* Sends the requests that were appended to c->out with cql_wire_begin() and related functions.
  * Returns OK if everything was sent, BUSY if the caller must wait until the socket is writable,
  * CLOSED or IO. */
-BASE_MUST int cass_write(struct cass_connection *c, struct base_err *err);
+BASE_MUST int driver_write(struct driver_connection *c, struct base_err *err);
 /* Reads available data from the socket. Returns OK if any arrived, BUSY if none did, CLOSED, IO or
  * NOMEM. */
-BASE_MUST int cass_read(struct cass_connection *c, struct base_err *err);
+BASE_MUST int driver_read(struct driver_connection *c, struct base_err *err);
 /* Decodes the next message from the received data. Its body stays valid until the next call. */
-enum cql_wire_step cass_next_message(struct cass_connection *c, struct cql_message *message,
-                                     struct base_err *err);
+enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_message *message,
+                                       struct base_err *err);
 /* Decodes an ERROR or RESULT message into `reply`, which must be zeroed. Allocates from `arena`. */
-BASE_MUST int cass_decode_reply(struct cass_connection *c, struct base_arena *arena,
-                                struct cql_message *message, struct cass_reply *reply,
-                                struct base_err *err);
+BASE_MUST int driver_decode_reply(struct driver_connection *c, struct base_arena *arena,
+                                  struct cql_message *message, struct driver_reply *reply,
+                                  struct base_err *err);
 
 #endif

@@ -12,10 +12,10 @@
 #include "net/fork.h"
 #include "net/tls_client.h"
 
-static bool probe_address(struct cass_probes *probes, const struct addrinfo *address, uint16_t host,
-                          uint64_t until_ms)
+static bool probe_address(struct driver_probes *probes, const struct addrinfo *address,
+                          uint16_t host, uint64_t until_ms)
 {
-    int fd = probes->count < CASS_PROBES_MAX
+    int fd = probes->count < DRIVER_PROBES_MAX
                  ? net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK)
                  : -1;
     if (fd < 0)
@@ -25,12 +25,12 @@ static bool probe_address(struct cass_probes *probes, const struct addrinfo *add
         return false;
     }
     probes->items[probes->count++] =
-        (struct cass_probe){.fd = fd, .host = host, .until_ms = until_ms};
+        (struct driver_probe){.fd = fd, .host = host, .until_ms = until_ms};
     return true;
 }
 
-bool cass_probes_begin(struct cass_probes *probes, uint16_t host, const char *name, uint16_t port,
-                       uint64_t until_ms)
+bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
+                         uint16_t port, uint64_t until_ms)
 {
     char service[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
@@ -44,7 +44,7 @@ bool cass_probes_begin(struct cass_probes *probes, uint16_t host, const char *na
     return begun;
 }
 
-static bool has_other_probe(const struct cass_probes *probes, uint16_t host)
+static bool has_other_probe(const struct driver_probes *probes, uint16_t host)
 {
     for (size_t i = 0; i < probes->count; i++)
         if (probes->items[i].host == host)
@@ -52,7 +52,7 @@ static bool has_other_probe(const struct cass_probes *probes, uint16_t host)
     return false;
 }
 
-static void cancel_probes(struct cass_probes *probes, uint16_t host)
+static void cancel_probes(struct driver_probes *probes, uint16_t host)
 {
     for (size_t i = probes->count; i-- > 0;)
         if (probes->items[i].host == host) {
@@ -65,7 +65,7 @@ static void cancel_probes(struct cass_probes *probes, uint16_t host)
 
 /* Advances a probe according to its poll() events. Returns 0 if the host is reachable, an errno if
  * it is not, or UNDECIDED. */
-static int advance_probe(struct cass_probe *probe, short events, bool is_tls)
+static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
 {
     static const uint8_t options[CQL_WIRE_HEADER_LEN] = {CQL_WIRE_VERSION_MIN, 0, 0, 0,
                                                          CQL_OPCODE_OPTIONS};
@@ -91,10 +91,10 @@ static int advance_probe(struct cass_probe *probe, short events, bool is_tls)
     return probe->is_request_sent ? UNDECIDED : EPIPE;
 }
 
-bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
-                      int *error)
+bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
+                        int *error)
 {
-    struct pollfd fds[CASS_PROBES_MAX];
+    struct pollfd fds[DRIVER_PROBES_MAX];
     for (size_t i = 0; i < probes->count; i++)
         fds[i] = (struct pollfd){.fd = probes->items[i].fd,
                                  .events = probes->items[i].is_request_sent ? POLLIN : POLLOUT};
@@ -102,7 +102,7 @@ bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, 
         return false;
 
     for (size_t i = 0; i < probes->count; i++) {
-        struct cass_probe *probe = &probes->items[i];
+        struct driver_probe *probe = &probes->items[i];
         *error = advance_probe(probe, fds[i].revents, probes->is_tls);
         if (*error == UNDECIDED && now_ms < probe->until_ms)
             continue;
@@ -115,12 +115,13 @@ bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, 
          * unreachable when the last of them has failed. */
         if (!*error)
             cancel_probes(probes, *host);
-        return !has_other_probe(probes, *host) || cass_probes_next(probes, now_ms, 0, host, error);
+        return !has_other_probe(probes, *host) ||
+               driver_probes_next(probes, now_ms, 0, host, error);
     }
     return false;
 }
 
-void cass_probes_end(struct cass_probes *probes)
+void driver_probes_end(struct driver_probes *probes)
 {
     while (probes->count)
         close(probes->items[--probes->count].fd);

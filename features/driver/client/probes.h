@@ -6,30 +6,30 @@
 
 #include "base/bytes.h"
 
-enum { CASS_PROBES_MAX = 16 };
+enum { DRIVER_PROBES_MAX = 16 };
 
 /* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_request_sent`
  * is set once the connection is established and the response is awaited. */
-struct cass_probes {
-    struct cass_probe {
+struct driver_probes {
+    struct driver_probe {
         int fd;
         uint16_t host; /* the caller's host index */
         bool is_request_sent;
         uint64_t until_ms;
-    } items[CASS_PROBES_MAX];
+    } items[DRIVER_PROBES_MAX];
     size_t count;
     bool is_tls;
 };
 
 /* Starts probing all addresses of `name`. Returns false if every attempt failed immediately or too
  * many probes are in flight. Name resolution may block. */
-bool cass_probes_begin(struct cass_probes *probes, uint16_t host, const char *name, uint16_t port,
-                       uint64_t until_ms);
+bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
+                         uint16_t port, uint64_t until_ms);
 /* Waits at most `wait_ms` for a probe result. Returns false if there is none yet. Otherwise sets
  * *host, and sets *error to 0 if the host is reachable or to an errno if it is not. */
-bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
-                      int *error);
+bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
+                        int *error);
 /* Cancels all probes in flight. */
-void cass_probes_end(struct cass_probes *probes);
+void driver_probes_end(struct driver_probes *probes);
 
 #endif

@@ -43,7 +43,7 @@ static struct meaning find_meaning(int32_t code)
     return (struct meaning){code, BASE_E_INVALID, "Unknown error"};
 }
 
-const char *cass_error_description(int32_t code)
+const char *driver_error_description(int32_t code)
 {
     return find_meaning(code).description;
 }
@@ -58,7 +58,7 @@ static bool reports_corruption(const struct cql_error *error)
     return error->code == CQL_ERROR_READ_FAILURE && i > 0 && i == error->failure_map_count;
 }
 
-int cass_translate_error(const struct cql_error *error, struct base_err *err)
+int driver_translate_error(const struct cql_error *error, struct base_err *err)
 {
     int rc = reports_corruption(error) ? BASE_E_CORRUPT : find_meaning(error->code).rc;
     if (error->failure_map_count > 0 && error->failure_map->reason == CQL_FAILED_NO_SPACE)
@@ -73,28 +73,30 @@ int cass_translate_error(const struct cql_error *error, struct base_err *err)
 
 /* Timeouts and UNAVAILABLE are retried at most once. Other retryable errors move on to the next
  * node each time. */
-enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, unsigned retries)
+enum driver_retry driver_retry(const struct cql_error *error, bool is_idempotent, unsigned retries)
 {
     const struct cql_outcome *outcome = &error->outcome;
-    const enum cass_retry once = is_idempotent && retries == 0 ? CASS_RETRY_SAME : CASS_RETRY_NONE;
+    const enum driver_retry once =
+        is_idempotent && retries == 0 ? DRIVER_RETRY_SAME : DRIVER_RETRY_NONE;
 
     switch (error->code) {
     case CQL_ERROR_BOOTSTRAPPING: /* the request was not executed */
-        return CASS_RETRY_NEXT;
+        return DRIVER_RETRY_NEXT;
     case CQL_ERROR_UNAVAILABLE: /* not executed; the coordinator may be partitioned */
-        return retries == 0 ? CASS_RETRY_NEXT : CASS_RETRY_NONE;
+        return retries == 0 ? DRIVER_RETRY_NEXT : DRIVER_RETRY_NONE;
     case CQL_ERROR_OVERLOADED:
     case CQL_ERROR_SERVER:
     case CQL_ERROR_TRUNCATE:
-        return is_idempotent ? CASS_RETRY_NEXT : CASS_RETRY_NONE;
+        return is_idempotent ? DRIVER_RETRY_NEXT : DRIVER_RETRY_NONE;
     case CQL_ERROR_READ_TIMEOUT: /* the data replica was dead and is marked down by now */
         return outcome->received >= outcome->required && !outcome->data_present ? once
-                                                                                : CASS_RETRY_NONE;
+                                                                                : DRIVER_RETRY_NONE;
     case CQL_ERROR_WRITE_TIMEOUT: /* the same applies to the batchlog endpoints */
-        return strcmp(cql_write_type_name(outcome->write_type), "BATCH_LOG") == 0 ? once
-                                                                                  : CASS_RETRY_NONE;
+        return strcmp(cql_write_type_name(outcome->write_type), "BATCH_LOG") == 0
+                   ? once
+                   : DRIVER_RETRY_NONE;
     default:
-        return CASS_RETRY_NONE;
+        return DRIVER_RETRY_NONE;
     }
 }
 
@@ -102,19 +104,19 @@ enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, un
 
 static const struct {
     const char *text;
-    enum cass_server_error error;
+    enum driver_server_error error;
 } messages[] = {
-    {"Batch too large", CASS_ERROR_BATCH_SIZE},
-    {"Cannot use selection function", CASS_ERROR_ELEMENT_TIMES},
-    {"Guardrail allow_filtering violated", CASS_ERROR_FILTERING},
-    {"Guardrail in_select_cartesian_product violated", CASS_ERROR_IN_VALUES},
-    {"Guardrail page_size violated", CASS_ERROR_PAGE_SIZE},
-    {"Guardrail partition_keys_in_select violated", CASS_ERROR_IN_VALUES},
-    {"Guardrail replica_disk_usage violated", CASS_ERROR_DISK_USAGE},
-    {"Top-K queries can only be run with consistency level", CASS_ERROR_SEARCH_LEVEL},
+    {"Batch too large", DRIVER_ERROR_BATCH_SIZE},
+    {"Cannot use selection function", DRIVER_ERROR_ELEMENT_TIMES},
+    {"Guardrail allow_filtering violated", DRIVER_ERROR_FILTERING},
+    {"Guardrail in_select_cartesian_product violated", DRIVER_ERROR_IN_VALUES},
+    {"Guardrail page_size violated", DRIVER_ERROR_PAGE_SIZE},
+    {"Guardrail partition_keys_in_select violated", DRIVER_ERROR_IN_VALUES},
+    {"Guardrail replica_disk_usage violated", DRIVER_ERROR_DISK_USAGE},
+    {"Top-K queries can only be run with consistency level", DRIVER_ERROR_SEARCH_LEVEL},
 };
 
-enum cass_server_error cass_classify_error(const char *message, uint32_t *limit)
+enum driver_server_error driver_classify_error(const char *message, uint32_t *limit)
 {
     const char *at = strstr(message, THRESHOLD_PREFIX);
     const long threshold = at ? strtol(at + strlen(THRESHOLD_PREFIX), NULL, 10) : 0;
@@ -123,5 +125,5 @@ enum cass_server_error cass_classify_error(const char *message, uint32_t *limit)
     for (size_t i = 0; i < sizeof messages / sizeof messages[0]; i++)
         if (strstr(message, messages[i].text))
             return messages[i].error;
-    return CASS_ERROR_OTHER;
+    return DRIVER_ERROR_OTHER;
 }

@@ -13,17 +13,17 @@
 
 static int by_token(const void *a, const void *b)
 {
-    const struct cass_ring_token *x = a, *y = b;
+    const struct driver_ring_token *x = a, *y = b;
     return x->token < y->token ? -1 : x->token > y->token;
 }
 
 /* Assigns data center and rack ids in order of first appearance, and counts the nodes and racks
  * with tokens in each data center. */
-static void number_dcs_and_racks(struct cass_ring *ring)
+static void number_dcs_and_racks(struct driver_ring *ring)
 {
     uint16_t dcs = 0, racks = 0;
     for (size_t i = 0; i < ring->node_count; i++) {
-        struct cass_ring_node *n = &ring->nodes[i];
+        struct driver_ring_node *n = &ring->nodes[i];
         size_t dc = 0, rack = 0;
         bool is_new = n->tokens.len > 0;
 
@@ -57,7 +57,7 @@ static bool parse_token(struct base_slice text, int64_t *out)
     return *end == 0;
 }
 
-int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct base_err *err)
+int driver_ring_build(struct driver_ring *ring, struct base_arena *arena, struct base_err *err)
 {
     size_t total = 0;
     int32_t count;
@@ -71,7 +71,7 @@ int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct bas
     ring->dcs = base_arena_zalloc(arena, (ring->node_count + 1) * sizeof *ring->dcs);
     if (ring->dcs)
         number_dcs_and_racks(ring);
-    if (total > CASS_RING_TOKENS_MAX)
+    if (total > DRIVER_RING_TOKENS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the ring has too many tokens (%zu)", total);
     ring->tokens = base_arena_alloc(arena, (total + 1) * sizeof *ring->tokens);
     if (!ring->tokens || !ring->dcs)
@@ -82,7 +82,7 @@ int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct bas
         if (!ring->nodes[i].tokens.len || !cql_wire_get_int(&r, &count))
             continue;
         while (count-- > 0) {
-            struct cass_ring_token *t = &ring->tokens[ring->token_count];
+            struct driver_ring_token *t = &ring->tokens[ring->token_count];
             struct base_slice text;
             bool is_null;
             if (!cql_wire_get_bytes(&r, &text, &is_null) || is_null ||
@@ -102,15 +102,15 @@ int cass_ring_build(struct cass_ring *ring, struct base_arena *arena, struct bas
 
 /* Replication settings. */
 
-static enum cass_replication_kind parse_strategy_class(struct base_slice class)
+static enum driver_replication_kind parse_strategy_class(struct base_slice class)
 {
     static const struct {
         const char *name;
-        enum cass_replication_kind kind;
-    } strategies[] = {{"SimpleStrategy", CASS_REPLICATION_SIMPLE},
-                      {"NetworkTopologyStrategy", CASS_REPLICATION_TOPOLOGY},
-                      {"LocalStrategy", CASS_REPLICATION_LOCAL},
-                      {"EverywhereStrategy", CASS_REPLICATION_EVERYWHERE}};
+        enum driver_replication_kind kind;
+    } strategies[] = {{"SimpleStrategy", DRIVER_REPLICATION_SIMPLE},
+                      {"NetworkTopologyStrategy", DRIVER_REPLICATION_TOPOLOGY},
+                      {"LocalStrategy", DRIVER_REPLICATION_LOCAL},
+                      {"EverywhereStrategy", DRIVER_REPLICATION_EVERYWHERE}};
 
     const uint8_t *dot = class.len ? memrchr(class.data, '.', class.len) : NULL;
     if (dot) /* Remove the name of the Java package. */
@@ -119,7 +119,7 @@ static enum cass_replication_kind parse_strategy_class(struct base_slice class)
     for (size_t i = 0; i < BASE_COUNT(strategies); i++)
         if (base_slice_equal(class, base_slice_str(strategies[i].name)))
             return strategies[i].kind;
-    return CASS_REPLICATION_NONE;
+    return DRIVER_REPLICATION_NONE;
 }
 
 /* Parses a replication factor: "3", or "3/1" with transient replicas. */
@@ -131,8 +131,8 @@ static unsigned parse_replication_factor(struct base_slice text)
     return n;
 }
 
-int cass_replication_parse(struct base_slice map, struct cass_replication *out,
-                           struct base_err *err)
+int driver_replication_parse(struct base_slice map, struct driver_replication *out,
+                             struct base_err *err)
 {
     struct base_reader r = base_reader(map);
     int32_t count = 0;
@@ -150,7 +150,7 @@ int cass_replication_parse(struct base_slice map, struct cass_replication *out,
             out->kind = parse_strategy_class(value);
         } else if (base_slice_equal(key, BASE_SLICE_LIT("replication_factor"))) {
             out->factor = parse_replication_factor(value);
-        } else if (out->dc_count < CASS_RING_DCS_MAX) {
+        } else if (out->dc_count < DRIVER_RING_DCS_MAX) {
             out->dcs[out->dc_count].dc = key;
             out->dcs[out->dc_count++].factor = parse_replication_factor(value);
         }
@@ -160,7 +160,7 @@ int cass_replication_parse(struct base_slice map, struct cass_replication *out,
 
 /* Ring traversal. */
 
-size_t cass_ring_find_token(const struct cass_ring *ring, int64_t token)
+size_t driver_ring_find_token(const struct driver_ring *ring, int64_t token)
 {
     size_t low = 0, high = ring->token_count;
     while (low < high) {
@@ -186,7 +186,7 @@ static bool has_node(const struct replica_list *list, uint16_t node)
     return false;
 }
 
-static bool has_rack(const struct cass_ring *ring, const struct replica_list *list, uint16_t rack)
+static bool has_rack(const struct driver_ring *ring, const struct replica_list *list, uint16_t rack)
 {
     for (size_t i = 0; i < list->count; i++)
         if (ring->nodes[list->nodes[i]].rack_number == rack)
@@ -196,7 +196,7 @@ static bool has_rack(const struct cass_ring *ring, const struct replica_list *li
 
 /* Adds distinct nodes, going clockwise from token index `from`, until the list has `factor`
  * nodes. */
-static void add_simple_replicas(const struct cass_ring *ring, size_t from, size_t factor,
+static void add_simple_replicas(const struct driver_ring *ring, size_t from, size_t factor,
                                 struct replica_list *list)
 {
     for (size_t i = 0; i < ring->token_count && list->count < factor && list->count < list->max;
@@ -209,7 +209,7 @@ static void add_simple_replicas(const struct cass_ring *ring, size_t from, size_
 
 /* Adds up to `factor` nodes of data center `dc`, going clockwise from token index `from` and
  * following rule 3 above. */
-static void add_dc_replicas(const struct cass_ring *ring, size_t from, uint16_t dc, size_t factor,
+static void add_dc_replicas(const struct driver_ring *ring, size_t from, uint16_t dc, size_t factor,
                             struct replica_list *list)
 {
     size_t first = list->count, nodes = ring->dcs[dc].nodes, racks = ring->dcs[dc].racks;
@@ -229,27 +229,28 @@ static void add_dc_replicas(const struct cass_ring *ring, size_t from, uint16_t 
     }
 }
 
-size_t cass_ring_replicas(const struct cass_ring *ring, const struct cass_replication *replication,
-                          int64_t token, uint16_t *out, size_t max)
+size_t driver_ring_replicas(const struct driver_ring *ring,
+                            const struct driver_replication *replication, int64_t token,
+                            uint16_t *out, size_t max)
 {
     struct replica_list list = {.nodes = out, .max = max};
     if (ring->token_count == 0)
         return 0;
 
-    size_t from = cass_ring_find_token(ring, token);
+    size_t from = driver_ring_find_token(ring, token);
     switch (replication->kind) {
-    case CASS_REPLICATION_NONE:
+    case DRIVER_REPLICATION_NONE:
         break;
-    case CASS_REPLICATION_LOCAL:
+    case DRIVER_REPLICATION_LOCAL:
         add_simple_replicas(ring, from, 1, &list);
         break;
-    case CASS_REPLICATION_EVERYWHERE:
+    case DRIVER_REPLICATION_EVERYWHERE:
         add_simple_replicas(ring, from, ring->node_count, &list);
         break;
-    case CASS_REPLICATION_SIMPLE:
+    case DRIVER_REPLICATION_SIMPLE:
         add_simple_replicas(ring, from, replication->factor, &list);
         break;
-    case CASS_REPLICATION_TOPOLOGY:
+    case DRIVER_REPLICATION_TOPOLOGY:
         for (size_t d = 0; d < replication->dc_count; d++)
             for (size_t i = 0; i < ring->node_count; i++)
                 if (base_slice_equal(ring->nodes[i].dc, replication->dcs[d].dc)) {

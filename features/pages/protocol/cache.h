@@ -9,17 +9,17 @@
 #include "base/container/hash_table.h"
 #include "features/pages/protocol/protocol.h"
 
-struct dbi_key {
-    uint64_t scope; /* as in struct db_config */
+struct pagesi_key {
+    uint64_t scope; /* as in struct pages_config */
     uint64_t name;  /* combines the database and the object's position */
     uint64_t checksum;
 };
 
 /* Reference-counted bytes. They must not change once they have been inserted. */
-struct dbi_entry {
+struct pagesi_entry {
     struct base_hash_entry by_key;
-    TAILQ_ENTRY(dbi_entry) unused;
-    struct dbi_key key;
+    TAILQ_ENTRY(pagesi_entry) unused;
+    struct pagesi_key key;
     unsigned references;
     bool is_inserted;
     size_t len;
@@ -28,14 +28,15 @@ struct dbi_entry {
 
 /* Returns a copy of `data`, or `len` zeros if that is NULL, with one reference. Returns NULL if
  * memory is exhausted. */
-struct dbi_entry *dbi_entry_new(const void *data, size_t len);
+struct pagesi_entry *pagesi_entry_new(const void *data, size_t len);
 /* Offers an entry to the cache, which ignores a duplicate. The caller keeps its reference. */
-void dbi_cache_insert(struct db_cache *cache, struct dbi_key key, struct dbi_entry *entry);
+void pagesi_cache_insert(struct pages_cache *cache, struct pagesi_key key,
+                         struct pagesi_entry *entry);
 /* Returns a new reference, or NULL. */
-struct dbi_entry *dbi_cache_find(struct db_cache *cache, struct dbi_key key);
+struct pagesi_entry *pagesi_cache_find(struct pages_cache *cache, struct pagesi_key key);
 /* Releases a reference, which may be NULL. */
-void dbi_cache_release(struct db_cache *cache, struct dbi_entry *entry);
+void pagesi_cache_release(struct pages_cache *cache, struct pagesi_entry *entry);
 /* Does the same, and frees the entry if that was the last reference. */
-void dbi_cache_discard(struct db_cache *cache, struct dbi_entry *entry);
+void pagesi_cache_discard(struct pages_cache *cache, struct pagesi_entry *entry);
 
 #endif

@@ -13,35 +13,35 @@
 #include "base/scoped.h"
 #include "features/pages/protocol/protocol_private.h"
 
-#define RECHECK_MS UINT64_C(60000)     /* another client may shorten the retention time */
-#define PURGE_GRACE_NS (1000 * DBI_MS) /* lets short transactions finish with their snapshots */
-#define BACKOFF_NS (2000 * DBI_MS)     /* after a failure, or when another collector is at work */
+#define RECHECK_MS UINT64_C(60000)        /* another client may shorten the retention time */
+#define PURGE_GRACE_NS (1000 * PAGESI_MS) /* lets short transactions finish with their snapshots */
+#define BACKOFF_NS (2000 * PAGESI_MS) /* after a failure, or when another collector is at work */
 
-/* Returns the delay until the next step if the time is `now_ms`, or DB_NEVER. */
-static uint64_t get_delay_ns(const struct dbi_head *head, uint64_t now_ms)
+/* Returns the delay until the next step if the time is `now_ms`, or PAGES_NEVER. */
+static uint64_t get_delay_ns(const struct pagesi_head *head, uint64_t now_ms)
 {
-    const struct dbi_history *history = &head->history;
+    const struct model_db_history *history = &head->history;
     if (!model_db_is_deleting(history) && history->horizon == head->state.tip.base.sequence)
-        return DB_NEVER;
-    return dbi_min(dbi_max(history->due_ms, now_ms) - now_ms, RECHECK_MS) * DBI_MS;
+        return PAGES_NEVER;
+    return pagesi_min(pagesi_max(history->due_ms, now_ms) - now_ms, RECHECK_MS) * PAGESI_MS;
 }
 
 /* Deletes the objects in the first part of next->garbage, and moves on to the next part. */
-static int delete_garbage(struct dbi_head *head, struct dbi_history *next)
+static int delete_garbage(struct pagesi_head *head, struct model_db_history *next)
 {
-    struct dbi_wanted wanted = {next->garbage, dbi_position(DBI_GARBAGE, 0), NULL};
-    struct dbi_entry *part;
-    BASE_SCOPED(struct db_ref, refs, 1 + DB_BATCH_MAX, NULL);
-    BASE_TRY(dbi_load(head, next->horizon, &wanted, 1, &part, NULL));
+    struct pagesi_wanted wanted = {next->garbage, pagesi_position(PAGESI_GARBAGE, 0), NULL};
+    struct pagesi_entry *part;
+    BASE_SCOPED(struct model_db_ref, refs, 1 + PAGES_BATCH_MAX, NULL);
+    BASE_TRY(pagesi_load(head, next->horizon, &wanted, 1, &part, NULL));
 
     const size_t count =
-        part->len <= (1 + DB_BATCH_MAX) * sizeof *refs ? part->len / sizeof *refs : 0;
+        part->len <= (1 + PAGES_BATCH_MAX) * sizeof *refs ? part->len / sizeof *refs : 0;
     memcpy(refs, part->data, count * sizeof *refs);
-    dbi_cache_discard(head->config->cache, part);
+    pagesi_cache_discard(head->config->cache, part);
     if (count < 2)
         return BASE_E_CORRUPT;
 
-    qsort(refs + 1, count - 1, sizeof *refs, dbi_compare_refs);
+    qsort(refs + 1, count - 1, sizeof *refs, pagesi_compare_refs);
     if (refs[1].chunk == 0 || refs[count - 1].chunk >= next->garbage.chunk)
         return BASE_E_CORRUPT;
 
@@ -52,51 +52,51 @@ static int delete_garbage(struct dbi_head *head, struct dbi_history *next)
 
 /* Finds the earliest checkpoint after `sequence` whose record can be reached and has no reading
  * after `limit_ms`, or else the latest one. Copies the fixed part of its record. */
-static int find_earliest(struct dbi_head *head, uint64_t sequence, uint64_t limit_ms,
-                         struct dbi_link *found, struct dbi_checkpoint *record)
+static int find_earliest(struct pagesi_head *head, uint64_t sequence, uint64_t limit_ms,
+                         struct model_db_link *found, struct pagesi_checkpoint *record)
 {
-    struct dbi_entry *entry;
+    struct pagesi_entry *entry;
     *found = head->state.tip.base;
-    BASE_TRY(dbi_load_checkpoint(head, *found, &entry, NULL));
-    *record = *dbi_get_record(entry);
-    dbi_cache_release(head->config->cache, entry);
+    BASE_TRY(pagesi_load_checkpoint(head, *found, &entry, NULL));
+    *record = *pagesi_get_record(entry);
+    pagesi_cache_release(head->config->cache, entry);
 
-    for (unsigned level = DBI_SKIP_LEVELS; level > 0;) {
-        const struct dbi_link link = record->earlier[level - 1];
+    for (unsigned level = PAGESI_SKIP_LEVELS; level > 0;) {
+        const struct model_db_link link = record->earlier[level - 1];
         entry = NULL;
         const int rc =
-            link.sequence > sequence ? dbi_load_checkpoint(head, link, &entry, NULL) : BASE_OK;
+            link.sequence > sequence ? pagesi_load_checkpoint(head, link, &entry, NULL) : BASE_OK;
         if (rc != BASE_OK && rc != BASE_E_CORRUPT)
             return rc;
 
-        if (entry && dbi_get_record(entry)->previous_seen_ms <= limit_ms) {
+        if (entry && pagesi_get_record(entry)->previous_seen_ms <= limit_ms) {
             *found = link;
-            *record = *dbi_get_record(entry);
+            *record = *pagesi_get_record(entry);
         } else {
             level--;
         }
-        dbi_cache_release(head->config->cache, entry);
+        pagesi_cache_release(head->config->cache, entry);
     }
     return BASE_OK;
 }
 
 /* Performs one step in place of a lost list. Returns CORRUPT if the horizon's map is lost too. */
-static int delete_unlisted(struct dbi_head *head, struct dbi_history *next)
+static int delete_unlisted(struct pagesi_head *head, struct model_db_history *next)
 {
-    struct dbi_link link;
-    struct dbi_checkpoint record;
+    struct model_db_link link;
+    struct pagesi_checkpoint record;
     BASE_TRY(find_earliest(head, next->horizon - 1, UINT64_MAX, &link, &record));
     if (link.sequence != next->horizon || next->garbage.chunk > link.record.chunk)
         return BASE_E_CORRUPT;
 
     next->garbage.checksum = 0;
-    return dbi_delete_unlisted(head, record.root, &next->garbage.chunk);
+    return pagesi_delete_unlisted(head, record.root, &next->garbage.chunk);
 }
 
-static int delete_batch(struct dbi_head *head, struct dbi_history *next)
+static int delete_batch(struct pagesi_head *head, struct model_db_history *next)
 {
     const uint64_t first = next->sweep_from;
-    const size_t count = dbi_min(next->sweep_to - first, head->config->limits->batch_objects);
+    const size_t count = pagesi_min(next->sweep_to - first, head->config->limits->batch_objects);
     next->sweep_from += count;
 
     if (count > 0)
@@ -109,11 +109,11 @@ static int delete_batch(struct dbi_head *head, struct dbi_history *next)
 }
 
 /* Moves the horizon to the next checkpoint, or else notes when that is due. */
-static int advance_horizon(struct dbi_head *head, uint64_t now_ms, struct dbi_history *next)
+static int advance_horizon(struct pagesi_head *head, uint64_t now_ms, struct model_db_history *next)
 {
-    const uint64_t limit_ms = now_ms + DBI_CLOCK_SKEW_MAX_MS;
-    struct dbi_link link, later_link;
-    struct dbi_checkpoint record, later;
+    const uint64_t limit_ms = now_ms + PAGESI_CLOCK_SKEW_MAX_MS;
+    struct model_db_link link, later_link;
+    struct pagesi_checkpoint record, later;
     BASE_TRY(find_earliest(head, next->horizon, UINT64_MAX, &link, &record));
     BASE_TRY(find_earliest(head, link.sequence, limit_ms, &later_link, &later));
     const bool has_reading = later.sequence > link.sequence && later.previous_seen_ms <= limit_ms;
@@ -127,27 +127,27 @@ static int advance_horizon(struct dbi_head *head, uint64_t now_ms, struct dbi_hi
     const bool is_listed = !next->garbage.chunk && record.earlier[0].sequence == next->horizon;
     next->due_ms = 0;
     next->horizon = record.sequence;
-    next->garbage = is_listed ? record.garbage : (struct db_ref){link.record.chunk, 0};
-    next->sweep_from = dbi_max(1, record.earlier[0].record.chunk);
+    next->garbage = is_listed ? record.garbage : (struct model_db_ref){link.record.chunk, 0};
+    next->sweep_from = pagesi_max(1, record.earlier[0].record.chunk);
     next->sweep_to = record.first_chunk;
     return BASE_OK;
 }
 
-static int run_step(struct dbi_head *head, uint64_t *now_ms)
+static int run_step(struct pagesi_head *head, uint64_t *now_ms)
 {
-    BASE_TRY(dbi_read_registers(head, NULL));
-    if (get_delay_ns(head, 0) == DB_NEVER)
+    BASE_TRY(pagesi_read_registers(head, NULL));
+    if (get_delay_ns(head, 0) == PAGES_NEVER)
         return BASE_OK;
 
     const uint64_t latest = head->state.tip.base.sequence;
-    struct dbi_history next = head->history;
-    BASE_TRY(dbi_get_server_time(head, now_ms, NULL));
-    if (next.seen_sequence < latest || next.seen_ms > *now_ms + DBI_CLOCK_SKEW_MAX_MS) {
+    struct model_db_history next = head->history;
+    BASE_TRY(pagesi_get_server_time(head, now_ms, NULL));
+    if (next.seen_sequence < latest || next.seen_ms > *now_ms + PAGESI_CLOCK_SKEW_MAX_MS) {
         next.seen_sequence = latest;
         next.seen_ms = *now_ms;
     }
     if (model_db_is_deleting(&next) ||
-        next.due_ms > *now_ms + next.retention_s * 1000 + 1 + DBI_CLOCK_SKEW_MAX_MS)
+        next.due_ms > *now_ms + next.retention_s * 1000 + 1 + PAGESI_CLOCK_SKEW_MAX_MS)
         next.due_ms = 0;
 
     /* If the horizon's map is lost, the next checkpoint's map determines what is garbage. */
@@ -162,65 +162,65 @@ static int run_step(struct dbi_head *head, uint64_t *now_ms)
         return BASE_E_CONDITION;
     if (memcmp(&next, &head->history, sizeof next) == 0)
         return BASE_OK;
-    return dbi_swap(head, DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), NULL);
+    return pagesi_swap(head, MODEL_DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), NULL);
 }
 
-uint64_t dbi_collect(struct dbi_head *head)
+uint64_t pagesi_collect(struct pagesi_head *head)
 {
     uint64_t now_ms = 0;
     BASE_ASSERT(!head->retries);
     return run_step(head, &now_ms) == BASE_OK ? get_delay_ns(head, now_ms) : BACKOFF_NS;
 }
 
-void dbi_continue_collection(struct db_connection *db, size_t step_count)
+void pagesi_continue_collection(struct pages_connection *db, size_t step_count)
 {
-    struct db_host *host = db->config.host;
-    const uint64_t now_ns = dbi_now_ns(&db->config);
+    struct pages_host *host = db->config.host;
+    const uint64_t now_ns = pagesi_now_ns(&db->config);
     if (step_count == 0 && now_ns < db->next_collection_check_ns)
         return;
     db->next_collection_check_ns = now_ns + BACKOFF_NS;
 
-    uint64_t delay_ns = step_count ? 0 : get_delay_ns(&db->head, dbi_get_wall_ms(&db->config));
+    uint64_t delay_ns = step_count ? 0 : get_delay_ns(&db->head, pagesi_get_wall_ms(&db->config));
     db->head.retries = false;
     for (; step_count > 0 && delay_ns == 0 && host->ops->sleep(host, 0); step_count--)
-        delay_ns = dbi_collect(&db->head);
+        delay_ns = pagesi_collect(&db->head);
     db->head.retries = true;
 
-    if (delay_ns != DB_NEVER)
-        (void)host->ops->schedule(host, DB_TASK_COLLECT, delay_ns, NULL);
+    if (delay_ns != PAGES_NEVER)
+        (void)host->ops->schedule(host, PAGES_TASK_COLLECT, delay_ns, NULL);
 }
 
 /* Publishes the purge, after which any collector continues it, or else performs its next step. */
-static int run_purge_step(struct dbi_head *head, uint64_t sequence, struct base_err *err)
+static int run_purge_step(struct pagesi_head *head, uint64_t sequence, struct base_err *err)
 {
     if (head->history.purged >= sequence && !head->history.due_ms) {
         const int rc = run_step(head, &(uint64_t){0});
-        return rc == BASE_E_CORRUPT ? dbi_report_damage("the map of the latest commit", err)
+        return rc == BASE_E_CORRUPT ? pagesi_report_damage("the map of the latest commit", err)
                                     : base_err_explain(err, rc, "delete the history");
     }
 
-    BASE_TRY(dbi_read_registers(head, err));
-    struct dbi_history next = head->history;
-    next.purged = dbi_max(next.purged, sequence);
+    BASE_TRY(pagesi_read_registers(head, err));
+    struct model_db_history next = head->history;
+    next.purged = pagesi_max(next.purged, sequence);
     next.due_ms = 0;
-    return dbi_swap(head, DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), err);
+    return pagesi_swap(head, MODEL_DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), err);
 }
 
-int dbi_delete_history(struct db_connection *db, struct base_err *err)
+int pagesi_delete_history(struct pages_connection *db, struct base_err *err)
 {
-    struct dbi_head *head = &db->head;
+    struct pagesi_head *head = &db->head;
     const uint64_t sequence = db->snapshot.tip.base.sequence;
-    BASE_TRY(dbi_sleep(&db->config, PURGE_GRACE_NS, err));
+    BASE_TRY(pagesi_sleep(&db->config, PURGE_GRACE_NS, err));
 
-    struct dbi_retry retry = {0};
+    struct pagesi_retry retry = {0};
     while (head->history.horizon < sequence + model_db_is_deleting(&head->history)) {
         const uint64_t version = head->history.version;
         int rc = run_purge_step(head, sequence, err);
 
         /* A failure does not count if another collector has made progress. */
         if (rc == BASE_OK || head->history.version != version)
-            retry = (struct dbi_retry){0};
-        else if (!dbi_should_retry(head, &retry, &rc, err))
+            retry = (struct pagesi_retry){0};
+        else if (!pagesi_should_retry(head, &retry, &rc, err))
             return rc;
     }
     return BASE_OK;
@@ -235,52 +235,53 @@ struct survey {
 };
 
 /* Adds what the checkpoint at *link has replaced, and moves *link to the previous one. */
-static int survey_checkpoint(struct dbi_head *head, struct dbi_link *link, struct survey *survey,
-                             struct base_err *err)
+static int survey_checkpoint(struct pagesi_head *head, struct model_db_link *link,
+                             struct survey *survey, struct base_err *err)
 {
     enum { SAMPLE_BYTES = 16 << 20 };
-    struct dbi_entry *entry;
-    BASE_TRY(dbi_load_checkpoint(head, *link, &entry, err));
-    const struct dbi_checkpoint record = *dbi_get_record(entry);
+    struct pagesi_entry *entry;
+    BASE_TRY(pagesi_load_checkpoint(head, *link, &entry, err));
+    const struct pagesi_checkpoint record = *pagesi_get_record(entry);
     const uint64_t commits = record.sequence - record.earlier[0].sequence - 1;
-    dbi_cache_release(head->config->cache, entry);
+    pagesi_cache_release(head->config->cache, entry);
     *link = record.earlier[0];
     survey->commits += commits;
 
     /* The lists include the archive. */
-    struct dbi_wanted wanted = {record.garbage, dbi_position(DBI_GARBAGE, 0), NULL};
+    struct pagesi_wanted wanted = {record.garbage, pagesi_position(PAGESI_GARBAGE, 0), NULL};
     for (size_t skipped = 1 + (commits > 0); wanted.ref.chunk; skipped = 1) {
-        BASE_TRY(dbi_sleep(head->config, 0, err));
-        BASE_TRY(dbi_load(head, link->sequence, &wanted, 1, &entry, err));
+        BASE_TRY(pagesi_sleep(head->config, 0, err));
+        BASE_TRY(pagesi_load(head, link->sequence, &wanted, 1, &entry, err));
         const size_t count = entry->len / sizeof wanted.ref;
-        survey->objects += dbi_max(count, skipped) - skipped;
-        wanted.ref = count ? *(const struct db_ref *)(const void *)entry->data : (struct db_ref){0};
-        dbi_cache_discard(head->config->cache, entry);
+        survey->objects += pagesi_max(count, skipped) - skipped;
+        wanted.ref = count ? *(const struct model_db_ref *)(const void *)entry->data
+                           : (struct model_db_ref){0};
+        pagesi_cache_discard(head->config->cache, entry);
     }
 
-    wanted = (struct dbi_wanted){record.archive, dbi_position(DBI_ARCHIVE, 0), NULL};
+    wanted = (struct pagesi_wanted){record.archive, pagesi_position(PAGESI_ARCHIVE, 0), NULL};
     if (commits > 0 && survey->sampled_bytes < SAMPLE_BYTES) {
-        BASE_TRY(dbi_load(head, link->sequence, &wanted, 1, &entry, err));
+        BASE_TRY(pagesi_load(head, link->sequence, &wanted, 1, &entry, err));
         survey->sampled_commits += commits;
         survey->sampled_bytes += entry->len;
-        dbi_cache_discard(head->config->cache, entry);
+        pagesi_cache_discard(head->config->cache, entry);
     }
     return BASE_OK;
 }
 
-int db_measure_history(struct db_connection *db, uint64_t *bytes, struct base_err *err)
+int pages_measure_history(struct pages_connection *db, uint64_t *bytes, struct base_err *err)
 {
     enum { CHECKPOINTS_MAX = 2048 };
-    struct dbi_head *head = &db->head;
+    struct pagesi_head *head = &db->head;
     struct survey survey = {0};
-    BASE_TRY(db_begin(db, err));
-    BASE_TRY(dbi_read_registers(head, err));
+    BASE_TRY(pages_begin(db, err));
+    BASE_TRY(pagesi_read_registers(head, err));
 
     const uint64_t latest = db->snapshot.tip.base.sequence;
-    struct dbi_link link = db->snapshot.tip.base;
+    struct model_db_link link = db->snapshot.tip.base;
     for (unsigned i = 0; i < CHECKPOINTS_MAX && link.sequence > head->history.horizon; i++) {
         const uint64_t sequence = link.sequence;
-        BASE_TRY(dbi_sleep(&db->config, 0, err));
+        BASE_TRY(pagesi_sleep(&db->config, 0, err));
         const int rc = survey_checkpoint(head, &link, &survey, err);
         if (rc != BASE_OK && rc != BASE_E_STALE && rc != BASE_E_CORRUPT)
             return rc;
@@ -290,41 +291,41 @@ int db_measure_history(struct db_connection *db, uint64_t *bytes, struct base_er
     base_err_clear(err);
 
     /* What was not surveyed is assumed to resemble the rest. */
-    double sum = (double)survey.objects * DB_BLOCK_SIZE +
+    double sum = (double)survey.objects * PAGES_BLOCK_SIZE +
                  (double)survey.sampled_bytes * (double)survey.commits /
-                     (double)dbi_max(1, survey.sampled_commits);
+                     (double)pagesi_max(1, survey.sampled_commits);
     if (link.sequence > head->history.horizon && link.sequence < latest)
         sum *= (double)(latest - head->history.horizon) / (double)(latest - link.sequence);
     *bytes = (uint64_t)sum + db->snapshot.log_bytes;
     return BASE_OK;
 }
 
-int db_get_retention(struct db_connection *db, uint32_t *seconds, struct base_err *err)
+int pages_get_retention(struct pages_connection *db, uint32_t *seconds, struct base_err *err)
 {
-    BASE_TRY(dbi_read_registers(&db->head, err));
+    BASE_TRY(pagesi_read_registers(&db->head, err));
     *seconds = (uint32_t)db->head.history.retention_s;
     return BASE_OK;
 }
 
-int db_set_retention(struct db_connection *db, uint32_t seconds, struct base_err *err)
+int pages_set_retention(struct pages_connection *db, uint32_t seconds, struct base_err *err)
 {
-    struct dbi_head *head = &db->head;
-    struct dbi_retry retry = {0};
+    struct pagesi_head *head = &db->head;
+    struct pagesi_retry retry = {0};
     int rc;
-    BASE_TRY(dbi_prepare_write(head, err));
+    BASE_TRY(pagesi_prepare_write(head, err));
 
     do {
-        BASE_TRY(dbi_read_registers(head, err));
+        BASE_TRY(pagesi_read_registers(head, err));
         if (head->history.retention_s == seconds && retry.count == 0)
             return BASE_OK;
 
-        struct dbi_history next = head->history;
+        struct model_db_history next = head->history;
         next.retention_s = seconds;
         next.due_ms = 0;
-        rc = dbi_swap(head, DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), err);
-    } while (dbi_should_retry(head, &retry, &rc, err));
+        rc = pagesi_swap(head, MODEL_DB_SLOT_HISTORY, &next, BASE_SLICE_LIT(""), err);
+    } while (pagesi_should_retry(head, &retry, &rc, err));
 
     if (rc == BASE_OK)
-        dbi_continue_collection(db, 1);
+        pagesi_continue_collection(db, 1);
     return rc;
 }

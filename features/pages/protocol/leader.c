@@ -1,4 +1,4 @@
-/* Requests to the keeper (model/database/messages.h), and the connection's lease.
+/* Requests to the leader (model/database/messages.h), and the connection's lease.
  *
  * 1. A lease counts from before its request was sent, on a clock that runs during a suspension.
  * 2. A lease is dropped before any request declares it ended, and its ID is never used again. A
@@ -7,17 +7,17 @@
 
 /* The lease. */
 
-static uint64_t get_lease_time_ns(const struct db_config *config)
+static uint64_t get_lease_time_ns(const struct pages_config *config)
 {
     return config->lease_clock ? base_clock_mono(config->lease_clock).ns : 0;
 }
 
 /* Makes the request end the lease, and ask for the next one if `asks` is set. If `id` is not 0, it
  * does so only if that is still the lease's ID. Returns true if that ends a lease. */
-static bool replace_lease(struct dbi_head *head, uint64_t id, bool asks,
+static bool replace_lease(struct pagesi_head *head, uint64_t id, bool asks,
                           struct model_db_request *request)
 {
-    struct dbi_lease *lease = head->lease;
+    struct pagesi_lease *lease = head->lease;
     pthread_mutex_lock(&lease->mutex);
     const bool is_current = !id || id == lease->id, was_held = is_current && lease->until_ns;
     if (is_current) {
@@ -30,10 +30,10 @@ static bool replace_lease(struct dbi_head *head, uint64_t id, bool asks,
     return was_held;
 }
 
-static void accept_lease(struct dbi_head *head, const struct model_db_request *request,
+static void accept_lease(struct pagesi_head *head, const struct model_db_request *request,
                          uint64_t sent_ns, uint64_t lease_ns)
 {
-    struct dbi_lease *lease = head->lease;
+    struct pagesi_lease *lease = head->lease;
     pthread_mutex_lock(&lease->mutex);
     if (lease_ns && request->lease == lease->id) {
         lease->until_ns = sent_ns + model_db_shorten_lease(lease_ns);
@@ -43,9 +43,9 @@ static void accept_lease(struct dbi_head *head, const struct model_db_request *r
     pthread_mutex_unlock(&lease->mutex);
 }
 
-bool dbi_use_lease(struct db_connection *db, bool needs_watch)
+bool pagesi_use_lease(struct pages_connection *db, bool needs_watch)
 {
-    struct dbi_lease *lease = &db->lease;
+    struct pagesi_lease *lease = &db->lease;
     const uint64_t now_ns = get_lease_time_ns(&db->config);
 
     pthread_mutex_lock(&lease->mutex);
@@ -58,22 +58,22 @@ bool dbi_use_lease(struct db_connection *db, bool needs_watch)
     pthread_mutex_unlock(&lease->mutex);
 
     /* Without a task that can answer a recall, the lease would hold up the next commit. */
-    struct db_host *host = db->config.host;
-    if (starts_watch && host->ops->schedule(host, DB_TASK_KEEP_LEASE, 0, NULL) != BASE_OK)
-        dbi_release_lease(&db->head, 0);
+    struct pages_host *host = db->config.host;
+    if (starts_watch && host->ops->schedule(host, PAGES_TASK_KEEP_LEASE, 0, NULL) != BASE_OK)
+        pagesi_release_lease(&db->head, 0);
     return is_valid;
 }
 
-void dbi_release_lease(struct dbi_head *head, uint64_t id)
+void pagesi_release_lease(struct pagesi_head *head, uint64_t id)
 {
     struct model_db_request request = {.kind = MODEL_DB_WATCH};
     if (replace_lease(head, id, false, &request))
-        (void)!dbi_call_keeper(head, &request, NULL, NULL);
+        (void)!pagesi_call_leader(head, &request, NULL, NULL);
 }
 
-uint64_t dbi_keep_lease(struct dbi_head *head)
+uint64_t pagesi_keep_lease(struct pagesi_head *head)
 {
-    struct dbi_lease *lease = head->lease;
+    struct pagesi_lease *lease = head->lease;
     const uint64_t now_ns = get_lease_time_ns(head->config);
 
     pthread_mutex_lock(&lease->mutex);
@@ -82,19 +82,20 @@ uint64_t dbi_keep_lease(struct dbi_head *head)
     const bool is_used = now_ns < lease->used_ns + MODEL_DB_LEASE_NS;
     pthread_mutex_unlock(&lease->mutex);
     if (!is_watched)
-        return DB_NEVER;
+        return PAGES_NEVER;
 
     struct model_db_request request = {MODEL_DB_WATCH, id, .after = commit_id,
                                        .wait_ns = MODEL_DB_LEASE_NS};
-    if (!is_used || dbi_call_keeper(head, &request, NULL, NULL) != BASE_OK || !head->reply.lease_ns)
-        dbi_release_lease(head, id);
+    if (!is_used || pagesi_call_leader(head, &request, NULL, NULL) != BASE_OK ||
+        !head->reply.lease_ns)
+        pagesi_release_lease(head, id);
     return 0;
 }
 
 /* Requests. */
 
-static int take_reply(struct dbi_head *head, const struct model_db_request *request,
-                      struct base_slice bytes, const struct db_head_read *rows,
+static int take_reply(struct pagesi_head *head, const struct model_db_request *request,
+                      struct base_slice bytes, const struct pages_head_read *rows,
                       struct base_err *err)
 {
     struct base_reader in = base_reader(bytes);
@@ -102,26 +103,26 @@ static int take_reply(struct dbi_head *head, const struct model_db_request *requ
     int rc = BASE_E_CORRUPT;
     if (base_get_raw(&in, sizeof head->reply, &words)) {
         memcpy(&head->reply, words.data, words.len);
-        rc = request->kind == MODEL_DB_WATCH ? BASE_OK : dbi_take_rows(head, in, rows);
+        rc = request->kind == MODEL_DB_WATCH ? BASE_OK : pagesi_take_rows(head, in, rows);
     }
 
     /* If the registers seem wrong, a read of the head itself finds out why. */
     if (rc == BASE_OK)
         return rc;
     return base_err_set(err, request->kind == MODEL_DB_SWAP ? BASE_E_UNKNOWN : BASE_E_BUSY,
-                        "the reply of the database's keeper is unusable");
+                        "the reply of the database's leader is unusable");
 }
 
-int dbi_call_keeper(struct dbi_head *head, struct model_db_request *request,
-                    const struct db_head_read *rows, struct base_err *err)
+int pagesi_call_leader(struct pagesi_head *head, struct model_db_request *request,
+                       const struct pages_head_read *rows, struct base_err *err)
 {
-    struct db_store *store = head->store;
-    const struct db_config *config = head->config;
+    struct pages_store *store = head->store;
+    const struct pages_config *config = head->config;
     head->is_kept = false;
-    if (!store->ops->call_keeper || head->is_salvaging || head->new_id || head->is_replaced)
+    if (!store->ops->call_leader || head->is_salvaging || head->new_id || head->is_replaced)
         return BASE_E_BUSY;
 
-    if (request->kind != MODEL_DB_WATCH && request->slot == DB_SLOT_STATE) {
+    if (request->kind != MODEL_DB_WATCH && request->slot == MODEL_DB_SLOT_STATE) {
         const bool asks = request->kind == MODEL_DB_READ || request->kind == MODEL_DB_SWAP;
         (void)replace_lease(head, 0, asks, request);
     }
@@ -130,8 +131,8 @@ int dbi_call_keeper(struct dbi_head *head, struct model_db_request *request,
 
     struct base_buf reply;
     base_buf_init(&reply, SIZE_MAX / 2);
-    const uint64_t sent_ns = dbi_now_ns(config), lease_start_ns = get_lease_time_ns(config);
-    int rc = store->ops->call_keeper(store, request, &reply, err);
+    const uint64_t sent_ns = pagesi_now_ns(config), lease_start_ns = get_lease_time_ns(config);
+    int rc = store->ops->call_leader(store, request, &reply, err);
     if (rc == BASE_OK)
         rc = take_reply(head, request, base_buf_view(&reply), rows, err);
     base_buf_fini(&reply);
@@ -139,42 +140,42 @@ int dbi_call_keeper(struct dbi_head *head, struct model_db_request *request,
         base_err_clear(err);
     BASE_TRY(rc);
 
-    const uint64_t elapsed_ns = dbi_now_ns(config) - sent_ns;
+    const uint64_t elapsed_ns = pagesi_now_ns(config) - sent_ns;
     if (request->kind != MODEL_DB_WATCH)
-        head->read_ns = sent_ns + dbi_min(head->reply.held_ns, elapsed_ns);
+        head->read_ns = sent_ns + pagesi_min(head->reply.held_ns, elapsed_ns);
     if (request->kind == MODEL_DB_SWAP)
         head->swap_ns = elapsed_ns;
     if (request->kind >= MODEL_DB_AWAIT)
         head->is_unclaimed = head->keeps_ticket;
     head->is_kept = true;
     accept_lease(head, request, lease_start_ns,
-                 dbi_min(head->reply.lease_ns, elapsed_ns + MODEL_DB_LEASE_NS));
+                 pagesi_min(head->reply.lease_ns, elapsed_ns + MODEL_DB_LEASE_NS));
     return BASE_OK;
 }
 
-int dbi_report_to_keeper(struct dbi_head *head)
+int pagesi_report_to_leader(struct pagesi_head *head)
 {
-    return dbi_call_keeper(head, &(struct model_db_request){.kind = MODEL_DB_LEAVE}, NULL, NULL);
+    return pagesi_call_leader(head, &(struct model_db_request){.kind = MODEL_DB_LEAVE}, NULL, NULL);
 }
 
 static void receive_names(void *ctx, unsigned slot, struct base_slice data)
 {
     if (slot == MODEL_DB_SLOT_NAMES)
-        base_buf_add(ctx, data.data, data.len - data.len % DB_NAME_SIZE);
+        base_buf_add(ctx, data.data, data.len - data.len % MODEL_DB_NAME_SIZE);
 }
 
-int db_list_writers(struct db_connection *db, struct base_buf *names, struct base_err *err)
+int pages_list_writers(struct pages_connection *db, struct base_buf *names, struct base_err *err)
 {
     struct model_db_request request = {.kind = MODEL_DB_LIST};
     struct base_buf waiting;
     base_buf_init(&waiting, SIZE_MAX / 2);
-    const struct db_head_read rows = {.on_row = receive_names, .ctx = &waiting};
+    const struct pages_head_read rows = {.on_row = receive_names, .ctx = &waiting};
 
-    int rc = dbi_call_keeper(&db->head, &request, &rows, NULL);
+    int rc = pagesi_call_leader(&db->head, &request, &rows, NULL);
     if (rc != BASE_OK)
-        rc = dbi_read_registers(&db->head, err);
-    for (size_t i = 0; rc == BASE_OK && i < dbi_count_writers(&db->head); i++)
-        base_buf_add(names, dbi_get_writer(&db->head, i)->client, DB_NAME_SIZE);
+        rc = pagesi_read_registers(&db->head, err);
+    for (size_t i = 0; rc == BASE_OK && i < pagesi_count_writers(&db->head); i++)
+        base_buf_add(names, pagesi_get_writer(&db->head, i)->client, MODEL_DB_NAME_SIZE);
 
     base_buf_record(names, base_buf_end(&waiting));
     base_buf_add_slice(names, base_buf_view(&waiting));

@@ -9,33 +9,33 @@
 #include "features/pages/protocol/format.h"
 #include "features/pages/protocol/scratch.h"
 
-#define DBI_MS UINT64_C(1000000) /* in nanoseconds */
+#define PAGESI_MS UINT64_C(1000000) /* in nanoseconds */
 /* Times of the servers that disagree by more than this show that their clock has been set. */
-#define DBI_CLOCK_SKEW_MAX_MS UINT64_C(5000)
+#define PAGESI_CLOCK_SKEW_MAX_MS UINT64_C(5000)
 
-static inline uint64_t dbi_min(uint64_t a, uint64_t b)
+static inline uint64_t pagesi_min(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-static inline uint64_t dbi_max(uint64_t a, uint64_t b)
+static inline uint64_t pagesi_max(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }
 
-/* The keeper's promise that a commit stays the latest. The connection shares it with its tasks. Its
- * times are from db_config.lease_clock. */
-struct dbi_lease {
+/* The leader's promise that a commit stays the latest. The connection shares it with its tasks. Its
+ * times are from pages_config.lease_clock. */
+struct pagesi_lease {
     pthread_mutex_t mutex;
     uint64_t id; /* of the current or next lease */
     uint64_t commit_id, until_ns, used_ns;
-    bool is_watched; /* DB_TASK_KEEP_LEASE renews it and answers a recall */
+    bool is_watched; /* PAGES_TASK_KEEP_LEASE renews it and answers a recall */
 };
 
 /* One thread's access to the cluster, and the registers as it has last read or written them. */
-struct dbi_head {
-    const struct db_config *config;
-    struct db_store *store;
+struct pagesi_head {
+    const struct pages_config *config;
+    struct pages_store *store;
     bool retries;     /* it sleeps and repeats failed requests; a background task does not */
     bool is_replaced; /* it has found a different history */
     bool is_complete; /* the latest read included `arrivals` and `history` */
@@ -45,98 +45,98 @@ struct dbi_head {
     /* The duration of a read, which paces the waiters. It falls at once and rises slowly. */
     uint64_t latency_ns;
     uint64_t new_id; /* if not 0, the database's ID from this connection's next commit on */
-    struct dbi_state state;
-    struct dbi_arrivals arrivals;
-    struct dbi_history history;
+    struct model_db_state state;
+    struct model_db_arrivals arrivals;
+    struct model_db_history history;
 
-    /* For requests to the keeper. */
-    struct dbi_lease *lease;
-    struct dbi_ticket ticket; /* of the latest db_lock(), or of the task's step */
-    bool keeps_ticket;        /* the next state has that ticket only for the next transaction */
-    bool is_kept;             /* the keeper has served the latest of them, with this reply */
+    /* For requests to the leader. */
+    struct pagesi_lease *lease;
+    struct model_db_ticket ticket; /* of the latest pages_lock(), or of the task's step */
+    bool keeps_ticket; /* the next state has that ticket only for the next transaction */
+    bool is_kept;      /* the leader has served the latest of them, with this reply */
     struct model_db_reply reply;
-    bool is_unclaimed; /* the keeper regards the ticket as kept for the next transaction */
+    bool is_unclaimed; /* the leader regards the ticket as kept for the next transaction */
     uint64_t swap_ns;  /* the duration of the latest SWAP */
 };
 
 /* A salvage that has found no state creates one with this ID. Real IDs are odd. */
-#define DBI_LOST_ID 2u
+#define PAGESI_LOST_ID 2u
 
 /* Returns true if a salvage must do without checksums, because their seed is lost. */
-static inline bool dbi_has_lost_id(const struct dbi_head *head)
+static inline bool pagesi_has_lost_id(const struct pagesi_head *head)
 {
     return head->is_salvaging && head->state.database_id % 2 == 0;
 }
 
 /* A commit, as the map of a checkpoint and the patches of the log after it. */
-struct dbi_snapshot {
-    struct dbi_tip tip;
+struct pagesi_snapshot {
+    struct model_db_tip tip;
     uint64_t size, time_us;
-    struct dbi_entry *record;             /* of tip.base; NULL before the first checkpoint */
-    struct dbi_entry *path[DBI_ROOT + 1]; /* the node that was last used on each level */
+    struct pagesi_entry *record;                /* of tip.base; NULL before the first checkpoint */
+    struct pagesi_entry *path[PAGESI_ROOT + 1]; /* the node that was last used on each level */
 
-    struct dbi_entry *log[DB_LOG_COMMITS_MAX];
+    struct pagesi_entry *log[MODEL_DB_LOG_COMMITS_MAX];
     size_t log_bytes;
-    struct dbi_patch *patches; /* of the whole log, from which they borrow */
+    struct pagesi_patch *patches; /* of the whole log, from which they borrow */
     size_t patch_count, patch_capacity;
     /* A hash table with linear probing: 1 + the index of a block's newest patch, or 0. */
-    uint16_t newest[2 * DBI_LOG_BLOCKS_MAX];
+    uint16_t newest[2 * PAGESI_LOG_BLOCKS_MAX];
     size_t patched_blocks;
 };
 
 /* The commits after the snapshot that have arrived from the log, by slot. */
-struct dbi_incoming {
-    struct dbi_entry *commits[DB_LOG_COMMITS_MAX];
+struct pagesi_incoming {
+    struct pagesi_entry *commits[MODEL_DB_LOG_COMMITS_MAX];
     unsigned from, to; /* all other elements are NULL */
     uint64_t sequence; /* of the newest */
     unsigned expected; /* how many the next transaction requests with the state */
 };
 
 /* The pattern of recent reads, from which read.c decides what to prefetch. */
-struct dbi_read_pattern {
-    uint32_t announced[DB_PREFETCH_MAX];
+struct pagesi_read_pattern {
+    uint32_t announced[PAGES_PREFETCH_MAX];
     size_t announced_count;
     uint32_t miss_count;
-    struct dbi_leaf_misses {
+    struct pagesi_leaf_misses {
         uint32_t block, latest; /* of the latest miss; `latest` is a value of miss_count */
         uint32_t count;         /* the misses since the whole leaf was fetched */
         uint32_t run;           /* how many in a row were close to their predecessor */
     } leaves[256];
 
-    uint32_t hot[DB_PREFETCH_MAX / 2]; /* the blocks that writers will probably need */
+    uint32_t hot[PAGES_PREFETCH_MAX / 2]; /* the blocks that writers will probably need */
     size_t hot_count;
-    uint64_t warmed_sequence; /* of the checkpoint for which dbi_warm_up() has fetched them */
+    uint64_t warmed_sequence; /* of the checkpoint for which pagesi_warm_up() has fetched them */
     bool has_read_clock;      /* it has read the servers' clock too */
 };
 
-enum dbi_phase {
-    DBI_NO_TICKET,
-    DBI_WAITING, /* inside db_lock() */
-    DBI_HOLDING, /* in a write transaction; the deadline is that of the next renewal */
-    DBI_IDLE,    /* the ticket is kept for the next db_lock(), until the deadline */
+enum pagesi_phase {
+    PAGESI_NO_TICKET,
+    PAGESI_WAITING, /* inside pages_lock() */
+    PAGESI_HOLDING, /* in a write transaction; the deadline is that of the next renewal */
+    PAGESI_IDLE,    /* the ticket is kept for the next pages_lock(), until the deadline */
 };
 
 /* The state of a loop that repeats a request. It starts zeroed. */
-struct dbi_retry {
+struct pagesi_retry {
     unsigned count;
     uint64_t deadline_ns;
 };
 
 /* A holder that has been silent for this long may be dead, and is then evicted. */
-#define DBI_SUSPICION_NS (1000 * DBI_MS)
-#define DBI_EVICTION_NS (2000 * DBI_MS)
+#define PAGESI_SUSPICION_NS (1000 * PAGESI_MS)
+#define PAGESI_EVICTION_NS (2000 * PAGESI_MS)
 
 /* A call that waits for the turn. */
-struct dbi_waiter {
-    int position; /* as from dbi_find_ticket(), or else `place` */
-    int place;    /* the position that the keeper has reported, or -1 */
-    bool polls;   /* there is no keeper */
+struct pagesi_waiter {
+    int position; /* as from pagesi_find_ticket(), or else `place` */
+    int place;    /* the position that the leader has reported, or -1 */
+    bool polls;   /* there is no leader */
     uint64_t poll_due_ns;
-    struct dbi_retry retry;
+    struct pagesi_retry retry;
     bool precedes_snapshot;
     bool expects_commits; /* so a commit of another writer is no reason to call on_busy */
 
-    /* For db_wait(). */
+    /* For pages_wait(). */
     bool has_slept;          /* the latest call of on_busy has called it */
     uint64_t slept_until_ns; /* the start of the wait, plus its sleeps */
     int rc;
@@ -144,21 +144,21 @@ struct dbi_waiter {
 };
 
 /* The connection's part in the queue of writers. */
-struct dbi_turn {
+struct pagesi_turn {
     uint64_t connection_id;
 
-    /* DB_TASK_KEEP_TURN shares these. */
+    /* PAGES_TASK_KEEP_TURN shares these. */
     pthread_mutex_t mutex;
-    enum dbi_phase phase;
+    enum pagesi_phase phase;
     uint64_t deadline_ns;
     uint64_t serial;    /* of the current or next ticket; the earlier ones are abandoned */
     uint64_t withdrawn; /* the tickets below this serial have left the queue */
 
     bool is_locked;
-    bool is_in_series;                       /* db_lock() came soon after the previous turn */
+    bool is_in_series;                       /* pages_lock() came soon after the previous turn */
     uint64_t began_ns, ended_ns, typical_ns; /* of the connection's turns */
     uint64_t arrived_ns;                     /* when the ticket began to wait, or 0 */
-    struct dbi_waiter *waiter;               /* inside db_lock() */
+    struct pagesi_waiter *waiter;            /* inside pages_lock() */
 
     uint64_t crowded_until_ns; /* until which duels of swaps are the likely cause of a silence */
 
@@ -170,40 +170,40 @@ struct dbi_turn {
     bool has_seen_progress;
 
     /* A writer outside the queue sends no swap before `due_ns`. This outlasts BUSY. */
-    struct dbi_backoff {
+    struct pagesi_backoff {
         uint64_t window_ns, due_ns; /* the delay was drawn from the window */
         /* When the writer last judged the load, and the head's counters at that time. */
         uint64_t checked_ns, arrivals, sequence;
     } backoff;
 };
 
-struct db_connection {
-    struct db_config config;
-    struct dbi_head head;
-    struct dbi_snapshot snapshot;
-    struct dbi_incoming incoming;
-    struct dbi_read_pattern pattern;
-    struct dbi_turn turn;
-    struct dbi_lease lease;
+struct pages_connection {
+    struct pages_config config;
+    struct pagesi_head head;
+    struct pagesi_snapshot snapshot;
+    struct pagesi_incoming incoming;
+    struct pagesi_read_pattern pattern;
+    struct pagesi_turn turn;
+    struct pagesi_lease lease;
     void (*on_upload)(uint64_t offset, uint64_t size); /* may be NULL */
-    bool is_vouched_for;                               /* see db_is_vouched_for() */
-    bool has_given_up; /* db_begin_in_turn() has taken the snapshot without the turn */
+    bool is_vouched_for;                               /* see pages_is_vouched_for() */
+    bool has_given_up; /* pages_begin_in_turn() has taken the snapshot without the turn */
     bool has_written;  /* the previous transaction has had the turn */
 
     /* The write transaction. Every block between the snapshot's size and `size` is in `changes`. */
-    struct db_scratch changes;
+    struct pages_scratch changes;
     uint64_t size;
 
     uint64_t next_collection_check_ns;
 };
 
-static inline uint64_t dbi_now_ns(const struct db_config *config)
+static inline uint64_t pagesi_now_ns(const struct pages_config *config)
 {
     return base_clock_mono(config->host->clock).ns;
 }
 
 /* The client's wall clock only ever decides when to send a request. */
-static inline uint64_t dbi_get_wall_ms(const struct db_config *config)
+static inline uint64_t pagesi_get_wall_ms(const struct pages_config *config)
 {
     return (uint64_t)base_clock_wall(config->host->clock).us / 1000;
 }
@@ -212,229 +212,248 @@ static inline uint64_t dbi_get_wall_ms(const struct db_config *config)
 
 /* Returns true, after a delay, if a request that has returned *rc should be repeated. Otherwise it
  * leaves the final result in *rc. A swap that has lost a race counts as a transient failure. */
-bool dbi_should_retry(struct dbi_head *head, struct dbi_retry *retry, int *rc,
-                      struct base_err *err);
+bool pagesi_should_retry(struct pagesi_head *head, struct pagesi_retry *retry, int *rc,
+                         struct base_err *err);
 /* Starts the deadline that all requests for one read share, unless it is running. The function that
  * repeats the read restores head->store->deadline_ns when it ends. */
-void dbi_note_failed_read(struct dbi_head *head);
+void pagesi_note_failed_read(struct pagesi_head *head);
 /* Returns INTERRUPTED if the application has cancelled the work. */
-BASE_MUST int dbi_sleep(const struct db_config *config, uint64_t ns, struct base_err *err);
+BASE_MUST int pagesi_sleep(const struct pages_config *config, uint64_t ns, struct base_err *err);
 /* These set `err`, and return CORRUPT, CONFLICT and CLOSED. */
-int dbi_report_damage(const char *what, struct base_err *err);
-int dbi_report_lost_turn(struct base_err *err);
-int dbi_report_replaced(struct dbi_head *head, struct base_err *err);
+int pagesi_report_damage(const char *what, struct base_err *err);
+int pagesi_report_lost_turn(struct base_err *err);
+int pagesi_report_replaced(struct pagesi_head *head, struct base_err *err);
 
-BASE_MUST int dbi_prepare_write(struct dbi_head *head, struct base_err *err);
-BASE_MUST int dbi_get_server_time(struct dbi_head *head, uint64_t *now_ms, struct base_err *err);
+BASE_MUST int pagesi_prepare_write(struct pagesi_head *head, struct base_err *err);
+BASE_MUST int pagesi_get_server_time(struct pagesi_head *head, uint64_t *now_ms,
+                                     struct base_err *err);
 /* Updates the registers that `read` selects, and passes only the rows of the log to its
  * callback. */
-BASE_MUST int dbi_read_head(struct dbi_head *head, struct db_head_read read, struct base_err *err);
-BASE_MUST int dbi_read_registers(struct dbi_head *head, struct base_err *err);
-/* Does the same with the rows of a keeper's reply. `rows` receives those after the registers, and
+BASE_MUST int pagesi_read_head(struct pagesi_head *head, struct pages_head_read read,
+                               struct base_err *err);
+BASE_MUST int pagesi_read_registers(struct pagesi_head *head, struct base_err *err);
+/* Does the same with the rows of a leader's reply. `rows` receives those after the registers, and
  * may be NULL. Returns an error without a message, and keeps the registers, if they are invalid. */
-BASE_MUST int dbi_take_rows(struct dbi_head *head, struct base_reader in,
-                            const struct db_head_read *rows);
+BASE_MUST int pagesi_take_rows(struct pagesi_head *head, struct base_reader in,
+                               const struct pages_head_read *rows);
 /* The checkpoint of a purge writes this to every row of the log. */
-#define DBI_ERASED BASE_SLICE_LIT("-")
+#define PAGESI_ERASED BASE_SLICE_LIT("-")
 /* Makes one attempt to replace a register with `value`, whose version it sets. `commit` is empty,
- * or is the newest commit of a new state, or DBI_ERASED. Returns the store's result. A keeper may
- * change the queue of the new state. */
-BASE_MUST int dbi_swap(struct dbi_head *head, enum db_slot slot, void *value,
-                       struct base_slice commit, struct base_err *err);
+ * or is the newest commit of a new state, or PAGESI_ERASED. Returns the store's result. A leader
+ * may change the queue of the new state. */
+BASE_MUST int pagesi_swap(struct pagesi_head *head, enum model_db_slot slot, void *value,
+                          struct base_slice commit, struct base_err *err);
 
-/* keeper.c */
+/* leader.c */
 
 /* Makes one attempt at a request, whose ticket and leases it sets, and updates the head from the
  * reply. `rows` receives the rows after the registers, and may be NULL. Returns BUSY, without a
  * message, if the caller must use the head itself. */
-BASE_MUST int dbi_call_keeper(struct dbi_head *head, struct model_db_request *request,
-                              const struct db_head_read *rows, struct base_err *err);
+BASE_MUST int pagesi_call_leader(struct pagesi_head *head, struct model_db_request *request,
+                                 const struct pages_head_read *rows, struct base_err *err);
 /* Does so with a LEAVE, which also shows that the present ticket is in use. */
-int dbi_report_to_keeper(struct dbi_head *head);
+int pagesi_report_to_leader(struct pagesi_head *head);
 /* Returns true if a lease shows that the snapshot and the head have the latest commit. */
-bool dbi_use_lease(struct db_connection *db, bool needs_watch);
+bool pagesi_use_lease(struct pages_connection *db, bool needs_watch);
 /* Gives up the lease, unless `id` is neither 0 nor its ID. */
-void dbi_release_lease(struct dbi_head *head, uint64_t id);
-/* Performs one step of DB_TASK_KEEP_LEASE. */
-uint64_t dbi_keep_lease(struct dbi_head *head);
+void pagesi_release_lease(struct pagesi_head *head, uint64_t id);
+/* Performs one step of PAGES_TASK_KEEP_LEASE. */
+uint64_t pagesi_keep_lease(struct pagesi_head *head);
 
 /* objects.c */
 
-struct dbi_wanted {
-    struct db_ref ref;
+struct pagesi_wanted {
+    struct model_db_ref ref;
     uint64_t position;
-    struct dbi_entry **pin; /* if not NULL, dbi_load() may store a reference to a companion here */
+    struct pagesi_entry *
+        *pin; /* if not NULL, pagesi_load() may store a reference to a companion here */
 };
-int dbi_compare_refs(const void *a, const void *b);
-uint64_t dbi_compute_checksum(const struct dbi_head *head, uint64_t position, const void *data,
-                              size_t len);
+int pagesi_compare_refs(const void *a, const void *b);
+uint64_t pagesi_compute_checksum(const struct pagesi_head *head, uint64_t position,
+                                 const void *data, size_t len);
 /* Returns true if the object has the checksum in its key. */
-bool dbi_is_intact(const struct dbi_head *head, uint64_t position, const struct db_object *object);
-struct dbi_key dbi_make_key(const struct dbi_head *head, uint64_t position, uint64_t checksum);
-/* Sets *out to a reference to the first of up to DB_PREFETCH_MAX objects. If it has to be fetched,
- * the others are fetched into the cache with it, and the array is reordered. The objects belong to
- * the checkpoint whose sequence is `checkpoint`. */
-BASE_MUST int dbi_load(struct dbi_head *head, uint64_t checkpoint, struct dbi_wanted *wanted,
-                       size_t count, struct dbi_entry **out, struct base_err *err);
+bool pagesi_is_intact(const struct pagesi_head *head, uint64_t position,
+                      const struct pages_object *object);
+struct pagesi_key pagesi_make_key(const struct pagesi_head *head, uint64_t position,
+                                  uint64_t checksum);
+/* Sets *out to a reference to the first of up to PAGES_PREFETCH_MAX objects. If it has to be
+ * fetched, the others are fetched into the cache with it, and the array is reordered. The objects
+ * belong to the checkpoint whose sequence is `checkpoint`. */
+BASE_MUST int pagesi_load(struct pagesi_head *head, uint64_t checkpoint,
+                          struct pagesi_wanted *wanted, size_t count, struct pagesi_entry **out,
+                          struct base_err *err);
 /* Loads a record and validates it. */
-BASE_MUST int dbi_load_checkpoint(struct dbi_head *head, struct dbi_link link,
-                                  struct dbi_entry **out, struct base_err *err);
+BASE_MUST int pagesi_load_checkpoint(struct pagesi_head *head, struct model_db_link link,
+                                     struct pagesi_entry **out, struct base_err *err);
 /* Loads the record of the first checkpoint at or after `sequence`, which is 1 to from.sequence. */
-BASE_MUST int dbi_find_checkpoint(struct dbi_head *head, struct dbi_link from, uint64_t sequence,
-                                  struct dbi_entry **out, struct base_err *err);
+BASE_MUST int pagesi_find_checkpoint(struct pagesi_head *head, struct model_db_link from,
+                                     uint64_t sequence, struct pagesi_entry **out,
+                                     struct base_err *err);
 /* Returns the record in a validated entry, or that of the empty database for NULL. */
-const struct dbi_checkpoint *dbi_get_record(const struct dbi_entry *entry);
+const struct pagesi_checkpoint *pagesi_get_record(const struct pagesi_entry *entry);
 
 /* snapshot.c */
 
 /* Moves the snapshot to a checkpoint, and takes the reference to its record. */
-void dbi_reset_snapshot(struct db_connection *db, struct dbi_link link, struct dbi_entry *record);
+void pagesi_reset_snapshot(struct pages_connection *db, struct model_db_link link,
+                           struct pagesi_entry *record);
 /* Checks that a commit can follow the snapshot, and reserves the memory to append it. Returns
  * CORRUPT if it is malformed, LIMIT if the log is too full, or NOMEM. */
-BASE_MUST int dbi_prepare_append(struct dbi_snapshot *snapshot, const struct dbi_entry *commit);
+BASE_MUST int pagesi_prepare_append(struct pagesi_snapshot *snapshot,
+                                    const struct pagesi_entry *commit);
 /* Moves the snapshot to a commit that has been offered to the cache, and takes the reference. */
-void dbi_append_commit(struct dbi_snapshot *snapshot, struct dbi_entry *commit);
+void pagesi_append_commit(struct pagesi_snapshot *snapshot, struct pagesi_entry *commit);
 /* Returns the newest patch of the block, or NULL. */
-const struct dbi_patch *dbi_find_patch(struct dbi_snapshot *snapshot, uint32_t block);
+const struct pagesi_patch *pagesi_find_patch(struct pagesi_snapshot *snapshot, uint32_t block);
 
-/* Initializes `out` with the log in the format of DBI_ARCHIVE. The caller frees it in any case. */
-BASE_MUST int dbi_encode_archive(const struct dbi_snapshot *snapshot, struct base_buf *out,
-                                 struct base_err *err);
+/* Initializes `out` with the log in the format of PAGESI_ARCHIVE. The caller frees it in any
+ * case. */
+BASE_MUST int pagesi_encode_archive(const struct pagesi_snapshot *snapshot, struct base_buf *out,
+                                    struct base_err *err);
 
 /* past.c */
 
 /* Fills in the stamp of the transaction's commit. It rarely needs a request. */
-BASE_MUST int dbi_make_stamp(struct db_connection *db, struct db_stamp *out, struct base_err *err);
+BASE_MUST int pagesi_make_stamp(struct pages_connection *db, struct pages_stamp *out,
+                                struct base_err *err);
 
 /* Moves the snapshot to the checkpoint `base`, and then through its archived log up to `point`. */
-BASE_MUST int dbi_replay(struct db_connection *db, struct dbi_link base, struct base_slice archive,
-                         struct db_point point, struct base_err *err);
+BASE_MUST int pagesi_replay(struct pages_connection *db, struct model_db_link base,
+                            struct base_slice archive, struct pages_point point,
+                            struct base_err *err);
 /* Appends a copy of a commit, which has at least its header, to the snapshot. */
-BASE_MUST int dbi_replay_commit(struct db_connection *db, struct base_slice bytes,
-                                struct base_err *err);
+BASE_MUST int pagesi_replay_commit(struct pages_connection *db, struct base_slice bytes,
+                                   struct base_err *err);
 
 /* begin.c */
 
 /* Reads the first `register_count` registers, and the next `commit_count` slots of the log. */
-BASE_MUST int dbi_poll(struct db_connection *db, unsigned register_count, unsigned commit_count,
-                       struct base_err *err);
-/* Works like dbi_call_keeper(), and also receives the commits that the connection lacks. */
-BASE_MUST int dbi_poll_keeper(struct db_connection *db, struct model_db_request request,
-                              struct base_err *err);
-void dbi_drop_incoming(struct db_connection *db);
+BASE_MUST int pagesi_poll(struct pages_connection *db, unsigned register_count,
+                          unsigned commit_count, struct base_err *err);
+/* Works like pagesi_call_leader(), and also receives the commits that the connection lacks. */
+BASE_MUST int pagesi_poll_leader(struct pages_connection *db, struct model_db_request request,
+                                 struct base_err *err);
+void pagesi_drop_incoming(struct pages_connection *db);
 /* Looks up the ID of the commit after the snapshot. The head must have shown that there is one. */
-BASE_MUST int dbi_find_successor(struct db_connection *db, uint64_t *id, struct base_err *err);
+BASE_MUST int pagesi_find_successor(struct pages_connection *db, uint64_t *id,
+                                    struct base_err *err);
 
 /* read.c */
 
 /* Looks up an object in the map of the snapshot's checkpoint, which must cover `block`. */
-BASE_MUST int dbi_find_ref(struct db_connection *db, unsigned level, uint32_t block,
-                           struct db_ref *out, struct base_err *err);
+BASE_MUST int pagesi_find_ref(struct pages_connection *db, unsigned level, uint32_t block,
+                              struct model_db_ref *out, struct base_err *err);
 /* Sets *out to a reference to a block of the snapshot. */
-BASE_MUST int dbi_get_block(struct db_connection *db, uint32_t block, struct dbi_entry **out,
-                            struct base_err *err);
+BASE_MUST int pagesi_get_block(struct pages_connection *db, uint32_t block,
+                               struct pagesi_entry **out, struct base_err *err);
 
 /* References that keep prefetched objects in a cache of any size. `count` starts at 0. There is
- * room for one call of each of the next two functions, and dbi_unpin() must follow in any case. */
-struct dbi_pins {
+ * room for one call of each of the next two functions, and pagesi_unpin() must follow in any
+ * case. */
+struct pagesi_pins {
     size_t count;
-    struct dbi_entry *entries[5 * DB_PREFETCH_MAX];
+    struct pagesi_entry *entries[5 * PAGES_PREFETCH_MAX];
 };
-/* Pins the nodes of the map above up to DB_PREFETCH_MAX blocks, with one fetch for each level. */
-BASE_MUST int dbi_pin_map(struct db_connection *db, const uint32_t *blocks, size_t count,
-                          struct dbi_pins *pins, struct base_err *err);
-/* Pins all that dbi_get_block() needs for those blocks, and ignores any beyond the snapshot. */
-BASE_MUST int dbi_pin_blocks(struct db_connection *db, const uint32_t *blocks, size_t count,
-                             struct dbi_pins *pins, struct base_err *err);
-void dbi_unpin(struct db_connection *db, struct dbi_pins *pins);
+/* Pins the nodes of the map above up to PAGES_PREFETCH_MAX blocks, with one fetch for each
+ * level. */
+BASE_MUST int pagesi_pin_map(struct pages_connection *db, const uint32_t *blocks, size_t count,
+                             struct pagesi_pins *pins, struct base_err *err);
+/* Pins all that pagesi_get_block() needs for those blocks, and ignores any beyond the snapshot. */
+BASE_MUST int pagesi_pin_blocks(struct pages_connection *db, const uint32_t *blocks, size_t count,
+                                struct pagesi_pins *pins, struct base_err *err);
+void pagesi_unpin(struct pages_connection *db, struct pagesi_pins *pins);
 
 /* Remembers the blocks that the snapshot's log has changed most, unless that log is empty. */
-void dbi_note_hot_blocks(struct db_connection *db);
-/* Spares a waiting writer the fetches during its turn. It moves the snapshot as db_begin_again()
+void pagesi_note_hot_blocks(struct pages_connection *db);
+/* Spares a waiting writer the fetches during its turn. It moves the snapshot as pages_begin_again()
  * does, and fetches the hot blocks once for each checkpoint. It may read all registers again. It
- * ignores errors, so db_begin_again() must follow before the snapshot is used. */
-void dbi_warm_up(struct db_connection *db);
+ * ignores errors, so pages_begin_again() must follow before the snapshot is used. */
+void pagesi_warm_up(struct pages_connection *db);
 
 /* turn.c */
 
 /* Returns the number of writers, and the one at a position. The head must be complete. */
-size_t dbi_count_writers(const struct dbi_head *head);
-const struct dbi_ticket *dbi_get_writer(const struct dbi_head *head, size_t position);
+size_t pagesi_count_writers(const struct pagesi_head *head);
+const struct model_db_ticket *pagesi_get_writer(const struct pagesi_head *head, size_t position);
 /* Returns the position of a ticket, which is 0 for the holder, or -1 if it is not in the queue. */
-int dbi_find_ticket(const struct dbi_head *head, struct dbi_ticket ticket);
+int pagesi_find_ticket(const struct pagesi_head *head, struct model_db_ticket ticket);
 /* Sets *next to the head's state with all arrivals admitted, and without the tickets that the
  * connection of `ticket` had before it. */
-void dbi_draft_state(const struct dbi_head *head, struct dbi_ticket ticket, struct dbi_state *next);
+void pagesi_draft_state(const struct pagesi_head *head, struct model_db_ticket ticket,
+                        struct model_db_state *next);
 
-/* Wakes DB_TASK_KEEP_TURN, which sleeps during DBI_WAITING. Only the first call can fail. */
-int dbi_schedule_turn_task(struct db_connection *db, struct base_err *err);
-/* Enters DBI_WAITING, with the kept ticket or a new one. */
-BASE_MUST int dbi_take_ticket(struct db_connection *db, struct base_err *err);
-/* Enters DBI_HOLDING or DBI_IDLE, with a deadline in `ns`. */
-void dbi_enter_phase(struct db_connection *db, enum dbi_phase phase, uint64_t ns);
-/* Enters DBI_NO_TICKET. The task withdraws the ticket unless it has left the queue already. */
-void dbi_abandon_ticket(struct db_connection *db, bool has_left);
-/* Performs one step of DB_TASK_KEEP_TURN. Returns 0 if it has lost a race. Without `may_wait`, it
- * withdraws abandoned tickets at once, wherever they are in the queue. */
-uint64_t dbi_keep_turn(struct dbi_turn *turn, struct dbi_head *head, bool may_wait);
+/* Wakes PAGES_TASK_KEEP_TURN, which sleeps during PAGESI_WAITING. Only the first call can fail. */
+int pagesi_schedule_turn_task(struct pages_connection *db, struct base_err *err);
+/* Enters PAGESI_WAITING, with the kept ticket or a new one. */
+BASE_MUST int pagesi_take_ticket(struct pages_connection *db, struct base_err *err);
+/* Enters PAGESI_HOLDING or PAGESI_IDLE, with a deadline in `ns`. */
+void pagesi_enter_phase(struct pages_connection *db, enum pagesi_phase phase, uint64_t ns);
+/* Enters PAGESI_NO_TICKET. The task withdraws the ticket unless it has left the queue already. */
+void pagesi_abandon_ticket(struct pages_connection *db, bool has_left);
+/* Performs one step of PAGES_TASK_KEEP_TURN. Returns 0 if it has lost a race. Without `may_wait`,
+ * it withdraws abandoned tickets at once, wherever they are in the queue. */
+uint64_t pagesi_keep_turn(struct pagesi_turn *turn, struct pagesi_head *head, bool may_wait);
 
 /* A change of the state by the holder of the turn. */
-struct dbi_change {
-    uint64_t chunk_count;      /* to reserve */
-    const struct dbi_tip *tip; /* a new commit, or NULL */
-    struct base_slice commit;  /* its row in the log, unless it is a checkpoint */
+struct pagesi_change {
+    uint64_t chunk_count;           /* to reserve */
+    const struct model_db_tip *tip; /* a new commit, or NULL */
+    struct base_slice commit;       /* its row in the log, unless it is a checkpoint */
     bool ends_turn;
     bool may_have_applied; /* is set if an attempt had an unknown outcome */
 };
 /* Returns CONFLICT if the head shows another holder, or a commit after the snapshot. */
-BASE_MUST int dbi_check_turn(const struct db_connection *db, struct base_err *err);
-/* Repeats the swap until it succeeds or dbi_check_turn() fails. No attempt can take effect after
+BASE_MUST int pagesi_check_turn(const struct pages_connection *db, struct base_err *err);
+/* Repeats the swap until it succeeds or pagesi_check_turn() fails. No attempt can take effect after
  * either. */
-BASE_MUST int dbi_change_state(struct db_connection *db, struct dbi_change *change,
-                               struct base_err *err);
+BASE_MUST int pagesi_change_state(struct pages_connection *db, struct pagesi_change *change,
+                                  struct base_err *err);
 /* Unlocks the connection after an attempt to end its turn. */
-void dbi_finish_turn(struct db_connection *db, bool has_succeeded);
+void pagesi_finish_turn(struct pages_connection *db, bool has_succeeded);
 
 /* wait.c and poll.c. These need db->turn.waiter. */
 
 /* Updates the waiter's position from the head, and measures for how long the holder has shown no
  * sign of life. */
-void dbi_watch_holder(struct db_connection *db);
+void pagesi_watch_holder(struct pages_connection *db);
 /* Returns for how long the holder must be silent before this waiter evicts it. */
-uint64_t dbi_get_patience_ns(const struct db_connection *db);
+uint64_t pagesi_get_patience_ns(const struct pages_connection *db);
 /* Returns true, and sets *next, if the waiter must remove its own abandoned ticket from the front
  * of the queue. With `may_evict` it also does so to create the state or to evict a dead holder. */
-bool dbi_draft_unblocking(const struct db_connection *db, bool may_evict, struct dbi_state *next);
+bool pagesi_draft_unblocking(const struct pages_connection *db, bool may_evict,
+                             struct model_db_state *next);
 
-BASE_MUST int dbi_begin_polling(struct db_connection *db, bool needs_read, struct base_err *err);
+BASE_MUST int pagesi_begin_polling(struct pages_connection *db, bool needs_read,
+                                   struct base_err *err);
 /* Makes the next request that brings the turn closer, or sleeps until `deadline_ns`. */
-BASE_MUST int dbi_poll_for_turn(struct db_connection *db, uint64_t deadline_ns,
-                                struct base_err *err);
+BASE_MUST int pagesi_poll_for_turn(struct pages_connection *db, uint64_t deadline_ns,
+                                   struct base_err *err);
 /* Returns true if that request would be the waiter's arrival. */
-bool dbi_can_arrive(const struct db_connection *db);
+bool pagesi_can_arrive(const struct pages_connection *db);
 
 /* checkpoint.c */
 
 /* Uploads the transaction as a checkpoint, without committing it. Sets *record to a reference, and
  * *garbage_parts to the length of its list of garbage. */
-BASE_MUST int dbi_upload_checkpoint(struct db_connection *db, struct dbi_link *link,
-                                    struct dbi_entry **record, size_t *garbage_parts,
-                                    struct base_err *err);
+BASE_MUST int pagesi_upload_checkpoint(struct pages_connection *db, struct model_db_link *link,
+                                       struct pagesi_entry **record, size_t *garbage_parts,
+                                       struct base_err *err);
 
 /* lost.c */
 
 /* Deletes what the map at `root`, which is the horizon's, lacks in some chunks just before *end.
  * Lowers *end to the first of them, or to 0 if none precedes that. Returns CORRUPT if a node of the
  * map is lost. */
-BASE_MUST int dbi_delete_unlisted(struct dbi_head *head, struct db_ref root, uint64_t *end);
+BASE_MUST int pagesi_delete_unlisted(struct pagesi_head *head, struct model_db_ref root,
+                                     uint64_t *end);
 
 /* history.c */
 
-/* Performs one step of garbage collection. Returns the delay until the next, or DB_NEVER. */
-uint64_t dbi_collect(struct dbi_head *head);
+/* Performs one step of garbage collection. Returns the delay until the next, or PAGES_NEVER. */
+uint64_t pagesi_collect(struct pagesi_head *head);
 /* Performs up to `step_count` steps that are due, and schedules the task for the rest. */
-void dbi_continue_collection(struct db_connection *db, size_t step_count);
+void pagesi_continue_collection(struct pages_connection *db, size_t step_count);
 /* Deletes the history before the snapshot's checkpoint. */
-BASE_MUST int dbi_delete_history(struct db_connection *db, struct base_err *err);
+BASE_MUST int pagesi_delete_history(struct pages_connection *db, struct base_err *err);
 
 #endif

@@ -4,16 +4,16 @@
 
 struct block {
     struct base_hash_entry by_number;
-    uint8_t data[DB_BLOCK_SIZE];
+    uint8_t data[PAGES_BLOCK_SIZE];
 };
 
-static struct block *find_block(const struct db_scratch *scratch, uint64_t number)
+static struct block *find_block(const struct pages_scratch *scratch, uint64_t number)
 {
     return base_hash_get_item(base_hash_find(&scratch->in_memory, number),
                               offsetof(struct block, by_number));
 }
 
-void db_scratch_clear(struct db_scratch *scratch)
+void pages_scratch_clear(struct pages_scratch *scratch)
 {
     BASE_HASH_FOREACH (struct block, block, &scratch->in_memory, by_number)
         free(block);
@@ -26,28 +26,28 @@ void db_scratch_clear(struct db_scratch *scratch)
     }
 }
 
-bool db_scratch_has(const struct db_scratch *scratch, uint32_t block)
+bool pages_scratch_has(const struct pages_scratch *scratch, uint32_t block)
 {
     return find_block(scratch, block) ||
-           (block / 8 < scratch->spilled.len && dbi_test_bit(scratch->spilled.data, block));
+           (block / 8 < scratch->spilled.len && pagesi_test_bit(scratch->spilled.data, block));
 }
 
-void db_scratch_list_in_memory(const struct db_scratch *scratch, uint32_t *out)
+void pages_scratch_list_in_memory(const struct pages_scratch *scratch, uint32_t *out)
 {
     BASE_HASH_FOREACH (struct block, block, &scratch->in_memory, by_number)
         *out++ = (uint32_t)block->by_number.hash;
 }
 
-int db_scratch_read(const struct db_scratch *scratch, uint64_t offset, void *out, size_t len,
-                    struct base_err *err)
+int pages_scratch_read(const struct pages_scratch *scratch, uint64_t offset, void *out, size_t len,
+                       struct base_err *err)
 {
     for (uint8_t *to = out; len > 0;) {
-        const struct block *block = find_block(scratch, offset / DB_BLOCK_SIZE);
-        const size_t part = dbi_clip_to_block(offset, len);
+        const struct block *block = find_block(scratch, offset / PAGES_BLOCK_SIZE);
+        const size_t part = pagesi_clip_to_block(offset, len);
         size_t got = block ? part : 0;
 
         if (block)
-            memcpy(to, block->data + offset % DB_BLOCK_SIZE, part);
+            memcpy(to, block->data + offset % PAGES_BLOCK_SIZE, part);
         else if (scratch->file)
             BASE_TRY(scratch->file->ops->read(scratch->file, offset, to, part, &got, err));
         memset(to + got, 0, part - got);
@@ -60,10 +60,10 @@ int db_scratch_read(const struct db_scratch *scratch, uint64_t offset, void *out
 }
 
 /* Writes a part of one block to the temporary file. */
-static int spill(struct db_scratch *scratch, uint64_t offset, const void *data, size_t len,
+static int spill(struct pages_scratch *scratch, uint64_t offset, const void *data, size_t len,
                  struct base_err *err)
 {
-    const uint32_t number = (uint32_t)(offset / DB_BLOCK_SIZE);
+    const uint32_t number = (uint32_t)(offset / PAGES_BLOCK_SIZE);
     if (!scratch->file) {
         base_buf_init(&scratch->spilled, UINT32_MAX / 8);
         BASE_TRY(scratch->host->ops->open_temporary(scratch->host, &scratch->file, err));
@@ -74,24 +74,24 @@ static int spill(struct db_scratch *scratch, uint64_t offset, const void *data, 
             return base_err_no_memory(err, NULL);
 
     BASE_TRY(scratch->file->ops->write(scratch->file, offset, data, len, err));
-    dbi_set_bit(scratch->spilled.data, number);
+    pagesi_set_bit(scratch->spilled.data, number);
     return BASE_OK;
 }
 
-int db_scratch_write(struct db_scratch *scratch, uint64_t offset, const void *data, size_t len,
-                     struct base_err *err)
+int pages_scratch_write(struct pages_scratch *scratch, uint64_t offset, const void *data,
+                        size_t len, struct base_err *err)
 {
     for (const uint8_t *from = data; len > 0;) {
-        struct block *block = find_block(scratch, offset / DB_BLOCK_SIZE);
-        const size_t part = dbi_clip_to_block(offset, len);
+        struct block *block = find_block(scratch, offset / PAGES_BLOCK_SIZE);
+        const size_t part = pagesi_clip_to_block(offset, len);
         if (!block && scratch->in_memory.count < scratch->memory_blocks) {
             if (!(block = calloc(1, sizeof *block)))
                 return base_err_no_memory(err, NULL);
-            base_hash_insert(&scratch->in_memory, &block->by_number, offset / DB_BLOCK_SIZE);
+            base_hash_insert(&scratch->in_memory, &block->by_number, offset / PAGES_BLOCK_SIZE);
         }
 
         if (block)
-            memcpy(block->data + offset % DB_BLOCK_SIZE, from, part);
+            memcpy(block->data + offset % PAGES_BLOCK_SIZE, from, part);
         else
             BASE_TRY(spill(scratch, offset, from, part, err));
 

@@ -7,8 +7,8 @@
 #include "features/pages/protocol/protocol.h"
 
 /* Set the first two members, and zero the others. */
-struct db_scratch {
-    struct db_host *host;
+struct pages_scratch {
+    struct pages_host *host;
     unsigned memory_blocks;
 
     struct base_hash_table in_memory;
@@ -17,31 +17,31 @@ struct db_scratch {
 };
 
 /* Empties the file and frees all its resources. */
-void db_scratch_clear(struct db_scratch *scratch);
+void pages_scratch_clear(struct pages_scratch *scratch);
 /* Returns true if any byte of the block has been written. */
-bool db_scratch_has(const struct db_scratch *scratch, uint32_t block);
+bool pages_scratch_has(const struct pages_scratch *scratch, uint32_t block);
 /* Writes the numbers of the in_memory.count blocks that are in memory to `out`, in any order. */
-void db_scratch_list_in_memory(const struct db_scratch *scratch, uint32_t *out);
+void pages_scratch_list_in_memory(const struct pages_scratch *scratch, uint32_t *out);
 
 /* Bytes that have not been written read as zeros. These return NOMEM or an error of the file. */
-BASE_MUST int db_scratch_read(const struct db_scratch *scratch, uint64_t offset, void *out,
-                              size_t len, struct base_err *err);
-BASE_MUST int db_scratch_write(struct db_scratch *scratch, uint64_t offset, const void *data,
-                               size_t len, struct base_err *err);
+BASE_MUST int pages_scratch_read(const struct pages_scratch *scratch, uint64_t offset, void *out,
+                                 size_t len, struct base_err *err);
+BASE_MUST int pages_scratch_write(struct pages_scratch *scratch, uint64_t offset, const void *data,
+                                  size_t len, struct base_err *err);
 
 /* Returns how many of the `len` bytes at `offset` lie in the first block. */
-static inline size_t dbi_clip_to_block(uint64_t offset, uint64_t len)
+static inline size_t pagesi_clip_to_block(uint64_t offset, uint64_t len)
 {
-    const size_t rest = DB_BLOCK_SIZE - offset % DB_BLOCK_SIZE;
+    const size_t rest = PAGES_BLOCK_SIZE - offset % PAGES_BLOCK_SIZE;
     return len < rest ? (size_t)len : rest;
 }
 
-static inline bool dbi_test_bit(const uint8_t *bitmap, uint32_t n)
+static inline bool pagesi_test_bit(const uint8_t *bitmap, uint32_t n)
 {
     return bitmap[n / 8] >> n % 8 & 1;
 }
 
-static inline void dbi_set_bit(uint8_t *bitmap, uint32_t n)
+static inline void pagesi_set_bit(uint8_t *bitmap, uint32_t n)
 {
     bitmap[n / 8] |= (uint8_t)(1u << n % 8);
 }

@@ -12,8 +12,8 @@
 #include "base/container/arena_array.h"
 #include "model/schema/constraint.h"
 #include "model/sql/column.h"
-#include "model/sql/time.h"
 #include "model/sql/text/parser.h"
+#include "model/sql/time.h"
 
 #define DEPTH_MAX 32
 

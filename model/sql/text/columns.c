@@ -5,8 +5,8 @@
  * that follow it. */
 #include "base/container/arena_array.h"
 #include "model/schema/index_options.h"
-#include "model/type/key.h"
 #include "model/sql/text/parser.h"
+#include "model/type/key.h"
 
 /* The constraints that cannot be enforced. `phrase` starts a column constraint, and `table_phrase`
  * a table constraint. */

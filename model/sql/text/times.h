@@ -3,8 +3,8 @@
 #ifndef MODEL_SQL_TEXT_TIMES_H
 #define MODEL_SQL_TEXT_TIMES_H
 
-#include "model/sql/time.h"
 #include "model/sql/text/definition.h"
+#include "model/sql/time.h"
 
 /* Returns true if the table, or the base table of a view, is *strict*: SQL refuses the values that
  * SQLite could compare wrongly (docs/decisions/0126). */

@@ -10,9 +10,9 @@
  * Their values have the format that hosts expect of these names (enum sql_format). */
 #include "model/schema/index_options.h"
 #include "model/schema/schema.h"
-#include "model/sql/time.h"
 #include "model/sql/text/parser.h"
 #include "model/sql/text/times.h"
+#include "model/sql/time.h"
 
 #include <ctype.h>
 #include <float.h>

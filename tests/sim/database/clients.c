@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-enum { ID_SIZE = 8, READ_MAX = 3 * DB_BLOCK_SIZE, FINAL_ATTEMPTS_MAX = 5 };
+enum { ID_SIZE = 8, READ_MAX = 3 * PAGES_BLOCK_SIZE, FINAL_ATTEMPTS_MAX = 5 };
 #define DEAD_WRITER_DELAY_MAX_NS (3 * CLUSTER_S)
 
 static const struct {
@@ -61,7 +61,7 @@ static bool has_cause(const struct dbs_client *c, int rc)
     const unsigned allowed = c->all->options.allowed_errors;
     if (rc == BASE_E_BUSY)
         return get_now_ns(c) >= c->busy_until_ns && (allowed || was_another_writer_at_work(c));
-    if (rc == BASE_E_STALE && has_expired(c, db_get_sequence(c->connection->db)))
+    if (rc == BASE_E_STALE && has_expired(c, pages_get_sequence(c->connection->db)))
         return true;
     return allowed & (1u << rc);
 }
@@ -103,7 +103,7 @@ static void check_turn(const struct dbs_client *c)
     if (all->options.faults[DBS_KILL])
         return;
     for (struct dbs_client *o = all->clients; o < all->clients + DBS_CLIENTS_MAX; o++) {
-        if (!o->is_waiting || o->busy_until_ns != DB_NEVER ||
+        if (!o->is_waiting || o->busy_until_ns != PAGES_NEVER ||
             o->connection->arrival_start_ns < o->start_ns)
             continue;
         if (o->connection->arrival_end_ns < c->connection->arrival_start_ns ||
@@ -117,16 +117,16 @@ static void check_turn(const struct dbs_client *c)
 /* Identifies the connection's new snapshot, and checks its place in the history. */
 static bool identify_snapshot(struct dbs_client *c)
 {
-    struct db_connection *db = c->connection->db;
+    struct pages_connection *db = c->connection->db;
     uint8_t id[ID_SIZE] = {0};
-    if (db_get_size(db) >= ID_SIZE &&
-        !check_result(c, "db_read", db_read(db, 0, id, ID_SIZE, &c->err)))
+    if (pages_get_size(db) >= ID_SIZE &&
+        !check_result(c, "pages_read", pages_read(db, 0, id, ID_SIZE, &c->err)))
         return false;
 
     struct dbs_version *found = dbs_history_observe(&c->all->history, &c->start, base_get_le64(id));
-    if (found->sequence != db_get_sequence(db))
+    if (found->sequence != pages_get_sequence(db))
         cluster_fail(c->all->w, "%s: snapshot %" PRIu64 " has the wrong bytes of commit %" PRIu64,
-                     c->name, db_get_sequence(db), found->sequence);
+                     c->name, pages_get_sequence(db), found->sequence);
     if (c->snapshot && !dbs_version_includes(found, c->snapshot))
         cluster_fail(c->all->w, "%s has moved from version %" PRIu64 " to the unrelated %" PRIu64,
                      c->name, c->snapshot->id, found->id);
@@ -146,11 +146,11 @@ static bool begin(struct dbs_client *c)
     const struct dbs_counts before = c->connection->port.counts,
                             *after = &c->connection->port.counts;
     note_start(c);
-    if (!check_result(c, "db_begin", db_begin(c->connection->db, &c->err)))
+    if (!check_result(c, "pages_begin", pages_begin(c->connection->db, &c->err)))
         return false;
 
     c->all->cluster->leased_reads +=
-        after->head_reads == before.head_reads && after->keeper_calls == before.keeper_calls;
+        after->head_reads == before.head_reads && after->leader_calls == before.leader_calls;
     return identify_snapshot(c);
 }
 
@@ -158,16 +158,16 @@ static bool begin(struct dbs_client *c)
 static bool compare(struct dbs_client *c, const struct dbs_image *image, uint64_t offset,
                     uint64_t len)
 {
-    struct db_connection *db = c->connection->db;
-    if (db_get_size(db) != image->size)
+    struct pages_connection *db = c->connection->db;
+    if (pages_get_size(db) != image->size)
         cluster_fail(c->all->w, "%s: the size is %" PRIu64 " instead of %" PRIu64, c->name,
-                     db_get_size(db), image->size);
+                     pages_get_size(db), image->size);
 
     const uint64_t end = offset + len < image->size ? offset + len : image->size;
     for (; offset < end; offset += READ_MAX) {
         uint8_t actual[READ_MAX], expected[READ_MAX];
         const size_t span = end - offset < READ_MAX ? end - offset : READ_MAX;
-        if (!check_result(c, "db_read", db_read(db, offset, actual, span, &c->err)))
+        if (!check_result(c, "pages_read", pages_read(db, offset, actual, span, &c->err)))
             return false;
 
         dbs_image_read(image, offset, expected, span);
@@ -184,17 +184,17 @@ static bool read_randomly(struct dbs_client *c, const struct dbs_image *image)
     struct rng *rng = get_rng(c);
     const uint64_t offset = rng_below(rng, image->size + 1);
     if (rng_one_in(rng, 4)) {
-        uint32_t blocks[DB_PREFETCH_MAX] = {(uint32_t)(offset / DB_BLOCK_SIZE)};
-        const size_t count = draw_magnitude(rng, DB_PREFETCH_MAX);
+        uint32_t blocks[PAGES_PREFETCH_MAX] = {(uint32_t)(offset / PAGES_BLOCK_SIZE)};
+        const size_t count = draw_magnitude(rng, PAGES_PREFETCH_MAX);
         for (size_t i = 1; i < count; i++)
-            blocks[i] = (uint32_t)rng_below(rng, image->size / DB_BLOCK_SIZE + 3);
-        db_announce_reads(c->connection->db, blocks, count);
+            blocks[i] = (uint32_t)rng_below(rng, image->size / PAGES_BLOCK_SIZE + 3);
+        pages_announce_reads(c->connection->db, blocks, count);
     }
 
     if (rng_one_in(rng, 4))
-        return compare(c, image, 0, 4 * DB_BLOCK_SIZE);
-    const uint64_t len_max = rng_one_in(rng, 10) ? image->size : 16 * DB_BLOCK_SIZE;
-    return compare(c, image, offset, DB_BLOCK_SIZE + draw_magnitude(rng, len_max));
+        return compare(c, image, 0, 4 * PAGES_BLOCK_SIZE);
+    const uint64_t len_max = rng_one_in(rng, 10) ? image->size : 16 * PAGES_BLOCK_SIZE;
+    return compare(c, image, offset, PAGES_BLOCK_SIZE + draw_magnitude(rng, len_max));
 }
 
 static void sometimes_linger(struct dbs_client *c)
@@ -227,14 +227,15 @@ static void run_burst(struct dbs_client *c)
 static bool check_past_result(struct dbs_client *c, uint64_t sequence, int rc)
 {
     if (rc != BASE_E_STALE || c->process->is_dead || c->all->history.restores)
-        return check_result(c, "db_begin_at", rc);
+        return check_result(c, "pages_begin_at", rc);
     if (!has_expired(c, sequence))
-        cluster_fail(c->all->w, "%s: db_begin_at fails without a cause: %s", c->name, c->err.text);
+        cluster_fail(c->all->w, "%s: pages_begin_at fails without a cause: %s", c->name,
+                     c->err.text);
     return false;
 }
 
 static void check_stamp(const struct dbs_client *c, const struct dbs_version *version,
-                        const struct db_commit_info *info)
+                        const struct pages_commit_info *info)
 {
     /* After a fault that delays a reading of the clock, a stamp can be early. */
     const uint64_t error_us = 300000, origin_us = DBS_TIME_ORIGIN_MS * 1000;
@@ -253,7 +254,7 @@ static void check_stamp(const struct dbs_client *c, const struct dbs_version *ve
  * child. */
 static void run_past_reader(struct dbs_client *c)
 {
-    struct db_connection *db = c->connection->db;
+    struct pages_connection *db = c->connection->db;
     struct rng *rng = get_rng(c);
     const uint64_t purged = c->all->purge_finished;
     if (!begin(c) || c->snapshot->sequence == 0)
@@ -263,27 +264,27 @@ static void run_past_reader(struct dbs_client *c)
     for (uint64_t n = draw_magnitude(rng, version->sequence - 1); n > 0; n--)
         version = version->parent;
 
-    struct db_commit_info info;
+    struct pages_commit_info info;
     if (!check_past_result(c, version->sequence,
-                           db_describe_commit(db, version->sequence, &info, &c->err)))
+                           pages_describe_commit(db, version->sequence, &info, &c->err)))
         return;
     check_stamp(c, version, &info);
 
-    struct db_point point = {.sequence = version->sequence};
+    struct pages_point point = {.sequence = version->sequence};
     if (rng_one_in(rng, 2) &&
         info.stamp.time_us / 1000 < DBS_TIME_ORIGIN_MS + get_now_ns(c) / CLUSTER_MS) {
-        point = (struct db_point){.time_us = info.stamp.time_us};
+        point = (struct pages_point){.time_us = info.stamp.time_us};
         if (version->sequence > 1 && rng_one_in(rng, 2)) {
             point.time_us--;
             version = version->parent;
         }
     }
-    if (!check_past_result(c, version->sequence, db_begin_at(db, point, &c->err)))
+    if (!check_past_result(c, version->sequence, pages_begin_at(db, point, &c->err)))
         return;
 
-    if (db_get_sequence(db) != version->sequence)
+    if (pages_get_sequence(db) != version->sequence)
         cluster_fail(c->all->w, "%s has opened commit %" PRIu64 " instead of %" PRIu64, c->name,
-                     db_get_sequence(db), version->sequence);
+                     pages_get_sequence(db), version->sequence);
     if (version->sequence < purged && !c->all->history.restores)
         cluster_fail(c->all->w, "%s has opened a purged commit", c->name);
     if (compare(c, &version->image, 0, ID_SIZE))
@@ -294,10 +295,11 @@ static void run_past_reader(struct dbs_client *c)
  * end of the call, may commit afterwards. */
 static void run_operator(struct dbs_client *c)
 {
-    struct db_connection *db = c->connection->db;
+    struct pages_connection *db = c->connection->db;
     const struct dbs_start start = dbs_history_start(&c->all->history);
-    if (!check_result(c, "db_get_retention", db_get_retention(db, &(uint32_t){0}, &c->err)) ||
-        !db_get_holder_name(db) || !check_result(c, "db_end_turn", db_end_turn(db, &c->err)))
+    if (!check_result(c, "pages_get_retention", pages_get_retention(db, &(uint32_t){0}, &c->err)) ||
+        !pages_get_holder_name(db) ||
+        !check_result(c, "pages_end_turn", pages_end_turn(db, &c->err)))
         return;
 
     for (struct dbs_version *v = c->all->history.newest; v; v = v->older)
@@ -316,39 +318,39 @@ static bool on_busy(void *ctx)
     if (rng_one_in(get_rng(c), 10))
         dbs_process_sleep(c->process, pause_ns);
     else
-        db_wait(c->connection->db, pause_ns);
+        pages_wait(c->connection->db, pause_ns);
     return true;
 }
 
 static bool begin_in_turn(struct dbs_client *c)
 {
     note_start(c);
-    return check_result(c, "db_begin_in_turn",
-                        db_begin_in_turn(c->connection->db, on_busy, c, &c->err)) &&
+    return check_result(c, "pages_begin_in_turn",
+                        pages_begin_in_turn(c->connection->db, on_busy, c, &c->err)) &&
            identify_snapshot(c);
 }
 
 /* Waits for the turn as SQLite would. Returns the new version, or NULL. */
 static struct dbs_version *lock(struct dbs_client *c, uint64_t busy_until_ns)
 {
-    struct db_connection *db = c->connection->db;
+    struct pages_connection *db = c->connection->db;
     c->busy_until_ns = busy_until_ns;
     c->overtaken = 0;
     for (;;) {
         c->is_waiting = true;
-        const int rc = db_lock(db, busy_until_ns ? on_busy : NULL, c, &c->err);
+        const int rc = pages_lock(db, busy_until_ns ? on_busy : NULL, c, &c->err);
         c->is_waiting = false;
         if (rc != BASE_E_CONFLICT) {
-            if (!check_result(c, "db_lock", rc))
+            if (!check_result(c, "pages_lock", rc))
                 return NULL;
             check_turn(c);
             return dbs_history_add_turn(&c->all->history, &c->start, c->snapshot);
         }
 
         if (!c->snapshot->replaced_ns && !c->process->is_dead && !c->all->history.restores)
-            cluster_fail(c->all->w, "%s: db_lock reports a commit, but there was none", c->name);
+            cluster_fail(c->all->w, "%s: pages_lock reports a commit, but there was none", c->name);
         if (get_now_ns(c) >= busy_until_ns ||
-            !check_result(c, "db_begin_again", db_begin_again(db, &c->err)) ||
+            !check_result(c, "pages_begin_again", pages_begin_again(db, &c->err)) ||
             !identify_snapshot(c))
             return NULL;
     }
@@ -360,7 +362,8 @@ static bool write_bytes(struct dbs_client *c, struct dbs_image *image, uint64_t 
 {
     dbs_image_write(image, offset, data, len);
     for (int attempt = 0; attempt < 2; attempt++) {
-        if (check_result(c, "db_write", db_write(c->connection->db, offset, data, len, &c->err)))
+        if (check_result(c, "pages_write",
+                         pages_write(c->connection->db, offset, data, len, &c->err)))
             return true;
         dbs_process_sleep(c->process, cluster_draw_ns(c->all->w, CLUSTER_S));
     }
@@ -370,7 +373,8 @@ static bool write_bytes(struct dbs_client *c, struct dbs_image *image, uint64_t 
 /* Returns a position up to `max`, often at the boundary of a block or of a node of the map. */
 static uint64_t draw_position(struct rng *rng, uint64_t max)
 {
-    static const uint64_t units[] = {1, 1, 1, DB_BLOCK_SIZE, DB_BLOCK_SIZE, 256 * DB_BLOCK_SIZE};
+    static const uint64_t units[] = {
+        1, 1, 1, PAGES_BLOCK_SIZE, PAGES_BLOCK_SIZE, 256 * PAGES_BLOCK_SIZE};
     const uint64_t position = rng_below(rng, max + 1);
     const uint64_t unit = units[rng_below(rng, BASE_COUNT(units))];
     return position < unit && !rng_one_in(rng, 8) ? position : position / unit * unit;
@@ -381,10 +385,10 @@ static bool write_randomly(struct dbs_client *c, struct dbs_image *image)
 {
     const struct dbs_options *o = &c->all->options;
     struct rng *rng = get_rng(c);
-    const uint64_t limits[] = {o->size_max, image->size, image->size, 4 * DB_BLOCK_SIZE};
+    const uint64_t limits[] = {o->size_max, image->size, image->size, 4 * PAGES_BLOCK_SIZE};
     const uint64_t offset =
         draw_position(rng, limits[rng_below(rng, BASE_COUNT(limits))]) % o->size_max;
-    size_t len = rng_one_in(rng, 5) ? DB_BLOCK_SIZE : 1 + draw_magnitude(rng, o->write_max);
+    size_t len = rng_one_in(rng, 5) ? PAGES_BLOCK_SIZE : 1 + draw_magnitude(rng, o->write_max);
     if (len > o->size_max - offset)
         len = o->size_max - offset;
 
@@ -416,13 +420,14 @@ static bool change_randomly(struct dbs_client *c, struct dbs_image *image)
         dbs_image_resize(image, image->size - draw_magnitude(rng, image->size));
     else
         dbs_image_resize(image, draw_position(rng, c->all->options.size_max));
-    return check_result(c, "db_truncate", db_truncate(c->connection->db, image->size, &c->err));
+    return check_result(c, "pages_truncate",
+                        pages_truncate(c->connection->db, image->size, &c->err));
 }
 
 static void roll_back(struct dbs_client *c, struct dbs_version *version)
 {
     dbs_history_abort(&c->all->history, &c->start, version);
-    db_unlock(c->connection->db);
+    pages_unlock(c->connection->db);
 }
 
 static bool commit(struct dbs_client *c, struct dbs_version *version)
@@ -442,12 +447,12 @@ static bool commit(struct dbs_client *c, struct dbs_version *version)
 
     version->client = c->name;
     dbs_history_start_commit(history, version);
-    const int rc = (purges ? db_purge : db_commit)(c->connection->db, &c->err);
+    const int rc = (purges ? pages_purge : pages_commit)(c->connection->db, &c->err);
     if (purges && rc == BASE_OK && version->sequence > c->all->purge_finished)
         c->all->purge_finished = version->sequence;
 
-    BASE_ASSERT(!db_is_locked(c->connection->db));
-    if (check_result(c, "db_commit", rc)) {
+    BASE_ASSERT(!pages_is_locked(c->connection->db));
+    if (check_result(c, "pages_commit", rc)) {
         c->all->commits++;
         c->snapshot = dbs_history_observe(history, &c->start, version->id);
     } else if (purges) {
@@ -463,7 +468,7 @@ static void use_turn(struct dbs_client *c, struct dbs_version *version)
     struct rng *rng = get_rng(c);
     if (rng_one_in(rng, 30)) {
         dbs_history_abort(&c->all->history, &c->start, version);
-        check_result(c, "an empty db_commit", db_commit(c->connection->db, &c->err));
+        check_result(c, "an empty pages_commit", pages_commit(c->connection->db, &c->err));
         return;
     }
 
@@ -494,7 +499,7 @@ static void run_writer(struct dbs_client *c)
     struct rng *rng = get_rng(c);
 
     /* A writer has no busy handler, a short timeout, or none. */
-    uint64_t busy_until_ns = DB_NEVER;
+    uint64_t busy_until_ns = PAGES_NEVER;
     if (rng_one_in(rng, 8))
         busy_until_ns = 0;
     else if (rng_one_in(rng, 8))
@@ -504,7 +509,7 @@ static void run_writer(struct dbs_client *c)
     if (!(rng_one_in(rng, 3) ? begin_in_turn(c) : begin(c)))
         return;
 
-    c->work_end_ns = DB_NEVER;
+    c->work_end_ns = PAGES_NEVER;
     struct dbs_version *version = lock(c, busy_until_ns);
     if (version) {
         c->all->holders++;
@@ -527,9 +532,9 @@ static size_t draw_cache_bytes(struct rng *rng)
     return rng_one_in(rng, 2) ? 64 << 20 : draw_magnitude(rng, 1 << 20);
 }
 
-static struct db_limits draw_limits(struct rng *rng)
+static struct pages_limits draw_limits(struct rng *rng)
 {
-    struct db_limits limits = db_default_limits;
+    struct pages_limits limits = pages_default_limits;
     if (!rng_one_in(rng, 4))
         limits.log_commits = 1 + (unsigned)draw_magnitude(rng, 60);
     if (rng_one_in(rng, 2))
@@ -544,14 +549,14 @@ static struct db_limits draw_limits(struct rng *rng)
 static bool set_retention(struct dbs_client *c)
 {
     const uint32_t seconds = c->all->options.retention_s + rng_one_in(get_rng(c), 4);
-    return check_result(c, "db_set_retention",
-                        db_set_retention(c->connection->db, seconds, &c->err));
+    return check_result(c, "pages_set_retention",
+                        pages_set_retention(c->connection->db, seconds, &c->err));
 }
 
 static void run_connection(struct dbs_client *c)
 {
     struct rng *rng = get_rng(c);
-    const struct db_limits limits = draw_limits(rng);
+    const struct pages_limits limits = draw_limits(rng);
     c->connection = dbs_connect(c->process, c->name, &limits);
     c->snapshot = NULL;
     c->must_reconnect = false;
@@ -602,7 +607,7 @@ static void kill_process(struct dbs_clients *all, struct dbs_process *process)
     process->is_dead = true;
     all->progress_ns = all->w->now_ns;
     for (struct dbs_client *c = all->clients; c < all->clients + DBS_CLIENTS_MAX; c++) {
-        if (c->process == process && c->work_end_ns == DB_NEVER) {
+        if (c->process == process && c->work_end_ns == PAGES_NEVER) {
             all->dead_writer_until_ns = all->w->now_ns + DEAD_WRITER_DELAY_MAX_NS;
             end_work(c);
         }
@@ -667,7 +672,7 @@ static void draw_fault(struct cluster_world *w, struct cluster_event *event)
 struct dbs_options dbs_draw_options(struct rng *rng, unsigned fault_percent)
 {
     static const uint64_t sizes[] = {100, 10000, 100000, 400000, 1200000, 3300000};
-    static const uint32_t retentions_s[] = {0, 1, 1, 3, 10, DB_RETENTION_DEFAULT_S};
+    static const uint32_t retentions_s[] = {0, 1, 1, 3, 10, PAGES_RETENTION_DEFAULT_S};
     struct dbs_options o = {0};
     o.clients = 2 + (unsigned)rng_below(rng, DBS_CLIENTS_MAX - 1);
     o.writers = 1 + (unsigned)rng_below(rng, o.clients);
@@ -754,7 +759,7 @@ void dbs_clients_free(struct dbs_clients *all)
 static void run_final_client(struct dbs_clients *all, bool (*step)(struct dbs_client *c),
                              unsigned count, uint64_t pause_ns)
 {
-    struct db_limits limits = db_default_limits;
+    struct pages_limits limits = pages_default_limits;
     limits.log_commits = 1;
     struct dbs_process process;
     dbs_process_init(&process, all->w, all->cluster, 64 << 20);
@@ -795,9 +800,9 @@ static bool commit_once(struct dbs_client *c)
 
     /* Whatever the clocks have done before, the present time selects this commit. */
     dbs_process_sleep(c->process, CLUSTER_S);
-    const struct db_point now = {.time_us = DBS_TIME_ORIGIN_MS * 1000 + get_now_ns(c) / 1000};
-    return check_result(c, "db_begin_at", db_begin_at(c->connection->db, now, &c->err)) &&
-           db_get_sequence(c->connection->db) == version->sequence;
+    const struct pages_point now = {.time_us = DBS_TIME_ORIGIN_MS * 1000 + get_now_ns(c) / 1000};
+    return check_result(c, "pages_begin_at", pages_begin_at(c->connection->db, now, &c->err)) &&
+           pages_get_sequence(c->connection->db) == version->sequence;
 }
 
 void dbs_check_commits(struct dbs_clients *all, unsigned count, uint64_t pause_ns)

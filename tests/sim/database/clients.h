@@ -60,7 +60,7 @@ struct dbs_client {
     uint64_t start_ns, busy_until_ns;
     bool is_waiting, has_turn;
     unsigned overtaken;   /* the turns of others since its arrival */
-    uint64_t work_end_ns; /* when it last stopped waiting or writing; DB_NEVER until then */
+    uint64_t work_end_ns; /* when it last stopped waiting or writing; PAGES_NEVER until then */
     struct base_err err;
 };
 

@@ -56,13 +56,13 @@ void dbs_process_init(struct dbs_process *process, struct cluster_world *w,
     else if (w->options.rate_ppm)
         process->lease_rate_ppm = (rng_one_in(&w->rng, 4) ? 1 : -1) * (int64_t)w->options.rate_ppm;
     while (!process->cache)
-        process->cache = db_cache_new(cache_bytes);
+        process->cache = pages_cache_new(cache_bytes);
 }
 
 void dbs_process_fini(struct dbs_process *process)
 {
     BASE_ASSERT(process->connection_count == 0);
-    db_cache_free(process->cache);
+    pages_cache_free(process->cache);
 }
 
 static void wait_while_paused(struct dbs_process *process)
@@ -92,18 +92,18 @@ void dbs_process_sleep(struct dbs_process *process, uint64_t ns)
 
 /* Requests. */
 
-static struct dbs_port *get_port(struct db_store *store)
+static struct dbs_port *get_port(struct pages_store *store)
 {
     return BASE_CONTAINER(store, struct dbs_port, store);
 }
 
-static struct db_store *get_target(struct db_store *store)
+static struct pages_store *get_target(struct pages_store *store)
 {
     return &get_port(store)->connection->process->cluster->store;
 }
 
 /* Fails if the process cannot send a request or receive a response. */
-static int cross_network(struct db_store *store, const char *event, uint64_t detail,
+static int cross_network(struct pages_store *store, const char *event, uint64_t detail,
                          struct base_err *err)
 {
     const struct dbs_connection *connection = get_port(store)->connection;
@@ -122,7 +122,7 @@ static int cross_network(struct db_store *store, const char *event, uint64_t det
     return BASE_OK;
 }
 
-static int send_request(struct db_store *store, const char *name, uint64_t detail,
+static int send_request(struct pages_store *store, const char *name, uint64_t detail,
                         struct base_err *err)
 {
     struct dbs_port *port = get_port(store);
@@ -136,13 +136,13 @@ static int send_request(struct db_store *store, const char *name, uint64_t detai
     return BASE_OK;
 }
 
-static int receive(struct db_store *store, int rc, struct base_err *err)
+static int receive(struct pages_store *store, int rc, struct base_err *err)
 {
     BASE_TRY(cross_network(store, "response", (uint64_t)rc, err));
     return rc;
 }
 
-static int prepare_write(struct db_store *store, struct base_err *err)
+static int prepare_write(struct pages_store *store, struct base_err *err)
 {
     (void)store;
     (void)err;
@@ -152,8 +152,8 @@ static int prepare_write(struct db_store *store, struct base_err *err)
 /* Counts the bytes of a response, and passes them to the protocol's callback. */
 struct meter {
     struct dbs_counts *counts;
-    const struct db_head_read *read;
-    const struct db_fetch *fetch;
+    const struct pages_head_read *read;
+    const struct pages_fetch *fetch;
 };
 
 static void count_row(void *ctx, unsigned slot, struct base_slice data)
@@ -163,19 +163,20 @@ static void count_row(void *ctx, unsigned slot, struct base_slice data)
     meter->read->on_row(meter->read->ctx, slot, data);
 }
 
-static void count_object(void *ctx, const struct db_object *object)
+static void count_object(void *ctx, const struct pages_object *object)
 {
     const struct meter *meter = ctx;
     meter->counts->bytes_read += object->data.len;
     meter->fetch->on_object(meter->fetch->ctx, object);
 }
 
-static int read_head(struct db_store *store, const struct db_head_read *read, struct base_err *err)
+static int read_head(struct pages_store *store, const struct pages_head_read *read,
+                     struct base_err *err)
 {
-    BASE_ASSERT(read->register_count >= 1 && read->register_count <= DB_SLOT_LOG);
-    struct db_store *target = get_target(store);
+    BASE_ASSERT(read->register_count >= 1 && read->register_count <= MODEL_DB_SLOT_LOG);
+    struct pages_store *target = get_target(store);
     struct meter meter = {&get_port(store)->counts, .read = read};
-    struct db_head_read metered = *read;
+    struct pages_head_read metered = *read;
     metered.on_row = count_row;
     metered.ctx = &meter;
 
@@ -184,12 +185,12 @@ static int read_head(struct db_store *store, const struct db_head_read *read, st
     return receive(store, target->ops->read_head(target, &metered, err), err);
 }
 
-static int swap(struct db_store *store, const struct db_swap *request, struct base_err *err)
+static int swap(struct pages_store *store, const struct pages_swap *request, struct base_err *err)
 {
-    BASE_ASSERT(request->slot < DB_SLOT_LOG && request->log_data.len <= 512 << 10);
+    BASE_ASSERT(request->slot < MODEL_DB_SLOT_LOG && request->log_data.len <= 512 << 10);
     BASE_ASSERT(!request->log_data.len || request->fills_log ||
-                request->log_slot - DB_SLOT_LOG < DB_LOG_COMMITS_MAX);
-    struct db_store *target = get_target(store);
+                request->log_slot - MODEL_DB_SLOT_LOG < MODEL_DB_LOG_COMMITS_MAX);
+    struct pages_store *target = get_target(store);
     struct dbs_connection *connection = get_port(store)->connection;
     const uint64_t start_ns = connection->process->w->now_ns;
 
@@ -198,32 +199,32 @@ static int swap(struct db_store *store, const struct db_swap *request, struct ba
     BASE_TRY(receive(store, target->ops->swap(target, request, err), err));
 
     connection->process->cluster->plain_commits += request->log_data.len > 0;
-    if (request->slot == DB_SLOT_ARRIVALS) {
+    if (request->slot == MODEL_DB_SLOT_ARRIVALS) {
         connection->arrival_start_ns = start_ns;
         connection->arrival_end_ns = connection->process->w->now_ns;
     }
     return BASE_OK;
 }
 
-static unsigned count_replicas(struct db_store *store)
+static unsigned count_replicas(struct pages_store *store)
 {
-    struct db_store *target = get_target(store);
+    struct pages_store *target = get_target(store);
     return target->ops->count_replicas(target);
 }
 
-static void check_refs(const struct db_ref *refs, size_t count)
+static void check_refs(const struct model_db_ref *refs, size_t count)
 {
-    BASE_ASSERT(count <= DB_BATCH_MAX);
+    BASE_ASSERT(count <= PAGES_BATCH_MAX);
     for (size_t i = 0; i < count; i++)
         BASE_ASSERT(refs[i].chunk >= (i ? refs[i - 1].chunk : 1));
 }
 
-static int fetch(struct db_store *store, const struct db_fetch *request, struct base_err *err)
+static int fetch(struct pages_store *store, const struct pages_fetch *request, struct base_err *err)
 {
     check_refs(request->refs, request->count);
-    struct db_store *target = get_target(store);
+    struct pages_store *target = get_target(store);
     struct meter meter = {&get_port(store)->counts, .fetch = request};
-    struct db_fetch metered = *request;
+    struct pages_fetch metered = *request;
     metered.on_object = count_object;
     metered.ctx = &meter;
 
@@ -232,60 +233,61 @@ static int fetch(struct db_store *store, const struct db_fetch *request, struct 
     return receive(store, target->ops->fetch(target, &metered, err), err);
 }
 
-static int put(struct db_store *store, const struct db_object *objects, size_t count,
+static int put(struct pages_store *store, const struct pages_object *objects, size_t count,
                struct base_err *err)
 {
-    BASE_ASSERT(count <= DB_BATCH_MAX);
+    BASE_ASSERT(count <= PAGES_BATCH_MAX);
     for (size_t i = 0; i < count; i++)
         BASE_ASSERT(objects[i].ref.chunk >= (i ? objects[i - 1].ref.chunk : 1));
-    struct db_store *target = get_target(store);
+    struct pages_store *target = get_target(store);
 
     get_port(store)->counts.puts++;
     BASE_TRY(send_request(store, "put", count ? objects[0].ref.chunk : 0, err));
     return receive(store, target->ops->put(target, objects, count, err), err);
 }
 
-static int delete_objects(struct db_store *store, const struct db_ref *refs, size_t count,
+static int delete_objects(struct pages_store *store, const struct model_db_ref *refs, size_t count,
                           struct base_err *err)
 {
     check_refs(refs, count);
-    struct db_store *target = get_target(store);
+    struct pages_store *target = get_target(store);
 
     get_port(store)->counts.deletions++;
     BASE_TRY(send_request(store, "delete_objects", count, err));
     return receive(store, target->ops->delete_objects(target, refs, count, err), err);
 }
 
-static int delete_chunks(struct db_store *store, uint64_t first, size_t count, struct base_err *err)
+static int delete_chunks(struct pages_store *store, uint64_t first, size_t count,
+                         struct base_err *err)
 {
-    BASE_ASSERT(first >= 1 && count <= DB_BATCH_MAX);
-    struct db_store *target = get_target(store);
+    BASE_ASSERT(first >= 1 && count <= PAGES_BATCH_MAX);
+    struct pages_store *target = get_target(store);
 
     get_port(store)->counts.deletions++;
     BASE_TRY(send_request(store, "delete_chunks", first, err));
     return receive(store, target->ops->delete_chunks(target, first, count, err), err);
 }
 
-static int get_time(struct db_store *store, uint64_t *now_ms, struct base_err *err)
+static int get_time(struct pages_store *store, uint64_t *now_ms, struct base_err *err)
 {
-    struct db_store *target = get_target(store);
+    struct pages_store *target = get_target(store);
     BASE_TRY(send_request(store, "get_time", 0, err));
     return receive(store, target->ops->get_time(target, now_ms, err), err);
 }
 
-static int call_keeper(struct db_store *store, const struct model_db_request *request,
+static int call_leader(struct pages_store *store, const struct model_db_request *request,
                        struct base_buf *reply, struct base_err *err)
 {
-    struct db_store *target = get_target(store);
-    get_port(store)->counts.keeper_calls++;
-    BASE_TRY(send_request(store, "call_keeper", request->kind, err));
-    BASE_TRY(receive(store, target->ops->call_keeper(target, request, reply, err), err));
+    struct pages_store *target = get_target(store);
+    get_port(store)->counts.leader_calls++;
+    BASE_TRY(send_request(store, "call_leader", request->kind, err));
+    BASE_TRY(receive(store, target->ops->call_leader(target, request, reply, err), err));
 
-    get_port(store)->connection->process->cluster->keeper_commits += request->commit.len > 0;
+    get_port(store)->connection->process->cluster->leader_commits += request->commit.len > 0;
     return BASE_OK;
 }
 
-static const struct db_store_ops port_ops = {
+static const struct pages_store_ops port_ops = {
     .prepare_write = prepare_write,
     .read_head = read_head,
     .swap = swap,
@@ -344,7 +346,7 @@ static void close_temporary(struct base_file *file)
     free(temporary);
 }
 
-static int open_temporary(struct db_host *host, struct base_file **out, struct base_err *err)
+static int open_temporary(struct pages_host *host, struct base_file **out, struct base_err *err)
 {
     static const struct base_file_ops ops = {
         .read = read_temporary, .write = write_temporary, .close = close_temporary};
@@ -361,7 +363,7 @@ static int open_temporary(struct db_host *host, struct base_file **out, struct b
 
 /* Threads. */
 
-static bool sleep_unless_cancelled(struct db_host *host, uint64_t ns)
+static bool sleep_unless_cancelled(struct pages_host *host, uint64_t ns)
 {
     struct dbs_process *process = BASE_CONTAINER(host, struct dbs_connection, host)->process;
     dbs_process_sleep(process, ns);
@@ -371,7 +373,7 @@ static bool sleep_unless_cancelled(struct db_host *host, uint64_t ns)
 static void advance_due_time(struct dbs_task *task, uint64_t delay_ns)
 {
     const uint64_t now_ns = task->port.connection->process->w->now_ns;
-    if (delay_ns != DB_NEVER && now_ns + delay_ns < task->due_ns)
+    if (delay_ns != PAGES_NEVER && now_ns + delay_ns < task->due_ns)
         task->due_ns = now_ns + delay_ns;
 }
 
@@ -380,21 +382,22 @@ static void run_task(void *ctx)
     struct dbs_task *task = ctx;
     struct dbs_connection *connection = task->port.connection;
     struct dbs_process *process = connection->process;
-    const enum db_task kind = (enum db_task)(task - connection->tasks);
+    const enum pages_task kind = (enum pages_task)(task - connection->tasks);
 
     while (!connection->is_closing && !process->is_dead) {
         const uint64_t now_ns = process->w->now_ns;
         task->is_idle = now_ns < task->due_ns;
         if (task->is_idle) {
-            dbs_process_sleep(process, task->due_ns == DB_NEVER ? IDLE_NS : task->due_ns - now_ns);
+            dbs_process_sleep(process,
+                              task->due_ns == PAGES_NEVER ? IDLE_NS : task->due_ns - now_ns);
         } else {
-            task->due_ns = DB_NEVER;
-            advance_due_time(task, db_run_task(connection->db, kind, &task->port.store));
+            task->due_ns = PAGES_NEVER;
+            advance_due_time(task, pages_run_task(connection->db, kind, &task->port.store));
         }
     }
 }
 
-static int schedule(struct db_host *host, enum db_task kind, uint64_t delay_ns,
+static int schedule(struct pages_host *host, enum pages_task kind, uint64_t delay_ns,
                     struct base_err *err)
 {
     struct dbs_connection *connection = BASE_CONTAINER(host, struct dbs_connection, host);
@@ -415,9 +418,9 @@ static int schedule(struct db_host *host, enum db_task kind, uint64_t delay_ns,
 /* Connections. */
 
 struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name,
-                                   const struct db_limits *limits)
+                                   const struct pages_limits *limits)
 {
-    static const struct db_host_ops host_ops = {
+    static const struct pages_host_ops host_ops = {
         .sleep = sleep_unless_cancelled, .schedule = schedule, .open_temporary = open_temporary};
     struct dbs_connection *connection = dbs_allocate(sizeof *connection);
     *connection = (struct dbs_connection){
@@ -428,32 +431,32 @@ struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name
         .port = {.store = {.ops = &connection->ops}, .connection = connection}};
     snprintf(connection->name, sizeof connection->name, "%s", name);
     snprintf(connection->host.name, sizeof connection->host.name, "%s", name);
-    for (size_t i = 0; i < DB_TASK_COUNT; i++)
-        connection->tasks[i] = (struct dbs_task){.port = connection->port, .due_ns = DB_NEVER};
+    for (size_t i = 0; i < PAGES_TASK_COUNT; i++)
+        connection->tasks[i] = (struct dbs_task){.port = connection->port, .due_ns = PAGES_NEVER};
 
     const struct dbs_cluster *cluster = process->cluster;
     const uint64_t kind =
-        cluster->store.ops->call_keeper ? 1 + rng_below(&process->w->rng, 100) : 0;
+        cluster->store.ops->call_leader ? 1 + rng_below(&process->w->rng, 100) : 0;
     const bool has_leases = kind > cluster->plain_percent + cluster->unleased_percent;
-    connection->ops.call_keeper = kind > cluster->plain_percent ? call_keeper : NULL;
+    connection->ops.call_leader = kind > cluster->plain_percent ? call_leader : NULL;
 
-    const struct db_config config = {.store = &connection->port.store,
-                                     .host = &connection->host,
-                                     .cache = process->cache,
-                                     .limits = &connection->limits,
-                                     .lease_clock = has_leases ? &process->lease_clock : NULL};
+    const struct pages_config config = {.store = &connection->port.store,
+                                        .host = &connection->host,
+                                        .cache = process->cache,
+                                        .limits = &connection->limits,
+                                        .lease_clock = has_leases ? &process->lease_clock : NULL};
     while (!connection->db)
-        connection->db = db_connection_new(&config);
+        connection->db = pages_connection_new(&config);
     process->connection_count++;
     return connection;
 }
 
 void dbs_disconnect(struct dbs_connection *connection)
 {
-    db_leave(connection->db);
+    pages_leave(connection->db);
 
     connection->is_closing = true;
-    for (size_t i = 0; i < DB_TASK_COUNT; i++) {
+    for (size_t i = 0; i < PAGES_TASK_COUNT; i++) {
         struct dbs_task *task = &connection->tasks[i];
         if (task->is_idle)
             dbs_wake(task->thread);
@@ -461,7 +464,7 @@ void dbs_disconnect(struct dbs_connection *connection)
             dbs_join(task->thread);
     }
 
-    db_connection_free(connection->db);
+    pages_connection_free(connection->db);
     connection->process->connection_count--;
     free(connection);
 }

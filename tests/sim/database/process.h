@@ -12,19 +12,19 @@
 
 /* What the processes connect to. */
 struct dbs_cluster {
-    struct db_store store; /* shared by all threads, so it must be reentrant */
-    unsigned generation;   /* counts how often the tables have been replaced */
+    struct pages_store store; /* shared by all threads, so it must be reentrant */
+    unsigned generation;      /* counts how often the tables have been replaced */
 
-    /* If the store has a keeper, each connection is of one of three kinds. It uses only the plain
-     * requests, or the keeper without leases, or leases too. */
+    /* If the store has a leader, each connection is of one of three kinds. It uses only the plain
+     * requests, or the leader without leases, or leases too. */
     unsigned plain_percent, unleased_percent;
-    uint64_t leased_reads, keeper_commits, plain_commits; /* the last two count rows of the log */
+    uint64_t leased_reads, leader_commits, plain_commits; /* the last two count rows of the log */
 };
 
 struct dbs_process {
     struct cluster_world *w;
     struct dbs_cluster *cluster;
-    struct db_cache *cache;
+    struct pages_cache *cache;
     struct base_clock clock, lease_clock;
     int64_t lease_rate_ppm; /* by which the lease clock is fast */
     struct base_random random;
@@ -46,12 +46,12 @@ struct dbs_process {
 
 /* The requests that one thread has made. */
 struct dbs_counts {
-    uint64_t head_reads, swaps, fetches, puts, deletions, keeper_calls, bytes_read;
+    uint64_t head_reads, swaps, fetches, puts, deletions, leader_calls, bytes_read;
 };
 
 /* The store of one thread. */
 struct dbs_port {
-    struct db_store store;
+    struct pages_store store;
     struct dbs_connection *connection;
     struct dbs_counts counts;
     bool is_bound;
@@ -66,14 +66,14 @@ struct dbs_task {
 };
 
 struct dbs_connection {
-    struct db_connection *db;
+    struct pages_connection *db;
     struct dbs_process *process;
     char name[16];
-    struct db_host host;
-    struct db_limits limits;
-    struct db_store_ops ops; /* of its ports */
+    struct pages_host host;
+    struct pages_limits limits;
+    struct pages_store_ops ops; /* of its ports */
     struct dbs_port port;
-    struct dbs_task tasks[DB_TASK_COUNT];
+    struct dbs_task tasks[PAGES_TASK_COUNT];
     bool is_closing;
     /* The start and the end of the last acknowledged write of the arrivals register. */
     uint64_t arrival_start_ns, arrival_end_ns;
@@ -90,7 +90,7 @@ void dbs_process_suspend(struct dbs_process *process, uint64_t ns);
 
 /* Opens a connection, whose requests appear in the trace under `name`. */
 struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name,
-                                   const struct db_limits *limits);
+                                   const struct pages_limits *limits);
 /* Leaves the queue of writers, stops the tasks, and frees the connection. */
 void dbs_disconnect(struct dbs_connection *connection);
 

@@ -6,8 +6,8 @@
 /* A write, with its own copy of the arguments. */
 struct dbs_write {
     enum { SWAP, PUT, DELETE_OBJECTS, DELETE_CHUNKS } kind;
-    struct db_swap swap;
-    struct db_object *objects; /* a deletion uses only their keys */
+    struct pages_swap swap;
+    struct pages_object *objects; /* a deletion uses only their keys */
     size_t count;
     /* These are set once it has timed out. */
     struct dbs_store *store;
@@ -15,7 +15,7 @@ struct dbs_write {
     struct cluster_event event;
 };
 
-static struct dbs_store *get_store(struct db_store *port)
+static struct dbs_store *get_store(struct pages_store *port)
 {
     return BASE_CONTAINER(port, struct dbs_store, cluster.store);
 }
@@ -50,7 +50,7 @@ static void assign_slice(struct base_slice *target, struct base_slice data)
     *target = copy_slice(data);
 }
 
-static struct dbs_object *add_object(struct dbs_tables *tables, struct db_ref ref,
+static struct dbs_object *add_object(struct dbs_tables *tables, struct model_db_ref ref,
                                      struct base_slice data, unsigned absent_from)
 {
     struct dbs_object **bucket = &tables->objects[ref.chunk % DBS_BUCKETS];
@@ -62,7 +62,7 @@ static struct dbs_object *add_object(struct dbs_tables *tables, struct db_ref re
     return object;
 }
 
-static struct dbs_object *find_object(const struct dbs_tables *tables, struct db_ref ref)
+static struct dbs_object *find_object(const struct dbs_tables *tables, struct model_db_ref ref)
 {
     struct dbs_object *object = tables->objects[ref.chunk % DBS_BUCKETS];
     while (object && (object->ref.chunk != ref.chunk || object->ref.checksum != ref.checksum))
@@ -70,7 +70,7 @@ static struct dbs_object *find_object(const struct dbs_tables *tables, struct db
     return object;
 }
 
-static void remove_objects(struct dbs_tables *tables, struct db_ref ref, bool whole_chunk)
+static void remove_objects(struct dbs_tables *tables, struct model_db_ref ref, bool whole_chunk)
 {
     for (struct dbs_object **link = &tables->objects[ref.chunk % DBS_BUCKETS]; *link;) {
         struct dbs_object *object = *link;
@@ -86,7 +86,7 @@ static void remove_objects(struct dbs_tables *tables, struct db_ref ref, bool wh
 
 /* Applying writes. */
 
-static int apply_swap(struct dbs_store *store, const struct db_swap *swap)
+static int apply_swap(struct dbs_store *store, const struct pages_swap *swap)
 {
     struct base_slice *head = store->tables.head;
     const bool skips_condition = store->canary == DBS_CANARY_UNCONDITIONAL && swap->log_data.len;
@@ -94,10 +94,10 @@ static int apply_swap(struct dbs_store *store, const struct db_swap *swap)
         return BASE_E_CONDITION;
 
     trace_add(&store->w->trace, "swapped", "", store->w->now_ns, swap->slot, swap->data);
-    if (swap->slot == DB_SLOT_STATE)
-        assign_slice(&store->previous_state, head[DB_SLOT_STATE]);
+    if (swap->slot == MODEL_DB_SLOT_STATE)
+        assign_slice(&store->previous_state, head[MODEL_DB_SLOT_STATE]);
     assign_slice(&head[swap->slot], swap->data);
-    for (unsigned slot = DB_SLOT_LOG; swap->fills_log && slot < DBS_SLOTS; slot++)
+    for (unsigned slot = MODEL_DB_SLOT_LOG; swap->fills_log && slot < DBS_SLOTS; slot++)
         assign_slice(&head[slot], swap->log_data);
     if (swap->log_data.len && !swap->fills_log)
         assign_slice(&head[swap->log_slot], swap->log_data);
@@ -107,7 +107,7 @@ static int apply_swap(struct dbs_store *store, const struct db_swap *swap)
     return BASE_OK;
 }
 
-static void apply_put(struct dbs_store *store, const struct db_object *object)
+static void apply_put(struct dbs_store *store, const struct pages_object *object)
 {
     if (object->ref.chunk > store->tables.last_chunk)
         store->tables.last_chunk = object->ref.chunk;
@@ -278,7 +278,7 @@ static int submit(struct dbs_store *store, struct dbs_write *write, struct base_
     return respond(store, rc, err);
 }
 
-static int swap(struct db_store *port, const struct db_swap *request, struct base_err *err)
+static int swap(struct pages_store *port, const struct pages_swap *request, struct base_err *err)
 {
     struct dbs_write *write = new_write(SWAP, 0);
     write->swap = *request;
@@ -288,16 +288,16 @@ static int swap(struct db_store *port, const struct db_swap *request, struct bas
     return submit(get_store(port), write, err);
 }
 
-static int put(struct db_store *port, const struct db_object *objects, size_t count,
+static int put(struct pages_store *port, const struct pages_object *objects, size_t count,
                struct base_err *err)
 {
     struct dbs_write *write = new_write(PUT, count);
     for (size_t i = 0; i < count; i++)
-        write->objects[i] = (struct db_object){objects[i].ref, copy_slice(objects[i].data)};
+        write->objects[i] = (struct pages_object){objects[i].ref, copy_slice(objects[i].data)};
     return submit(get_store(port), write, err);
 }
 
-static int delete_objects(struct db_store *port, const struct db_ref *refs, size_t count,
+static int delete_objects(struct pages_store *port, const struct model_db_ref *refs, size_t count,
                           struct base_err *err)
 {
     struct dbs_write *write = new_write(DELETE_OBJECTS, count);
@@ -306,7 +306,8 @@ static int delete_objects(struct db_store *port, const struct db_ref *refs, size
     return submit(get_store(port), write, err);
 }
 
-static int delete_chunks(struct db_store *port, uint64_t first, size_t count, struct base_err *err)
+static int delete_chunks(struct pages_store *port, uint64_t first, size_t count,
+                         struct base_err *err)
 {
     struct dbs_write *write = new_write(DELETE_CHUNKS, count);
     for (size_t i = 0; i < count; i++)
@@ -329,10 +330,11 @@ static struct base_slice copy_for_response(struct dbs_store *store, struct base_
     return base_slice(copy, data.len);
 }
 
-static void return_row(struct dbs_store *store, const struct db_head_read *read, unsigned slot)
+static void return_row(struct dbs_store *store, const struct pages_head_read *read, unsigned slot)
 {
     struct base_slice row = store->tables.head[slot];
-    if (store->canary == DBS_CANARY_STALE_HEAD && slot == DB_SLOT_STATE && draw_permille(store, 20))
+    if (store->canary == DBS_CANARY_STALE_HEAD && slot == MODEL_DB_SLOT_STATE &&
+        draw_permille(store, 20))
         row = store->previous_state;
     if (!row.len)
         return;
@@ -342,7 +344,8 @@ static void return_row(struct dbs_store *store, const struct db_head_read *read,
     free_slice(row);
 }
 
-static int read_head(struct db_store *port, const struct db_head_read *read, struct base_err *err)
+static int read_head(struct pages_store *port, const struct pages_head_read *read,
+                     struct base_err *err)
 {
     struct dbs_store *store = get_store(port);
     int rc = deliver(store);
@@ -368,10 +371,10 @@ static int read_head(struct db_store *port, const struct db_head_read *read, str
 
 /* The bad replica has lost half of its objects and damaged the others. In a quorum, a damaged copy
  * wins against an intact one, as it may if their timestamps are equal. */
-static void return_object(struct dbs_store *store, const struct db_fetch *fetch, unsigned replica,
-                          const struct dbs_object *object)
+static void return_object(struct dbs_store *store, const struct pages_fetch *fetch,
+                          unsigned replica, const struct dbs_object *object)
 {
-    const bool is_quorum = replica == DB_FETCH_QUORUM;
+    const bool is_quorum = replica == PAGES_FETCH_QUORUM;
     const bool reads_bad_replica = is_quorum ? store->bad_replica && !store->is_bad_replica_down
                                              : replica == store->bad_replica;
     const bool is_lost = reads_bad_replica && object->ref.checksum % 2;
@@ -380,11 +383,11 @@ static void return_object(struct dbs_store *store, const struct db_fetch *fetch,
 
     const struct base_slice data = copy_for_response(store, base_slice(object->data, object->len),
                                                      reads_bad_replica && !is_lost);
-    fetch->on_object(fetch->ctx, &(struct db_object){object->ref, data});
+    fetch->on_object(fetch->ctx, &(struct pages_object){object->ref, data});
     free_slice(data);
 }
 
-static int fetch(struct db_store *port, const struct db_fetch *request, struct base_err *err)
+static int fetch(struct pages_store *port, const struct pages_fetch *request, struct base_err *err)
 {
     struct dbs_store *store = get_store(port);
     const int rc = deliver(store);
@@ -416,13 +419,13 @@ static int fetch(struct db_store *port, const struct db_fetch *request, struct b
     return respond(store, rc, err);
 }
 
-static unsigned count_replicas(struct db_store *port)
+static unsigned count_replicas(struct pages_store *port)
 {
     (void)port;
     return DBS_REPLICAS;
 }
 
-static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *err)
+static int get_time(struct pages_store *port, uint64_t *now_ms, struct base_err *err)
 {
     struct dbs_store *store = get_store(port);
     const int rc = deliver(store);
@@ -437,7 +440,7 @@ static int get_time(struct db_store *port, uint64_t *now_ms, struct base_err *er
 
 struct dbs_store *dbs_store_new(struct cluster_world *w)
 {
-    static const struct db_store_ops ops = {
+    static const struct pages_store_ops ops = {
         .read_head = read_head,
         .swap = swap,
         .count_replicas = count_replicas,
@@ -498,14 +501,14 @@ void dbs_store_restore(struct dbs_store *store, struct dbs_tables *backup)
 }
 
 /* Sets `was_fetched` in a node of the map and in its descendants. */
-static void mark_map(struct dbs_store *store, unsigned level, struct db_ref ref)
+static void mark_map(struct dbs_store *store, unsigned level, struct model_db_ref ref)
 {
     struct dbs_object *object = find_object(&store->tables, ref);
     if (!object)
         return;
 
     object->was_fetched = true;
-    for (size_t at = 0; level > DBI_BLOCK && at < object->len; at += sizeof ref) {
+    for (size_t at = 0; level > PAGESI_BLOCK && at < object->len; at += sizeof ref) {
         memcpy(&ref, object->data + at, sizeof ref);
         mark_map(store, level - 1, ref);
     }
@@ -513,10 +516,10 @@ static void mark_map(struct dbs_store *store, unsigned level, struct db_ref ref)
 
 void dbs_store_lose_history(struct dbs_store *store, unsigned permille)
 {
-    struct dbi_state state;
-    struct dbi_checkpoint record;
-    if (model_db_register_decode(DB_SLOT_STATE, store->tables.head[DB_SLOT_STATE], &state) !=
-            BASE_OK ||
+    struct model_db_state state;
+    struct pagesi_checkpoint record;
+    if (model_db_register_decode(MODEL_DB_SLOT_STATE, store->tables.head[MODEL_DB_SLOT_STATE],
+                                 &state) != BASE_OK ||
         !state.tip.base.sequence)
         return;
 
@@ -524,7 +527,7 @@ void dbs_store_lose_history(struct dbs_store *store, unsigned permille)
     memcpy(&record, latest->data, sizeof record);
     dbs_store_forget_fetches(store);
     latest->was_fetched = true;
-    mark_map(store, DBI_ROOT, record.root);
+    mark_map(store, PAGESI_ROOT, record.root);
 
     for (size_t i = 0; i < DBS_BUCKETS; i++) {
         for (struct dbs_object *o = store->tables.objects[i], *next; o; o = next) {

@@ -1,11 +1,16 @@
-/* A model of the store port that does the worst that features/pages/protocol/ports.h allows. It has three
- * replicas, of which a write may reach only two. Any number of coroutines may use it at once. */
+/* A model of the store port that does the worst that features/pages/protocol/ports.h allows. It has
+ * three replicas, of which a write may reach only two. Any number of coroutines may use it at
+ * once. */
 #ifndef TESTS_SIM_DATABASE_STORE_H
 #define TESTS_SIM_DATABASE_STORE_H
 
 #include "tests/sim/database/process.h"
 
-enum { DBS_REPLICAS = 3, DBS_SLOTS = DB_SLOT_LOG + DB_LOG_COMMITS_MAX, DBS_BUCKETS = 4096 };
+enum {
+    DBS_REPLICAS = 3,
+    DBS_SLOTS = MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX,
+    DBS_BUCKETS = 4096
+};
 
 /* Injected bugs that the checkers must detect (database_canary.sh). */
 enum dbs_canary {
@@ -22,7 +27,7 @@ enum dbs_canary {
 
 struct dbs_object {
     struct dbs_object *next;
-    struct db_ref ref;
+    struct model_db_ref ref;
     unsigned absent_from; /* the replica (from 1) that the write has not reached, or 0 */
     bool was_fetched;
     bool is_after_sweep; /* it arrived after the collector had reached its chunk */

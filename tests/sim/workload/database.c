@@ -1,9 +1,9 @@
 /* The clients of the replicated database (tests/sim/database/clients.h) on the simulated cluster.
  *
- * This file implements the store port with the requests that features/pages/store.c makes of a node:
- * calls of the keeper and conditional writes for the head, and synced plain writes for objects.
- * Each request goes to a random coordinator. The clients are coroutines, so they need none of the
- * mix's clients. */
+ * This file implements the store port with the requests that features/pages/store.c makes of a
+ * node: calls of the leader and conditional writes for the head, and synced plain writes for
+ * objects. Each request goes to a random coordinator. The clients are coroutines, so they need none
+ * of the mix's clients. */
 #include <inttypes.h>
 
 #include "base/consistency.h"
@@ -22,8 +22,8 @@ struct state {
     struct dbs_cluster cluster;
     struct wl_run *run;
     struct dbs_clients *clients;
-    unsigned keeper; /* the replica that a coordinator without one is told to ask */
-    /* Of the calls of the keeper, these are delayed on their way there, and on their way back. */
+    unsigned leader; /* the replica that a coordinator without one is told to ask */
+    /* Of the calls of the leader, these are delayed on their way there, and on their way back. */
     unsigned late_percent;
 };
 
@@ -39,8 +39,8 @@ struct request {
     struct repl_write write;
     struct repl_read read;
     /* A read delivers its rows to one of these. */
-    const struct db_head_read *head_read;
-    const struct db_fetch *fetch;
+    const struct pages_head_read *head_read;
+    const struct pages_fetch *fetch;
     uint64_t chunk;
 
     struct dbs_coroutine *waiter; /* NULL for the main program */
@@ -48,7 +48,7 @@ struct request {
     struct repl_outcome outcome;
 };
 
-static struct wl_run *get_run(struct db_store *store)
+static struct wl_run *get_run(struct pages_store *store)
 {
     return BASE_CONTAINER(store, struct state, cluster.store)->run;
 }
@@ -64,7 +64,7 @@ static bool is_cut_off(const struct cluster_node *node)
     return blocked > 1;
 }
 
-/* A keeper with a slow clock can do harm only while it is cut off, and only until it tries to
+/* A leader with a slow clock can do harm only while it is cut off, and only until it tries to
  * write. It then gets the requests that concern leases, and no others. */
 static bool pick_node(struct cl_client *client, bool concerns_lease)
 {
@@ -75,7 +75,7 @@ static bool pick_node(struct cl_client *client, bool concerns_lease)
 }
 
 /* Chooses a coordinator. After a success, the request must be started and awaited. */
-static int open_request(struct request *r, struct db_store *store, size_t table,
+static int open_request(struct request *r, struct pages_store *store, size_t table,
                         bool concerns_lease, struct base_err *err)
 {
     struct wl_run *run = get_run(store);
@@ -190,12 +190,13 @@ static int send_write(struct request *r, struct base_err *err)
     return await_request(r, err);
 }
 
-static int swap(struct db_store *store, const struct db_swap *change, struct base_err *err)
+static int swap(struct pages_store *store, const struct pages_swap *change, struct base_err *err)
 {
     struct request r;
     BASE_TRY(open_request(&r, store, HEAD, false, err));
-    const unsigned log_count = change->fills_log ? DB_LOG_COMMITS_MAX : change->log_data.len > 0;
-    const unsigned log_slot = change->fills_log ? DB_SLOT_LOG : change->log_slot;
+    const unsigned log_count =
+        change->fills_log ? MODEL_DB_LOG_COMMITS_MAX : change->log_data.len > 0;
+    const unsigned log_slot = change->fills_log ? MODEL_DB_SLOT_LOG : change->log_slot;
     struct model_mutation_row_part *rows =
         cluster_must(base_arena_alloc(&r.arena, (1 + log_count) * sizeof *rows));
     rows[0] = encode_row(&r, change->slot, change->data);
@@ -216,13 +217,13 @@ static int swap(struct db_store *store, const struct db_swap *change, struct bas
     return send_write(&r, err);
 }
 
-static void add_object(struct request *r, struct db_ref ref, struct base_slice data)
+static void add_object(struct request *r, struct model_db_ref ref, struct base_slice data)
 {
     const struct model_mutation_row_part row = encode_row(r, ref.checksum, data);
     add_mutation(r, ref.chunk, &row, 1);
 }
 
-static int put(struct db_store *store, const struct db_object *objects, size_t count,
+static int put(struct pages_store *store, const struct pages_object *objects, size_t count,
                struct base_err *err)
 {
     struct request r;
@@ -232,7 +233,7 @@ static int put(struct db_store *store, const struct db_object *objects, size_t c
     return send_write(&r, err);
 }
 
-static int delete_objects(struct db_store *store, const struct db_ref *refs, size_t count,
+static int delete_objects(struct pages_store *store, const struct model_db_ref *refs, size_t count,
                           struct base_err *err)
 {
     struct request r;
@@ -242,7 +243,8 @@ static int delete_objects(struct db_store *store, const struct db_ref *refs, siz
     return send_write(&r, err);
 }
 
-static int delete_chunks(struct db_store *store, uint64_t first, size_t count, struct base_err *err)
+static int delete_chunks(struct pages_store *store, uint64_t first, size_t count,
+                         struct base_err *err)
 {
     struct request r;
     BASE_TRY(open_request(&r, store, OBJECTS, false, err));
@@ -272,7 +274,7 @@ static void deliver_page(struct request *r)
             break;
 
         if (r->fetch)
-            r->fetch->on_object(r->fetch->ctx, &(struct db_object){{r->chunk, number}, data});
+            r->fetch->on_object(r->fetch->ctx, &(struct pages_object){{r->chunk, number}, data});
         else
             r->head_read->on_row(r->head_read->ctx, (unsigned)number, data);
     }
@@ -313,7 +315,8 @@ static int send_read(struct request *r, struct model_slices slices, int consiste
     return await_request(r, err);
 }
 
-static int read_head(struct db_store *store, const struct db_head_read *read, struct base_err *err)
+static int read_head(struct pages_store *store, const struct pages_head_read *read,
+                     struct base_err *err)
 {
     struct request r;
     BASE_TRY(open_request(&r, store, HEAD, false, err));
@@ -328,9 +331,9 @@ static int read_head(struct db_store *store, const struct db_head_read *read, st
 }
 
 /* Reads the range of each chunk that has the objects. This store cannot choose a replica. */
-static int fetch(struct db_store *store, const struct db_fetch *wanted, struct base_err *err)
+static int fetch(struct pages_store *store, const struct pages_fetch *wanted, struct base_err *err)
 {
-    const int consistency = wanted->replica == DB_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
+    const int consistency = wanted->replica == PAGES_FETCH_QUORUM ? BASE_CL_QUORUM : BASE_CL_ONE;
     for (size_t i = 0; i < wanted->count;) {
         struct request r;
         BASE_TRY(open_request(&r, store, OBJECTS, false, err));
@@ -351,22 +354,22 @@ static int fetch(struct db_store *store, const struct db_fetch *wanted, struct b
     return BASE_OK;
 }
 
-static unsigned count_replicas(struct db_store *store)
+static unsigned count_replicas(struct pages_store *store)
 {
     return get_run(store)->load->options.rf[0];
 }
 
 /* Retention relies on the servers' clocks, so this one is correct. */
-static int get_time(struct db_store *store, uint64_t *now_ms, struct base_err *err)
+static int get_time(struct pages_store *store, uint64_t *now_ms, struct base_err *err)
 {
     (void)err;
     *now_ms = UINT64_C(1767225600000) + get_run(store)->w->now_ns / CLUSTER_MS;
     return BASE_OK;
 }
 
-/* The keeper. */
+/* The leader. */
 
-static void finish_call(struct repl_keeper_call *call)
+static void finish_call(struct repl_leader_call *call)
 {
     finish_request(call->ctx, &(struct repl_outcome){.rc = call->result.code, .err = call->result});
 }
@@ -379,7 +382,7 @@ static void cross_link(struct state *state)
     dbs_sleep(w, cluster_draw_ns(w, is_late ? 2 * CLUSTER_S : w->options.delay_max_ns));
 }
 
-static int call_keeper(struct db_store *store, const struct model_db_request *request,
+static int call_leader(struct pages_store *store, const struct model_db_request *request,
                        struct base_buf *reply, struct base_err *err)
 {
     struct state *state = BASE_CONTAINER(store, struct state, cluster.store);
@@ -390,7 +393,7 @@ static int call_keeper(struct db_store *store, const struct model_db_request *re
 
     /* No reply to a client that distrusts clocks may depend on one. */
     struct model_db_request sent = *request;
-    if (w->options.has_slow_uptime && w->options.canary != CLUSTER_CANARY_SLOW_KEEPER) {
+    if (w->options.has_slow_uptime && w->options.canary != CLUSTER_CANARY_SLOW_LEADER) {
         sent.lease = 0;
         sent.distrusts_clock = w->options.canary != CLUSTER_CANARY_TRUSTED_CLOCK;
     }
@@ -398,25 +401,25 @@ static int call_keeper(struct db_store *store, const struct model_db_request *re
     CL_OK(model_db_request_encode(&sent, &bytes));
 
     /* With many roles, few clients lose their leases for the faults of others. */
-    struct repl_keeper_call call = {.table_id = r.table->id,
+    struct repl_leader_call call = {.table_id = r.table->id,
                                     .epoch = r.schema->epoch,
                                     .client = rng_below(&w->rng, 64),
-                                    .replica = state->keeper,
+                                    .replica = state->leader,
                                     .timeout_ns = CLUSTER_S + request->wait_ns,
                                     .request = base_buf_view(&bytes),
                                     .reply = reply,
                                     .done = finish_call,
                                     .ctx = &r};
-    cluster_spoil_keeper(r.node, NULL);
-    repl_keeper_call_start(r.node->repl, &call);
+    cluster_spoil_leader(r.node, NULL);
+    repl_leader_call_start(r.node->repl, &call);
     int rc = await_request(&r, err);
 
     if (rc == BASE_OK)
-        state->keeper = reply->data[offsetof(struct model_db_reply, replica)] - 1u;
+        state->leader = reply->data[offsetof(struct model_db_reply, replica)] - 1u;
     else if (r.outcome.rc == BASE_E_BUSY)
         rc = base_err_set(err, BASE_E_BUSY, "%s", r.outcome.err.text);
     else if (rc != BASE_E_CONDITION)
-        state->keeper++;
+        state->leader++;
 
     /* A machine without power does not close its connections. */
     if (r.node->power_off)
@@ -434,7 +437,7 @@ static void draw_lease_options(struct state *state, struct dbs_options *o)
     struct cluster_world *w = state->run->w;
     struct dbs_cluster *cluster = &state->cluster;
     const enum cluster_canary canary = w->options.canary;
-    const bool is_hunt = cluster_is_keeper_canary(canary);
+    const bool is_hunt = cluster_is_leader_canary(canary);
 
     cluster->plain_percent = percents[rng_below(&w->rng, BASE_COUNT(percents))];
     cluster->unleased_percent = percents[rng_below(&w->rng, BASE_COUNT(percents))];
@@ -465,7 +468,7 @@ static void draw_lease_options(struct state *state, struct dbs_options *o)
 
 static void set_up(struct wl_run *run)
 {
-    static const struct db_store_ops ops = {
+    static const struct pages_store_ops ops = {
         .read_head = read_head,
         .swap = swap,
         .count_replicas = count_replicas,
@@ -474,7 +477,7 @@ static void set_up(struct wl_run *run)
         .delete_objects = delete_objects,
         .delete_chunks = delete_chunks,
         .get_time = get_time,
-        .call_keeper = call_keeper,
+        .call_leader = call_leader,
     };
     struct state *state = run->state;
     state->cluster.store.ops = &ops;
@@ -509,9 +512,9 @@ void wl_print_database(const struct wl_mix *mix, FILE *out)
     if (state)
         fprintf(out,
                 "  database: %" PRIu64 " transactions, %" PRIu64 " under a lease; %" PRIu64
-                " logged commits through a keeper, %" PRIu64 " without\n",
+                " logged commits through a leader, %" PRIu64 " without\n",
                 state->clients->transactions, state->cluster.leased_reads,
-                state->cluster.keeper_commits, state->cluster.plain_commits);
+                state->cluster.leader_commits, state->cluster.plain_commits);
 }
 
 void wl_record_database_coverage(const struct wl_mix *mix)
@@ -522,8 +525,8 @@ void wl_record_database_coverage(const struct wl_mix *mix)
 
     const struct dbs_cluster *cluster = &state->cluster;
     cb_record_feature(mix, "leased reads", cluster->leased_reads > 0);
-    cb_record_feature(mix, "keeper commits", cluster->keeper_commits > 0);
-    cb_record_feature(mix, "mixed commits", cluster->keeper_commits && cluster->plain_commits);
+    cb_record_feature(mix, "leader commits", cluster->leader_commits > 0);
+    cb_record_feature(mix, "mixed commits", cluster->leader_commits && cluster->plain_commits);
 }
 
 static void check(struct wl_run *run)

@@ -1,5 +1,5 @@
-/* Consumers of a change feed, which run the production reader (features/cdc/merge.h) over the simulated
- * network.
+/* Consumers of a change feed, which run the production reader (features/cdc/merge.h) over the
+ * simulated network.
  *
  * The clients write distinct numbers at QUORUM. A pass of a consumer must either fail, or leave it
  * with every number that was acknowledged before the pass began. The consumers differ in how much

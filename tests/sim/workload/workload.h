@@ -141,7 +141,7 @@ void wl_start_feed(struct wl_mix *mix);
 void wl_poll_feed(struct wl_mix *mix);
 /* Runs the healed cluster until the clients of the workload `database`, if any, have finished. */
 void wl_stop_database(struct wl_mix *mix);
-/* These report how often that workload, if it is enabled, has used leases and keepers. */
+/* These report how often that workload, if it is enabled, has used leases and leaders. */
 void wl_print_database(const struct wl_mix *mix, FILE *out);
 void wl_record_database_coverage(const struct wl_mix *mix);
 /* Starts a request of some workload, or a schema change. Returns false if it started nothing. */

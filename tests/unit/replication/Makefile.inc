@@ -8,7 +8,7 @@ c_tests += \
 	tests/unit/replication/gossip/gossip_body_test \
 	tests/unit/replication/gossip/gossip_test \
 	tests/unit/replication/gossip/snitch_test \
-	tests/unit/replication/keeper/keeper_test \
+	tests/unit/replication/leader/leader_test \
 	tests/unit/replication/lwt/single_replica_test \
 	tests/unit/replication/metadata/identity_test \
 	tests/unit/replication/metadata/join_test \

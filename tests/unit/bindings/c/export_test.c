@@ -13,7 +13,7 @@ static struct ringlet_error error;
 
 BASE_PRINTF(1, 2) static void run(const char *format, ...)
 {
-    struct arrowi_operation op;
+    struct capi_operation op;
     struct base_err err = {0};
     char text[1024], bytes[1024];
     struct base_buf result = base_buf_fixed(bytes, sizeof bytes);
@@ -21,9 +21,9 @@ BASE_PRINTF(1, 2) static void run(const char *format, ...)
     va_start(ap, format);
     vsnprintf(text, sizeof text, format, ap);
     va_end(ap);
-    ck_ok(arrowi_begin(store, &op, &err), err);
+    ck_ok(capi_begin(store, &op, &err), err);
     ck_ok(node_cql(op.session, base_slice_str(text), &result, &err), err);
-    arrowi_end(&op);
+    capi_end(&op);
 }
 
 enum { ROW_COUNT = 600 };

@@ -123,13 +123,13 @@ static void expect_import(int code, const char *message)
 /* Runs a statement. Its result must contain `expected`, or it must fail if that is NULL. */
 static void expect_cql(const char *text, const char *expected)
 {
-    struct arrowi_operation op;
+    struct capi_operation op;
     struct base_err err = {0};
     char bytes[1024] = {0};
     struct base_buf out = base_buf_fixed(bytes, sizeof bytes - 1);
-    ck_ok(arrowi_begin(store, &op, &err), err);
+    ck_ok(capi_begin(store, &op, &err), err);
     const int rc = node_cql(op.session, base_slice_str(text), &out, &err);
-    arrowi_end(&op);
+    capi_end(&op);
     ck_assert_msg(expected ? rc == BASE_OK && strstr(bytes, expected) : rc != BASE_OK, "%s%s",
                   bytes, err.text);
 }

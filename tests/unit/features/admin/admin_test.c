@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "features/admin/admin.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "features/admin/admin.h"
 #include "node/client.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"

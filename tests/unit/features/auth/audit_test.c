@@ -4,8 +4,8 @@
 
 #include <unistd.h>
 
-#include "features/auth/audit/files.h"
 #include "base/json.h"
+#include "features/auth/audit/files.h"
 #include "node/config/settings.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/sim_clock.h"

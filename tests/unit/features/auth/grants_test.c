@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "features/auth/auth.h"
-#include "features/auth/auth_private.h"
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
+#include "features/auth/auth.h"
+#include "features/auth/auth_private.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/core/core.h"

@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "features/backup/repository/backup_private.h"
 #include "base/checksum.h"
+#include "features/backup/repository/backup_private.h"
 #include "model/schema/schema.h"
 #include "node/os/os.h"
 #include "ring/members.h"

@@ -4,8 +4,8 @@
 #include <stdarg.h>
 #include <sys/wait.h>
 
-#include "features/backup/local/load.h"
 #include "base/consistency.h"
+#include "features/backup/local/load.h"
 #include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"

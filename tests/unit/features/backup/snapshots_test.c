@@ -4,10 +4,10 @@
 #include <glob.h>
 #include <sys/wait.h>
 
-#include "features/admin/admin.h"
-#include "features/backup/local/snapshots.h"
 #include "base/checksum.h"
 #include "base/fs.h"
+#include "features/admin/admin.h"
+#include "features/backup/local/snapshots.h"
 #include "node/client.h"
 #include "node/core/backups.h"
 #include "node/os/os.h"

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "features/driver/client/token_map.h"
 #include "cql/wire/wire.h"
+#include "features/driver/client/token_map.h"
 #include "tests/lib/ck.h"
 
 static struct base_arena arena;
@@ -23,12 +23,12 @@ static struct base_slice text_list(const char *const *items, size_t count)
 }
 
 /* Parses replication options from `items`, which alternate between keys and values. */
-static struct cass_replication replication(const char *const *items, size_t count)
+static struct driver_replication replication(const char *const *items, size_t count)
 {
-    struct cass_replication out;
+    struct driver_replication out;
     struct base_slice map = text_list(items, count);
     base_put_be32((uint8_t *)(uintptr_t)map.data, (uint32_t)(count / 2));
-    ck_ok(cass_replication_parse(map, &out, &err), err);
+    ck_ok(driver_replication_parse(map, &out, &err), err);
     return out;
 }
 #define REPLICATION(...)                                                                           \
@@ -39,9 +39,9 @@ struct place {
     const char *dc, *rack, *tokens[3];
 };
 
-static struct cass_ring make(const struct place *places, size_t count)
+static struct driver_ring make(const struct place *places, size_t count)
 {
-    struct cass_ring ring = {.node_count = count};
+    struct driver_ring ring = {.node_count = count};
     ring.nodes = base_arena_zalloc(&arena, count * sizeof *ring.nodes);
     for (size_t i = 0; i < count; i++) {
         size_t tokens = 0;
@@ -52,16 +52,16 @@ static struct cass_ring make(const struct place *places, size_t count)
         if (tokens)
             ring.nodes[i].tokens = text_list(places[i].tokens, tokens);
     }
-    ck_ok(cass_ring_build(&ring, &arena, &err), err);
+    ck_ok(driver_ring_build(&ring, &arena, &err), err);
     return ring;
 }
 
-static void expect(const struct cass_ring *ring, struct cass_replication replication, int64_t token,
-                   const char *nodes)
+static void expect(const struct driver_ring *ring, struct driver_replication replication,
+                   int64_t token, const char *nodes)
 {
     uint16_t out[16];
     char actual[64] = "";
-    size_t n = cass_ring_replicas(ring, &replication, token, out, 16);
+    size_t n = driver_ring_replicas(ring, &replication, token, out, 16);
     for (size_t i = 0; i < n; i++)
         snprintf(actual + strlen(actual), sizeof actual - strlen(actual), "%s%u", i ? " " : "",
                  out[i]);
@@ -86,8 +86,8 @@ TEST(a_node_owns_up_to_its_token_and_the_next_ones_follow)
                                           {"a", "r", {"0", "-9223372036854775808"}},
                                           {"a", "r", {"50", "9223372036854775807"}},
                                           {"a", "r", {NULL}}};
-    struct cass_ring ring = make(places, 4);
-    struct cass_replication simple = REPLICATION(
+    struct driver_ring ring = make(places, 4);
+    struct driver_replication simple = REPLICATION(
         "class", "org.apache.cassandra.locator.SimpleStrategy", "replication_factor", "2");
     expect(&ring, simple, INT64_MIN, "1 0");
     expect(&ring, simple, INT64_MIN + 1, "0 1");
@@ -101,7 +101,7 @@ TEST(a_node_owns_up_to_its_token_and_the_next_ones_follow)
     expect(&ring, REPLICATION("class", "LocalStrategy"), 0, "1");
     expect(&ring, REPLICATION("class", "EverywhereStrategy"), 0, "1 2 0");
     expect(&ring, REPLICATION("class", "example.MyStrategy", "x", "1"), 0, "");
-    struct cass_ring none = make(&places[3], 1);
+    struct driver_ring none = make(&places[3], 1);
     expect(&none, simple, 0, "");
 }
 
@@ -111,7 +111,7 @@ TEST(a_data_centre_spreads_its_replicas_over_its_racks)
         {"a", "r1", {"10"}}, {"a", "r1", {"20"}}, {"a", "r2", {"30"}}, {"b", "r1", {"15"}},
         {"a", "r1", {"40"}}, {"b", "r1", {"25"}}, {"a", "r3", {NULL}},
     };
-    struct cass_ring ring = make(places, 7);
+    struct driver_ring ring = make(places, 7);
     /* Node 1 is next on the ring, but is skipped because it shares a rack with node 0. */
     expect(&ring, REPLICATION("class", "NetworkTopologyStrategy", "a", "2"), 5, "0 2");
     /* With three replicas on two racks, one rack repeats, at its first occurrence in ring order. */
@@ -125,17 +125,17 @@ TEST(a_data_centre_spreads_its_replicas_over_its_racks)
 
 TEST(malformed_metadata_is_rejected)
 {
-    struct cass_ring ring = {.node_count = 1};
-    struct cass_ring_node node = {.host = "h"};
-    struct cass_replication replication;
+    struct driver_ring ring = {.node_count = 1};
+    struct driver_ring_node node = {.host = "h"};
+    struct driver_replication replication;
     static const char *const bad[] = {"12", "x"};
     ring.nodes = &node;
     node.tokens = text_list(bad, 2);
-    ck_fails(cass_ring_build(&ring, &arena, &err), BASE_E_INVALID, err);
+    ck_fails(driver_ring_build(&ring, &arena, &err), BASE_E_INVALID, err);
     ck_assert_uint_eq(ring.token_count, 0);
     node.tokens = text_list(bad, 1);
     node.tokens.len--; /* the last byte is missing */
-    ck_fails(cass_ring_build(&ring, &arena, &err), BASE_E_INVALID, err);
-    ck_fails(cass_replication_parse(base_slice("\0\0\0\1\0\0", 6), &replication, &err),
+    ck_fails(driver_ring_build(&ring, &arena, &err), BASE_E_INVALID, err);
+    ck_fails(driver_replication_parse(base_slice("\0\0\0\1\0\0", 6), &replication, &err),
              BASE_E_INVALID, err);
 }

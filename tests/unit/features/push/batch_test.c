@@ -1,9 +1,9 @@
 /* Batches from their encoding to the mutations that the server writes. Without these cases, a value
  * could change or reach another column on the way, a device could store what CQL refuses, or a late
  * tombstone could be purged before every replica has it. */
+#include "features/push/batch.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/key.h"
-#include "features/push/batch.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/unit/cql/modify/modify_run.h"

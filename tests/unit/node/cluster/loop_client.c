@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "features/auth/auth.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
+#include "features/auth/auth.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

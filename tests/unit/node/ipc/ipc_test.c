@@ -11,8 +11,8 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
-#include "features/admin/admin.h"
 #include "base/consistency.h"
+#include "features/admin/admin.h"
 #include "model/row/read.h"
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"

@@ -3,9 +3,9 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
-#include "features/admin/admin.h"
 #include "base/consistency.h"
 #include "cql/exec.h"
+#include "features/admin/admin.h"
 #include "node/client.h"
 
 enum { PARTITIONS = 20, ROWS = 600 };

@@ -1,4 +1,4 @@
-/* Tests the keeper of a replicated database with scripted requests (model/database/messages.h).
+/* Tests the leader of a replicated database with scripted requests (model/database/messages.h).
  * Each message takes exactly DELAY_NS, and disks take no time. `cluster_sim --scene database` has
  * the real clients and random faults. */
 #include "base/consistency.h"
@@ -16,25 +16,25 @@
 #define TRIP_NS (2 * DELAY_NS)
 #define LEASE_NS MODEL_DB_LEASE_NS
 
-enum { KEEPER = 0 }; /* the node that receives the first request */
+enum { LEADER = 0 }; /* the node that receives the first request */
 
 static struct base_arena arena;
 static const struct model_table *head;
-static struct dbi_state state; /* the latest that a reply has shown */
+static struct model_db_state state; /* the latest that a reply has shown */
 
 /* Requests. */
 
 struct call {
-    struct repl_keeper_call call;
+    struct repl_leader_call call;
     struct base_buf bytes;
     uint64_t sent_ns, done_ns;
     struct model_db_reply reply;
-    struct dbi_state state;
-    struct dbi_arrivals arrivals;
+    struct model_db_state state;
+    struct model_db_arrivals arrivals;
     bool is_done;
 };
 
-static void on_done(struct repl_keeper_call *call)
+static void on_done(struct repl_leader_call *call)
 {
     struct call *c = BASE_CONTAINER(call, struct call, call);
     ck_assert(!c->is_done);
@@ -49,7 +49,7 @@ static void on_done(struct repl_keeper_call *call)
     memcpy(&c->reply, data.data, data.len);
 
     for (uint64_t slot; base_get_varint(&in, &slot) && base_get_bytes(&in, &data);)
-        if (slot <= DB_SLOT_ARRIVALS)
+        if (slot <= MODEL_DB_SLOT_ARRIVALS)
             ck_assert(
                 !model_db_register_decode(slot, data, slot ? (void *)&c->arrivals : &c->state));
     if (c->state.version > state.version)
@@ -66,7 +66,7 @@ static struct call *prepare(size_t node, struct model_db_request request)
 
     c->bytes = base_buf_fixed(cluster_must(base_arena_alloc(&arena, 4096)), 4096);
     c->sent_ns = w.now_ns;
-    c->call = (struct repl_keeper_call){.table_id = head->id,
+    c->call = (struct repl_leader_call){.table_id = head->id,
                                         .epoch = repl_epoch(w.nodes[node].repl),
                                         .client = 1,
                                         .timeout_ns = 5 * CLUSTER_S,
@@ -79,7 +79,7 @@ static struct call *prepare(size_t node, struct model_db_request request)
 static struct call *start(size_t node, struct call *c)
 {
     cluster_node_sync_clock(&w.nodes[node]);
-    repl_keeper_call_start(w.nodes[node].repl, &c->call);
+    repl_leader_call_start(w.nodes[node].repl, &c->call);
     return c;
 }
 
@@ -131,10 +131,10 @@ static uint64_t get_lease_end(const struct call *c)
     return c->sent_ns + model_db_shorten_lease(c->reply.lease_ns);
 }
 
-static struct base_slice encode_state(const struct dbi_state *value)
+static struct base_slice encode_state(const struct model_db_state *value)
 {
-    uint8_t *bytes = cluster_must(base_arena_alloc(&arena, DBI_REGISTER_BYTES_MAX));
-    return model_db_register_encode(DB_SLOT_STATE, value, bytes);
+    uint8_t *bytes = cluster_must(base_arena_alloc(&arena, MODEL_DB_REGISTER_BYTES_MAX));
+    return model_db_register_encode(MODEL_DB_SLOT_STATE, value, bytes);
 }
 
 static struct model_db_request make_read(uint64_t lease)
@@ -155,9 +155,9 @@ static struct model_db_request make_await(uint64_t writer)
 }
 
 /* Returns the state after a commit of the holder, if there is one, that ends its turn. */
-static struct dbi_state draft_commit(void)
+static struct model_db_state draft_commit(void)
 {
-    struct dbi_state next = state;
+    struct model_db_state next = state;
     next.version++;
     next.database_id = 1;
     next.tip.commit_id = ++next.tip.sequence;
@@ -166,7 +166,7 @@ static struct dbi_state draft_commit(void)
     return next;
 }
 
-static struct model_db_request make_swap(const struct dbi_state *next)
+static struct model_db_request make_swap(const struct model_db_state *next)
 {
     return (struct model_db_request){.kind = MODEL_DB_SWAP,
                                      .ticket = state.queue.tickets[0],
@@ -179,7 +179,7 @@ static struct model_db_request make_swap(const struct dbi_state *next)
 
 static struct model_db_request make_commit(void)
 {
-    const struct dbi_state next = draft_commit();
+    const struct model_db_state next = draft_commit();
     return make_swap(&next);
 }
 
@@ -188,11 +188,11 @@ static uint64_t get_holder(void)
     return state.queue.count ? state.queue.tickets[0].connection : 0;
 }
 
-/* Lets the keeper's quiet period pass, and obtains a lease of nearly the full length. */
+/* Lets the leader's quiet period pass, and obtains a lease of nearly the full length. */
 static struct call *take_lease(uint64_t id)
 {
     cluster_run(&w, LEASE_NS);
-    struct call *c = succeed(begin(KEEPER, make_read(id)));
+    struct call *c = succeed(begin(LEADER, make_read(id)));
     ck_assert_uint_gt(c->reply.lease_ns, LEASE_NS * 3 / 4);
     return c;
 }
@@ -200,10 +200,11 @@ static struct call *take_lease(uint64_t id)
 /* Commits as a client of plain CQL does, with or without a condition. */
 static int commit_directly(size_t node, bool is_conditional)
 {
-    const struct dbi_state next = draft_commit();
-    const uint32_t column = head->columns[DB_COLUMN_DATA].id;
+    const struct model_db_state next = draft_commit();
+    const uint32_t column = head->columns[MODEL_DB_COLUMN_DATA].id;
     struct model_db_key keys[2];
-    const struct base_slice ckey = model_db_encode_key(head, DB_SLOT_STATE, MODEL_KEY_AT, keys);
+    const struct base_slice ckey =
+        model_db_encode_key(head, MODEL_DB_SLOT_STATE, MODEL_KEY_AT, keys);
     struct wt_write t;
     wt_write_init(&t, is_conditional ? BASE_CL_QUORUM : BASE_CL_ALL);
 
@@ -240,9 +241,9 @@ static void tune(struct cluster_options *o)
     o->suspends = o->has_exact_timers = true;
 }
 
-static struct repli_keeper *get_keeper(size_t node)
+static struct repli_leader *get_leader(size_t node)
 {
-    return LIST_FIRST(&w.nodes[node].repl->keepers->all);
+    return LIST_FIRST(&w.nodes[node].repl->leaders->all);
 }
 
 static struct repli_instance *get_acceptor(size_t node)
@@ -258,7 +259,7 @@ static void restart(size_t node)
     wt_start(node);
 }
 
-/* Starts a cluster of replicas, whose database has one commit and a keeper. */
+/* Starts a cluster of replicas, whose database has one commit and a leader. */
 static void set_up_with(unsigned nodes, void (*tuner)(struct cluster_options *o))
 {
     wt_init(&(struct wt_options){.nodes = nodes, .rf = nodes, .tune = tuner});
@@ -272,8 +273,8 @@ static void set_up_with(unsigned nodes, void (*tuner)(struct cluster_options *o)
     wt_start_all();
     cluster_run(&w, 5 * CLUSTER_S);
 
-    state = (struct dbi_state){0};
-    insist(KEEPER, make_commit());
+    state = (struct model_db_state){0};
+    insist(LEADER, make_commit());
 }
 
 static void set_up(unsigned nodes)
@@ -296,16 +297,16 @@ TEST(a_turn_and_a_commit_take_one_round_trip_each)
     set_up(3);
     const uint64_t prepares = w.net.by_verb[REPL_VERB_PAXOS_PREPARE];
     for (uint64_t writer = 1; writer <= 10; writer++) {
-        ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, make_await(writer)))), TRIP_NS);
+        ck_assert_uint_eq(get_duration(succeed(begin(LEADER, make_await(writer)))), TRIP_NS);
         ck_assert_uint_eq(get_holder(), writer);
-        ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, make_commit()))), TRIP_NS);
+        ck_assert_uint_eq(get_duration(succeed(begin(LEADER, make_commit()))), TRIP_NS);
         ck_assert_uint_eq(state.tip.sequence, 1 + writer);
     }
 
     /* Each CHAIN has promised the ballot of the next. */
     ck_assert_uint_eq(w.net.by_verb[REPL_VERB_PAXOS_PREPARE], prepares);
     for (size_t node = 0; node < 3; node++)
-        ck_assert_uint_eq(get_acceptor(node)->promised, get_keeper(KEEPER)->standing->ballot);
+        ck_assert_uint_eq(get_acceptor(node)->promised, get_leader(LEADER)->standing->ballot);
     tear_down();
 }
 
@@ -314,19 +315,19 @@ TEST(a_commit_gives_the_turn_to_the_longest_waiter)
     enum { WRITERS = 6 };
     struct call *waits[WRITERS];
     set_up(3);
-    succeed(begin(KEEPER, make_await(100)));
+    succeed(begin(LEADER, make_await(100)));
 
-    /* The last to arrive has waited the longest, at another keeper. */
+    /* The last to arrive has waited the longest, at another leader. */
     for (size_t i = 1; i <= WRITERS; i++) {
         struct model_db_request request = make_await(1 + i % WRITERS);
         request.waited_ns = i == WRITERS ? CLUSTER_S : 0;
-        waits[i % WRITERS] = begin(KEEPER, request);
+        waits[i % WRITERS] = begin(LEADER, request);
         cluster_run(&w, CLUSTER_MS);
     }
 
     for (size_t i = 0; i < WRITERS; i++) {
         ck_assert(!waits[i]->is_done);
-        ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, make_commit()))), TRIP_NS);
+        ck_assert_uint_eq(get_duration(succeed(begin(LEADER, make_commit()))), TRIP_NS);
         ck_assert(waits[i]->is_done);
         ck_assert_uint_eq(waits[i]->state.queue.tickets[0].connection, 1 + i);
     }
@@ -336,17 +337,17 @@ TEST(a_commit_gives_the_turn_to_the_longest_waiter)
 TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
 {
     set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
+    succeed(begin(LEADER, make_await(1)));
 
-    struct dbi_state next = draft_commit();
+    struct model_db_state next = draft_commit();
     next.queue = state.queue;
     struct model_db_request request = make_swap(&next);
     request.wait_ns = LEASE_NS;
     request.lease = 1;
-    const struct call *commit = succeed(begin(KEEPER, request));
+    const struct call *commit = succeed(begin(LEADER, request));
     ck_assert_uint_eq(get_holder(), 1);
 
-    const struct call *wait = succeed(begin(KEEPER, make_await(2)));
+    const struct call *wait = succeed(begin(LEADER, make_await(2)));
     ck_assert_uint_eq(get_holder(), 2);
     ck_assert_uint_ge(wait->done_ns, get_lease_end(commit));
     ck_assert_uint_le(get_duration(wait), LEASE_NS + 2 * TRIP_NS);
@@ -356,32 +357,32 @@ TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
 TEST_LOOP(a_waiter_that_has_given_up_does_not_keep_the_turn, 0, 2)
 {
     set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
+    succeed(begin(LEADER, make_await(1)));
     struct model_db_request request = make_await(2);
     request.wait_ns = 0;
-    succeed(begin(KEEPER, request));
+    succeed(begin(LEADER, request));
 
     /* The renewals of a long turn name the successor. */
     for (int i = 0; i < 4 * _i; i++) {
-        struct dbi_state next = state;
+        struct model_db_state next = state;
         next.renewed_ms = ++next.version;
-        succeed(begin(KEEPER, make_swap(&next)));
+        succeed(begin(LEADER, make_swap(&next)));
         cluster_run(&w, LEASE_NS);
     }
-    succeed(begin(KEEPER, make_commit()));
+    succeed(begin(LEADER, make_commit()));
     ck_assert_uint_eq(get_holder(), 2);
 
     for (int i = 0; i < 2; i++)
-        succeed(begin(KEEPER, make_await(3)));
+        succeed(begin(LEADER, make_await(3)));
     ck_assert_uint_eq(get_holder(), 3);
     tear_down();
 }
 
-TEST(the_turn_outlasts_the_keeper)
+TEST(the_turn_outlasts_the_leader)
 {
     set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
-    cluster_node_kill(&w.nodes[KEEPER], false);
+    succeed(begin(LEADER, make_await(1)));
+    cluster_node_kill(&w.nodes[LEADER], false);
 
     insist(1, make_await(2));
     ck_assert_uint_eq(get_holder(), 1);
@@ -394,20 +395,20 @@ TEST(the_turn_outlasts_the_keeper)
 TEST(a_late_request_does_not_restore_a_turn_that_was_ended)
 {
     set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
-    struct dbi_state next = state;
+    succeed(begin(LEADER, make_await(1)));
+    struct model_db_state next = state;
     next.version++;
     next.renewed_ms = 1;
-    succeed(begin(KEEPER, make_swap(&next)));
+    succeed(begin(LEADER, make_swap(&next)));
 
     next = state;
     next.version++;
     next.renewed_ms = next.queue.count = 0;
     struct model_db_request request = make_swap(&next);
-    request.ticket = (struct dbi_ticket){2, 1, ""};
-    succeed(begin(KEEPER, request));
+    request.ticket = (struct model_db_ticket){2, 1, ""};
+    succeed(begin(LEADER, request));
 
-    succeed(begin(KEEPER, make_await(1)));
+    succeed(begin(LEADER, make_await(1)));
     ck_assert_uint_eq(get_holder(), 0);
     tear_down();
 }
@@ -416,18 +417,18 @@ TEST(a_late_request_does_not_restore_a_turn_that_was_ended)
 TEST(the_first_writer_changes_the_arrivals)
 {
     set_up(3);
-    const struct call *wait = succeed(begin(KEEPER, make_await(1)));
+    const struct call *wait = succeed(begin(LEADER, make_await(1)));
     ck_assert_uint_eq(wait->arrivals.version, 1);
     ck_assert_uint_eq(wait->state.admitted, 1);
     tear_down();
 }
 
-TEST(a_new_keeper_does_not_queue_a_ticket_that_it_has_forwarded)
+TEST(a_new_leader_does_not_queue_a_ticket_that_it_has_forwarded)
 {
     set_up(3);
     succeed(begin(1, make_await(1)));
-    succeed(begin(KEEPER, make_commit()));
-    cluster_node_kill(&w.nodes[KEEPER], false);
+    succeed(begin(LEADER, make_commit()));
+    cluster_node_kill(&w.nodes[LEADER], false);
     cluster_run(&w, LEASE_NS);
 
     insist(1, make_await(2));
@@ -440,33 +441,33 @@ TEST(a_new_keeper_does_not_queue_a_ticket_that_it_has_forwarded)
 TEST_LOOP(a_replica_announces_a_turn_once_it_has_accepted_it, 0, 2)
 {
     set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
+    succeed(begin(LEADER, make_await(1)));
     struct call *wait = begin(1, make_await(2));
     cluster_run(&w, TRIP_NS);
 
     w.options.lost_verb = _i ? REPL_VERB_PAXOS_CHAIN : 0;
-    const struct call *commit = begin(KEEPER, make_commit());
+    const struct call *commit = begin(LEADER, make_commit());
     ck_assert_int_eq(finish(wait), _i ? BASE_E_UNAVAILABLE : BASE_OK);
     ck_assert(!commit->is_done);
     ck_assert_uint_eq(get_holder(), _i ? 1 : 2);
     tear_down();
 }
 
-/* The commit reaches no table but the keeper's, which then fails. The second case is a canary. */
+/* The commit reaches no table but the leader's, which then fails. The second case is a canary. */
 TEST_LOOP(a_chain_repeats_the_rows_that_are_not_durable, 0, 2)
 {
     set_up(3);
     w.options.canary = _i ? CLUSTER_CANARY_UNREPEATED : CLUSTER_CANARY_NONE;
     w.options.lost_verb = REPL_VERB_WRITE;
-    succeed(begin(KEEPER, make_commit()));
+    succeed(begin(LEADER, make_commit()));
 
-    const struct dbi_history history = {.version = 1};
-    uint8_t bytes[DBI_REGISTER_BYTES_MAX];
-    succeed(begin(KEEPER, (struct model_db_request){
-                              .kind = MODEL_DB_SWAP,
-                              .slot = DB_SLOT_HISTORY,
-                              .data = model_db_register_encode(DB_SLOT_HISTORY, &history, bytes)}));
-    cluster_node_kill(&w.nodes[KEEPER], true);
+    const struct model_db_history history = {.version = 1};
+    uint8_t bytes[MODEL_DB_REGISTER_BYTES_MAX];
+    succeed(begin(LEADER, (struct model_db_request){.kind = MODEL_DB_SWAP,
+                                                    .slot = MODEL_DB_SLOT_HISTORY,
+                                                    .data = model_db_register_encode(
+                                                        MODEL_DB_SLOT_HISTORY, &history, bytes)}));
+    cluster_node_kill(&w.nodes[LEADER], true);
     w.options.lost_verb = 0;
 
     ck_assert_int_eq(insist(1, make_read(0))->state.tip.sequence < 2, _i);
@@ -509,7 +510,7 @@ TEST(a_series_of_commits_does_not_starve_a_read_of_the_table)
 
         const uint64_t before = state.tip.sequence;
         while (!is_done)
-            succeed(begin(KEEPER, make_commit()));
+            succeed(begin(LEADER, make_commit()));
         ck_assert_msg(read.outcome.rc == BASE_OK, "%s", read.outcome.err.text);
         ck_assert_uint_le(state.tip.sequence - before, 8);
         repl_read_close(w.nodes[1].repl, &read);
@@ -525,10 +526,10 @@ TEST(a_read_needs_a_round_only_if_it_distrusts_the_clock)
 {
     set_up(3);
     struct model_db_request request = make_read(0);
-    ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, request))), 0);
+    ck_assert_uint_eq(get_duration(succeed(begin(LEADER, request))), 0);
 
     request.distrusts_clock = true;
-    ck_assert_uint_eq(get_duration(succeed(begin(KEEPER, request))), TRIP_NS);
+    ck_assert_uint_eq(get_duration(succeed(begin(LEADER, request))), TRIP_NS);
     tear_down();
 }
 
@@ -536,12 +537,12 @@ TEST(a_commit_waits_until_a_reader_has_ended_its_lease)
 {
     set_up(3);
     take_lease(1);
-    const struct call *watch = begin(KEEPER, make_watch(1, 1));
-    struct call *commit = begin(KEEPER, make_commit());
+    const struct call *watch = begin(LEADER, make_watch(1, 1));
+    struct call *commit = begin(LEADER, make_commit());
     ck_assert(watch->is_done && !watch->reply.lease_ns);
 
     cluster_run(&w, 2 * TRIP_NS);
-    begin(KEEPER, (struct model_db_request){.kind = MODEL_DB_WATCH, .ended_lease = 1});
+    begin(LEADER, (struct model_db_request){.kind = MODEL_DB_WATCH, .ended_lease = 1});
     ck_assert_uint_eq(get_duration(succeed(commit)), 3 * TRIP_NS);
     tear_down();
 }
@@ -551,10 +552,10 @@ TEST_LOOP(dead_readers_delay_one_commit_by_at_most_a_lease, 0, 4)
 {
     set_up(3);
     const struct call *read = take_lease(1);
-    struct call *commit = begin(KEEPER, make_commit());
+    struct call *commit = begin(LEADER, make_commit());
     for (uint64_t id = 2; !commit->is_done; id++) {
         cluster_run(&w, (uint64_t)(55 + 35 * _i) * CLUSTER_MS);
-        begin(KEEPER, make_read(id));
+        begin(LEADER, make_read(id));
     }
 
     ck_assert_uint_gt(succeed(commit)->done_ns - TRIP_NS, get_lease_end(read));
@@ -568,15 +569,15 @@ TEST(a_hostile_reader_loses_its_leases)
     set_up(3);
     for (uint64_t id = 1; id <= 30; id++) {
         cluster_run(&w, LEASE_NS);
-        succeed(begin(KEEPER, make_read(id)));
-        delay_ns += get_duration(succeed(begin(KEEPER, make_commit()))) - TRIP_NS;
+        succeed(begin(LEADER, make_read(id)));
+        delay_ns += get_duration(succeed(begin(LEADER, make_commit()))) - TRIP_NS;
     }
     ck_assert_uint_gt(delay_ns, LEASE_NS / 2);
     ck_assert_uint_le(delay_ns, 3 * LEASE_NS);
 
-    struct call *other = prepare(KEEPER, make_read(100));
+    struct call *other = prepare(LEADER, make_read(100));
     other->call.client = 2;
-    ck_assert_uint_gt(succeed(start(KEEPER, other))->reply.lease_ns, 0);
+    ck_assert_uint_gt(succeed(start(LEADER, other))->reply.lease_ns, 0);
     tear_down();
 }
 
@@ -584,9 +585,9 @@ TEST(readers_are_not_charged_for_a_commit_that_has_given_up)
 {
     set_up(3);
     take_lease(1);
-    struct call *commit = prepare(KEEPER, make_commit());
+    struct call *commit = prepare(LEADER, make_commit());
     commit->call.timeout_ns = DELAY_NS;
-    ck_assert_int_eq(finish(start(KEEPER, commit)), BASE_E_UNAVAILABLE);
+    ck_assert_int_eq(finish(start(LEADER, commit)), BASE_E_UNAVAILABLE);
 
     for (uint64_t id = 2; id < 10; id++)
         take_lease(id);
@@ -598,15 +599,15 @@ TEST(a_watch_does_not_extend_a_lease_across_a_commit)
 {
     set_up(3);
     take_lease(1);
-    ck_assert_uint_gt(succeed(begin(KEEPER, make_watch(1, 1)))->reply.lease_ns, 0);
-    succeed(begin(KEEPER, make_commit()));
+    ck_assert_uint_gt(succeed(begin(LEADER, make_watch(1, 1)))->reply.lease_ns, 0);
+    succeed(begin(LEADER, make_commit()));
 
     take_lease(1);
-    ck_assert_uint_eq(succeed(begin(KEEPER, make_watch(1, 1)))->reply.lease_ns, 0);
+    ck_assert_uint_eq(succeed(begin(LEADER, make_watch(1, 1)))->reply.lease_ns, 0);
     tear_down();
 }
 
-/* The keeper is cut off or dead, and the acceptors may have restarted. With one replica, a
+/* The leader is cut off or dead, and the acceptors may have restarted. With one replica, a
  * conditional write does not use Paxos. */
 TEST_LOOP(another_proposer_waits_for_the_lease, 0, 4)
 {
@@ -614,7 +615,7 @@ TEST_LOOP(another_proposer_waits_for_the_lease, 0, 4)
     set_up(nodes);
     const struct call *read = take_lease(1);
     if (nodes > 1)
-        wt_isolate(KEEPER, true);
+        wt_isolate(LEADER, true);
     for (size_t node = nodes > 1; _i % 2 && node < nodes; node++)
         restart(node);
 
@@ -630,37 +631,37 @@ TEST(another_proposer_does_not_wait_for_an_unused_lease)
     const uint64_t began_ns = w.now_ns;
     ck_assert_int_eq(commit_directly(1, true), BASE_OK);
     ck_assert_uint_lt(w.now_ns - began_ns, LEASE_NS * 3 / 4);
-    ck_assert_uint_eq(insist(KEEPER, make_await(1))->state.tip.sequence, 2);
+    ck_assert_uint_eq(insist(LEADER, make_await(1))->state.tip.sequence, 2);
     tear_down();
 }
 
-TEST(a_plain_write_makes_the_keeper_read_again)
+TEST(a_plain_write_makes_the_leader_read_again)
 {
     set_up(3);
     take_lease(1);
-    const struct call *watch = begin(KEEPER, make_watch(1, 1));
+    const struct call *watch = begin(LEADER, make_watch(1, 1));
     ck_assert_int_eq(commit_directly(1, false), BASE_OK);
 
     cluster_run(&w, CLUSTER_MS);
     ck_assert(watch->is_done && !watch->reply.lease_ns);
-    ck_assert_uint_eq(insist(KEEPER, make_read(0))->state.tip.sequence, 2);
+    ck_assert_uint_eq(insist(LEADER, make_read(0))->state.tip.sequence, 2);
     tear_down();
 }
 
-/* The second case is a canary, in which the keeper's uptime stops too. */
-TEST_LOOP(a_suspension_ends_the_lease_of_the_keeper, 0, 2)
+/* The second case is a canary, in which the leader's uptime stops too. */
+TEST_LOOP(a_suspension_ends_the_lease_of_the_leader, 0, 2)
 {
     set_up(3);
     take_lease(1);
-    wt_isolate(KEEPER, true);
-    cluster_node_pause(&w.nodes[KEEPER]);
+    wt_isolate(LEADER, true);
+    cluster_node_pause(&w.nodes[LEADER]);
     while (commit_directly(1, true) != BASE_OK)
         cluster_run(&w, CLUSTER_MS);
 
-    cluster_node_resume(&w.nodes[KEEPER]);
+    cluster_node_resume(&w.nodes[LEADER]);
     if (_i)
-        w.nodes[KEEPER].suspended_ns = 0;
-    ck_assert_int_eq(finish(begin(KEEPER, make_read(2))) == BASE_OK, _i);
+        w.nodes[LEADER].suspended_ns = 0;
+    ck_assert_int_eq(finish(begin(LEADER, make_read(2))) == BASE_OK, _i);
     tear_down();
 }
 
@@ -672,7 +673,7 @@ static void on_changed(struct repl_change *change)
 /* The cases are DROP and TRUNCATE, on three nodes, on one, and on one that has just restarted. */
 TEST_LOOP(a_removal_of_the_head_is_confirmed_after_the_leases, 0, 6)
 {
-    const size_t node = _i < 2 ? 1 : KEEPER;
+    const size_t node = _i < 2 ? 1 : LEADER;
     set_up(_i < 2 ? 3 : 1);
     const struct call *read = take_lease(1);
     if (_i >= 4)
@@ -699,9 +700,9 @@ TEST_LOOP(a_removal_of_the_head_is_confirmed_after_the_leases, 0, 6)
     ck_assert_uint_lt(w.now_ns, get_lease_end(read) + LEASE_NS);
 
     /* A writer of the old head is refused. */
-    struct call *commit = prepare(KEEPER, make_commit());
+    struct call *commit = prepare(LEADER, make_commit());
     commit->call.epoch = read->call.epoch;
-    ck_assert_int_eq(finish(start(KEEPER, commit)), BASE_E_STALE);
+    ck_assert_int_eq(finish(start(LEADER, commit)), BASE_E_STALE);
     tear_down();
 }
 
@@ -712,29 +713,29 @@ TEST_GROUP(.name = "failures", .timeout_s = 120);
 TEST(malformed_requests_change_nothing)
 {
     set_up(3);
-    const size_t len = prepare(KEEPER, make_commit())->call.request.len;
+    const size_t len = prepare(LEADER, make_commit())->call.request.len;
     for (size_t cut = 0; cut < len; cut += 7) {
-        struct call *c = prepare(KEEPER, make_commit());
+        struct call *c = prepare(LEADER, make_commit());
         c->call.request.len = cut;
-        ck_assert_int_eq(finish(start(KEEPER, c)), BASE_E_INVALID);
+        ck_assert_int_eq(finish(start(LEADER, c)), BASE_E_INVALID);
     }
 
     const struct model_db_request invalid[] = {{.kind = MODEL_DB_SWAP + 1},
-                                               {.kind = MODEL_DB_SWAP, .slot = DB_SLOT_LOG},
+                                               {.kind = MODEL_DB_SWAP, .slot = MODEL_DB_SLOT_LOG},
                                                {.kind = MODEL_DB_AWAIT, .wait_ns = UINT64_MAX}};
     for (size_t i = 0; i < BASE_COUNT(invalid); i++)
-        ck_assert_int_eq(finish(begin(KEEPER, invalid[i])), BASE_E_INVALID);
+        ck_assert_int_eq(finish(begin(LEADER, invalid[i])), BASE_E_INVALID);
 
     struct model_db_request request = make_commit();
     request.data.len--;
-    ck_assert_int_eq(finish(begin(KEEPER, request)), BASE_E_BUSY);
+    ck_assert_int_eq(finish(begin(LEADER, request)), BASE_E_BUSY);
     request.expected.len--;
-    ck_assert_int_eq(finish(begin(KEEPER, request)), BASE_E_CONDITION);
+    ck_assert_int_eq(finish(begin(LEADER, request)), BASE_E_CONDITION);
 
-    struct call *elsewhere = prepare(KEEPER, make_read(0));
+    struct call *elsewhere = prepare(LEADER, make_read(0));
     elsewhere->call.table_id = wt_table->id;
-    ck_assert_int_eq(finish(start(KEEPER, elsewhere)), BASE_E_STALE);
-    ck_assert_uint_eq(succeed(begin(KEEPER, make_read(0)))->state.version, 1);
+    ck_assert_int_eq(finish(start(LEADER, elsewhere)), BASE_E_STALE);
+    ck_assert_uint_eq(succeed(begin(LEADER, make_read(0)))->state.version, 1);
     tear_down();
 }
 
@@ -749,43 +750,43 @@ static void ignore_refusal(struct repl_store *store, size_t bytes)
     (void)store, (void)bytes;
 }
 
-/* The disk of the keeper is full, or those of its peers. Only the client's own conditional write
+/* The disk of the leader is full, or those of its peers. Only the client's own conditional write
  * can then tell for certain that nothing was committed. */
-TEST_LOOP(full_disks_make_the_keeper_decline_commits_but_not_turns, 0, 2)
+TEST_LOOP(full_disks_make_the_leader_decline_commits_but_not_turns, 0, 2)
 {
     struct repl_store_ops full = cluster_store_ops;
     full.has_space = has_only_reserve;
     full.note_refusal = ignore_refusal;
     set_up(3);
     for (size_t node = 0; node < 3; node++)
-        if ((node != KEEPER) == _i)
+        if ((node != LEADER) == _i)
             w.nodes[node].store_port.ops = &full;
 
     if (_i)
-        ck_assert_int_eq(finish(begin(KEEPER, make_commit())), BASE_E_UNKNOWN);
-    insist(KEEPER, make_await(1));
+        ck_assert_int_eq(finish(begin(LEADER, make_commit())), BASE_E_UNKNOWN);
+    insist(LEADER, make_await(1));
     ck_assert_uint_eq(get_holder(), 1);
-    ck_assert_int_eq(finish(begin(KEEPER, make_commit())), BASE_E_BUSY);
+    ck_assert_int_eq(finish(begin(LEADER, make_commit())), BASE_E_BUSY);
     tear_down();
 }
 
-/* The keeper drains, or is closed at once. */
+/* The leader drains, or is closed at once. */
 TEST_LOOP(a_node_that_stops_ends_the_requests_that_it_holds, 0, 2)
 {
     set_up(3);
-    succeed(begin(KEEPER, make_await(1)));
+    succeed(begin(LEADER, make_await(1)));
     take_lease(1);
     struct call *forwarded = begin(1, make_await(2));
     cluster_run(&w, DELAY_NS);
-    struct call *held[] = {begin(KEEPER, make_await(3)), begin(KEEPER, make_watch(1, 1)),
-                           begin(KEEPER, make_commit())};
+    struct call *held[] = {begin(LEADER, make_await(3)), begin(LEADER, make_watch(1, 1)),
+                           begin(LEADER, make_commit())};
 
     if (_i == 0) {
-        repl_drain(w.nodes[KEEPER].repl);
+        repl_drain(w.nodes[LEADER].repl);
         cluster_run(&w, DELAY_NS);
         ck_assert(forwarded->is_done);
     } else {
-        cluster_node_stop(&w.nodes[KEEPER]);
+        cluster_node_stop(&w.nodes[LEADER]);
     }
     for (size_t i = 0; i < BASE_COUNT(held); i++)
         ck_assert(held[i]->is_done);
@@ -801,27 +802,27 @@ static void limit_clock_error(struct cluster_options *o)
     o->config.clock_fail_ns = CLUSTER_S;
 }
 
-TEST(a_keeper_with_a_wrong_clock_serves_other_coordinators)
+TEST(a_leader_with_a_wrong_clock_serves_other_coordinators)
 {
     set_up_with(3, limit_clock_error);
-    sim_clock_jump_wall(&w.nodes[KEEPER].clock, 100000000);
+    sim_clock_jump_wall(&w.nodes[LEADER].clock, 100000000);
     for (int i = 0; i < 200; i++) {
         cluster_run(&w, LEASE_NS / 4);
         succeed(begin(1, make_commit()));
     }
 
-    ck_assert_uint_eq(get_keeper(KEEPER)->standing->phase, REPLI_STANDING_READY);
-    ck_assert_int_eq(finish(begin(KEEPER, make_commit())), BASE_E_UNAVAILABLE);
+    ck_assert_uint_eq(get_leader(LEADER)->standing->phase, REPLI_STANDING_READY);
+    ck_assert_int_eq(finish(begin(LEADER, make_commit())), BASE_E_UNAVAILABLE);
     tear_down();
 }
 
-TEST(an_idle_keeper_is_freed)
+TEST(an_idle_leader_is_freed)
 {
     set_up(3);
     take_lease(1);
     cluster_run(&w, 60 * CLUSTER_S);
     for (size_t node = 0; node < 3; node++)
-        ck_assert(!get_keeper(node) && !get_acceptor(node) && repl_is_idle(w.nodes[node].repl));
+        ck_assert(!get_leader(node) && !get_acceptor(node) && repl_is_idle(w.nodes[node].repl));
     tear_down();
 }
 
@@ -841,10 +842,10 @@ static enum repl_progress submit_unharmed(struct repl_store *store, struct repl_
     return cluster_store_ops.submit(store, op);
 }
 
-/* The request is a commit at the keeper, at a replica that forwards it, or at a new keeper. */
+/* The request is a commit at the leader, at a replica that forwards it, or at a new leader. */
 TEST_LOOP(a_commit_without_memory_reports_its_outcome, 0, 3)
 {
-    const size_t node = _i ? 1 : KEEPER;
+    const size_t node = _i ? 1 : LEADER;
     struct repl_transport_ops transport = cluster_transport_ops;
     struct repl_store_ops store = cluster_store_ops;
     transport.send = send_unharmed;
@@ -865,7 +866,7 @@ TEST_LOOP(a_commit_without_memory_reports_its_outcome, 0, 3)
         has_failed |= alloc_fault_clear();
 
         const int rc = finish(c);
-        insist(KEEPER, make_read(0));
+        insist(LEADER, make_read(0));
         ck_assert(rc == BASE_OK || has_failed);
         ck_assert(rc == BASE_E_UNKNOWN || state.tip.sequence == before + (rc == BASE_OK));
     } while (has_failed);
