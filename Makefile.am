@@ -1,7 +1,7 @@
 # One non-recursive makefile. Each directory adds a fragment, with one file name per line.
 ACLOCAL_AMFLAGS = -I m4
 # BASE_LOG_MODULE is the directory of the source file, for per-directory log levels (base/log.h).
-AM_CPPFLAGS = -D_GNU_SOURCE -DBASE_LOG_MODULE=$(subst /,_,$(@D)) -I$(top_srcdir) -I$(top_builddir)
+AM_CPPFLAGS = -D_GNU_SOURCE -DBASE_LOG_MODULE=$(subst /,_,$(@D:features/%=%)) -I$(top_srcdir) -I$(top_builddir)
 AM_CFLAGS = -std=c11 $(WARN) $(SAN) -fvisibility=hidden -fno-strict-aliasing -fno-tree-slp-vectorize -pthread
 AM_LDFLAGS = $(SAN) -pthread
 

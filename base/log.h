@@ -23,7 +23,7 @@ enum base_log_level {
 };
 
 /* The directories that log, each with the parent logger whose level it inherits. To add a logger,
- * list its path here with _ in place of /.
+ * list its path here with _ in place of /, and without a leading features/.
  *
  * Logger names appear in configuration files, so a name must keep controlling code that moves. A
  * directory that was split off has its former directory as its parent. */
@@ -67,6 +67,7 @@ enum base_logger {
     BASE_LOG_OF_lsm_jobs = BASE_LOG_OF_lsm,
     BASE_LOG_OF_lsm_read = BASE_LOG_OF_lsm,
     BASE_LOG_OF_lsm_transfer = BASE_LOG_OF_lsm,
+    BASE_LOG_OF_driver = BASE_LOG_OF_cassandra,
 };
 #ifndef BASE_LOG_MODULE
 #define BASE_LOG_MODULE root

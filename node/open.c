@@ -3,7 +3,7 @@
  *
  * Layout of a data directory (docs/formats/data_directory.md):
  *   LOCK          the owner's lock
- *   lsm/catalog/      LMDB
+ *   catalog/      LMDB
  *   store/        commit log and SSTables
  *   ringlet.yaml  the user's options, if any
  *   token         the daemon's private file
