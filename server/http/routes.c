@@ -34,9 +34,18 @@ static void respond_with_state(struct serveri_call *call, const char *state,
     base_buf_fini(&body);
 }
 
+/* The first node of a cluster creates the tables of system_auth in the background. Roles and grants
+ * need none that comes after role_permissions. */
+static bool lacks_auth_tables(const struct node_cluster *cluster)
+{
+    return cluster->serves_clients &&
+           !model_schema_table(repl_schema(cluster->repl), BASE_SLICE_LIT("system_auth"),
+                               BASE_SLICE_LIT("role_permissions"));
+}
+
 /* Handles the health checks. /healthz succeeds if the store accepts writes. /readyz (`ready` is
  * true) succeeds if this node is a member of its cluster, none of its reported health problems
- * (base/health/degraded.h) makes it unready, and its peers have marked it UP. */
+ * (base/health/degraded.h) makes it unready, its peers have marked it UP, and it can store roles. */
 static void respond_to_health(struct serveri_call *call, bool ready)
 {
     struct base_err err = {0};
@@ -60,6 +69,8 @@ static void respond_to_health(struct serveri_call *call, bool ready)
     if (rc == BASE_OK && ready && !repl_is_seen_by_peers(call->node->cluster->repl))
         rc = base_err_set(&err, BASE_E_STOPPED,
                           "this node has started, and other members have not marked it UP yet");
+    if (rc == BASE_OK && ready && lacks_auth_tables(call->node->cluster))
+        rc = base_err_set(&err, BASE_E_STOPPED, "this node is creating the tables of system_auth");
 
     if (rc == BASE_OK)
         net_http_respond(call->request, 200, "text/plain", BASE_SLICE_LIT("ok\n"));
