@@ -593,4 +593,7 @@ def main():
         sys.exit(77)
     # A shell that starts the tests in the background makes them ignore SIGINT. Programs would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    finish(unittest.main(exit=False).result.wasSuccessful())
+    result = unittest.main(exit=False).result
+    for case, reason in result.skipped:
+        print(f"{case.id()} did not run: {reason}")
+    finish(result.wasSuccessful())

@@ -54,6 +54,9 @@ fail() {
 die() { fail "$@"; exit 1; }
 skip() { echo "skipped: $*"; exit 77; }
 
+# has_program NAME: succeeds if the program is installed, and otherwise reports that a part of the test is skipped.
+has_program() { type -P "$1" >/dev/null || ! echo "skipped: $1 is not installed"; }
+
 # finish: prints the totals and exits, with status 1 if a check has failed.
 finish() { echo "$checks checks, $failures failed"; exit $((failures > 0)); }
 
@@ -176,6 +179,24 @@ install_once() (
     touch .complete
 )
 
+# create_conda_environment PACKAGE…: installs packages of conda-forge in ./env. Debian has no package of micromamba.
+create_conda_environment() {
+    local program=micromamba
+    if ! type -P micromamba >/dev/null; then
+        program=$cache/micromamba-2.0.5/bin/micromamba
+        install_once micromamba-2.0.5 download_micromamba || return
+    fi
+    "$program" create -y -q -p "$PWD/env" --no-rc --override-channels -c conda-forge "$@"
+}
+download_micromamba() {
+    local machine
+    machine=$(uname -m)
+    curl -fsSL "https://conda.anaconda.org/conda-forge/linux-${machine#x86_}/micromamba-2.0.5-0.tar.bz2" | tar -xj bin/micromamba
+}
+
+# use_conda NAME PACKAGE…: puts the programs of these packages first in $PATH.
+use_conda() { install_once "$1" create_conda_environment "${@:2}" && PATH=$cache/$1/env/bin:$PATH; }
+
 # use_venv NAME PACKAGES…: sets $python to the interpreter of a virtual environment. Each further argument holds the
 # arguments of one `pip install`.
 use_venv() { python=$cache/$1/bin/python; install_once "$1" create_venv "${@:2}"; }
@@ -186,7 +207,7 @@ use_django() {
     python=$cache/django-$1/env/bin/python
     install_once pip-24.0 create_pip && install_once "django-$1" create_django_6 "$1"
 }
-create_django_6() { micromamba create -q -y -p "$PWD/env" -c conda-forge python=3.12 pip && env/bin/pip install -q "Django==$1"; }
+create_django_6() { create_conda_environment python=3.12 pip && env/bin/pip install -q "Django==$1"; }
 # assemble_package: puts the Python package in $tmp as the wheel has it, with the binaries of this build.
 assemble_package() {
     cp -r "$source/bindings/python/ringlet" "$tmp" && rm -rf "$tmp/ringlet/native" &&
@@ -213,12 +234,8 @@ create_pip() {
 use_node_modules() { modules=$cache/$1/node_modules; install_once "$1" create_node_modules "${@:2}"; }
 create_node_modules() { echo '{"private": true}' >package.json && npm install --no-audit --no-fund "$@"; }
 
-# use_seaweedfs: sets $weed to SeaweedFS's program. Without micromamba it takes the one on the path, or returns 77.
-use_seaweedfs() {
-    type -P micromamba >/dev/null || { weed=$(type -P weed) && return; return 77; }
-    weed=$cache/seaweedfs-4.18/env/bin/weed
-    install_once seaweedfs-4.18 micromamba create -y -q -p ./env --no-rc --override-channels -c conda-forge seaweedfs=4.18
-}
+# use_seaweedfs: sets $weed to SeaweedFS's program.
+use_seaweedfs() { weed=$cache/seaweedfs-4.18/env/bin/weed; install_once seaweedfs-4.18 create_conda_environment seaweedfs=4.18; }
 
 # use_browser: sets $modules to a directory with Playwright, and $CHROMIUM to the browser unless it is set. Returns 77 if
 # Node.js, Chromium or Playwright is not available.
