@@ -1,4 +1,4 @@
--- Counters: what is added, not what is set (docs/quirks.md).
+-- Counters: what is added, not what is set (docs/reference/transactions.md).
 SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
 CREATE VIRTUAL TABLE pages USING ringlet(keyspace='lab', page TEXT, day INT, hits COUNTER, misses COUNTER, PRIMARY KEY (page, day));
 INSERT INTO pages(page, day, hits) VALUES ('home', 1, 5), ('home', 2, 1);

@@ -303,7 +303,7 @@ class WriteBuilder(QueryBuilder):
     # Local tables.
 
     def draw_local_value(self, column):
-        # Whether a number equals a timestamp, for example, depends on the plan, as docs/quirks.md explains. Its text
+        # Whether a number equals a timestamp, for example, depends on the plan (docs/reference/sql.md). Its text
         # has the same meaning in every plan.
         value = self.draw_operand(column, 0.08)
         if rounds_long_numbers(column) and len(str(value)) > EXACT_DIGITS:
