@@ -27,6 +27,7 @@ SUFFIXES =
 noinst_HEADERS =
 
 EXTRA_DIST += bootstrap quickstart runtests .ci/run m4/quick-libtool CHANGELOG.md HACKING.md LICENSE README.md
+EXTRA_DIST += bindings/README.md features/README.md
 
 # The timeout of a test case is meant for hangs, not for slow machines. It is ten minutes, or more if the test's own
 # timeout (for manual runs) is longer.

@@ -1,4 +1,4 @@
-# cql/
+# cql/: the CQL parser, executor and wire format
 noinst_LTLIBRARIES += libcql.la libcql_grammar.la
 libcql_la_LIBADD = libcql_grammar.la
 libcql_la_SOURCES = \

@@ -1,4 +1,4 @@
-# lsm/
+# lsm/: the storage engine
 noinst_LTLIBRARIES += liblsm.la
 liblsm_la_LIBADD = -lm
 liblsm_la_SOURCES = \

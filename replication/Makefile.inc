@@ -1,4 +1,4 @@
-# replication/
+# replication/: the protocols of the cluster
 noinst_LTLIBRARIES += libreplication.la
 libreplication_la_LIBADD =
 libreplication_la_SOURCES = \

@@ -1,4 +1,4 @@
-# ring/
+# ring/: tokens, members and placement
 noinst_LTLIBRARIES += libring.la
 libring_la_LIBADD =
 libring_la_SOURCES = \

@@ -1,4 +1,4 @@
-# features/driver/: SQL over Apache Cassandra, and the driver
+# features/driver/: the CQL client and the session backend for cassandra://
 noinst_LTLIBRARIES += libdriver.la
 libdriver_la_SOURCES = \
 	features/driver/assignments.c \

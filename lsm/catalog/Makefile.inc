@@ -1,4 +1,4 @@
-# lsm/catalog/
+# lsm/catalog/: a node's metadata, in LMDB
 noinst_LTLIBRARIES += libcatalog.la
 libcatalog_la_LIBADD = $(LMDB_LIBS)
 libcatalog_la_CFLAGS = $(AM_CFLAGS) $(LMDB_CFLAGS)
