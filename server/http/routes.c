@@ -9,6 +9,7 @@
 #include "base/health/degraded.h"
 #include "base/json.h"
 #include "features/admin/admin.h"
+#include "model/schema/schema.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
 #include "server/dashboard/dashboard.h"
