@@ -262,8 +262,8 @@ struct repli_paxos_hooks {
     /* Returns whether the mutation, of which `encoded` holds the bytes, is an accepted value. */
     bool (*has_accepted)(struct repl *repl, const struct model_mutation *m,
                          struct base_slice encoded);
-    /* Returns the monotonic time, possibly past, until which a leader may vouch for an earlier
-     * epoch. It moves back when the leader releases its lease. */
+    /* Returns the monotonic time, possibly past, until which a database's leader may vouch for an
+     * earlier epoch. It moves back when the leader releases its lease. */
     uint64_t (*get_outdated_lease_end)(const struct repl *repl);
     /* Drops every accepted proposal without applying it. Call it again until it returns true. */
     bool (*drop_accepted)(struct repl *repl);
@@ -438,7 +438,8 @@ struct repl {
 
 /* Records that a coordinator-only node may rely on the current epoch for schema_lease_ns. */
 void repli_lease_grant(struct repl *repl);
-/* Returns true while a coordinator-only node or a leader may rely on an earlier epoch. */
+/* Returns true while a coordinator-only node or a database's leader may rely on an earlier
+ * epoch. */
 bool repli_has_outdated_leases(const struct repl *repl);
 
 static inline bool repli_is_coordinator_only(const struct repl *repl)

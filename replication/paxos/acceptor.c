@@ -509,11 +509,12 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
     return i->lease_until_ns > repli_now(repl) && i->lease_rank == REPLI_RANK_RESOLVER;
 }
 
-/* Returns whether this PREPARE must wait for a claim, a leader or an undecided value. A deep
- * PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a recent
- * part of another coordinator's transaction, which is probably still running and would be aborted.
- * A coordinator that resolves its own transaction never waits: it knows whether the transaction has
- * committed only during the short time before other nodes start to resolve it too. */
+/* Returns whether this PREPARE must wait for a claim, a database's leader or an undecided value. A
+ * deep PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a
+ * recent part of another coordinator's transaction, which is probably still running and would be
+ * aborted. A coordinator that resolves its own transaction never waits: it knows whether the
+ * transaction has committed only during the short time before other nodes start to resolve it
+ * too. */
 static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
                                     const struct repli_paxos_request *request)
 {
@@ -1091,8 +1092,8 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         if (i && i->standing && !is_accepted)
             repli_standing_note_write(repl, i, &m);
 
-        /* A leader's next value can always arrive before the previous one is written. The reads
-         * that began before its arrival need only the previous one. */
+        /* The next value of a database's leader can always arrive before the previous one is
+         * written. The reads that began before its arrival need only the previous one. */
         if (i && !is_accepted && i->replaced_checksum &&
             i->replaced_checksum == base_checksum(start, (size_t)(in.next - start))) {
             i->undecided_ns = i->first_accepted_ns;

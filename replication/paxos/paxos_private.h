@@ -213,8 +213,9 @@ struct repli_paxos {
      * changed. The records of done rounds are not handed to a new replica until these writes have
      * completed (handover.c). */
     size_t older_prune_writes;
-    /* Until this monotonic time, a leader may rely on a lease of which this acceptor does not know,
-     * because it has restarted, the replicas have changed, or a head has been replaced. */
+    /* Until this monotonic time, a database's leader may rely on a lease of which this acceptor
+     * does not know, because it has restarted, the replicas have changed, or a head has been
+     * replaced. */
     uint64_t unknown_leases_until_ns;
     uint64_t forgotten_leases_until_ns; /* the same after a restart alone, or 0 without any head */
     void (*on_chained)(struct repl *repl);    /* see repli_standing_observe() */
