@@ -223,7 +223,7 @@ static void print_next_steps(const struct job *job)
 
     print_progress(job,
                    "web interface: http://%s:%u/\n"
-                   "to connect from sqlite3:\n"
+                   "to connect from sqlite3, enter one line at a time:\n"
                    "  .load %s\n"
                    "  .open file:http://%s:%u/lab?vfs=ringlet\n"
                    "  SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {",
