@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks that database_sim can fail. Each injected bug (enum dbs_canary in features/pages/store.h) must be reported, and by the
+# Checks that database_sim can fail. Each injected bug (enum dbs_canary in database/store.h) must be reported, and by the
 # checker that is responsible for it.
 status=0
 caught()

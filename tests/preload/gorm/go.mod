@@ -1,4 +1,4 @@
-module ringlet.dev/tests/run/shop
+module ringlet.dev/tests/preload/shop
 
 go 1.20
 
