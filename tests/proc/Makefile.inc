@@ -150,6 +150,7 @@ EXTRA_DIST += \
 	tests/proc/role_sql.expected \
 	tests/proc/database_history \
 	tests/proc/database_workload.py \
+	tests/proc/faults.py \
 	tests/proc/faulty_proxy.py \
 	tests/proc/feed_model.py \
 	tests/proc/fixture.py \
@@ -158,6 +159,7 @@ EXTRA_DIST += \
 	tests/proc/foreign.cassandra \
 	tests/proc/foreign.expected \
 	tests/proc/guardrails.cassandra \
+	tests/proc/harness.py \
 	tests/proc/memory_workloads.py \
 	tests/proc/multiprocess_test \
 	tests/proc/native.py \

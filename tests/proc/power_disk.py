@@ -8,6 +8,7 @@ enter_private_namespace(), and then uses any number of disks:
         disk.restart()
 
 ext4 commits its whole journal when any file is synced, so a cut seldom loses the creation or removal of a name."""
+import contextlib
 import fcntl
 import os
 import shutil
@@ -31,20 +32,30 @@ def skip(reason):
     sys.exit(77)
 
 
-def enter_private_namespace():
+def enter_mount_namespace():
     """Runs the script again in a mount namespace of its own, which takes its mounts and loop devices with it when it
-    ends. Exits with status 77 if this machine cannot provide a PowerDisk."""
-    if not os.environ.get("RINGLET_TEST_HAS_MOUNT_NAMESPACE"):
-        if os.geteuid() != 0 or not shutil.which("unshare") or subprocess.run(["unshare", "-m", "true"]).returncode:
-            skip("needs root and mount namespaces")
-        os.environ["RINGLET_TEST_HAS_MOUNT_NAMESPACE"] = "1"
-        os.execvp("unshare", ["unshare", "-m", sys.executable, "-B", *sys.argv])
+    ends. Returns false if that is impossible."""
+    if "RINGLET_TEST_HAS_MOUNT_NAMESPACE" in os.environ:
+        return True
+    if os.geteuid() != 0 or subprocess.run("unshare -m mount -t tmpfs none /tmp", shell=True, capture_output=True).returncode:
+        return False
 
-    try:
-        with PowerDisk(size_mib=16) as disk:
+    os.environ["RINGLET_TEST_HAS_MOUNT_NAMESPACE"] = "1"
+    os.execvp("unshare", ["unshare", "-m", sys.executable, "-B", *sys.argv])
+
+
+def can_cut_power():
+    """Enters a mount namespace, and returns whether this machine can provide a PowerDisk."""
+    if enter_mount_namespace():
+        with contextlib.suppress(OSError, subprocess.CalledProcessError), PowerDisk(size_mib=16) as disk:
             disk.cut()
-    except (OSError, subprocess.CalledProcessError):
-        skip("needs loop devices, mkfs.ext4 and ext4")
+            return True
+    return False
+
+
+def enter_private_namespace():
+    if not can_cut_power():
+        skip("needs root, mount namespaces, loop devices, mkfs.ext4 and ext4")
 
 
 class PowerDisk:

@@ -4,9 +4,7 @@ EXTRA_DIST += \
 	tests/soak/access_workloads.py \
 	tests/soak/application_workloads.py \
 	tests/soak/data_centres.py \
-	tests/soak/faults.py \
 	tests/soak/feature_workloads.py \
-	tests/soak/harness.py \
 	tests/soak/heap.py \
 	tests/soak/ledger.py \
 	tests/soak/levels.py \
@@ -14,4 +12,5 @@ EXTRA_DIST += \
 	tests/soak/release_workloads.py \
 	tests/soak/run \
 	tests/soak/secure.py \
+	tests/soak/soak.py \
 	tests/soak/workloads.py

@@ -7,8 +7,7 @@ import time
 
 import native
 from fixture import LONG_TIMEOUTS, PORT, RequestError, rows, wait_until
-from faults import Faults
-from harness import Soak
+from soak import Soak
 from workloads import Violation, Workload, require
 
 DCS = ("dc1", "dc2")
@@ -16,75 +15,6 @@ VALIDITY_SECONDS = 2  # the default of roles_validity and permissions_validity
 # Conditional writes may fail, so they keep their short timeout.
 OPTIONS = ("--authenticator=PasswordAuthenticator", "--authorizer=CassandraAuthorizer",
            *(option for option in LONG_TIMEOUTS if "cas_" not in option))
-
-
-class DataCentreFaults(Faults):
-    """Owns three nodes in dc1 and two in dc2, which therefore has no majority of the metadata log or of system_auth."""
-    REPLICATION = {"class": "NetworkTopologyStrategy", "dc1": 2, "dc2": 2}
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.disturbances = collections.Counter()  # by data centre; odd while a fault affects its own nodes
-        self.wait_for_local_progress = None
-
-    def add(self, dc):
-        node = super().add(dc)
-        node.options += OPTIONS
-        return node
-
-    def nodes_of(self, dc):
-        return [node for node in self.nodes if dc in node.options]
-
-    def list_faults(self):
-        return [self.silence_dc1, self.silence_dc2, self.kill_dc1, self.kill_dc2]
-
-    @contextlib.contextmanager
-    def disturbing(self, dc):
-        self.disturbances[dc] += 1
-        yield self.nodes_of(dc)
-        self.disturbances[dc] += 1
-
-    def stand_alone(self, dc):
-        """The data centre must go on until the permissions that it had read with the other's help have expired."""
-        expired = time.monotonic() + VALIDITY_SECONDS
-        while time.monotonic() < expired:
-            self.wait_for_local_progress(dc)
-        self.wait_for_local_progress(dc)
-
-    def silence(self, lost, survivor):
-        """The nodes stop responding, but count as alive at first."""
-        with self.disturbing(lost) as nodes:
-            for node in nodes:
-                node.pause()
-            self.stand_alone(survivor)
-            for node in nodes:
-                node.resume()
-            self.cluster.wait_up()
-
-    def kill(self, lost, survivor):
-        """The nodes die, and one of the survivors restarts without them."""
-        with self.disturbing(lost) as nodes:
-            for node in nodes:
-                node.kill()
-            self.stand_alone(survivor)
-            with self.disturbing(survivor) as survivors:
-                node = self.rng.choice(survivors)
-                node.kill()
-                self.start([node])
-            self.wait_for_local_progress(survivor)
-            self.start(nodes)
-
-    def silence_dc1(self):
-        self.silence("dc1", "dc2")
-
-    def silence_dc2(self):
-        self.silence("dc2", "dc1")
-
-    def kill_dc1(self):
-        self.kill("dc1", "dc2")
-
-    def kill_dc2(self):
-        self.kill("dc2", "dc1")
 
 
 class Conditions(Workload):
@@ -103,7 +33,7 @@ class Conditions(Workload):
             self.retry("INSERT INTO soak.registers (k, n, tag) VALUES (?, 0, 0)", k, level="ALL")
 
     def step(self, thread, rng):
-        node, n = rng.choice(self.faults.nodes_of(DCS[thread % 2])), next(self.numbers)
+        node, n = rng.choice(self.faults.get_data_centre(DCS[thread % 2])), next(self.numbers)
         try:
             result = node.cql("UPDATE soak.registers SET n = ? WHERE k = ? IF n < ?", n, thread, n, level="LOCAL_QUORUM")
         except RequestError as error:
@@ -141,7 +71,7 @@ class LocalRequests(Workload):
         disturbances = self.faults.disturbances[dc]
         if disturbances % 2:
             return False
-        node = rng.choice(self.faults.nodes_of(dc))
+        node = rng.choice(self.faults.get_data_centre(dc))
         try:
             if (dc, disturbances) not in self.logins:
                 self.logins[dc, disturbances] = self.log_in(node)
@@ -198,26 +128,69 @@ class LocalRequests(Workload):
 
 
 class DataCentreSoak(Soak):
+    """dc2 has two of the five nodes, and therefore no majority of the metadata log or of system_auth."""
+    FAULTS = ("silence_dc1", "silence_dc2", "kill_dc1", "kill_dc2")
+    REPLICATION = {"dc1": 2, "dc2": 2}
+    OPTIONS = OPTIONS
     THINK = 0.1
     WORKLOADS = (Conditions, LocalRequests)
 
-    def __init__(self, arguments):
-        super().__init__(arguments, faults_kind=DataCentreFaults)
-        self.faults.wait_for_local_progress = self.wait_for_local_progress
+    def __init__(self, args):
+        super().__init__(args)
+        self.disturbances = collections.Counter()  # by data centre; odd while a fault affects its own nodes
         self.local = None
 
     def create_schema(self):
         super().create_schema()
-        self.faults.wait_healthy()
+        self.wait_healthy()
         for table in "roles", "role_permissions":  # brings every replica up to date
             wait_until(table, lambda: self.client.cql(f"SELECT * FROM system_auth.{table}", level="ALL"))
 
     def create_workloads(self):
-        conditions = Conditions(self.client, self.faults)
-        self.local = LocalRequests(self.client, self.faults, conditions)
+        conditions = Conditions(self.client, self)
+        self.local = LocalRequests(self.client, self, conditions)
         return [conditions, self.local]
 
     def wait_for_local_progress(self, dc):
         """The first step to end may have begun before the fault."""
         wanted = self.local.steps[dc] + 2
         wait_until(f"local requests in {dc}", lambda: self.local.steps[dc] >= wanted or self.stopping.is_set())
+
+    @contextlib.contextmanager
+    def disturbing(self, dc):
+        self.disturbances[dc] += 1
+        yield self.get_data_centre(dc)
+        self.cluster.wait_up()
+        self.disturbances[dc] += 1
+
+    def stand_alone(self, dc):
+        """The data centre must go on until the permissions that it had read with the other's help have expired."""
+        expired = time.monotonic() + VALIDITY_SECONDS
+        while time.monotonic() < expired:
+            self.wait_for_local_progress(dc)
+        self.wait_for_local_progress(dc)
+
+    def silence(self, lost, survivor):
+        """The nodes stop responding, but count as alive at first."""
+        with self.disturbing(lost) as nodes, self.paused(*nodes):
+            self.stand_alone(survivor)
+
+    def lose(self, lost, survivor):
+        """The nodes die, and one of the survivors restarts without them."""
+        with self.disturbing(lost) as nodes, self.killed(*nodes):
+            self.stand_alone(survivor)
+            with self.disturbing(survivor) as survivors, self.killed(self.rng.choice(survivors)):
+                pass
+            self.wait_for_local_progress(survivor)
+
+    def silence_dc1(self):
+        self.silence("dc1", "dc2")
+
+    def silence_dc2(self):
+        self.silence("dc2", "dc1")
+
+    def kill_dc1(self):
+        self.lose("dc1", "dc2")
+
+    def kill_dc2(self):
+        self.lose("dc2", "dc1")

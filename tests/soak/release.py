@@ -5,14 +5,14 @@ import json
 from fixture import wait_until
 from access_workloads import Audit, Grants, Guardrails
 from application_workloads import Devices, Members, Wallets
-from faults import PowerFaults, ThreeNodeFaults
+from faults import list_sstables, run_tool
 from feature_workloads import Arrow, Masks, Searches, Stock
-from harness import Client, Soak
 from heap import HeapProbe
 from ledger import Ledger, dump_database
 from levels import Levels
 from release_workloads import Backups, Feed, Pairs, Series
 from secure import PASSWORDS, SecureCluster, SqlClient
+from soak import LOCAL_FAULTS, Client, Soak
 from workloads import WORKLOADS, require
 
 ROLES = (f"ALTER ROLE cassandra WITH PASSWORD = '{PASSWORDS['cassandra']}'",
@@ -25,15 +25,17 @@ ROLES = (f"ALTER ROLE cassandra WITH PASSWORD = '{PASSWORDS['cassandra']}'",
 
 class ReleaseSoak(Soak):
     THINK = 0.15
-    CALM = 12
+    CALM_S = 12, 12
+    CLUSTER = SecureCluster
+    DATA_CENTRES, REPLICATION = ("dc1",) * 3, {"dc1": 3}
     # The tables of these workloads are checked in the backups too.
     WORKLOADS = (*WORKLOADS, Series, Pairs, Grants, Stock, Masks, Searches, Members, Wallets, Devices, Ledger)
 
-    def __init__(self, arguments):
-        super().__init__(arguments, SecureCluster, PowerFaults if arguments.power_cuts else ThreeNodeFaults)
-        self.faults.pause_unsynced_workloads = self.pause_unsynced_workloads
+    def __init__(self, args):
+        super().__init__(args, LOCAL_FAULTS + ("power_one", "power_two", "power_all") * args.power_cuts)
+        self.steady = None if args.power_cuts else self.nodes[0]  # Its leaks accumulate.
+        self.heap = self.steady and HeapProbe(self.steady)
         self.models, self.backups = [], None
-        self.heap = self.faults.steady and HeapProbe(self.faults.steady)
 
     def create_schema(self):
         super().create_schema()
@@ -46,7 +48,7 @@ class ReleaseSoak(Soak):
         self.backups = Backups(client, self.models)
         pairs = self.models[self.WORKLOADS.index(Pairs)]
         return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups,
-                Levels(client, self.faults.steady, self.heap, self.backups.directory, self.log)]
+                Levels(client, self.steady, self.heap, self.backups.directory, self.log)]
 
     def inject_faults(self):
         super().inject_faults()
@@ -62,16 +64,11 @@ class ReleaseSoak(Soak):
             with self.recording_failure():
                 check()
 
-    def wait_for_deferred_writes(self):
-        for node in self.cluster.nodes:
-            for metric in "ringlet_hints_bytes", "ringlet_batches_kept":
-                wait_until(f"{metric} of {node.name} to be 0", lambda: node.metric(metric) == 0)
-
     def check_columnar_blocks(self):
         node = self.cluster.nodes[0]
-        self.faults.run_tool(node, "flush")
+        run_tool(node, "flush")
         wait_until("a columnar block", lambda: any(
-            '"columnar"' in node.run("inspect", "--json", path).stdout for path in self.faults.sstables(node)))
+            '"columnar"' in node.run("inspect", "--json", path).stdout for path in list_sstables(node)))
 
     @contextlib.contextmanager
     def restore(self, backup, models):
@@ -95,7 +92,7 @@ class ReleaseSoak(Soak):
         target.close()
 
     def read(self, cluster, query):
-        client = Client(cluster, self.arguments.seed)
+        client = Client(cluster, self.args.seed)
         return {json.dumps(row, sort_keys=True) for row in wait_until(query, lambda: [client.cql(query, level="ALL")])[0]}
 
     def list_tables(self, cluster):

@@ -64,8 +64,8 @@ class SecureNode(Node):
 class SecureCluster(Cluster):
     """The nodes and the administrator share one certificate, which is valid for every address of the subnet."""
 
-    def __init__(self):
-        super().__init__()
+    def __init__(self, subnet=None):
+        super().__init__(subnet)
         self.files = {name: f"{self.directory}/{file}"
                       for name, file in (("cacert", "ca.pem"), ("cert", "node.pem"), ("key", "node.key"))}
         self.issue("ca", "ca\ncert_signing_key", "--generate-self-signed")

@@ -1,11 +1,7 @@
 """The systems under test: plain SQLite, an embedded store and a cluster. Each creates the tables and its clients."""
 import dataclasses
-import importlib.machinery
-import importlib.util
-import os
 import shutil
 import time
-import types
 
 import fixture
 from clients import Client, Process
@@ -151,43 +147,26 @@ class Embedded(Ringlet):
         return self.shared if self.rng.random() < self.shared_fraction else super().choose_layout(name)
 
 
-def import_chaos():
-    loader = importlib.machinery.SourceFileLoader("chaos", os.path.dirname(fixture.__file__) + "/chaos")
-    module = importlib.util.module_from_spec(importlib.util.spec_from_loader("chaos", loader))
-    loader.exec_module(module)
-    return module
-
-
 class Cluster(Ringlet):
-    """Three nodes with replication factor 3. In network namespaces (fixture.Network), faults include partitions."""
+    """Three nodes with replication factor 3. They suffer faults only if they belong to a harness.Harness."""
     is_cluster = True
     rule = 2
-    MOVES = ("kill", "two", "pause", "cut", "isolate", "clients")  # of tests/proc/chaos
 
-    def __init__(self, rng, has_faults=False, has_namespaces=False):
+    def __init__(self, rng, harness=None):
         super().__init__(rng)
-        self.chaos = import_chaos()
-        options = [] if has_faults else fixture.LONG_TIMEOUTS
-        self.cluster, self.network, self.nodes, _ = self.chaos.create_cluster(
-            types.SimpleNamespace(inside=has_namespaces), 3, *options)
+        self.harness, self.cluster = harness, harness.cluster if harness else fixture.Cluster()
+        self.nodes = harness.add_nodes(3) if harness else [self.cluster.add(*fixture.LONG_TIMEOUTS) for _ in range(3)]
 
     def start(self):
         for node in self.nodes:
             node.spawn()
-        self.wait_up()
-        self.nodes[0].cql(fixture.keyspace("public", 3))
+        self.cluster.wait_up()
+        fixture.wait_until("the keyspace", lambda: [self.nodes[0].cql(fixture.keyspace("public", 3))])
 
         url = "http://" + ",".join(f"{node.host}:{fixture.PORT}" for node in self.nodes)
         self.connect = f"SELECT ringlet_connect('{url}', 'secret_file={self.cluster.secret_file}')"
         self.create_tables(self.make_layout("creator", ":memory:"),
                            [sql for table in TABLES for sql in table.define_in_ringlet()])
-
-    def wait_up(self):
-        """Unlike the fixture, this does not need the CQL ports, which are closed to other namespaces."""
-        def sees_all(node):
-            assert node.process.poll() is None, f"{node.name} has exited:\n{node.log()[-2000:]}"
-            return node.is_ready() and node.request("GET", "/api/v1/status").count('"UN"') == len(self.nodes)
-        fixture.wait_until("the cluster to be up", lambda: all(map(sees_all, self.nodes)))
 
     def start_clients(self, waits, kind=Client):
         super().start_clients(True, kind)  # A cluster holds no lock between statements.
@@ -200,17 +179,15 @@ class Cluster(Ringlet):
         # Clients notice a recovery only after a while, so any statement may fail from now on.
         self.faults.append((time.monotonic_ns(), float("inf")))
 
-        while not is_ending.wait(self.rng.uniform(0.5, 2)):  # the interval between faults
+        self.harness.stopping = is_ending
+        while not is_ending.is_set():
             self.kill_client()
-            undo = self.chaos.disturb(types.SimpleNamespace(moves=self.MOVES), self.nodes, self.network, self.rng, print)
-            is_ending.wait(self.rng.uniform(0.5, 3))  # the duration of the fault
-            self.kill_client()
-            undo()
-            self.wait_up()
+            self.harness.inject_next()
 
     def close(self):
         super().close()
-        self.cluster.close()
+        if not self.harness:
+            self.cluster.close()
 
 
 class ClusterAsRole(Cluster):
