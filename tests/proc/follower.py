@@ -59,12 +59,12 @@ class Follower:
     def list(self):
         return json.loads(self.run("--json", "backup", "list", self.dest).stdout).get("backups", [])
 
-    def wait_for_point(self):
+    def wait_for_point(self, poll_s=0.1):
         """Waits for a point that has all writes so far, and returns the entry of its base in the list. A point's time is only an upper
         bound of its instant, so this takes the second one with a later time."""
         def find_after(seconds):
             assert self.process.poll() is None, self.log()
-            time.sleep(0.1)
+            time.sleep(poll_s)
             later = [b for b in self.list() if "points" in b and parse_time(b["last_point_at"]) > seconds]
             return later and later[-1]
 

@@ -196,7 +196,7 @@ class Devices(Workload):
         self.serial = itertools.count(1)
         self.local = threading.local()
         self.versions = {name: [{}] for name in self.NAMES}  # the device's rows, from the last successful pass on
-        self.in_backup = None  # the same for the backup that began last, until it ends
+        self.backups = []  # the models of the backups in progress
         self.directory = client.cluster.directory + "/devices"
         os.mkdir(self.directory)
 
@@ -214,8 +214,8 @@ class Devices(Workload):
 
         version = dict(rows(db, "SELECT id, cents FROM sales WHERE till = ?", name))
         with self.lock:
-            for versions in filter(None, (self.versions, self.in_backup)):
-                versions[name].append(version)
+            for model in self, *self.backups:
+                model.versions[name].append(version)
 
     def push(self, db, name):
         cluster = self.client.cluster
@@ -257,9 +257,9 @@ class Devices(Workload):
 
     def begin_backup(self):
         with self.lock:
-            self.in_backup = {name: versions.copy() for name, versions in self.versions.items()}
-            return self.copy(versions=self.in_backup)
+            self.backups.append(self.copy(versions={name: versions.copy() for name, versions in self.versions.items()}))
+            return self.backups[-1]
 
     def end_backup(self, model):
         with self.lock:
-            self.in_backup = None
+            self.backups.remove(model)

@@ -10,7 +10,7 @@ from feature_workloads import Arrow, Masks, Searches, Stock
 from heap import HeapProbe
 from ledger import Ledger, dump_database
 from levels import Levels
-from release_workloads import Backups, Feed, Pairs, Series
+from release_workloads import Backups, Feed, Pairs, Points, Series
 from secure import PASSWORDS, SecureCluster, SqlClient
 from soak import LOCAL_FAULTS, Client, Soak
 from workloads import WORKLOADS, require
@@ -35,7 +35,7 @@ class ReleaseSoak(Soak):
         super().__init__(args, LOCAL_FAULTS + ("power_one", "power_two", "power_all") * args.power_cuts)
         self.steady = None if args.power_cuts else self.nodes[0]  # Its leaks accumulate.
         self.heap = self.steady and HeapProbe(self.steady)
-        self.models, self.backups = [], None
+        self.models, self.backups, self.points = [], None, None
 
     def create_schema(self):
         super().create_schema()
@@ -46,13 +46,15 @@ class ReleaseSoak(Soak):
         self.models = [workload(client) for workload in self.WORKLOADS]
         self.models.append(Arrow(self.models[self.WORKLOADS.index(Searches)]))
         self.backups = Backups(client, self.models)
+        self.points = Points(client, self.models, self.log)
+        self.cleanup.callback(self.points.follower.kill)
         pairs = self.models[self.WORKLOADS.index(Pairs)]
-        return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups,
+        return [*self.models, Feed(pairs), Guardrails(client), Audit(client), self.backups, self.points,
                 Levels(client, self.steady, self.heap, self.backups.directory, self.log)]
 
     def inject_faults(self):
         super().inject_faults()
-        wait_until("a backup", lambda: self.backups.latest or self.stopping.is_set())
+        wait_until("a backup and a point", lambda: self.backups.latest and self.points.modelled or self.stopping.is_set())
 
     def check(self):
         """Runs each check even if another has failed, because a long run should report all that it can."""
@@ -60,7 +62,8 @@ class ReleaseSoak(Soak):
         for workload in self.workloads:
             workload.settle()
         for check in (self.wait_for_deferred_writes, *(workload.check for workload in self.workloads),
-                      self.check_columnar_blocks, self.check_final_backup, self.check_backup_under_load):
+                      self.check_columnar_blocks, self.check_newest_point, self.check_earlier_point,
+                      self.check_final_backup, self.check_backup_under_load):
             with self.recording_failure():
                 check()
 
@@ -71,15 +74,15 @@ class ReleaseSoak(Soak):
             '"columnar"' in node.run("inspect", "--json", path).stdout for path in list_sstables(node)))
 
     @contextlib.contextmanager
-    def restore(self, backup, models):
+    def restore(self, what, models, dest, *options):
         """Restores a backup to a new cluster, checks it against the models as the role `app`, and yields the cluster."""
         target = SecureCluster()
         try:
             node = target.start(3, "--dc", "dc1")[0]
             # The command may be repeated after a timeout, which a busy machine can cause.
-            result = wait_until(f"the restore of {backup}", lambda: node.tool(
-                "restore", self.backups.directory, target.url(), "--backup", backup, "--overwrite", "--yes"))
-            self.log(f"restored {backup}: {len(result['tables'])} tables, {result['roles']} roles,"
+            result = wait_until(f"the restore of {what}", lambda: node.tool(
+                "restore", dest, target.url(), *options, "--overwrite", "--yes"))
+            self.log(f"restored {what}, {result['id']}: {len(result['tables'])} tables, {result['roles']} roles,"
                      f" {result['recovered_mutations']} pending writes")
             client = SqlClient(target, "app")
             for model in models:
@@ -100,8 +103,8 @@ class ReleaseSoak(Soak):
             cluster, f"SELECT {kind}_name FROM system_schema.{kind}s WHERE keyspace_name = 'soak'"))
         return sorted("soak." + name for name in names)
 
-    def check_final_backup(self):
-        with self.restore(wait_until("the final backup", self.backups.create), self.models) as target:
+    def compare_in_full(self, what, *arguments):
+        with self.restore(what, self.models, *arguments) as target:
             tables = self.list_tables(self.cluster)
             require(self.list_tables(target) == tables, f"the restored tables are {self.list_tables(target)}, not {tables}")
             counts = {}
@@ -119,8 +122,23 @@ class ReleaseSoak(Soak):
             source, restored = (wait_until("a dump", lambda: dump_database(cluster)) for cluster in (self.cluster, target))
             require(source == restored, f"the restored ordinary tables differ in {str(source ^ restored)[:1000]}")
             counts["ordinary tables"] = sum(statement.startswith("INSERT") for statement in restored)
-            self.log(f"the final backup equals the source and the models; rows: {counts}")
+            self.log(f"{what} equals the source and the models; rows: {counts}")
+
+    def compare_with_models(self, what, models, *arguments):
+        with self.restore(what, models, *arguments):
+            self.log(f"{what} satisfies the models")
+
+    def check_newest_point(self):
+        self.compare_in_full("the newest point", self.points.follower.dest, *self.points.follower.identity)
+
+    def check_earlier_point(self):
+        (at, models), follower = self.points.modelled[0], self.points.follower
+        self.compare_with_models("a point under load", models, follower.dest, *follower.identity, "--at", at)
+
+    def check_final_backup(self):
+        backup = wait_until("the final backup", self.backups.create)
+        self.compare_in_full("the final backup", self.backups.directory, "--backup", backup)
 
     def check_backup_under_load(self):
-        with self.restore(*self.backups.latest):
-            self.log("the last backup that was taken under load satisfies the models")
+        backup, models = self.backups.latest
+        self.compare_with_models("the last backup under load", models, self.backups.directory, "--backup", backup)

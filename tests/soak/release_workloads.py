@@ -1,10 +1,13 @@
 """The workloads that only the release test runs. workloads.py describes their interface."""
 import collections
+import contextlib
 import itertools
 import json
 import time
 
-from fixture import rows, wait_until
+from fixture import TIMEOUT, rows, wait_until
+from follower import Follower, parse_time
+from levels import measure_directory
 from secure import SqlClient
 from workloads import Bounded, Workload, require
 
@@ -142,6 +145,17 @@ class Feed(Workload):
         wait_until("the end of the feed", lambda: [self.step(0, None)])
 
 
+@contextlib.contextmanager
+def modelling_backup(workloads):
+    """Yields the models of a backup whose instant lies within the block."""
+    models = [workload.begin_backup() for workload in workloads]
+    try:
+        yield models
+    finally:
+        for workload, model in zip(workloads, models):
+            workload.end_backup(model)
+
+
 class Backups(Workload):
     """Backs the cluster up and prunes, whatever fault is in progress. `latest` has an ID and the backup's models."""
     think = 20
@@ -161,12 +175,8 @@ class Backups(Workload):
 
     def step(self, thread, rng):
         self.attempts += 1
-        models = [workload.begin_backup() for workload in self.workloads]
-        try:
+        with modelling_backup(self.workloads) as models:
             backup = self.create()
-        finally:
-            for workload, model in zip(self.workloads, models):
-                workload.end_backup(model)
         self.latest = backup, models
         self.run("prune", self.directory, "--keep", "3")
         self.successes += 1
@@ -174,3 +184,66 @@ class Backups(Workload):
     def check(self):
         require(self.successes * 2 >= self.attempts, f"only {self.successes} of {self.attempts} backups succeeded")
         self.run("verify", self.directory)
+
+
+class Points(Workload):
+    """Runs an encrypted `ringlet backup follow`, whatever fault is in progress, and kills it in every third step.
+
+    `modelled` has the times and the models of some recent points, beginning with the oldest."""
+    think = 10  # also the time for which a killed follower stays down
+    is_periodic = True
+    INTERVAL_S, KEEP_S = 5, 600
+    SIZE_MIB_MAX = 2048
+
+    def __init__(self, client, workloads, log):
+        super().__init__(client)
+        self.workloads, self.log = workloads, log
+        self.modelled, self.steps, self.kills = [], 0, 0
+
+        cluster = client.cluster
+        self.follower = Follower(cluster, cluster.directory + "/points")
+        self.follower.url = cluster.url()
+        self.follower.credentials += [f"--{name}={path}" for name, path in cluster.files.items()]
+        self.follower.encrypt()
+        self.start()
+
+    def start(self, *options):
+        self.is_killed = False
+        self.follower.start(f"--interval={self.INTERVAL_S}s", "--base-interval=2m",
+                            *(f"--keep-{what}={self.KEEP_S}s" for what in ("points", "hourly", "daily")), *options)
+
+    def kill(self):
+        require(self.is_killed or self.follower.process.poll() is None, f"the follower has exited:\n{self.follower.log()[-3000:]}")
+        self.follower.kill()
+        self.is_killed = True
+
+    def step(self, thread, rng):
+        if self.is_killed:
+            self.start()
+        with modelling_backup(self.workloads) as models:
+            at = self.follower.wait_for_point(poll_s=1)["last_point_at"]
+        self.modelled = [point for point in self.modelled[-2:] if time.time() - parse_time(point[0]) < self.KEEP_S / 4]
+        self.modelled.append((at, models))
+
+        size_mib = measure_directory(self.follower.dest)
+        require(size_mib <= self.SIZE_MIB_MAX, f"the points take {size_mib:.0f} MiB despite their retention")
+
+        self.steps += 1
+        if self.steps % 3 == 1:
+            time.sleep(rng.uniform(0, self.INTERVAL_S))  # any moment of its round
+            self.kill()
+            self.kills += 1
+            self.log(f"killed the follower, whose backups take {size_mib:.0f} MiB")
+
+    def settle(self):
+        """From now on no point expires, however long the checks take, and no new base spares a restore the logs."""
+        self.kill()
+        self.start("--keep-points=1d", "--base-interval=1d")
+
+    def check(self):
+        """Ends the follower after a point that has all writes."""
+        self.follower.wait_for_point(poll_s=1)
+        self.follower.process.terminate()
+        require(self.follower.process.wait(TIMEOUT) == 0, f"the follower has failed:\n{self.follower.log()[-3000:]}")
+        verified = self.follower.ringlet("backup", "verify", self.follower.dest, *self.follower.identity)
+        self.log(f"verified the points after {self.kills} kills of the follower: {verified}")

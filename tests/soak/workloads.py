@@ -90,7 +90,7 @@ class Rows(Workload):
     def __init__(self, client):
         super().__init__(client)
         self.possible = collections.defaultdict(lambda: {None})  # (p, c) -> values of v; None is no row
-        self.in_backup = None  # the same for the backup that began last, until it ends
+        self.backups = []  # the models of the backups in progress
         self.serial = itertools.count(1)
 
     def tag(self, p, v):
@@ -102,9 +102,8 @@ class Rows(Workload):
     def write(self, keys, value, query, *values):
         with self.lock:
             for key in keys:
-                self.possible[key].add(value)
-                if self.in_backup is not None:
-                    self.in_backup[key].add(value)
+                for model in self, *self.backups:
+                    model.possible[key].add(value)
         self.cql(query, *values)
         for key in keys:
             self.possible[key] = {value}
@@ -152,12 +151,12 @@ class Rows(Workload):
 
     def begin_backup(self):
         with self.lock:
-            self.in_backup = copy.deepcopy(self.possible.copy())
-            return self.copy(possible=self.in_backup)
+            self.backups.append(self.copy(possible=copy.deepcopy(self.possible.copy())))
+            return self.backups[-1]
 
     def end_backup(self, model):
         with self.lock:
-            self.in_backup = None
+            self.backups.remove(model)
 
 
 class Registers(Workload):
