@@ -65,7 +65,8 @@ class Faults:
         if node.number not in HOSTS or any(other.host == node.host for other in self.cluster.nodes[:-1]):
             node.host = self.find_unused_host()
 
-        node.namespace = ["ip", "netns", "exec", f"n{node.number}"] if self.network else []
+        # `ip netns exec` would copy the mounts, and so keep the disks of other nodes from restarting.
+        node.namespace = ["nsenter", f"--net=/run/netns/n{node.number}"] if self.network else []
         if self.network:
             node.options += [f"--cql={node.host}:{CQL_PORT}", "--allow_all_beyond_loopback=true"]
         set_clock(node, self.hours_ahead * 3600)
@@ -80,7 +81,7 @@ class Faults:
         return node
 
     def find_unused_host(self):
-        used = {node.host for node in self.get_members()}
+        used = {node.host for node in self.cluster.nodes}
         return self.rng.choice(sorted({f"{self.cluster.subnet}.{i}" for i in HOSTS} - used))
 
     def get_members(self):
@@ -390,7 +391,7 @@ class Churn:
     def step(self):
         if not self.node.process:
             self.respawn("joins")
-        elif self.decommission:
+        elif self.is_leaving():
             self.poll_decommission()
         elif self.rng.random() < 0.2:
             self.respawn("crashes")
@@ -400,6 +401,7 @@ class Churn:
             self.options, self.replaced = ["--replace=" + self.node.host], self.replaced + 1
             self.respawn("has lost its disk, and is replaced")
         elif self.rng.random() < 0.5:
+            self.log(f"  {self.node.name} leaves")
             self.leave()
 
     def respawn(self, reason):
@@ -412,14 +414,17 @@ class Churn:
             return any(member["code"] == "UN" and member["address"].startswith(self.node.host + ":")
                        for member in self.node.tool("status")["nodes"])
 
+    def is_leaving(self):
+        """A node may complete its decommission, and exit, even after the command has timed out."""
+        return self.decommission or self.node.process and self.node.process.poll() == 0
+
     def leave(self):
-        self.log(f"  {self.node.name} leaves")
         with open(self.node.log_path, "ab") as log:
             self.decommission = spawn([self.node.program, "--host", self.node.host, "decommission", "--force"], stdout=log, stderr=log)
 
     def poll_decommission(self):
         """A node that is not a member yet refuses the command. Otherwise it exits."""
-        status = self.decommission.poll()
+        status = self.decommission.poll() if self.decommission else 0
         if status == 0:
             self.node.process.wait(TIMEOUT)
             self.node.process, self.options, self.left = None, [], self.left + 1
@@ -430,10 +435,10 @@ class Churn:
 
     def finish(self):
         def has_left():
-            if self.decommission:
+            if self.is_leaving():
                 self.poll_decommission()
             elif self.node.process:
-                self.node.wait_ready()
+                assert not self.node.process.poll(), f"{self.node.name} has exited with {self.node.process.returncode}"
                 self.leave()
             return not self.node.process
 

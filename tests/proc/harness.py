@@ -175,7 +175,7 @@ class Harness(Faults):
 
         for text, count in self.errors.most_common(self.args.errors):
             print(f"{count:7} {text}")
-        print(f"totals: {dict(self.totals)}; {self.errors.total()} failed requests")
+        print(f"totals: {dict(self.totals)}" + f"; {self.errors.total()} failed requests" * bool(self.errors))
         print(f"faults: {dict(self.injected)}; omitted: {', '.join(self.omitted) or 'none'}")
         self.log(f"{len(self.violations)} violations" + "".join("\n" + text[-300:] for text in self.violations[:1]))
         fixture.finish(not self.violations, self.args.seed)

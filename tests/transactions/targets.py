@@ -79,12 +79,17 @@ class Target:
 
     def inject_faults(self, is_ending):
         """Runs in a thread of its own until the event is set. Progress sets the pace, so a slow machine makes some."""
+        def count():
+            return sum(client.transaction_count for client in self.clients)
+
         next_fault = 20
         while not is_ending.wait(0.005):
-            count = sum(client.transaction_count for client in self.clients)
-            if count >= next_fault:
-                self.kill_client()
-                next_fault = count + self.rng.randint(5, 40)
+            if count() >= next_fault:
+                self.inject_fault()
+                next_fault = count() + self.rng.randint(5, 40)
+
+    def inject_fault(self):
+        self.kill_client()
 
     def close(self):
         self.stop_clients()
@@ -178,11 +183,12 @@ class Cluster(Ringlet):
     def inject_faults(self, is_ending):
         # Clients notice a recovery only after a while, so any statement may fail from now on.
         self.faults.append((time.monotonic_ns(), float("inf")))
-
         self.harness.stopping = is_ending
-        while not is_ending.is_set():
-            self.kill_client()
-            self.harness.inject_next()
+        super().inject_faults(is_ending)
+
+    def inject_fault(self):
+        self.kill_client()
+        self.harness.inject_next()
 
     def close(self):
         super().close()
