@@ -47,6 +47,7 @@ def set_clock(node, seconds):
 
 class Faults:
     """Owns the nodes of a cluster, their disks and their network. A subclass provides `log` and `hold`."""
+    DESTROYS_DATA = False
     POWER_DISK_MIB = 256  # small enough for fill_disk
     KEYSPACE, REPLICATION = None, {}  # for the faults that repair or alter a keyspace; the factors are by data centre
 
@@ -104,9 +105,10 @@ class Faults:
         self.cluster.wait_up()
 
     def wait_healthy(self):
-        """Waits until all nodes are up and no range is moving or fenced, so that no fault destroys a write's last copy."""
+        """Waits until all nodes are up. If faults destroy data, also waits until no range is moving and no node is
+        degraded, so that the next one does not destroy the last copy of a write."""
         self.cluster.wait_up()
-        for node in self.cluster.running():
+        for node in self.cluster.running() if self.DESTROYS_DATA else ():
             wait_until(f"{node.name} to recover", lambda: not (
                 json.loads(node.request("GET", "/api/v1/netstats"))["streams"]["ranges_moving"] or node.metric("ringlet_degraded")))
 

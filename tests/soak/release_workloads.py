@@ -236,7 +236,7 @@ class Points(Workload):
             self.log(f"killed the follower, whose backups take {size_mib:.0f} MiB")
 
     def settle(self):
-        """From now on no point expires, however long the checks take, and no new base spares a restore the logs."""
+        """From now on no point expires, however long the checks take, and no periodic base replaces the logs."""
         self.kill()
         self.start("--keep-points=1d", "--base-interval=1d")
 

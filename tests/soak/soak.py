@@ -32,6 +32,7 @@ class Client:
 
 class Soak(Harness):
     FAULTS = (*LOCAL_FAULTS, "lose_data_centre", "change_addresses", "join_or_leave", "change_replication", "restore_old_copy")
+    DESTROYS_DATA = True
     DATA_CENTRES = ("dc1", "dc1", "dc2", "dc1", "dc2")  # of each node
     KEYSPACE, REPLICATION = "soak", {"dc1": 3, "dc2": 2}
     OPTIONS = ()
