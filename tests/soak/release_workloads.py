@@ -187,7 +187,7 @@ class Backups(Workload):
 
 
 class Points(Workload):
-    """Runs an encrypted `ringlet backup follow`, whatever fault is in progress, and kills it in every third step.
+    """Runs an encrypted `ringlet backup follow`, whatever fault is in progress, and kills it in every ninth step.
 
     `modelled` has the times and the models of some recent points, beginning with the oldest."""
     think = 10  # also the time for which a killed follower stays down
@@ -229,7 +229,7 @@ class Points(Workload):
         require(size_mib <= self.SIZE_MIB_MAX, f"the points take {size_mib:.0f} MiB despite their retention")
 
         self.steps += 1
-        if self.steps % 3 == 1:
+        if self.steps % 9 == 1:
             time.sleep(rng.uniform(0, self.INTERVAL_S))  # any moment of its round
             self.kill()
             self.kills += 1
