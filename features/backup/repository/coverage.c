@@ -63,8 +63,11 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
                      BASE_SLICE_ARG(m->address), m->excluded ? " (excluded from repair)" : "");
         }
 
+        /* A replica that was removed or replaced has left the sets, but it may have been in a
+         * write's quorum. Only a strict majority of the rest surely has that write. */
         const unsigned rf = dc ? dc->rf : placement->rf_total;
-        if (missing > (replicas < rf ? replicas : rf) / 2)
+        if (missing > (replicas < rf ? replicas : rf) / 2 ||
+            (replicas < rf && missing > 0 && 2 * missing == replicas))
             return true;
     }
     return false;

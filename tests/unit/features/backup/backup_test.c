@@ -691,6 +691,36 @@ static void count_warning(void *count, const char *text)
     ++*(int *)count;
 }
 
+/* Nodes 1 and 3 may have acknowledged a write that node 2 has missed. */
+TEST_LOOP(a_lost_replica_still_counts_as_missing, 0, 2)
+{
+    const struct model_option options[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
+        {BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("3")}};
+    const struct model_keyspace keyspace = {
+        .name = BASE_SLICE_LIT("lab"), .replication = {options, 2}, .table_count = 1};
+    struct model_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
+    const struct ring_change changes[] = {{.kind = RING_CHANGE_REMOVE, .host_id = {{1}}},
+                                          {.kind = RING_CHANGE_REPLACE,
+                                           .host_id = {{5}},
+                                           .other = {{1}},
+                                           .address = BASE_SLICE_LIT("n1:7000"),
+                                           .dc = BASE_SLICE_LIT("dc1"),
+                                           .rack = BASE_SLICE_LIT("r")}};
+    struct ring_state *before = make_ring(), *ring;
+    OK(ring_state_apply(before, &changes[_i], 5, &schema, &ring, &err));
+
+    struct backup_node nodes[] = {{.host_id = {{2}}}, {.host_id = {{3}}}};
+    struct backup_set b = {
+        .schema = &schema, .ring = ring, .member_count = 4, .nodes = nodes, .node_count = 2};
+    OK(backup_check_coverage(&b, NULL, NULL, &err));
+    b.node_count = 1;
+    EXPECT(BASE_E_UNAVAILABLE, backup_check_coverage(&b, NULL, NULL, &err));
+
+    ring_state_release(ring);
+    ring_state_release(before);
+}
+
 TEST(the_nodes_must_intersect_every_quorum)
 {
     static const struct {
