@@ -64,7 +64,7 @@ class Harness(Faults):
         faults = self.FAULTS if faults is None else faults
         if unknown := set(args.faults or ()) - set(faults):
             sys.exit(f"--faults: {', '.join(unknown)} is not one of {', '.join(faults)}")
-        faults = args.faults or faults
+        faults = args.faults or [name for name in faults if not args.loopback or self.NEEDS.get(name) != "network"]
 
         probes = {"network": lambda: not args.loopback and enter_network_namespace(), "mounts": enter_mount_namespace,
                   "power": can_cut_power, "faketime": lambda: fixture.FAKETIME}
@@ -176,6 +176,8 @@ class Harness(Faults):
         for text, count in self.errors.most_common(self.args.errors):
             print(f"{count:7} {text}")
         print(f"totals: {dict(self.totals)}" + f"; {self.errors.total()} failed requests" * bool(self.errors))
-        print(f"faults: {dict(self.injected)}; omitted: {', '.join(self.omitted) or 'none'}")
+        print(f"faults: {dict(self.injected)}")
+        if self.omitted:
+            print(f"skipped: this machine cannot inject {', '.join(self.omitted)}")
         self.log(f"{len(self.violations)} violations" + "".join("\n" + text[-300:] for text in self.violations[:1]))
         fixture.finish(not self.violations, self.args.seed)
