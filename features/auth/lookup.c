@@ -152,10 +152,11 @@ static enum cql_progress start_read(struct authi_lookup *lookup, int consistency
     if (consistency != BASE_CL_ALL) /* the quorum's result may stand */
         lookup->read_ns = net_loop_now(lookup->node->cluster->loop).ns;
 
-    /* A read at ONE yields no grants, so it is no reason to give up early on a local quorum. */
+    /* A read at ONE yields no grants, so it is no reason to give up early on a slow quorum. */
     const bool is_last_resort =
         consistency == BASE_CL_ONE ||
-        (consistency == BASE_CL_LOCAL_QUORUM && node_auth_has_permissions(lookup->node));
+        (consistency != BASE_CL_ALL && node_auth_has_permissions(lookup->node) &&
+         !authi_find_fallback_level(lookup->node, consistency, true));
     lookup->query.read_timeout_ns = is_last_resort ? 0 : AUTHI_FALLBACK_TIMEOUT_NS;
     if (node_async_start(&lookup->query, lookup->node,
                          "SELECT " AUTHI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
