@@ -10,7 +10,7 @@
 #include "features/pages/backup_check.h"
 
 #define SECOND_NS UINT64_C(1000000000)
-enum { KEEP_MAX = 1000000, AGE_MAX = 1000000000, DAY_S = 86400, FOLLOWER_LOGIN_TIMEOUT_S = 3 };
+enum { KEEP_MAX = 1000000, AGE_MAX = 1000000000, DAY_S = 86400, BRIEF_LOGIN_TIMEOUT_S = 3 };
 
 struct request {
     struct cli_backup_job job;
@@ -57,9 +57,12 @@ static void report_warning(void *job, const char *text)
     base_json_str(&((struct cli_backup_job *)job)->json, NULL, text);
 }
 
-static int log_in(void *job, const char *url, char *token, struct base_err *err)
+static int log_in(void *job, const char *url, bool is_brief, char *token, struct base_err *err)
 {
-    return cli_log_in(((struct cli_backup_job *)job)->options, url, token, err);
+    struct cli_options options = *((struct cli_backup_job *)job)->options;
+    if (is_brief)
+        options.timeout_s = BRIEF_LOGIN_TIMEOUT_S;
+    return cli_log_in(&options, url, token, err);
 }
 
 static void log_out(void *job, const char *url, const char *token)
@@ -171,14 +174,6 @@ static void print_warning(void *job, const char *text)
     cli_backup_print_notice("warning: %s", text);
 }
 
-/* A node that hangs must not delay the points. */
-static int log_in_briefly(void *job, const char *url, char *token, struct base_err *err)
-{
-    struct cli_options options = *((struct cli_backup_job *)job)->options;
-    options.timeout_s = FOLLOWER_LOGIN_TIMEOUT_S;
-    return cli_log_in(&options, url, token, err);
-}
-
 /* A signal ends the service with success. */
 static int follow_source(struct request *r, struct backup_source *source, struct base_err *err)
 {
@@ -187,7 +182,6 @@ static int follow_source(struct request *r, struct backup_source *source, struct
                                          cli_backup_print_notice, print_creation};
     source->check = NULL;
     source->warn = print_warning;
-    source->log_in = source->log_in ? log_in_briefly : NULL;
     BASE_TRY(cli_backup_open(&r->job, r->dest, &r->keys, true, err));
 
     const int rc = backup_source_follow(source, r->job.dest, &follow, err);

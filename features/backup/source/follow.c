@@ -293,6 +293,7 @@ static int run_rounds(struct follower *f, struct base_err *err)
         if (!f->has_resumed && (rc == BASE_E_CONFIG || rc == BASE_E_UNAUTHORIZED))
             return rc;
 
+        f->source->has_point = rc == BASE_OK;
         report_round(f, rc, err);
         if (is_base_due(f, rc == BASE_OK))
             begin_base(f, rc != BASE_OK);

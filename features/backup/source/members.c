@@ -215,7 +215,7 @@ static void set_up_member(struct backup_source *s, size_t index, struct base_sli
     e->address = at;
 
     if (m->rc == BASE_OK && s->log_in && !is_down(entry))
-        m->rc = s->log_in(s->ctx, e->url, e->token, &m->err);
+        m->rc = s->log_in(s->ctx, e->url, s->is_followed, e->token, &m->err);
     else if (m->rc == BASE_OK &&
              (s->log_in || (m->rc = find_token(s, &at, e->token, &m->err)) != BASE_OK))
         explain_missing_token(s, m, e, entry);
@@ -338,7 +338,8 @@ bool backupi_source_authenticate(struct backup_source *s)
         if (m->is_left_out || m->rc != BASE_E_UNAUTHORIZED)
             continue;
 
-        const int rc = s->log_in ? s->log_in(s->ctx, e->url, e->token, &m->err)
+        /* This member has just responded, so a follower without points waits for a slow login. */
+        const int rc = s->log_in ? s->log_in(s->ctx, e->url, s->has_point, e->token, &m->err)
                                  : find_token(s, &e->address, e->token, &m->err);
         if (rc == BASE_E_TIMEOUT || rc == BASE_E_UNAVAILABLE)
             m->rc = rc;

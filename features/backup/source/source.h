@@ -25,8 +25,9 @@ struct backup_source {
     const struct net_tls_config *tls;
     const char *secret_file; /* if NULL, the token that each node has published is used */
     /* If set, these begin and end a role's session on the node at `url`, and no other credential is
-     * used. `token` has room for NET_SECRET_LEN_MAX bytes and a NUL. */
-    int (*log_in)(void *ctx, const char *url, char *token, struct base_err *err);
+     * used. `token` has room for NET_SECRET_LEN_MAX bytes and a NUL. With `is_brief`, a login times
+     * out within a few seconds, so that a node that hangs does not delay a follower's points. */
+    int (*log_in)(void *ctx, const char *url, bool is_brief, char *token, struct base_err *err);
     void (*log_out)(void *ctx, const char *url, const char *token);
     int (*check_cancelled)(struct base_err *err); /* thread-safe; `err` may be NULL */
     struct backup_meter *meter;                   /* counts the bytes of the current phase */
@@ -37,6 +38,7 @@ struct backup_source {
                  struct base_err *err);
     void *ctx;
     bool is_followed; /* set by backup_source_follow() */
+    bool has_point;   /* the follower's last round has stored a complete point */
 
     struct backup_member *members; /* at least one */
     size_t member_count;
