@@ -139,6 +139,7 @@ extended_script_tests += \
 	tests/proc/large_row_test \
 	tests/proc/memory_test \
 	tests/proc/overload_test \
+	tests/proc/production_test \
 	tests/proc/push_model_test \
 	tests/proc/restore_test
 sanitized_tests_more += \

@@ -5,12 +5,14 @@ there is none. Before an ```error block it must fail and print that block. In th
 within a line, or any number of lines if it stands alone. The only change to the commands is that 127.0.0.x becomes a
 loopback subnet that no other test uses."""
 import contextlib
+import itertools
 import os
 import re
+import select
 import signal
 import subprocess
 
-from fixture import BUILD, SOURCE, ClusterCase, spawn
+from fixture import BUILD, SOURCE, ClusterCase, reserve_slot
 
 TIMEOUT = 300  # seconds; only a failing test waits this long
 
@@ -34,33 +36,47 @@ def matches(expected, output):
     return re.fullmatch(pattern, "".join(line + "\n" for line in normalize(output)))
 
 
-class WalkThrough(ClusterCase):
-    def run_script(self, script):
-        directory = self.cluster.directory
+class Session:
+    """A bash session in `directory`. The end of the `with` statement kills it and every process that it has started."""
+
+    def __init__(self, directory):
+        self.output_paths = (f"{directory}/{number}.out" for number in itertools.count())
         environment = {**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}", "LD_LIBRARY_PATH": BUILD,
                        "HOME": directory, "XDG_CONFIG_HOME": directory + "/config", "no_proxy": "*"}
-        with spawn(["bash", "-c", script], cwd=directory, env=environment, start_new_session=True) as session:
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                session.wait(TIMEOUT)
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(session.pid, signal.SIGKILL)
+        self.process = subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd=directory,
+                                        env=environment, start_new_session=True, pass_fds=[reserve_slot()[1]])
 
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exception):
+        with self.process, contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+
+    def run(self, commands, kind="text", expected="..."):
+        """Runs one step of read_steps, checks its exit status and its output, and returns the output."""
+        path = next(self.output_paths)
+        self.process.stdin.write(f"{{\n{commands}\n}} </dev/null >{path} 2>&1\necho $?\n".encode())
+        status = select.select([self.process.stdout], [], [], TIMEOUT)[0] and self.process.stdout.readline()
+
+        with open(path, encoding="utf-8") as file:
+            output = file.read()
+        story = f"\n{commands}--- printed:\n{output}--- expected:\n{expected}"
+        assert status, "the commands did not finish:" + story
+        assert (int(status) != 0) == (kind == "error"), "wrong exit status:" + story
+        assert matches(expected, output), story
+        return output
+
+
+class WalkThrough(ClusterCase):
     def run_section(self, document, title, block_count_min):
         """Runs the section with the heading "## TITLE", in the directory of `self.cluster`."""
         self.run_sections([(document, title)], block_count_min)
 
     def run_sections(self, sections, block_count_min):
         """Runs several sections, given as (document, title), in one bash session."""
-        directory = self.cluster.directory
         steps = [step for document, title in sections for step in read_steps(document, title, self.cluster.subnet)]
         self.assertGreaterEqual(len(steps), block_count_min)
-        self.run_script("".join(f"{{\n{commands}}} >{directory}/{i}.out 2>&1\necho $? >{directory}/{i}.status\n"
-                                for i, (commands, _, _) in enumerate(steps)))
-        for i, (commands, kind, expected) in enumerate(steps):
-            with open(f"{directory}/{i}.out", encoding="utf-8") as file:
-                output = file.read()
-            story = f"\n{commands}--- printed:\n{output}--- expected:\n{expected}"
-            self.assertTrue(os.path.exists(f"{directory}/{i}.status"), "the commands did not finish:" + story)
-            with self.subTest(block=i + 1), open(f"{directory}/{i}.status") as status:
-                self.assertEqual(int(status.read()) != 0, kind == "error", "wrong exit status:" + story)
-                self.assertTrue(matches(expected, output), story)
+        with Session(self.cluster.directory) as session:
+            for step in steps:
+                session.run(*step)
