@@ -338,8 +338,15 @@ static int check_coverage(const struct restore *r, struct base_err *err)
 {
     const struct backup_set *b = r->request.backup;
     const struct backupi_selection *s = &r->selection;
-    if (!b->complete_id)
-        return backup_check_coverage(b, r->target->warn, r->target->ctx, err);
+    if (!b->complete_id) {
+        const int rc = backup_check_coverage(b, r->target->warn, r->target->ctx, err);
+        if (rc != BASE_E_UNAVAILABLE || b->node_count == 0 || b->is_followed)
+            return rc;
+
+        /* Release 0.6.0 accepted fewer nodes, and its backup may be the only one. */
+        backupi_warn(s, "%s", base_err_text(err));
+        return BASE_OK;
+    }
 
     for (size_t i = 0; i < s->table_count + (s->roles != NULL); i++) {
         const struct model_table *table = i < s->table_count ? s->tables[i].from : s->roles;
