@@ -33,7 +33,7 @@ zlib1g-dev header zlib.h"
 # The sqlite3 shell is not needed to build the extension, but the demonstration and the tests load it there.
 build_packages="$(echo "$build_requirements" | sed 's/ .*//') sqlite3"
 # The names carry no version, because each release of Debian has different versions of LLVM.
-test_packages="check faketime gdb mold musl-tools python3 python3-venv iproute2 procps curl gnutls-bin openssl chromium
+test_packages="check faketime gdb mold musl-tools python3 python3-venv iproute2 procps curl gnutls-bin openssl
 clang clang-format clang-tools libclang-rt-dev"
 node_packages="nodejs npm libnode-dev"
 # Only `./runtests packages` needs these.

@@ -46,7 +46,8 @@ static bool lacks_auth_tables(const struct node_cluster *cluster)
 
 /* Handles the health checks. /healthz succeeds if the store accepts writes. /readyz (`ready` is
  * true) succeeds if this node is a member of its cluster, none of its reported health problems
- * (base/health/degraded.h) makes it unready, its peers have marked it UP, and it can store roles. */
+ * (base/health/degraded.h) makes it unready, its peers have marked it UP, and it can store
+ * roles. */
 static void respond_to_health(struct serveri_call *call, bool ready)
 {
     struct base_err err = {0};
