@@ -50,6 +50,8 @@ libreplication_la_SOURCES = \
 	replication/gossip/gossip_private.h \
 	replication/gossip/info.c \
 	replication/gossip/pick.c \
+	replication/gossip/rollback.c \
+	replication/gossip/rollback.h \
 	replication/gossip/snitch.c \
 	replication/leader/calls.c \
 	replication/leader/leader.c \

@@ -11,6 +11,7 @@
 #include "replication/core/sync.h"
 #include "replication/counter/counter.h"
 #include "replication/gossip/gossip.h"
+#include "replication/gossip/rollback.h"
 #include "replication/leader/leader.h"
 #include "replication/lwt/lwt.h"
 #include "replication/metadata/metadata.h"
@@ -139,6 +140,7 @@ static const struct verb {
     [REPL_VERB_HINT_DATED] = {&repli_hints_subsystem, true},
     [REPL_VERB_BATCH] = {&repli_batchlog_subsystem, true},
     [REPL_VERB_BATCH_DONE] = {&repli_batchlog_subsystem, true},
+    [REPL_VERB_VOTE_COUNTER] = {&repli_rollback_subsystem, false},
     [REPL_VERB_SYNC] = {&repli_sync_subsystem, false},
     [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_subsystem, true},
     [REPL_VERB_PAXOS_ACCEPT] = {&repli_paxos_subsystem, true},
@@ -368,6 +370,7 @@ static const struct repli_subsystem *const subsystems[] = {
     &repli_reachability_subsystem,
     &repli_join_subsystem,
     &repli_locator_subsystem,
+    &repli_rollback_subsystem,
     &repli_hints_subsystem,
     &repli_batchlog_subsystem,
     &repli_view_build_subsystem,

@@ -120,6 +120,12 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
     [BASE_DEGRADED_BACKUP_STALLED] = {"backup_stalled", BASE_OK, "the continuous backup is overdue",
                                       "Check `ringlet backup follow` and its log. If you have "
                                       "stopped it on purpose, run `ringlet unfollow`."},
+    [BASE_DEGRADED_ROLLED_BACK] =
+        {"rolled_back", BASE_OK,
+         "the node runs on an old copy of its data directory, so its votes count only if all "
+         "replicas respond",
+         "Start all members and run `ringlet repair -full` on the node, or replace it. If it has "
+         "served while other replicas were down, check for lost commits."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

@@ -74,6 +74,8 @@ enum base_degraded_state {
     BASE_DEGRADED_WRITERS_QUEUED,
     BASE_DEGRADED_COLLECTION_STOPPED,
     BASE_DEGRADED_BACKUP_STALLED,
+    /* A peer remembers Paxos votes of this node that its data directory lacks. */
+    BASE_DEGRADED_ROLLED_BACK,
     BASE_DEGRADED_COUNT
 };
 

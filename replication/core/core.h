@@ -423,6 +423,7 @@ struct repl {
     struct repli_repairs *repairs;
     struct repli_heal *heal;
     struct repli_old_copy *old_copy;
+    struct repli_rollback *rollback;
     struct repli_paxos *paxos;
     struct repli_leaders *leaders;
     struct repli_syncs *syncs;

@@ -300,9 +300,10 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_LEADER,    /* replication/leader/ */
-    REPL_FEATURE_RELAY,     /* node/backend/relay.h */
-    REPL_FEATURE_TEST_ONLY, /* for tests */
+    REPL_FEATURE_LEADER,       /* replication/leader/ */
+    REPL_FEATURE_RELAY,        /* node/backend/relay.h */
+    REPL_FEATURE_VOTE_COUNTER, /* replication/gossip/rollback.h */
+    REPL_FEATURE_TEST_ONLY,    /* for tests */
     REPL_FEATURE_COUNT,
 };
 struct repl_feature_info {
@@ -473,10 +474,12 @@ struct repl_initial {
     struct model_schema *schema; /* the last schema applied */
     struct ring_state *ring;     /* of the same epoch as `schema` */
     struct base_slice acceptor;  /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
+    struct base_slice votes;     /* the value last PUT under REPL_VOTES_KEY, or empty */
     /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */
     int64_t current_s;
 };
 #define REPL_ACCEPTOR_KEY "paxos"
+#define REPL_VOTES_KEY "vote_counters"
 #define REPL_CURRENT_KEY "current_s"
 
 /* The lifecycle state of a node. */

@@ -54,6 +54,8 @@ enum repl_verb {
     REPL_VERB_CHANGES = 34, /* lists, reads, trims or adopts a table's change logs */
     /* replication/core/pieces.c */
     REPL_VERB_PIECE = 39, /* carries part of a large request, or asks for part of a large reply */
+    /* replication/gossip/rollback.c */
+    REPL_VERB_VOTE_COUNTER = 89, /* the sender's counter → the highest that it has ever sent */
     /* replication/core/sync.c */
     REPL_VERB_SYNC = 44, /* empty → empty, once all acknowledged writes are durable */
     /* replication/write/hints.c, replication/write/batchlog.c */

@@ -43,6 +43,7 @@
 #include "replication/core/reservations.h"
 #include "replication/core/space.h"
 #include "replication/core/sync.h"
+#include "replication/gossip/rollback.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -393,6 +394,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         if (i->accepted)
             rc = base_arena_copy(&request->arena, i->value_bytes, &request->promise.value);
     }
+    request->promise.is_partial |= repli_rollback_is_suspected(repl);
 
     if (rc == BASE_OK)
         continue_prepare(repl, request);
@@ -514,13 +516,14 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
  * recent part of another coordinator's transaction, which is probably still running and would be
  * aborted. A coordinator that resolves its own transaction never waits: it knows whether the
  * transaction has committed only during the short time before other nodes start to resolve it
- * too. */
+ * too. Every PREPARE waits while a starting node checks for a rollback. */
 static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
                                     const struct repli_paxos_request *request)
 {
     const bool is_fresh = repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
                           i->accepted != request->previous_ballot && !request->is_own_transaction;
-    return i->is_claimed || repli_instance_get_kept_until(repl, i) > repli_now(repl) ||
+    return i->is_claimed || repli_rollback_is_checking(repl) ||
+           repli_instance_get_kept_until(repl, i) > repli_now(repl) ||
            (is_undecided(repl, i) && (!request->deep || is_fresh));
 }
 
@@ -619,6 +622,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
         left++;
 
     i->busy++; /* keeps the instance allocated */
+    i->recheck_ns = 0;
 
     while (*at && left > 0 && i->lease_until_ns <= repli_now(repl)) {
         struct repli_paxos_request *request = *at;
@@ -759,6 +763,12 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
         return;
     }
 
+    /* A standing ballot needs no new PREPARE, and a forgotten promise may have superseded it. */
+    if (is_standing && request->ballot != i->promised && repli_rollback_is_suspected(repl)) {
+        fail_request(repl, request, BASE_E_BUSY, "this node may have forgotten a later promise");
+        return;
+    }
+
     const uint64_t next_ballot = request->ballot + REPLI_BALLOT_NODE_SLOTS;
     if (is_standing && next_ballot > repl->paxos->reserved) { /* invariant 2 */
         reserve_ballots(repl, next_ballot);
@@ -797,6 +807,7 @@ static void continue_request(struct repl_store_op *op)
         fail_request(repl, request, op->rc, op->err.text);
     } else if (request->accept) {
         repli_paxos_record_accept_latency(repl, repli_now(repl) - request->accepted_ns);
+        repli_rollback_note_vote(repl);
         if (request->verb == REPL_VERB_PAXOS_CHAIN) {
             request->instance->chained = request->ballot;
             repl->paxos->on_chained(repl);

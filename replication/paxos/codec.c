@@ -61,6 +61,7 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
     out->agreed = flags & AGREED;
     out->rows_only = !out->agreed && (flags & ROWS_ONLY);
     out->has_pages = flags & PAGES;
+    out->is_partial = flags & PARTIAL;
 
     if (!out->agreed) {
         bool is_decoded =
@@ -84,7 +85,6 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
         return false;
 
     out->written = flags & WRITTEN;
-    out->is_partial = flags & PARTIAL;
     out->is_leased = flags & LEASED;
     out->page = base_slice(in.next, base_reader_left(&in));
     return out->page.len == 0 || has_valid_pages(out);

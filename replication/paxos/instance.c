@@ -7,6 +7,8 @@
 #include "base/checksum.h"
 #include "model/schema/database.h"
 #include "model/type/key.h"
+#include "replication/gossip/gossip.h"
+#include "replication/gossip/rollback.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
@@ -135,6 +137,12 @@ void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
     const uint64_t kept_until_ns = repli_instance_get_kept_until(repl, i);
     if (kept_until_ns > repli_now(repl) && kept_until_ns < due)
         due = kept_until_ns;
+
+    if (i->waiting_prepares && !i->recheck_ns && repli_rollback_is_checking(repl))
+        i->recheck_ns = repli_now(repl) + REPLI_CATCH_UP_POLL_NS;
+    if (i->recheck_ns && i->recheck_ns < due)
+        due = i->recheck_ns;
+
     if (due == UINT64_MAX)
         repli_timer_disarm(repl, &i->timer);
     else

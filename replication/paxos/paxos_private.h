@@ -160,7 +160,8 @@ struct repli_instance {
     bool recovering;       /* a recovery round that this acceptor started is running */
     bool is_overdue; /* the value concerns no other partition, and its recovery was attempted */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
-    struct repli_paxos_waiter *reads;             /* reads that wait for the undecided value */
+    uint64_t recheck_ns;              /* when they next poll repli_rollback_is_checking(), or 0 */
+    struct repli_paxos_waiter *reads; /* reads that wait for the undecided value */
     /* For the head of a replicated database: the member that has last used a standing ballot, that
      * ballot and its epoch, and the monotonic time at which its lease ends. */
     bool is_head;
@@ -493,6 +494,7 @@ struct repli_round {
     bool outdated;
     bool exceeds_limit;        /* a replica has failed the last request because it reads too much */
     bool has_full_replica;     /* a replica has failed some request for want of disk space */
+    bool has_partial_vote;     /* a replica has marked a response as partial */
     struct base_shared *value; /* body of the last ACCEPT: ballot and value */
     struct base_slice value_bytes; /* the value within that body */
     struct repli_vote *votes;

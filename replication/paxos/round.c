@@ -143,6 +143,9 @@ const char *repli_round_advise(const struct repl *repl, const struct repli_round
     struct repl_outcome outcome = {0};
     if (r->has_full_replica && (rc == BASE_E_TIMEOUT || rc == BASE_E_BUSY))
         return ". A replica has no space left; free some on its disk";
+    if (r->has_partial_vote && (rc == BASE_E_TIMEOUT || rc == BASE_E_BUSY))
+        return ". A replica may have lost votes, so all replicas must respond; see `ringlet "
+               "status`";
 
     if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT && rc != BASE_E_BUSY) || !r->placement ||
         r->serial.local_only || !repli_spans_dcs(r->placement, &r->range->write) ||
@@ -244,13 +247,13 @@ bool repli_vote_written(const struct repli_vote *vote)
  * An acceptor that has lost state marks its promise as partial (recovery.c), because it may have
  * forgotten a chosen value. A majority that relied on it could miss that value although another
  * replica still holds it. Partial promises therefore count only if the votes of all the replicas
- * are selected. */
+ * are selected, except those of members that the operator has removed or replaced. */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
                                 const struct repli_requirement *need,
                                 const struct ring_set *replica_set, const struct base_slice *dc,
                                 repli_vote_predicate *counts)
 {
-    unsigned voters = 0, counted = 0, partial = 0;
+    unsigned missing = 0, counted = 0, partial = 0;
     for (size_t i = 0; i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
         if (!ring_set_has(replica_set, vote->member) ||
@@ -258,13 +261,14 @@ static unsigned count_set_votes(const struct repl *repl, const struct repli_roun
                  : repli_counts_toward_level(repl, need, r->placement, r->range, replica_set,
                                              vote->member)))
             continue;
-        voters++;
         if (counts(vote)) {
             counted++;
-            partial += repli_vote_agreed(vote) && vote->promise.is_partial;
+            partial += repli_vote_has_rows(vote) && vote->promise.is_partial;
+        } else {
+            missing += !r->placement->state->members[vote->member].gone;
         }
     }
-    return counted == voters ? counted : counted - partial;
+    return missing ? counted - partial : counted;
 }
 
 static bool is_met_in_set(const struct repl *repl, const struct repli_round *r,
@@ -390,6 +394,7 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
     r->exceeds_limit |= rc == BASE_E_LIMIT;
     vote->is_full = rc == BASE_E_NOSPACE;
     r->has_full_replica |= vote->is_full;
+    r->has_partial_vote |= vote->promise.is_partial;
 
     if (!r->busy)
         r->on_response(repl, r);

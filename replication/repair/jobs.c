@@ -21,6 +21,7 @@
 #include "replication/repair/repair_private.h"
 
 #include "base/consistency.h"
+#include "replication/gossip/rollback.h"
 #include "replication/read/keyspace_scan.h"
 #include "replication/repair/rebuild.h"
 #include "replication/replication.h"
@@ -69,6 +70,7 @@ struct repli_repair_job {
     /* The last epoch that changed range ownership, as of the job's start. Nothing is marked
      * repaired once it changes. */
     uint64_t placement_epoch;
+    uint64_t rollback;                /* repli_rollback_get_detection() at the job's start */
     struct repli_incremental session; /* the incremental repair session */
     uint64_t reported_ns;             /* when the last step of the session ended */
     struct repli_keyspace_scan scan;
@@ -272,6 +274,15 @@ static void report_history(struct repli_repair_job *job)
 
         ports->repaired(ports->ctx, &r);
     }
+}
+
+/* Returns whether the job has compared all of this node's data with all other replicas. */
+static bool has_repaired_everything(const struct repli_repair_job *job)
+{
+    const struct repl_repair *repair = job->repair;
+    return repair->outcome.rc == BASE_OK && repair->full && !job->is_rebuild && !repair->primary &&
+           !repair->keyspace.len && !repair->dc_count && repair->after == INT64_MIN &&
+           repair->upto == INT64_MAX;
 }
 
 static void job_end(struct repli_repair_job *job)
@@ -554,6 +565,8 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         return;
     }
     if (job->at == job->job_range_count) {
+        if (has_repaired_everything(job))
+            repli_rollback_clear(repl, job->rollback);
         job_end(job);
         return;
     }
@@ -620,6 +633,7 @@ static void begin_job(struct repl *repl, struct repli_repair_job *job, struct re
         .next = repairs->jobs,
         .is_rebuild = is_rebuild,
         .placement_epoch = repl->ring->placement_epoch,
+        .rollback = repli_rollback_get_detection(repl),
         .session = {.repl = repl,
                     .at_s = now_s,
                     .since_s = now_s > REPAIRED_TTL_S ? now_s - REPAIRED_TTL_S : 1,

@@ -17,6 +17,7 @@
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
+#include "replication/gossip/rollback.h"
 #include "replication/repair/repair.h"
 #include "replication/repair/repair_private.h"
 #include "replication/replication.h"
@@ -161,6 +162,7 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm_after(repl, timer, RETRY_NS);
     } else if (subsystem->is_data_invalidated) {
         repl->is_too_old = false;
+        repli_rollback_clear(repl, repli_rollback_get_detection(repl));
         advance_to_horizon(repl, &repl->ring->members[self]);
     } else {
         const struct ring_change change = {.kind = RING_CHANGE_REBUILD,

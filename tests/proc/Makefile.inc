@@ -117,6 +117,7 @@ slow_script_tests += \
 	tests/proc/push_test \
 	tests/proc/recover_test \
 	tests/proc/restore_model_test \
+	tests/proc/rollback_test \
 	tests/proc/roles_test \
 	tests/proc/hostile_tenant_test \
 	tests/proc/s3_test \

@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "replication/gossip/rollback.h"
 #include "tests/lib/columnar_census.h"
 #include "tests/lib/scale.h"
 #include "tests/sim/cluster_addresses.h"
@@ -210,6 +211,17 @@ static void restore_old_copy(struct cluster_world *w, const struct run *r, const
     ca_await_repairs(w, load);
 }
 
+/* No fault but a restore may look like a rollback. A detection would have lasted until now. */
+static void check_no_rollback(struct cluster_world *w)
+{
+    for (size_t i = 0; i < w->node_count; i++) {
+        struct cluster_node *node = &w->nodes[i];
+        if (cluster_node_is_up(node) && !node->coordinator_only &&
+            repli_rollback_get_detection(node->repl))
+            cluster_fail(w, "%s reports a rollback that did not happen", node->address);
+    }
+}
+
 /* Returns whether the metadata log records the current version of every running member. */
 static bool versions_are_known(struct cluster_world *w, void *unused)
 {
@@ -285,6 +297,8 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cc_finish(&corruption);
     cad_check(w);
     ce_converge(w, &load, cf_harms_disks(&r.faults));
+    if (r.scene != SCENE_OLD_COPY)
+        check_no_rollback(w);
     if (!cluster_run_until(w, versions_are_known, NULL, 60 * CLUSTER_S))
         cluster_fail(w, "a member's version does not match the version that its program supports");
     if (!s->quiet)

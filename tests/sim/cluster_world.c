@@ -330,10 +330,11 @@ static int read_ring(struct cluster_node *node, uint64_t epoch, struct ring_stat
     return rc;
 }
 
-static int read_acceptor(struct cluster_node *node, struct base_buf *acceptor, struct base_err *err)
+static int read_local(struct cluster_node *node, const char *key, struct base_buf *value,
+                      struct base_err *err)
 {
-    base_buf_init(acceptor, 1u << 20);
-    int rc = cat_local_get(node->catalog, REPL_ACCEPTOR_KEY, acceptor, err);
+    base_buf_init(value, 1u << 20);
+    int rc = cat_local_get(node->catalog, key, value, err);
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
 }
 
@@ -464,7 +465,7 @@ static void process_end(struct cluster_node *node, bool crash)
 static int open_process(struct cluster_node *node, struct base_err *err)
 {
     struct repl_initial initial = {0};
-    struct base_buf acceptor = {0};
+    struct base_buf acceptor = {0}, votes = {0};
     int rc = BASE_OK;
     if (node->coordinator_only) {
         initial.schema = cluster_must(model_schema_new());
@@ -475,7 +476,9 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         if (rc == BASE_OK)
             rc = read_ring(node, initial.schema->epoch, &initial.ring, err);
         if (rc == BASE_OK)
-            rc = read_acceptor(node, &acceptor, err);
+            rc = read_local(node, REPL_ACCEPTOR_KEY, &acceptor, err);
+        if (rc == BASE_OK)
+            rc = read_local(node, REPL_VOTES_KEY, &votes, err);
         if (rc == BASE_OK &&
             cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial.current_s, NULL) != BASE_OK)
             initial.current_s = 0;
@@ -488,9 +491,11 @@ static int open_process(struct cluster_node *node, struct base_err *err)
     }
     if (node->world->options.canary != CLUSTER_CANARY_NO_PROMISE)
         initial.acceptor = base_buf_view(&acceptor);
+    initial.votes = base_buf_view(&votes);
     if (rc == BASE_OK)
         rc = open_repl(node, &initial, err);
     base_buf_fini(&acceptor);
+    base_buf_fini(&votes);
     if (initial.schema)
         model_schema_release(initial.schema);
     if (initial.ring)

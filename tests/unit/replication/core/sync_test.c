@@ -116,6 +116,7 @@ static bool replaced_proposal_stays_on_a_majority(unsigned moment)
     struct wt_write first, second;
     has_hints = false;
     begin(3, 3, moment);
+    cluster_run(&w, CLUSTER_S); /* an acceptor refuses to vote until its state is loaded */
 
     wt_init_if_not_exists(&first, 0, 7, "unused");
     base_buf_reset(&first.mutations);

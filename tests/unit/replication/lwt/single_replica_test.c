@@ -240,6 +240,7 @@ TEST_LOOP(condition_on_a_full_disk, 0, 2)
     struct wt_write t;
     size_t owner;
     begin(3, 1, 3);
+    cluster_run(&w, CLUSTER_S); /* until its state is loaded, a replica leaves writes to Paxos */
     ck_assert_uint_eq(wt_owners(0, 7, &owner), 1);
     const size_t coordinator = (owner + (size_t)_i) % 3;
     sim_fs_fail(w.nodes[owner].fs, SIM_FS_WRITE, 0, UINT64_MAX, BASE_E_NOSPACE);

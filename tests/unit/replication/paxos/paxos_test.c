@@ -298,7 +298,8 @@ static void on_append(struct cluster_node *node, uint64_t epoch, struct base_sli
 static bool is_appending(struct cluster_world *world, void *ctx)
 {
     (void)world, (void)ctx;
-    return appends;
+    /* The last append may have begun during the previous writes. */
+    return appends || repl_ring(w.nodes[1].repl)->member_count < 5;
 }
 
 static void slow_log(struct cluster_options *o)
