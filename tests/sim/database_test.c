@@ -499,6 +499,44 @@ TEST_LOOP(dead_writers_cost_one_delay_and_the_others_keep_their_order, 0, 10)
     expect_order(threads, 1245);
 }
 
+static bool stall_once(void *ctx)
+{
+    uint64_t *stall_ns = ctx;
+    if (!*stall_ns)
+        return keep_waiting(bob->db);
+
+    dbs_sleep(&w, CLUSTER_S); /* for the third writer's arrival */
+    pages_unlock(alice->db);
+    dbs_sleep(&w, *stall_ns);
+    *stall_ns = 0;
+    return true;
+}
+
+static void append_own_number_later(void *client)
+{
+    dbs_sleep(&w, CLUSTER_S);
+    append_own_number(client);
+}
+
+/* Bob hears of his turn at about the time at which the writer behind him would evict him. */
+TEST_LOOP(writer_that_hears_of_its_turn_late_does_not_lose_its_transaction, 0, 24)
+{
+    uint64_t stall_ns = (1500 + 50 * (uint64_t)_i) * CLUSTER_MS;
+    commit_value(alice, 0, 0);
+    ck_ok(lock(alice), err);
+    store->delay_min_ns = 10 * CLUSTER_MS;
+    struct dbs_coroutine *thread = dbs_spawn(&w, append_own_number_later, &clients[2]);
+
+    ck_ok(pages_begin(bob->db, &err), err);
+    const int rc = pages_lock(bob->db, stall_once, &stall_ns, &err);
+    ck_ok(rc == BASE_E_CONFLICT ? lock(bob) : rc, err);
+    dbs_sleep(&w, CLUSTER_S);
+
+    put(bob, 1, 1);
+    ck_ok(pages_commit(bob->db, &err), err);
+    dbs_join(thread);
+}
+
 /* When its turn comes, each waiter must first fetch the checkpoint of its predecessor. */
 TEST(waiters_keep_their_tickets_on_a_slow_network)
 {

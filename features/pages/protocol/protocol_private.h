@@ -158,6 +158,7 @@ struct pagesi_turn {
     bool is_in_series;                       /* pages_lock() came soon after the previous turn */
     uint64_t began_ns, ended_ns, typical_ns; /* of the connection's turns */
     uint64_t arrived_ns;                     /* when the ticket began to wait, or 0 */
+    uint64_t behind_ns;                      /* when it was last seen without the turn */
     struct pagesi_waiter *waiter;            /* inside pages_lock() */
 
     uint64_t crowded_until_ns; /* until which duels of swaps are the likely cause of a silence */
@@ -381,6 +382,9 @@ int pagesi_find_ticket(const struct pagesi_head *head, struct model_db_ticket ti
  * connection of `ticket` had before it. */
 void pagesi_draft_state(const struct pagesi_head *head, struct model_db_ticket ticket,
                         struct model_db_state *next);
+
+/* Makes a drafted state show the waiters that its holder is alive. */
+void pagesi_mark_renewed(const struct pagesi_head *head, struct model_db_state *next);
 
 /* Wakes PAGES_TASK_KEEP_TURN, which sleeps during PAGESI_WAITING. Only the first call can fail. */
 int pagesi_schedule_turn_task(struct pages_connection *db, struct base_err *err);

@@ -47,6 +47,12 @@ void pagesi_draft_state(const struct pagesi_head *head, struct model_db_ticket t
         next->database_id = base_random_u64(head->config->host->random) | 1;
 }
 
+void pagesi_mark_renewed(const struct pagesi_head *head, struct model_db_state *next)
+{
+    const uint64_t now_ms = pagesi_max(1, pagesi_get_wall_ms(head->config));
+    next->renewed_ms = now_ms + (now_ms == next->renewed_ms);
+}
+
 /* The phases of a connection. */
 
 /* Returns how long a ticket is kept for the next transaction. It grows with the cluster's latency,
@@ -157,8 +163,7 @@ static int update_queue(struct pagesi_head *head, struct model_db_ticket ticket,
     pagesi_draft_state(head, ticket, next);
 
     if (renews && pagesi_find_ticket(head, ticket) == 0) {
-        const uint64_t now_ms = pagesi_max(1, pagesi_get_wall_ms(head->config));
-        next->renewed_ms = now_ms + (now_ms == next->renewed_ms);
+        pagesi_mark_renewed(head, next);
     } else if (next->queue.count == pagesi_count_writers(head)) {
         return BASE_OK;
     } else if (delay_ns && (*delay_ns = get_withdrawal_delay_ns(head, next, ticket))) {

@@ -13,6 +13,7 @@
 #define RETURN_NS (20 * PAGESI_MS)       /* for which it keeps its place after BUSY */
 #define FRESH_NS (10 * PAGESI_MS)        /* the age up to which a read of the queue is used */
 #define PATIENCE_NS (250 * PAGESI_MS)    /* for which a moving queue is no reason to call on_busy */
+#define OLD_TURN_NS (750 * PAGESI_MS)    /* the age from which a turn is renewed before its use */
 
 /* A gap between two polls counts only in part, because whatever delayed the poll may have delayed
  * the renewal too. Nor does the time count in which the swaps of others have occupied the head. */
@@ -45,6 +46,8 @@ void pagesi_watch_holder(struct pages_connection *db)
 
     const int position = pagesi_find_ticket(head, head->ticket);
     turn->waiter->position = position < 0 ? turn->waiter->place : position;
+    if (position != 0)
+        turn->behind_ns = head->read_ns;
 }
 
 /* Returns true if the holder is an earlier ticket of this connection. */
@@ -228,6 +231,30 @@ static int wait_for_turn(struct pages_connection *db, bool (*on_busy)(void *ctx)
     return is_snapshot_outdated(db) ? report_outdated(err) : BASE_OK;
 }
 
+/* The waiters count the holder's silence from the start of its turn. A writer that was slow to hear
+ * of the turn, or to take its snapshot, may thus be evicted before the task's first renewal. It
+ * renews the turn here instead, where a loss only means that it waits again. */
+static int renew_old_turn(struct pages_connection *db, bool (*on_busy)(void *ctx), void *ctx,
+                          struct base_err *err)
+{
+    struct pagesi_head *head = &db->head;
+    const struct pagesi_turn *turn = &db->turn;
+
+    while (pagesi_now_ns(&db->config) >=
+           pagesi_max(turn->arrived_ns, turn->behind_ns) + OLD_TURN_NS) {
+        BASE_SCOPED(struct model_db_state, next, 1, err);
+        pagesi_draft_state(head, head->ticket, next);
+        pagesi_mark_renewed(head, next);
+        int rc = pagesi_swap(head, MODEL_DB_SLOT_STATE, next, BASE_SLICE_LIT(""), err);
+        if (!pagesi_should_retry(head, &turn->waiter->retry, &rc, err))
+            return rc;
+
+        BASE_TRY(pagesi_read_registers(head, err));
+        BASE_TRY(wait_for_turn(db, on_busy, ctx, err));
+    }
+    return BASE_OK;
+}
+
 /* Waits for the turn, and holds it. If the caller has yet to take its snapshot, or may come back
  * after a refusal, the ticket is left idle instead. */
 static int reserve_turn(struct pages_connection *db, bool precedes_snapshot,
@@ -244,6 +271,8 @@ static int reserve_turn(struct pages_connection *db, bool precedes_snapshot,
     int rc = pagesi_take_ticket(db, err);
     if (rc == BASE_OK)
         rc = wait_for_turn(db, on_busy, ctx, err);
+    if (rc == BASE_OK && !precedes_snapshot)
+        rc = renew_old_turn(db, on_busy, ctx, err);
     turn->waiter = NULL;
     if (precedes_snapshot)
         db->is_vouched_for = !waiter.polls;
