@@ -35,6 +35,7 @@ struct pages_client {
     struct pages_store *store;
     struct pages_connection *connection;
     struct worker workers[PAGES_TASK_COUNT];
+    _Atomic unsigned leader; /* for config.shared_leader */
     unsigned fork_count;
     uint64_t interrupt_check_ns;
 };
@@ -241,6 +242,7 @@ int pages_client_open(const struct pages_store_config *config, struct pages_call
                                     .callbacks = callbacks,
                                     .config = *config,
                                     .fork_count = process_fork_count};
+    client->config.shared_leader = &client->leader;
     name_host(&client->host);
     const int rc = open_connection(client, err);
     if (rc == BASE_OK)

@@ -685,6 +685,7 @@ static int delete_chunks(struct pages_store *port, uint64_t first, size_t count,
 static void choose_leader(struct store *s, int rc, const struct model_db_reply *reply)
 {
     const unsigned leader = (unsigned)reply->replica - 1;
+    unsigned asked = s->leader;
     if (reply->replica && (leader != s->avoided || s->began_ms >= s->avoided_until_ms)) {
         s->leader = leader % count_replicas(&s->port);
     } else if (rc == BASE_E_UNAVAILABLE ||
@@ -693,6 +694,10 @@ static void choose_leader(struct store *s, int rc, const struct model_db_reply *
         s->avoided_until_ms = s->began_ms + AVOIDED_MS;
         s->leader = (s->leader + 1) % count_replicas(&s->port);
     }
+
+    /* A choice that another store has made during the request stands. */
+    if (s->config.shared_leader)
+        atomic_compare_exchange_strong(s->config.shared_leader, &asked, s->leader);
 }
 
 static int ask_leader(struct store *s, const struct model_db_request *request,
@@ -703,6 +708,10 @@ static int ask_leader(struct store *s, const struct model_db_request *request,
     BASE_TRY(node_begin_request(s->session, err));
     base_buf_init_in_arena(&bytes, &s->arena, SIZE_MAX / 2);
     BASE_TRY(base_err_explain(err, model_db_request_encode(request, &bytes), "request"));
+
+    const unsigned shared = s->config.shared_leader ? *s->config.shared_leader : s->leader;
+    if (shared != s->avoided || s->began_ms >= s->avoided_until_ms)
+        s->leader = shared;
 
     struct node_request_policy *policy = node_session_policy(s->session);
     const uint64_t wait_ns = request->kind == MODEL_DB_SWAP ? 0 : request->wait_ns;

@@ -16,6 +16,10 @@ struct pages_store_config {
      * (durability=unchecked). */
     bool skips_durability_check;
     bool declines_leases; /* leases=off */
+
+    /* If not NULL, the stores of a connection share here which replica they ask for the leader. A
+     * renewal of the turn then does not wait for a node that the writer has already given up. */
+    _Atomic unsigned *shared_leader;
 };
 
 /* Creates a store with a session of its own, which holds a reference to the node unless that is a
