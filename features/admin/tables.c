@@ -11,7 +11,9 @@
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
+#include "node/client.h"
 #include "node/cluster/service.h"
+#include "node/os/testing.h"
 #include "replication/replication.h"
 
 /* Selection of the tables that the arguments name. */
@@ -606,11 +608,20 @@ int admini_refreshsizeestimates(struct admini_call *call)
     return BASE_OK;
 }
 
+/* The callers lack the flag USES_TABLES, so each table is guarded here against a DROP. */
 int admini_flush_all(struct admini_call *call)
 {
-    struct admini_tables tables;
-    BASE_TRY(admini_select_tables(call, NULL, 0, &tables));
-    for (size_t i = 0; i < tables.count; i++)
-        BASE_TRY(lsm_flush(call->node->store, tables.items[i].stored, NULL, call->err));
-    return BASE_OK;
+    struct model_schema *schema = node_schema(call->node);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
+        struct node_table_ref ref;
+        node_enter_store(call->session);
+        if (node_table_find(call->session, schema->tables_by_id[i], &ref, NULL) == BASE_OK)
+            rc = lsm_flush(call->node->store, ref.table, NULL, call->err);
+        node_leave_store(call->session);
+        node_pause_point("table-flushed");
+    }
+
+    model_schema_release(schema);
+    return rc;
 }

@@ -462,11 +462,8 @@ int admini_drain(struct admini_call *call)
             nanosleep(&(struct timespec){.tv_nsec = DRAIN_POLL_NS}, NULL);
     }
 
-    node_enter_store(call->session);
-    model_schema_release(call->schema);
-    /* the schema may have changed before node_enter_store() */
-    call->schema = node_schema(call->node);
     int rc = admini_flush_all(call);
+    node_enter_store(call->session);
     lsm_save_caches(call->node->store);
     node_leave_store(call->session);
 
