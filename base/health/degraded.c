@@ -124,8 +124,10 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
         {"rolled_back", BASE_OK,
          "the node runs on an old copy of its data directory, so its votes count only if all "
          "replicas respond",
-         "Start all members and run `ringlet repair -full` on the node, or replace it. If it has "
-         "served while other replicas were down, check for lost commits."},
+         "Start all members and run `ringlet repair -full` on the node. Do not remove or replace "
+         "members that are down: they may hold the only copy of some writes. Until the repair, "
+         "QUORUM reads of partitioned tables can miss rows. If the node has served while other "
+         "replicas were down, check for lost commits."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

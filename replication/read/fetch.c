@@ -37,6 +37,7 @@
 #include "replication/core/reservations.h"
 #include "replication/gossip/gossip.h"
 #include "replication/read/read_private.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
 static void fetch_step(struct repli_fetch *f);
@@ -92,8 +93,8 @@ static void mark_contact_failed(struct repli_contact *c, int rc, const char *tex
     if (rank <= f->failure_rank)
         return;
     f->failure_rank = rank;
-    f->failure_rc = rc;
-    base_err_set(&f->err, rc, "node %.*s: %s", BASE_SLICE_ARG(c->peer.address),
+    f->failure_rc = rc == BASE_E_CONDITION ? BASE_E_UNAVAILABLE : rc; /* see is_rolled_back() */
+    base_err_set(&f->err, f->failure_rc, "node %.*s: %s", BASE_SLICE_ARG(c->peer.address),
                  text && *text ? text : base_err_describe(rc));
 }
 
@@ -707,6 +708,47 @@ static void step_repair(struct repli_fetch *f)
     finish_with_page(f, &f->merged, f->end);
 }
 
+/* Returns whether the replica has refused the read because of invariant 7 in replica.c. */
+static bool is_rolled_back(const struct repli_contact *c)
+{
+    return c->state == REPLI_CONTACT_FAILED && c->rc == BASE_E_CONDITION && !c->salvage &&
+           !c->is_pending_replica;
+}
+
+/* Asks the rolled-back replicas again, for whatever they have. As in Paxos, all replicas must then
+ * respond, except those that were removed or replaced. Returns false if that cannot succeed. */
+static bool include_rolled_back(struct repli_fetch *f)
+{
+    unsigned refused = 0, replicas = 0;
+    for (const struct repli_contact *c = f->contacts; c; c = c->next)
+        refused += is_rolled_back(c);
+    if (!refused || !f->request.cmd.pkey.len)
+        return false;
+
+    const struct ring_placement *placement = repl_placement(f->repl, f->table->keyspace);
+    if (!placement)
+        return false;
+    const struct ring_set *set =
+        &ring_placement_find(placement, model_token_get(f->request.cmd.pkey.data))->read;
+    for (uint16_t i = 0; i < set->count; i++)
+        replicas += !placement->state->members[set->members[i]].gone;
+
+    const struct tally t = count_contacts(f);
+    if (f->required < replicas)
+        f->required = replicas;
+    if (t.responded + t.pending + refused < f->required)
+        return false;
+
+    for (struct repli_contact *c = f->contacts; c; c = c->next) {
+        if (is_rolled_back(c)) {
+            c->salvage = true;
+            send_request(c, false);
+        }
+    }
+    f->needs_step = true;
+    return true;
+}
+
 /* Contacts more replicas until the received and pending responses can satisfy the level, and one
  * more if a speculative retry is due. */
 static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
@@ -730,7 +772,8 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         /* Vector searches often differ, and cost more to repeat than their pages cost to send. */
         bool page = full || f->request.rank.order.nearest || t->pages + t->page_pending == 0;
         if (!send_to_next(f, !page)) {
-            if (t->pending == 0 || t->responded + t->pending < f->required)
+            if ((t->pending == 0 || t->responded + t->pending < f->required) &&
+                !include_rolled_back(f))
                 finish_with_failure(f);
             return;
         }

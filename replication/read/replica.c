@@ -17,10 +17,15 @@
  *     list. A cancelled one goes to the free list when the store returns it.
  *  5. A read waits for writes that Paxos may have chosen but that are not applied here yet.
  *  6. A read that fails only because this replica is healing fails with BUSY. The coordinator then
- *     tries another replica, or waits if it needs this one. */
+ *     tries another replica, or waits if it needs this one.
+ *  7. After a detected rollback, a read of a database's head above ONE fails with CONDITION. The
+ *     coordinator may repeat it as SALVAGE if it reads all replicas (fetch.c). Range reads are
+ *     served, because repair needs them. */
+#include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
+#include "replication/gossip/rollback.h"
 #include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
@@ -127,7 +132,7 @@ static int admit_index(struct repl *repl, struct repli_replica_read *r,
     return BASE_OK;
 }
 
-/* Checks invariant 1, and prepares the filters of an index read. */
+/* Checks invariants 1 and 7, and prepares the filters of an index read. */
 static int admit_command(struct repl *repl, struct repli_replica_read *r)
 {
     const struct model_read *cmd = &r->request.cmd;
@@ -154,6 +159,13 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+
+    if (BASE_UNLIKELY(repl->rollback && repli_rollback_get_detection(repl)) && cmd->pkey.len &&
+        !r->salvage && !r->request.skip_paxos_wait &&
+        base_slice_equal(table->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
+        return base_err_set(&r->err, BASE_E_CONDITION,
+                            "this replica runs on an old copy of its data directory, so all "
+                            "replicas must respond; see `ringlet status`");
 
     r->placement_epoch = repl->ring->placement_epoch;
     r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);

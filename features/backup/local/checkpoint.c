@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "base/fs.h"
+#include "base/health/degraded.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/scoped.h"
@@ -20,6 +21,7 @@
 #include "lsm/fence.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
 #define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
@@ -186,6 +188,27 @@ static void hold_writes(void *ctx, struct repl *repl)
     lsm_hold_writes(((struct node *)ctx)->store, HOLD_NS);
 }
 
+static void get_degraded_states(void *states, struct repl *repl)
+{
+    struct base_degraded report;
+    repl_get_degraded(repl, &report);
+    *(uint32_t *)states = report.states;
+}
+
+/* Checks that this member may count towards the quorum of a backup. */
+static int check_member(struct node *node, struct base_err *err)
+{
+    uint32_t states = 0;
+    BASE_TRY(node_cluster_check_ready(node, err));
+    BASE_TRY(node_run_on_loop(node, get_degraded_states, &states, err));
+
+    if (base_degraded_has(states, BASE_DEGRADED_ROLLED_BACK))
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "the node runs on an old copy of its data directory; start all members "
+                            "and run `ringlet repair -full` on it");
+    return BASE_OK;
+}
+
 /* Checks that the checkpoint may be added, given the number of those that are written. */
 static int admit(struct node *node, const struct backup_checkpoint *c, bool holds_writes,
                  size_t count, struct base_err *err)
@@ -254,7 +277,7 @@ int backup_checkpoint_begin(struct node *node, const char *id, enum backup_check
     char path[NODE_PATH_LEN_MAX];
     BASE_TRY(get_path(node, id, path, err));
     if (node->cluster)
-        BASE_TRY(node_cluster_check_ready(node, err));
+        BASE_TRY(check_member(node, err));
     if (access(path, F_OK) == 0)
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
 
