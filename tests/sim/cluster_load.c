@@ -447,8 +447,14 @@ bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcom
     struct cluster_world *w = node->world;
     const struct ring_state *ring = repl_ring(node->repl);
     size_t differing = 0;
-    if (o->rc != BASE_E_UNAVAILABLE || !strstr(o->err.text, "clock_offset_fail_threshold"))
+
+    /* Two members cannot outvote each other, so a client sees a jump when it changes contacts. */
+    const bool has_jumped = node->coordinator_only && ring->member_count == 2 &&
+                            strstr(o->err.text, "clocks were just adjusted");
+    if (o->rc != BASE_E_UNAVAILABLE ||
+        !(has_jumped || strstr(o->err.text, "clock_offset_fail_threshold")))
         return false;
+
     cluster_node_sync_clock(node);
     for (size_t i = 0; i < w->options.nodes; i++) {
         cluster_node_sync_clock(&w->nodes[i]);

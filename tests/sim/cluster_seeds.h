@@ -126,6 +126,8 @@ static const uint64_t storage_regressions[] = {
     /* The checker attributed a row to a write after a TRUNCATE, although an earlier write with the
      * same timestamp had created it. */
     1870,
+    /* The checker expected a client to write although two members were 12 seconds apart. */
+    2635,
 };
 
 #endif
