@@ -21,6 +21,7 @@ CHECKED_SECONDS_MIN = 1800  # a shorter run does not reach the steady state in i
 TOLERANCES = {"memory MiB": (0.1, 2), "descriptors": (0, 20), "threads": (0, 3), "disk MiB": (0.1, 1.5),
               "heap rest MiB": (0, 1.5),  # allocated outside the caches, so a leak appears here first
               "log MiB": (0, 8),  # the commit log, which fills up and is then released
+              "reserve MiB": (0, 8),  # follows the peak of the data, and counts the 4 MiB of memtables twice
               "checkpoints": (0, 4)}  # a node that is killed during a backup keeps one for ten minutes
 # A node keeps these files open. Their number varies, so they count only as disk space until they are deleted.
 STORE_FILE = r"/store/(sst|commitlog)/[^ ]*$"
@@ -45,7 +46,7 @@ def measure_directory(path, excluded=()):
     for directory, subdirectories, names in os.walk(path):
         subdirectories[:] = set(subdirectories) - set(excluded)
         sizes[directory] = 4096
-        for name in names:
+        for name in set(names) - set(excluded):
             with contextlib.suppress(FileNotFoundError):
                 status = os.stat(f"{directory}/{name}")
                 sizes[status.st_ino] = status.st_blocks * 512
@@ -54,7 +55,8 @@ def measure_directory(path, excluded=()):
 
 def measure_node(node):
     return measure_process(node.process.pid) | {
-        "disk MiB": measure_directory(node.data, excluded=("commitlog", "checkpoints")),
+        "disk MiB": measure_directory(node.data, excluded=("commitlog", "checkpoints", "reserve")),
+        "reserve MiB": os.path.getsize(node.data + "/reserve") / MIB,
         "log MiB": measure_directory(node.data + "/store/commitlog"),
         "checkpoints": len(glob.glob(node.data + "/checkpoints/*"))}
 
