@@ -142,6 +142,9 @@ class DataCentreSoak(Soak):
 
     def create_schema(self):
         super().create_schema()
+        for node in self.nodes:  # A new cluster begins with one replica of its roles.
+            wait_until("system_auth in both data centres",
+                       lambda: "'dc1': '3', 'dc2': '2'" in node.cql("DESCRIBE KEYSPACE system_auth")[0]["create_statement"])
         self.wait_healthy()
         for table in "roles", "role_permissions":  # brings every replica up to date
             wait_until(table, lambda: self.client.cql(f"SELECT * FROM system_auth.{table}", level="ALL"))

@@ -254,7 +254,8 @@ TEST(a_replica_that_fails)
     fill_disk(1);
     client_query_full(&c, &q);
     client_expect_error(&c, CQL_ERROR_WRITE_FAILURE, "1 failed");
-    ck_assert(c.error.outcome.required == 2 && c.error.outcome.received == 1);
+    /* The failure can arrive before the other replica has acknowledged the write. */
+    ck_assert(c.error.outcome.required == 2 && c.error.outcome.received <= 1);
     ck_assert_uint_eq(c.error.failure_map_count, 1);
     ck_assert(base_slice_equal(c.error.failure_map[0].address,
                                base_slice((const uint8_t *)"\x7f\0\0\2", 4)));
