@@ -414,6 +414,14 @@ class Cluster:
                 member["address"] for member in json.loads(node.request("GET", "/api/v1/status"))["nodes"]
                 if member["code"] == "UN"})
 
+    def wait_for_system_keyspaces(self):
+        """Waits until a cluster of one data centre has made the changes of metadata that follow its growth."""
+        factor = f"': '{min(3, len(self.running()))}'"
+        for node in self.running():
+            wait_until("the replicas of system_auth", lambda: (
+                factor in node.cql("DESCRIBE KEYSPACE system_auth")[0]["create_statement"] and
+                not json.loads(node.request("GET", "/api/v1/netstats"))["streams"]["ranges_moving"]))
+
     def connect(self, contacts=None):
         """Returns a SQLite connection to the cluster over http://."""
         db = connect(":memory:")
