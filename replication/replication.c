@@ -130,6 +130,7 @@ static const struct verb {
     [REPL_VERB_WRITE_IF] = {&repli_lwt_subsystem, true},
     [REPL_VERB_COUNTER] = {&repli_counter_leader_subsystem, true},
     [REPL_VERB_READ] = {&repli_reads_subsystem, true},
+    [REPL_VERB_READ_OUTDATED] = {&repli_reads_subsystem, true},
     [REPL_VERB_COPY] = {&repli_reads_subsystem, true},
     [REPL_VERB_SALVAGE] = {&repli_reads_subsystem, true},
     [REPL_VERB_FENCES] = {&repli_reads_subsystem, true},

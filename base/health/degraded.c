@@ -122,11 +122,12 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                       "stopped it on purpose, run `ringlet unfollow`."},
     [BASE_DEGRADED_ROLLED_BACK] =
         {"rolled_back", BASE_OK,
-         "the node runs on an old copy of its data directory, so its votes count only if all "
+         "the node runs on an old copy of its data directory, so its votes and reads count only if "
+         "all "
          "replicas respond",
          "Start all members and run `ringlet repair -full` on the node. Do not remove or replace "
-         "members that are down: they may hold the only copy of some writes. Until the repair, "
-         "QUORUM reads of partitioned tables can miss rows. If the node has served while other "
+         "members that are down: they may hold the only copy of some writes. "
+         "If the node has served while other "
          "replicas were down, check for lost commits."},
 };
 

@@ -44,7 +44,8 @@ enum repl_verb {
     REPL_VERB_COUNTER = 26,
     /* replication/read/coordinator.c */
     REPL_VERB_READ = 30, /* read command, position, limits, digest or data → page or digest */
-    REPL_VERB_COPY = 31, /* as READ, for streaming a range to a new replica */
+    REPL_VERB_READ_OUTDATED = 90, /* as READ, but a rolled-back replica serves it too */
+    REPL_VERB_COPY = 31,          /* as READ, for streaming a range to a new replica */
     /* replication/repair/incremental_replica.c */
     REPL_VERB_INCREMENTAL_REPAIR =
         32, /* a step of an incremental repair session: begin, make durable, mark repaired */

@@ -60,7 +60,7 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
     const struct ring_set *set = &range->read;
     struct repl *repl = f->repl;
 
-    f->member_count = 0;
+    f->member_count = f->required_max = 0;
     f->repaired_s = placement->repaired_s;
     f->each_dc = need->each_dc;
     f->skips_paxos_wait = repli_read_skips_paxos_wait(read, placement, range);
@@ -71,9 +71,12 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
         uint16_t member = set->members[i];
         if (read->replica && i != (read->replica - 1) % set->count)
             continue;
-        if (repl_is_alive(repl, repl->ring->members[member].host_id) &&
-            (!need->local_only ||
-             base_slice_equal(repl->ring->members[member].dc, repl->config.dc)))
+        const struct ring_member *m = &repl->ring->members[member];
+        if (need->local_only && !base_slice_equal(m->dc, repl->config.dc))
+            continue;
+
+        f->required_max += need->required > 1 && !read->repair_bytes && !m->gone;
+        if (repl_is_alive(repl, m->host_id))
             f->members[f->member_count++] = member;
     }
 

@@ -41,6 +41,7 @@
 #include "ring/members.h"
 
 static void fetch_step(struct repli_fetch *f);
+static void send_request(struct repli_contact *c, bool digest);
 
 static void on_speculation_timer(struct repl *repl, struct repli_timer *timer)
 {
@@ -93,9 +94,31 @@ static void mark_contact_failed(struct repli_contact *c, int rc, const char *tex
     if (rank <= f->failure_rank)
         return;
     f->failure_rank = rank;
-    f->failure_rc = rc == BASE_E_CONDITION ? BASE_E_UNAVAILABLE : rc; /* see is_rolled_back() */
+    f->failure_rc = rc == BASE_E_CONDITION ? BASE_E_UNAVAILABLE : rc; /* see on_read_failed() */
     base_err_set(&f->err, f->failure_rc, "node %.*s: %s", BASE_SLICE_ARG(c->peer.address),
                  text && *text ? text : base_err_describe(rc));
+}
+
+/* Handles a replica's error. A rolled-back replica (invariant 7 in replica.c) is asked again, and
+ * one more response is then required to make up for the writes that it may have lost. */
+static void on_read_failed(struct repli_contact *c, int rc, const char *text)
+{
+    struct repli_fetch *f = c->fetch;
+    if (rc != BASE_E_CONDITION || c->verb != REPL_VERB_READ || f->phase == REPLI_FETCH_REPAIR) {
+        mark_contact_failed(c, rc, text);
+        return;
+    }
+
+    if (f->required < f->required_max && !c->is_pending_replica &&
+        f->phase != REPLI_FETCH_CHOOSE_INDEX) {
+        /* The next candidate may be in another data centre. */
+        f->required = f->each_dc ? f->required_max : f->required + 1;
+        /* This error is reported if the candidates do not suffice. */
+        mark_contact_failed(c, f->is_splittable ? BASE_E_BUSY : rc, text);
+    }
+
+    c->verb = REPL_VERB_READ_OUTDATED;
+    send_request(c, c->digest_requested);
 }
 
 /* Copies the error text of a peer's reply to `out`, truncated to fit, and returns `out`. */
@@ -199,7 +222,7 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
             on_contact_response(c, c->digest_requested ? reply->body : base_buf_view(&c->page));
     } else {
         char error_text[512];
-        mark_contact_failed(c, rc, copy_error_text(reply, rc, error_text, sizeof error_text));
+        on_read_failed(c, rc, copy_error_text(reply, rc, error_text, sizeof error_text));
     }
     fetch_step(f);
 }
@@ -210,7 +233,7 @@ static void take_local_result(struct repli_contact *c, struct repli_replica_read
 {
     struct repli_fetch *f = c->fetch;
     if (r->rc != BASE_OK) {
-        mark_contact_failed(c, r->rc, r->err.text);
+        on_read_failed(c, r->rc, r->err.text);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
         on_contact_response(c, base_buf_view(&r->page));
     } else if (c->digest_requested) {
@@ -253,17 +276,13 @@ static void send_request(struct repli_contact *c, bool digest)
 
     if (!c->self) {
         c->call.done = on_peer_read_done;
-        repli_call_start(repl, &c->call, c->peer, f->lane,
-                         c->salvage  ? REPL_VERB_SALVAGE
-                         : f->copies ? REPL_VERB_COPY
-                                     : REPL_VERB_READ,
-                         body, f->deadline_ns > now ? f->deadline_ns - now : 0);
+        repli_call_start(repl, &c->call, c->peer, f->lane, c->verb, body,
+                         f->deadline_ns > now ? f->deadline_ns - now : 0);
         return;
     }
 
     struct repli_replica_read *r;
-    if (repli_replica_read_start(repl, body, c->salvage, on_local_read_done, c, &r) ==
-        REPL_PENDING) {
+    if (repli_replica_read_start(repl, body, c->verb, on_local_read_done, c, &r) == REPL_PENDING) {
         c->local = r;
     } else if (r) {
         take_local_result(c, r);
@@ -300,7 +319,9 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     c->call.extended = on_call_extended;
     c->peer = (struct repli_peer){m->host_id, m->address};
     c->self = repli_is_self(repl, m->host_id);
-    c->salvage = at < f->salvage_count;
+    c->verb = at < f->salvage_count ? REPL_VERB_SALVAGE
+              : f->copies           ? REPL_VERB_COPY
+                                    : REPL_VERB_READ;
     c->is_pending_replica = f->move && !ring_set_has(&f->move->from, f->members[at]);
     c->repair_count = 0;
     c->repair_failed = c->is_repair_target = c->has_page = c->has_digest = false;
@@ -708,47 +729,6 @@ static void step_repair(struct repli_fetch *f)
     finish_with_page(f, &f->merged, f->end);
 }
 
-/* Returns whether the replica has refused the read because of invariant 7 in replica.c. */
-static bool is_rolled_back(const struct repli_contact *c)
-{
-    return c->state == REPLI_CONTACT_FAILED && c->rc == BASE_E_CONDITION && !c->salvage &&
-           !c->is_pending_replica;
-}
-
-/* Asks the rolled-back replicas again, for whatever they have. As in Paxos, all replicas must then
- * respond, except those that were removed or replaced. Returns false if that cannot succeed. */
-static bool include_rolled_back(struct repli_fetch *f)
-{
-    unsigned refused = 0, replicas = 0;
-    for (const struct repli_contact *c = f->contacts; c; c = c->next)
-        refused += is_rolled_back(c);
-    if (!refused || !f->request.cmd.pkey.len)
-        return false;
-
-    const struct ring_placement *placement = repl_placement(f->repl, f->table->keyspace);
-    if (!placement)
-        return false;
-    const struct ring_set *set =
-        &ring_placement_find(placement, model_token_get(f->request.cmd.pkey.data))->read;
-    for (uint16_t i = 0; i < set->count; i++)
-        replicas += !placement->state->members[set->members[i]].gone;
-
-    const struct tally t = count_contacts(f);
-    if (f->required < replicas)
-        f->required = replicas;
-    if (t.responded + t.pending + refused < f->required)
-        return false;
-
-    for (struct repli_contact *c = f->contacts; c; c = c->next) {
-        if (is_rolled_back(c)) {
-            c->salvage = true;
-            send_request(c, false);
-        }
-    }
-    f->needs_step = true;
-    return true;
-}
-
 /* Contacts more replicas until the received and pending responses can satisfy the level, and one
  * more if a speculative retry is due. */
 static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
@@ -772,8 +752,7 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         /* Vector searches often differ, and cost more to repeat than their pages cost to send. */
         bool page = full || f->request.rank.order.nearest || t->pages + t->page_pending == 0;
         if (!send_to_next(f, !page)) {
-            if ((t->pending == 0 || t->responded + t->pending < f->required) &&
-                !include_rolled_back(f))
+            if (t->pending == 0 || t->responded + t->pending < f->required)
                 finish_with_failure(f);
             return;
         }

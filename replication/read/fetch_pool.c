@@ -118,7 +118,7 @@ void repli_fetch_release(struct repli_fetch *f)
     f->compare = NULL;
     f->memory = NULL;
     f->move = NULL;
-    f->salvage_count = 0;
+    f->salvage_count = f->required_max = 0;
     f->each_dc = f->is_splittable = f->is_compared = false;
 
     reset_idle_buf(&f->page);

@@ -60,7 +60,7 @@ struct repli_replica_read {
      * follows. */
     struct model_read partition, range;
     bool has_partition, has_range;
-    bool salvage; /* Return what is left inside fences instead of failing with CORRUPT. */
+    uint8_t verb;                /* READ, READ_OUTDATED, COPY or SALVAGE */
     uint64_t placement_epoch;    /* the last epoch that changed range ownership, as of admission */
     uint64_t epoch;              /* the coordinator's epoch */
     struct model_schema *schema; /* index reads: keeps the table alive for another thread */
@@ -82,7 +82,7 @@ struct repli_replica_read {
  * has its `rc` and `page`, or *out is NULL because memory is exhausted. Otherwise `done` is called
  * from a later event. The caller releases the read with repli_replica_read_release(), or cancels it
  * with repli_replica_read_cancel(). */
-enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
+enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, uint8_t verb,
                                             void (*done)(struct repl *repl,
                                                          struct repli_replica_read *r),
                                             void *ctx, struct repli_replica_read **out);
@@ -90,7 +90,7 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
 void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r);
 /* Cancels a pending read. `done` is not called, and the read releases itself when it finishes. */
 void repli_replica_read_cancel(struct repli_replica_read *r);
-/* Handles a READ, COPY or SALVAGE request from a peer. */
+/* Handles a READ, READ_OUTDATED, COPY or SALVAGE request from a peer. */
 void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in);
 /* Drops the deferred COPY requests. */
 void repli_replica_reads_close(struct repl *repl);
@@ -104,7 +104,7 @@ struct repli_contact {
     struct repli_fetch *fetch;
     struct repli_peer peer;  /* points into fetch->ring */
     bool self;               /* the replica is this node */
-    bool salvage;            /* request what is still readable inside the replica's fences */
+    uint8_t verb;            /* the verb of its reads */
     bool is_pending_replica; /* it is only a future replica, and does not count as a response */
     struct repli_call call;
     struct repli_replica_read *local; /* the pending read of the local replica */
@@ -145,6 +145,9 @@ struct repli_fetch {
     struct model_command request;
     unsigned required;     /* responses that the consistency level needs */
     bool skips_paxos_wait; /* for `request`; set by repli_fetch_select_candidates() */
+    /* Each rolled-back replica raises `required`, up to this number. It is 0 if the read need not
+     * see all acknowledged writes. */
+    unsigned required_max;
     uint64_t deadline_ns;
     enum repl_lane lane;
     /* `copies` is set if the read streams data to a new replica. A nonzero `repair_bytes` means

@@ -18,10 +18,8 @@
  *  5. A read waits for writes that Paxos may have chosen but that are not applied here yet.
  *  6. A read that fails only because this replica is healing fails with BUSY. The coordinator then
  *     tries another replica, or waits if it needs this one.
- *  7. After a detected rollback, a read of a database's head above ONE fails with CONDITION. The
- *     coordinator may repeat it as SALVAGE if it reads all replicas (fetch.c). Range reads are
- *     served, because repair needs them. */
-#include "model/schema/database.h"
+ *  7. After a detected rollback, a READ fails with CONDITION. The coordinator thus learns that this
+ *     replica may have lost writes, and repeats the request as READ_OUTDATED. */
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
@@ -160,9 +158,8 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
-    if (BASE_UNLIKELY(repl->rollback && repli_rollback_get_detection(repl)) && cmd->pkey.len &&
-        !r->salvage && !r->request.skip_paxos_wait &&
-        base_slice_equal(table->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
+    if (BASE_UNLIKELY(repl->rollback && repli_rollback_get_detection(repl)) &&
+        r->verb == REPL_VERB_READ)
         return base_err_set(&r->err, BASE_E_CONDITION,
                             "this replica runs on an old copy of its data directory, so all "
                             "replicas must respond; see `ringlet status`");
@@ -324,7 +321,7 @@ static bool continue_read(struct repli_replica_read *r)
             .reader_epoch = r->epoch,
             .deadline_ns = r->in ? r->in->deadline_ns : 0,
             .is_short = is_short(r),
-            .salvage = r->salvage,
+            .salvage = r->verb == REPL_VERB_SALVAGE,
             .ctx = r,
         };
         if (repli_store_submit(r->repl, &r->op) == REPL_PENDING)
@@ -448,7 +445,7 @@ static void begin_page(struct repl *repl, struct repli_replica_read *r)
     if (request->is_projected)
         model_page_project(&r->writer, request->cmd.columns, request->cmd.column_count);
     model_page_allow_blocks(&r->writer, request->blocks);
-    if (!request->cmd.pkey.len && !r->salvage)
+    if (!request->cmd.pkey.len && r->verb != REPL_VERB_SALVAGE)
         model_page_allow_spans(&r->writer, &request->cmd,
                                model_schema_table_by_id(repl->schema, request->cmd.table_id));
     if (request->has_content_digest)
@@ -492,7 +489,7 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     return r->has_partition || r->has_range ? BASE_OK : end_page(r, NULL, &r->err);
 }
 
-enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
+enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, uint8_t verb,
                                             void (*done)(struct repl *repl,
                                                          struct repli_replica_read *r),
                                             void *ctx, struct repli_replica_read **out)
@@ -500,7 +497,7 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
     struct repli_replica_read *r = *out = read_new(repl);
     if (!r)
         return REPL_DONE;
-    r->salvage = salvage;
+    r->verb = verb;
     r->done = done;
     r->ctx = ctx;
     r->rc = prepare_read(repl, r, body);
@@ -569,7 +566,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
     }
 
     r->in = in;
-    r->salvage = in->message.verb == REPL_VERB_SALVAGE;
+    r->verb = in->message.verb;
     r->rc = prepare_read(repl, r, in->message.body);
     if (begin_or_wait(repl, r, 0))
         reply_to_peer(repl, r);

@@ -53,6 +53,7 @@ static bool cover_range(struct repli_node_set *set, const struct repli_fetch *pl
 
         f->members[0] = plan->members[i];
         f->member_count = f->required = 1;
+        f->required_max = 2; /* a rolled-back node fails */
         f->repaired_s = plan->repaired_s;
         f->skips_paxos_wait = plan->skips_paxos_wait;
         f->lane = REPL_LANE_BULK;

@@ -160,7 +160,7 @@ static void start_cleanup(struct repli_stream_session *d)
 }
 
 /* Abandons the current attempt at the table. The table is restarted, unless the attempts are used
- * up or the source's version is incompatible (invariant 2). */
+ * up, the source's version is incompatible (invariant 2), or the source was rolled back. */
 static void fail_attempt(struct repli_stream_session *d, int rc, const char *text)
 {
     base_trace(d->repl->ports.log, "streaming of keyspace %.*s: %s: %s", (int)d->keyspace_len,
@@ -170,7 +170,8 @@ static void fail_attempt(struct repli_stream_session *d, int rc, const char *tex
     close_export(d);
     d->tries++;
     d->restarts++;
-    bool is_exhausted = d->tries >= TRIES_MAX || d->restarts >= TRIES_MAX || rc == BASE_E_VERSION;
+    bool is_exhausted = d->tries >= TRIES_MAX || d->restarts >= TRIES_MAX || rc == BASE_E_VERSION ||
+                        rc == BASE_E_CONDITION;
     d->rc = is_exhausted && rc != BASE_E_NOSPACE ? rc : BASE_OK;
     start_cleanup(d);
 }

@@ -9,6 +9,7 @@
  *     after the previous one has arrived. An export that is idle for IDLE_NS is closed.
  *  3. Pieces and the pages of row-by-row streaming share the limit `stream_bytes_s`. */
 #include "model/row/read.h"
+#include "replication/gossip/rollback.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 #include "replication/streaming/blocks_format.h"
@@ -195,7 +196,7 @@ static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
     return repl->is_abstaining && !repl->paxos_hooks->may_read(repl, &cmd);
 }
 
-/* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, OVERLOADED or NOMEM. */
+/* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, CONDITION, OVERLOADED or NOMEM. */
 static int check_open_request(struct repl *repl, struct task *task,
                               const struct repli_blocks_request *request, struct base_err *err)
 {
@@ -206,6 +207,9 @@ static int check_open_request(struct repl *repl, struct task *task,
                             "range ownership changed after the request was planned");
     if (!table || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
+    if (repli_rollback_get_detection(repl))
+        return base_err_set(err, BASE_E_CONDITION,
+                            "this node runs on an old copy of its data directory");
 
     const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)

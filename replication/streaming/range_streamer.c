@@ -69,7 +69,8 @@ struct repli_copy {
     bool by_rows;                         /* block streaming failed or skipped some tables */
     struct repli_stream_session *session; /* the stream session, if any; shared by several copies */
     bool is_single_source;                /* only `source` is read */
-    bool warned; /* the keyspace's dead departing replicas have been logged */
+    bool is_source_rolled_back; /* `source` may have lost writes, so all live replicas are read */
+    bool warned;                /* the keyspace's dead departing replicas have been logged */
     struct base_uuid source;
     struct base_uuid *tables; /* owned: the tables that the session skipped, or NULL */
     uint64_t paused_ns;       /* when it was last requeued; 0 if never */
@@ -324,15 +325,16 @@ static void prepare(struct repli_keyspace_scan *scan)
     const struct ring_move *move = find_move(repl->ring, scan);
     BASE_ASSERT(move); /* otherwise the copy would have been closed */
     int source = ring_move_find_source(repl->ring, move, self);
-    bool is_single_source = source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id);
+    struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
+    bool is_single_source = source >= 0 && !copy->is_source_rolled_back &&
+                            repl_is_alive(repl, repl->ring->members[source].host_id);
     scan->cmd.size_bytes_max = PAGE_BYTES;
     scan->read.copies = true;
     scan->read.consistency = is_single_source || model_keyspace_is_diagnostic(scan->keyspace)
                                  ? BASE_CL_ONE
                                  : BASE_CL_EACH_QUORUM;
     if (is_single_source)
-        set_single_source(BASE_CONTAINER(scan, struct repli_copy, scan),
-                          scan->read.source = repl->ring->members[source].host_id);
+        set_single_source(copy, scan->read.source = repl->ring->members[source].host_id);
 }
 
 /* Failures. */
@@ -411,6 +413,7 @@ static void stream_session_ended(struct repl *repl, struct repli_stream_session 
         copy->session = NULL;
         copy->state = QUEUED;
         copy->by_rows = !is_complete;
+        copy->is_source_rolled_back = rc == BASE_E_CONDITION;
         if (is_complete)
             finish_rows(repl, copy);
         else if (rc == BASE_OK)

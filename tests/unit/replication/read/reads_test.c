@@ -463,7 +463,7 @@ TEST(a_replica_checks_what_it_is_asked)
         ck_assert_int_eq(model_command_encode(&request, &body), BASE_OK);
         repli_event_begin(world.nodes[node_index].repl);
         enum repl_progress answer = repli_replica_read_start(
-            world.nodes[node_index].repl, base_buf_view(&body), false, NULL, NULL, &r);
+            world.nodes[node_index].repl, base_buf_view(&body), REPL_VERB_READ, NULL, NULL, &r);
         ck_assert_int_eq(answer, REPL_DONE);
         ck_assert_int_eq(r->rc, BASE_E_STALE);
         repli_replica_read_release(world.nodes[node_index].repl, r);
