@@ -185,6 +185,22 @@ static void paxos_on_epoch(struct repl *repl)
         subsystem->unknown_leases_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
 }
 
+/* Ends the backoff of the recovery rounds that reads depend on, because the peer may complete a
+ * majority. */
+static void paxos_on_alive(struct repl *repl, struct base_uuid host_id)
+{
+    const uint64_t delay_ns = repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS);
+    (void)host_id;
+
+    for (struct repli_instance *i = LIST_FIRST(&repl->paxos->undecided); i;
+         i = LIST_NEXT(i, undecided_link)) {
+        if (i->recovery_delay_ns > delay_ns) {
+            repli_instance_schedule_recovery(repl, i, delay_ns);
+            repli_instance_arm_timer(repl, i);
+        }
+    }
+}
+
 static bool paxos_idle(const struct repl *repl)
 {
     return !repl->paxos->batches && !repl->paxos->proposal_count && !repl->paxos->transaction_count;
@@ -223,6 +239,7 @@ const struct repli_subsystem repli_paxos_subsystem = {
     .close = paxos_close,
     .handle = handle,
     .on_epoch = paxos_on_epoch,
+    .on_alive = paxos_on_alive,
     .report_degraded = paxos_report_degraded,
     .on_fences = repli_paxos_on_fences,
 };

@@ -470,6 +470,20 @@ TEST(stranded_value_does_not_block_the_data_centre)
     wt_end();
 }
 
+/* Recovery backs off during an outage, for longer than a read may take. */
+TEST_LOOP(stranded_value_is_resolved_when_the_majority_returns, 0, 12)
+{
+    begin_two_dcs(1 + (uint64_t)_i, NULL);
+    strand_value();
+    cluster_run(&w, (uint64_t)(120 + _i) * CLUSTER_S);
+
+    cluster_heal_links(&w);
+    ck_assert_uint_gt(w.nodes[0].repl->undecided, 0);
+    cluster_run(&w, 3 * CLUSTER_S);
+    ck_assert_uint_eq(w.nodes[0].repl->undecided, 0);
+    wt_end();
+}
+
 /* The data centre loses power right after the acknowledgment, and returns without the other one. */
 TEST_LOOP(local_read_sees_the_write_after_a_power_cut, 0, 5)
 {
