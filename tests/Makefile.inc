@@ -71,7 +71,7 @@ cli_objects = $(filter-out cli/ringlet-main.o,$(ringlet_OBJECTS))
 ARFLAGS = cr
 
 TEST_LINK = NM='$(NM)' $(srcdir)/tests/lib/link $(CCLD) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) \
-	$(LDFLAGS) -Wl,--as-needed -o $@ $(test_main)
+	$(LDFLAGS) -Wl,--as-needed,--build-id=none -o $@ $(test_main)
 test_programs = $(c_tests) $(slow_c_tests) $(script_programs) tests/fuzz/seeds
 $(test_programs): private LINK = $(TEST_LINK)
 

@@ -236,7 +236,7 @@ static void file_lose_power(struct disk_node *file, struct rng *rng)
 static size_t names_find(const struct disk_names *names, const char *name, size_t len)
 {
     for (size_t i = 0; i < names->count; i++)
-        if (strlen(names->items[i].name) == len && memcmp(names->items[i].name, name, len) == 0)
+        if (names->items[i].len == len && memcmp(names->items[i].name, name, len) == 0)
             return i;
     return SIZE_MAX;
 }
@@ -259,7 +259,9 @@ static void names_set(struct disk_names *names, const char *name, struct disk_no
         names->cap = names->cap ? names->cap * 2 : 8;
         names->items = must(realloc(names->items, names->cap * sizeof *names->items));
     }
-    names->items[names->count++] = (struct disk_name){copy_name(name, strlen(name)), node};
+
+    const size_t len = strlen(name);
+    names->items[names->count++] = (struct disk_name){copy_name(name, len), len, node};
 }
 
 static void names_copy(struct disk_names *to, const struct disk_names *from)

@@ -23,6 +23,7 @@ struct disk_node;
 
 struct disk_name {
     char *name;
+    size_t len; /* strlen(name) */
     struct disk_node *node;
 };
 struct disk_names {

@@ -203,7 +203,7 @@ use_venv() { python=$cache/$1/bin/python; install_once "$1" create_venv "${@:2}"
 use_apsw() { use_venv apsw-3.55.0.0 "--only-binary :all: apsw==3.55.0.0"; } # its wheel has a recent, strict SQLite
 # use_django VERSION: sets $python to an interpreter with that release. Django 6 needs a newer Python than Debian's.
 use_django() {
-    [[ $1 == 6.* ]] || { use_venv "django-$1" "--no-compile Django==$1"; return; }
+    [[ $1 == 6.* ]] || { use_venv "django-$1" "Django==$1"; return; }
     python=$cache/django-$1/env/bin/python
     install_once pip-24.0 create_pip && install_once "django-$1" create_django_6 "$1"
 }
@@ -220,8 +220,12 @@ create_venv() {
     "$cache/pip-24.0/bin/python" -m venv --without-pip "$PWD" || return
     for packages; do
         # shellcheck disable=SC2086
-        "$cache/pip-24.0/bin/python" -m pip --python "$PWD/bin/python" install -q --disable-pip-version-check $packages || return
+        "$cache/pip-24.0/bin/python" -m pip --python "$PWD/bin/python" install -q --disable-pip-version-check --no-compile \
+            $packages || return
     done
+
+    # pip would also compile the packages' own tests, which are most of pandas. Like pip, this ignores files that do not compile.
+    bin/python -m compileall -qq -x /tests/ lib || true
 }
 # All environments share one pip, which takes longer to install than most packages. Later versions reject the metadata of
 # django-cassandra-engine.

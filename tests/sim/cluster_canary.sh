@@ -2,10 +2,14 @@
 # Checks that cluster_sim can fail. With each injected bug (enum cluster_canary in cluster_world.h), it must report a
 # failure within the seeds given here. This script fails if a bug goes undetected.
 status=0
+simulate() { tests/sim/cluster_sim --quiet --canary "$canary" --scene "$scene" --seed "$1" --runs "$2" 2>&1; }
+
+# caught CANARY SEED RUNS [SCENE [LIKELY]]: LIKELY is a seed of the range that has caught the bug before. It is tried first.
 caught()
 {
-    canary=$1 seed=$2 runs=$3 scene=${4:-drawn}
-    out=$(tests/sim/cluster_sim --quiet --canary "$canary" --scene "$scene" --seed "$seed" --runs "$runs" 2>&1) && { echo "not caught: $canary"; status=1; return; }
+    canary=$1 seed=$2 runs=$3 scene=${4:-drawn} likely=${5:-}
+    out=$({ [ -z "$likely" ] || simulate "$likely" 1; } && simulate "$seed" "$runs") &&
+        { echo "not caught: $canary"; status=1; return; }
     case $out in
     *FAILED\ at*) echo "caught: $canary: $(printf '%s\n' "$out" | grep 'FAILED at' | cut -c1-160)" ;;
     *) echo "failed otherwise: $canary: $out"; status=1 ;;
@@ -19,11 +23,11 @@ caught batchlog 1 600
 caught no_promise 100 600
 caught index 1 20
 caught index 1 10 indexes
-caught silence 3640 600
+caught silence 3640 600 drawn 3782
 caught one_partition 1 40
 caught repaired_early 1 20
-caught no_promise 490 600 recover
-caught not_accepted 100 400 registers
+caught no_promise 490 600 recover 576
+caught not_accepted 100 400 registers 203
 caught purge 1 5 away
 caught void 10 20 left_out
 caught reserved_time 1 10
@@ -34,7 +38,7 @@ caught half_commit 1 10
 caught truncate 1 20
 caught no_refetch 1 40
 caught old_copy 1 10 old_copy
-caught unsynced 1 100 power
+caught unsynced 1 100 power 67
 caught unsynced_pages 1 100 database
 for canary in unrecalled unkept lease_forgotten slow_clock client_sleep slow_leader trusted_clock outbid; do
     caught $canary 1 40 database

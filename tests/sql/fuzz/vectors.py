@@ -4,6 +4,7 @@ Components are small integers, so that sums are exact and many rows tie. `v` is 
 and has none. An approximate search must return the right number of rows, with their exact distances. The reference of a
 search with k is a subquery with a LIMIT, which breaks ties by the stored order of the keys.
 """
+import functools
 import json
 import math
 import random
@@ -70,6 +71,7 @@ def compute_token(*columns):
     return (mix(h1 + h2 & mask) + mix(h1 + 2 * h2 & mask) + 2**63 & mask) - 2**63
 
 
+@functools.lru_cache(maxsize=1 << 14)
 def measure(arguments):
     """Implements the reference's measure(json_array(metric, a, b)). A vector is JSON, or a BLOB in hexadecimal. The metric
     'token' takes the columns of a partition key instead."""
