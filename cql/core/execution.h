@@ -70,6 +70,7 @@ struct cql_outcome {
     bool is_write;
     /* The error is BASE_E_LIMIT because a read exceeded tombstone_failure_threshold. */
     bool too_many_tombstones;
+    bool has_rolled_back_replica; /* a read has met a replica that runs on an old copy */
     int consistency;
 };
 

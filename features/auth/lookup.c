@@ -90,7 +90,8 @@ int authi_find_fallback_level(struct node *node, int failed, bool may_be_local)
  *   that the default password does not come back. If the read at ALL is unavailable or times out,
  *   the quorum's result stands.
  * - If another level is unavailable or times out, a lower one follows: that of
- *   authi_find_fallback_level() if there is one, and otherwise ONE. */
+ *   authi_find_fallback_level() if there is one, and otherwise ONE. A replica that was
+ *   rolled back rules out ONE, which could revive dropped roles and old passwords. */
 static int choose_next_level(const struct authi_lookup *lookup, int rc, bool found)
 {
     if (rc == BASE_OK)
@@ -101,8 +102,14 @@ static int choose_next_level(const struct authi_lookup *lookup, int rc, bool fou
     if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT) ||
         lookup->read_consistency == BASE_CL_ALL || lookup->read_consistency == BASE_CL_ONE)
         return 0;
+
     const int fallback = authi_find_fallback_level(lookup->node, lookup->read_consistency, true);
-    return fallback ? fallback : BASE_CL_ONE;
+    if (fallback && fallback != BASE_CL_ONE)
+        return fallback;
+    return lookup->query.outcome.has_rolled_back_replica ||
+                   repl_is_rolled_back(lookup->node->cluster->repl)
+               ? 0
+               : BASE_CL_ONE;
 }
 
 /* Processes the result of a read, and starts the next read if choose_next_level() asks for one. A

@@ -88,9 +88,11 @@ struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const str
                               .data_present = o->data_present,
                               .is_write = is_write,
                               .consistency = o->consistency};
-    for (unsigned i = 0; i < o->failures && i < REPL_FAILED_MAX; i++)
+    for (unsigned i = 0; i < o->failures && i < REPL_FAILED_MAX; i++) {
+        out.has_rolled_back_replica |= !is_write && o->failed[i].rc == BASE_E_CONDITION;
         out.failed_count += describe_failed_replica(node->cluster->repl, &o->failed[i],
                                                     &out.failed[out.failed_count]);
+    }
     for (unsigned i = 0; o->rc == BASE_E_NOSPACE && i < out.failed_count; i++)
         out.failed[i].reason = CQL_FAILED_NO_SPACE;
     return out;

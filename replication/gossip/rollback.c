@@ -273,6 +273,11 @@ bool repli_rollback_is_suspected(const struct repl *repl)
     return repl->rollback->detection || repl->rollback->awaited_count;
 }
 
+bool repl_is_rolled_back(const struct repl *repl)
+{
+    return repl->rollback && repl->rollback->detection;
+}
+
 uint64_t repli_rollback_get_detection(const struct repl *repl)
 {
     return repl->rollback->detection;

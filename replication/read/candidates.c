@@ -59,8 +59,11 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
 {
     const struct ring_set *set = &range->read;
     struct repl *repl = f->repl;
+    const bool needs_all_writes = !read->repair_bytes && need->consistency != BASE_CL_ONE &&
+                                  need->consistency != BASE_CL_LOCAL_ONE;
 
     f->member_count = f->required_max = 0;
+    f->omits_replicas = false;
     f->repaired_s = placement->repaired_s;
     f->each_dc = need->each_dc;
     f->skips_paxos_wait = repli_read_skips_paxos_wait(read, placement, range);
@@ -72,10 +75,12 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
         if (read->replica && i != (read->replica - 1) % set->count)
             continue;
         const struct ring_member *m = &repl->ring->members[member];
-        if (need->local_only && !base_slice_equal(m->dc, repl->config.dc))
+        if (need->local_only && !base_slice_equal(m->dc, repl->config.dc)) {
+            f->omits_replicas |= needs_all_writes && !m->gone;
             continue;
+        }
 
-        f->required_max += need->required > 1 && !read->repair_bytes && !m->gone;
+        f->required_max += needs_all_writes && !m->gone;
         if (repl_is_alive(repl, m->host_id))
             f->members[f->member_count++] = member;
     }

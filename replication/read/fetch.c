@@ -109,15 +109,19 @@ static void on_read_failed(struct repli_contact *c, int rc, const char *text)
         return;
     }
 
-    if (f->required < f->required_max && !c->is_pending_replica &&
-        f->phase != REPLI_FETCH_CHOOSE_INDEX) {
+    unsigned outdated = 0;
+    c->verb = REPL_VERB_READ_OUTDATED;
+    for (const struct repli_contact *other = f->contacts; other; other = other->next)
+        outdated += other->verb == REPL_VERB_READ_OUTDATED && !other->is_pending_replica;
+    const unsigned most = f->required_max + (f->omits_replicas && outdated >= f->required_max);
+
+    if (f->required < most && !c->is_pending_replica && f->phase != REPLI_FETCH_CHOOSE_INDEX) {
         /* The next candidate may be in another data centre. */
-        f->required = f->each_dc ? f->required_max : f->required + 1;
+        f->required = f->each_dc ? most : f->required + 1;
         /* This error is reported if the candidates do not suffice. */
         mark_contact_failed(c, f->is_splittable ? BASE_E_BUSY : rc, text);
     }
 
-    c->verb = REPL_VERB_READ_OUTDATED;
     send_request(c, c->digest_requested);
 }
 

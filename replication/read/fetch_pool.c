@@ -119,7 +119,7 @@ void repli_fetch_release(struct repli_fetch *f)
     f->memory = NULL;
     f->move = NULL;
     f->salvage_count = f->required_max = 0;
-    f->each_dc = f->is_splittable = f->is_compared = false;
+    f->each_dc = f->is_splittable = f->is_compared = f->omits_replicas = false;
 
     reset_idle_buf(&f->page);
     reset_idle_buf(&f->merged);

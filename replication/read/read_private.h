@@ -146,8 +146,10 @@ struct repli_fetch {
     unsigned required;     /* responses that the consistency level needs */
     bool skips_paxos_wait; /* for `request`; set by repli_fetch_select_candidates() */
     /* Each rolled-back replica raises `required`, up to this number. It is 0 if the read need not
-     * see all acknowledged writes. */
+     * see all acknowledged writes. If `omits_replicas` is set, there are replicas beyond that
+     * number, and rolled-back ones do not suffice by themselves. */
     unsigned required_max;
+    bool omits_replicas;
     uint64_t deadline_ns;
     enum repl_lane lane;
     /* `copies` is set if the read streams data to a new replica. A nonzero `repair_bytes` means

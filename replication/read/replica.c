@@ -23,7 +23,6 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
-#include "replication/gossip/rollback.h"
 #include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
@@ -158,8 +157,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
-    if (BASE_UNLIKELY(repl->rollback && repli_rollback_get_detection(repl)) &&
-        r->verb == REPL_VERB_READ)
+    if (BASE_UNLIKELY(repl_is_rolled_back(repl)) && r->verb == REPL_VERB_READ)
         return base_err_set(&r->err, BASE_E_CONDITION,
                             "this replica runs on an old copy of its data directory, so all "
                             "replicas must respond; see `ringlet status`");

@@ -52,8 +52,8 @@ static bool cover_range(struct repli_node_set *set, const struct repli_fetch *pl
             return false;
 
         f->members[0] = plan->members[i];
-        f->member_count = f->required = 1;
-        f->required_max = 2; /* a rolled-back node fails */
+        f->member_count = f->required = f->required_max = 1;
+        f->omits_replicas = true;
         f->repaired_s = plan->repaired_s;
         f->skips_paxos_wait = plan->skips_paxos_wait;
         f->lane = REPL_LANE_BULK;

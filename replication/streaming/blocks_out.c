@@ -9,7 +9,6 @@
  *     after the previous one has arrived. An export that is idle for IDLE_NS is closed.
  *  3. Pieces and the pages of row-by-row streaming share the limit `stream_bytes_s`. */
 #include "model/row/read.h"
-#include "replication/gossip/rollback.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 #include "replication/streaming/blocks_format.h"
@@ -207,7 +206,7 @@ static int check_open_request(struct repl *repl, struct task *task,
                             "range ownership changed after the request was planned");
     if (!table || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
-    if (repli_rollback_get_detection(repl))
+    if (repl_is_rolled_back(repl))
         return base_err_set(err, BASE_E_CONDITION,
                             "this node runs on an old copy of its data directory");
 

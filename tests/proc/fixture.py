@@ -10,6 +10,7 @@
 The build tree is $RINGLET_BUILD. By default it is the current directory if that is a build tree, and otherwise build/.
 Random choices come from make_random, whose seed is $RINGLET_TEST_SEED, by default 1. Each cluster has a loopback subnet
 of its own and uses the default ports, so any number of tests may run at once."""
+import collections
 import contextlib
 import fcntl
 import functools
@@ -20,6 +21,7 @@ import json
 import os
 import random
 import resource
+import re
 import secrets
 import shutil
 import signal
@@ -415,11 +417,15 @@ class Cluster:
                 if member["code"] == "UN"})
 
     def wait_for_system_keyspaces(self):
-        """Waits until a cluster of one data centre has made the changes of metadata that follow its growth."""
-        factor = f"': '{min(3, len(self.running()))}'"
+        """Waits for the changes of metadata that follow a cluster's growth. All members must be running."""
+        def is_replicated(node):
+            sizes = collections.Counter(member["datacenter"] for member in json.loads(node.request("GET", "/api/v1/status"))["nodes"])
+            factors = re.findall(r": '(\d)'", node.cql("DESCRIBE ONLY KEYSPACE system_auth")[0]["create_statement"])
+            return sorted(map(int, factors)) == sorted(min(3, size) for size in sizes.values())
+
         for node in self.running():
             wait_until("the replicas of system_auth", lambda: (
-                factor in node.cql("DESCRIBE KEYSPACE system_auth")[0]["create_statement"] and
+                is_replicated(node) and
                 not json.loads(node.request("GET", "/api/v1/netstats"))["streams"]["ranges_moving"]))
 
     def connect(self, contacts=None):
