@@ -424,6 +424,7 @@ class Cluster:
             return sorted(map(int, factors)) == sorted(min(3, size) for size in sizes.values())
 
         for node in self.running():
+            wait_until("the last system table", lambda: node.cql("DESCRIBE TABLE system_distributed.partition_denylist"))
             wait_until("the replicas of system_auth", lambda: (
                 is_replicated(node) and
                 not json.loads(node.request("GET", "/api/v1/netstats"))["streams"]["ranges_moving"]))
@@ -475,6 +476,7 @@ class Role:
         """Creates the role. Each grant is written like "SELECT ON KEYSPACE k". The role also has all rights to what it creates."""
         from native import HASH, PASSWORD  # That module imports this one.
 
+        self.cluster.wait_for_system_keyspaces()
         node = self.cluster.nodes[0]
         statement = f"CREATE ROLE IF NOT EXISTS app WITH HASHED PASSWORD = '{HASH}' AND LOGIN = true"
         wait_until("the role", lambda: node.cql(statement) == [])
