@@ -95,9 +95,8 @@ int backup_check_keyspace(const struct backup_set *backup, const struct model_ke
     if (find_missing_quorum(placement, is_present, NULL, names, sizeof names))
         rc = base_err_set(err, BASE_E_UNAVAILABLE,
                           "without %s, the backup could lack writes to keyspace %.*s that were "
-                          "acknowledged at QUORUM%s",
-                          names, BASE_SLICE_ARG(keyspace->name),
-                          backup->is_followed ? "" : "; make these nodes available and repeat it");
+                          "acknowledged at QUORUM",
+                          names, BASE_SLICE_ARG(keyspace->name));
 
     for (size_t i = 0; rc == BASE_OK && warn && i < placement->dc_count; i++) {
         if (!find_missing_quorum(placement, is_present, &placement->dcs[i], names, sizeof names))

@@ -311,6 +311,16 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
     return rc;
 }
 
+/* Adds the remedy to an error of backup_check_coverage(). A follower retries by itself. */
+static int check_coverage(const struct backup_set *backup, struct base_err *err)
+{
+    const int rc = backup_check_coverage(backup, NULL, NULL, err);
+    if (rc != BASE_E_UNAVAILABLE || backup->node_count == 0 || backup->is_followed)
+        return rc;
+    return base_err_set(err, rc, "%s; make these nodes available and repeat it",
+                        base_err_text(err));
+}
+
 /* Drops a node, and returns whether the backup can do without it. Otherwise it adds the reason to
  * `cause`. The caller holds the mutex. */
 static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
@@ -325,7 +335,7 @@ static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
     for (size_t i = 0; i < c->backup->node_count; i++)
         if (!c->nodes[i].is_dropped)
             c->remaining.nodes[c->remaining.node_count++] = c->backup->nodes[i];
-    const int rc = backup_check_coverage(&c->remaining, NULL, NULL, &coverage);
+    const int rc = check_coverage(&c->remaining, &coverage);
     if (rc != BASE_OK)
         base_err_set(cause, rc, "%s; %s", base_err_text(cause), coverage.text);
     return rc == BASE_OK;
@@ -469,7 +479,7 @@ int backup_write(struct backup_objects *store, struct backup_lock *lock, struct 
                  struct backup_copy *copy, struct base_err *err)
 {
     struct copier c = {.store = store, .backup = backup, .copy = copy};
-    BASE_TRY(backup_check_coverage(backup, NULL, NULL, err));
+    BASE_TRY(check_coverage(backup, err));
     pthread_mutex_init(&c.mutex, NULL);
     backupi_init_monotonic_cond(&c.finished);
     int rc = copy_files(&c, err);

@@ -344,7 +344,7 @@ static int check_coverage(const struct restore *r, struct base_err *err)
             return rc;
 
         /* Release 0.6.0 accepted fewer nodes, and its backup may be the only one. */
-        backupi_warn(s, "%s", base_err_text(err));
+        backupi_warn(s, "%s; prefer a backup with more nodes if there is one", base_err_text(err));
         return BASE_OK;
     }
 

@@ -716,6 +716,7 @@ TEST_LOOP(a_lost_replica_still_counts_as_missing, 0, 2)
     OK(backup_check_coverage(&b, NULL, NULL, &err));
     b.node_count = 1;
     EXPECT(BASE_E_UNAVAILABLE, backup_check_coverage(&b, NULL, NULL, &err));
+    ck_assert_ptr_null(strstr(err.text, "repeat")); /* A restore prints this message too. */
 
     ring_state_release(ring);
     ring_state_release(before);
