@@ -48,6 +48,8 @@ static void put_summary(struct base_json_writer *json, const struct backup_summa
         base_json_u64(json, "points", b->point_count);
         base_json_str(json, "last_point_id", b->last_point.id);
         base_json_str(json, "last_point_at", backup_format_instant(b->last_point.taken_us, time));
+        if (b->is_last_point_partial)
+            base_json_bool(json, "last_point_partial", true);
     }
 }
 
@@ -267,6 +269,8 @@ static void print_table(const struct backup_summary *all, size_t count)
             printf("  and %zu point%s up to %s (%s)\n", b->point_count,
                    b->point_count == 1 ? "" : "s",
                    backup_format_instant(b->last_point.taken_us, time), b->last_point.id);
+        if (b->is_last_point_partial)
+            printf("  the last point is partial; `ringlet backup verify` shows what it lacks\n");
     }
 }
 
@@ -336,7 +340,12 @@ static int verify_backups(struct request *r, struct base_err *err)
 
     base_json_u64(json, "backups", verify.backup_count);
     base_json_u64(json, "damaged", verify.bad_count);
+    base_json_u64(json, "partial", verify.partial_count);
     base_json_u64(json, "read_bytes", verify.read_bytes);
+    if (verify.partial_count > 0)
+        cli_backup_print_notice("warning: partial backups: %zu of %zu, such as %s",
+                                verify.partial_count, verify.backup_count, verify.partial.text);
+
     if (verify.bad_count > 0)
         return base_err_set(err, BASE_E_CORRUPT,
                             "damaged backups: %zu of %zu; run `ringlet backup create --full`, so "

@@ -55,7 +55,7 @@ const struct backup_object_info *backupi_listing_find_prefix(const struct backup
 /* Initializes `listing` as backupi_listing_read() does, with all files, logs and points. */
 BASE_MUST int backupi_listing_read_contents(struct backupi_listing *listing,
                                             struct backup_objects *store, struct base_err *err);
-/* Works like backup_count_points() on a listing that has the points (points.c). */
+/* Sets `point_count` and `last_point` from a listing that has the points (points.c). */
 void backupi_count_points(const struct backupi_listing *points, struct backup_summary *all,
                           size_t count);
 /* Returns the checksum sidecar of the file with this key and sets *checksum, or returns NULL. */

@@ -112,6 +112,13 @@ int backup_count_points(struct backup_objects *store, struct backup_summary *all
     if (rc == BASE_OK)
         backupi_count_points(&points, all, count);
     backupi_listing_fini(&points);
+
+    for (struct backup_summary *b = all; b < all + count; b++) {
+        struct backup_set *point = NULL;
+        if (b->point_count > 0 && backup_load(store, b->last_point.id, &point, NULL) == BASE_OK)
+            b->is_last_point_partial = point->complete_id != NULL;
+        backup_free(point);
+    }
     return rc;
 }
 

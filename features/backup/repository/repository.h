@@ -120,8 +120,9 @@ struct backup_summary {
     int64_t stored_s; /* from backup_list(): the manifest's time by the store's clock */
     size_t member_count, node_count;
     bool is_followed, is_encrypted;
-    size_t point_count; /* these two are from backup_count_points() */
+    size_t point_count; /* these three are from backup_count_points() */
     struct backup_time last_point;
+    bool is_last_point_partial; /* it lacks the nodes for some keyspaces */
 };
 /* Returns the summary of a backup, whose strings it borrows. */
 struct backup_summary backup_summarize(const struct backup_set *backup);
@@ -129,7 +130,8 @@ struct backup_summary backup_summarize(const struct backup_set *backup);
  * first, allocated in `arena`. */
 BASE_MUST int backup_list(struct backup_objects *store, struct base_arena *arena,
                           struct backup_summary **out, size_t *count, struct base_err *err);
-/* Adds their points to the summaries of backup_list(), without reading a manifest. */
+/* Adds their points to the summaries of backup_list(). It reads the manifest only of each last
+ * point, and ignores a failure to do so. */
 BASE_MUST int backup_count_points(struct backup_objects *store, struct backup_summary *all,
                                   size_t count, struct base_err *err);
 
@@ -266,6 +268,8 @@ struct backup_verify {
 
     size_t backup_count, bad_count; /* results: the backups checked, and those with a problem */
     size_t incomplete_count;        /* the other backups that have an incomplete database */
+    size_t partial_count;    /* the intact backups and points that fail backup_check_coverage() */
+    struct base_err partial; /* names the last of them, and what it lacks */
     uint64_t read_bytes;
 };
 /* Reads all files of the backup `id`, or of all backups if it is NULL. An intact file that several

@@ -44,6 +44,19 @@ static bool has_been_pruned(struct backup_objects *store, const char *id)
     return rc == BASE_E_NOTFOUND;
 }
 
+/* A follower marks its partial points. Release 0.6.0 could make a partial backup without a mark. */
+static void count_if_partial(struct backup_verify *verify, const struct backup_set *backup)
+{
+    struct base_err lack = {0};
+    if ((backup->is_followed && !backup->complete_id) ||
+        backup_check_coverage(backup, NULL, NULL, &lack) != BASE_E_UNAVAILABLE)
+        return;
+
+    verify->partial_count++;
+    base_err_set(&verify->partial, lack.code, "%s: %s; restore that keyspace from %s", backup->id,
+                 lack.text, backup->complete_id ? backup->complete_id : "a backup with more nodes");
+}
+
 /* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. Of a follower's
  * many backups, only one that `is_chosen` has its databases checked. Of any other point, only the
  * logs are read, because its base is verified by itself. */
@@ -83,6 +96,8 @@ static int verify_backup(struct verifier *v, const char *id, bool is_chosen, str
         verify->report(verify->ctx, id, cause.text);
         verify->incomplete_count++;
     }
+    if (rc == BASE_OK && !is_bad)
+        count_if_partial(verify, backup);
 
     backup_free(backup);
     if (rc != BASE_OK)
