@@ -133,7 +133,7 @@ static bool allows(const struct authi_grants *grants, enum cql_permission permis
     /* This is an unconfirmed superuser, who must not be able to make its rights permanent. */
     if (grants->is_superuser && !grants->is_local && is_ordinary(permission, resource))
         return true;
-    /* Whoever can change system_auth can become a superuser. */
+    /* A role that can change system_auth can become a superuser. */
     if (permission != CQL_PERMISSION_SELECT && cql_resource_is_in_auth_keyspace(resource))
         return false;
     while (!is_granted(grants, permission, &at))

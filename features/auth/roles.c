@@ -276,8 +276,9 @@ static bool is_superuser(const struct role_op *op)
     return auth_principal_get_rights(op->client->principal) == AUTH_RIGHTS_SUPERUSER;
 }
 
-/* Checks what a client that is no superuser does to an existing role other than its own. Whoever
- * can set a superuser's password is a superuser, so the permissions on such a role do not count. */
+/* Checks what a client that is no superuser does to an existing role other than its own. A role
+ * that can set a superuser's password is a superuser, so the permissions on such a role do not
+ * count. */
 static int check_other_role(struct role_op *op)
 {
     const struct auth_principal *principal = op->client->principal;

@@ -53,7 +53,7 @@ static bool find_cell(struct model_cells *cells, const struct model_cell *wanted
 
 /* Returns whether view data with the timestamp `ts`, which the base row lacks, may be deleted. That
  * is safe if the base table has superseded the data, by a deletion or by a write that put the row
- * elsewhere in the view. Otherwise the write may still be on its way to the base table, and the
+ * elsewhere in the view. Otherwise the write may still be in flight to the base table, and the
  * data is deleted only if `deletes_unmatched` is set. */
 static bool may_delete(const struct comparison *c, int64_t ts)
 {

@@ -394,7 +394,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns)
             continue;
         }
 
-        /* The peer is told only the time that is left, rounded up to a millisecond. */
+        /* The peer receives only the time that is left, rounded up to a millisecond. */
         q->message.timeout_ms = (uint32_t)((q->deadline_ns - now_ns + 999999) / 1000000u);
         rc = net_frame_put(&q->message, &post->body);
         if (rc != BASE_OK) {

@@ -352,7 +352,7 @@ int node_relay_write(struct node_session *session, const struct node_write_reque
         spec->condition,
         spec->mutations};
 
-    /* The node adds up counters even in a copy, and dates a transactional write anew. */
+    /* The node adds up counters even in a copy, and dates a transactional write again. */
     const bool is_once = spec->condition.len ||
                          (write->table ? model_table_has_counters(write->table) ||
                                              write->table->options.transactional

@@ -22,7 +22,7 @@
  *  5. Each stage has a thread from the start, so it works even if the process may start no more. A
  *     pool adds one when an operation finds none idle. A thread blocks all signals, and sleeps
  *     without a timeout.
- *  6. While a stage has queued operations and could use another thread, one is on its way
+ *  6. While a stage has queued operations and could use another thread, one is waking up
  *     (`is_waking`). That thread summons the next if it leaves any operation queued. Reads that
  *     wait for the disk thus fill the pool, whereas a burst of cached reads costs few wakeups. */
 #include "base/health/degraded.h"
@@ -527,7 +527,7 @@ static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, str
     return BASE_OK;
 }
 
-/* Chooses an idle thread or starts one for the stage's queue, unless one is on its way or the stage
+/* Chooses an idle thread or starts one for the stage's queue, unless one is waking up or the stage
  * is at its limit (invariant 6). The caller holds the mutex, and passes the result, which may be
  * NULL, to unlock_and_wake(). */
 static struct nodei_worker *summon_worker(struct nodei_stages *work, enum nodei_stage_id lane,

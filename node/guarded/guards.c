@@ -370,7 +370,7 @@ static int commit_by_partition(struct node_session *session, const struct model_
     if (rc == BASE_OK)
         qsort(sorted, count, sizeof *sorted, compare_items);
 
-    /* A refusal that can be foreseen must not leave earlier partitions written. */
+    /* A predictable refusal must not leave earlier partitions written. */
     if (rc == BASE_OK && guard_count > 1)
         rc = write_partitions(session, spec, items, sorted, true, err);
     if (rc == BASE_OK)

@@ -384,7 +384,7 @@ void node_executor_close(struct base_executor *e)
         return;
     struct executor *executor = executor_of(e);
 
-    /* All lanes are told to stop before any thread is joined, so that they finish in parallel. */
+    /* All lanes are asked to stop before any thread is joined, so that they finish in parallel. */
     atomic_store(&executor->stopping, true);
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         struct lane *lane = &executor->lanes[i];

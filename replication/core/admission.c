@@ -74,8 +74,8 @@ static const char *get_trace_name(const struct repl_store_op *op)
 }
 
 /* Undoes the accounting of repli_store_submit() and restores the submitter's `done`. While Paxos
- * has proposals that are not in the store yet, it is told of each successful write, which may have
- * applied one of them. */
+ * has proposals that are not in the store yet, it is notified of each successful write, which may
+ * have applied one of them. */
 static void finish_store_op(struct repl *repl, struct repl_store_op *op)
 {
     if (BASE_UNLIKELY(op->observer))

@@ -171,7 +171,7 @@ static bool can_serve(const struct repli_leader *k)
 /* Answers the reads, and the waiters that have the turn or have waited long enough. */
 static void answer_reads(struct repli_leader *k)
 {
-    /* A waiter that is about to get the turn is not told that it lacks it. */
+    /* A waiter that is about to get the turn is not notified that it lacks it. */
     const bool is_granting = repli_leader_draft(k, NULL) && is_next_different(k);
     FOREACH_REQUEST (r, k) {
         const bool awaits = r->body.kind == MODEL_DB_AWAIT;

@@ -185,7 +185,7 @@ static bool is_queued(const struct repl *repl, const struct base_message *messag
  * original was applied and has been evicted from `results`. The message has no recorded result of
  * its own, so a recorded write with the same checksum must be another request's. In that case, and
  * for a local client, whose requests are never duplicated, returns OK: the answer is "not applied".
- * Otherwise returns INTERNAL, and the client is told that the outcome is unknown. */
+ * Otherwise returns INTERNAL, and the client learns that the outcome is unknown. */
 static int check_stored_by_other_request(struct repl *repl, struct request *request)
 {
     const struct past_result *all = repl->lwt->results;

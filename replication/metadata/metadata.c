@@ -385,7 +385,7 @@ static void on_forwarded_change_done(struct repl_change *change)
 }
 
 /* Returns true if this request was received before, and otherwise records it. A duplicate must not
- * be proposed: the sender may already have been told that the original failed and changed nothing.
+ * be proposed: the sender may already have learned that the original failed and changed nothing.
  *
  * The records do not survive a restart. Each request therefore names this node's generation (its
  * number of starts), and handle_propose() rejects one that was meant for an earlier run. */

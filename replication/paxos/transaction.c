@@ -686,7 +686,7 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
 
     /* Time that was spent stalled or waiting for rivals must not turn into an unknown outcome. */
     const uint64_t end_ns = repli_precise_now(repl) + t->timeout_ns + get_extra_time_ns(t);
-    if (proposes && repli_now(repl) <= t->patience_ns && t->deadline_ns < end_ns)
+    if (proposes && repli_now(repl) <= t->propose_by_ns && t->deadline_ns < end_ns)
         t->deadline_ns = end_ns;
     t->may_be_accepted |= proposes;
 
@@ -750,7 +750,7 @@ void repli_txn_set_timeout(struct repli_txn *t, uint64_t timeout_ns, uint64_t wa
 {
     t->timeout_ns = timeout_ns ? timeout_ns : t->repl->config.conditional_timeout_ns;
     t->started_ns = repli_now(t->repl);
-    t->patience_ns = t->deadline_ns =
+    t->propose_by_ns = t->deadline_ns =
         t->started_ns + t->timeout_ns + wait_ns + get_extra_time_ns(t);
     repli_timer_arm(t->repl, &t->deadline, t->deadline_ns);
 }

@@ -90,8 +90,8 @@ struct repli_txn {
     bool is_aborted;      /* it certainly has not committed, so it may be retried */
 
     uint64_t timeout_ns; /* of a request that does not wait for rivals */
-    /* A proposal that begins by `patience_ns` postpones the deadline, so that it can finish. */
-    uint64_t started_ns, patience_ns, deadline_ns;
+    /* A proposal that begins by `propose_by_ns` postpones the deadline, so that it can finish. */
+    uint64_t started_ns, propose_by_ns, deadline_ns;
     /* The duration of the client's requests that have paused, or 0 if there were none. They count
      * as one request together with the one that follows them. */
     uint64_t uncounted_ns;

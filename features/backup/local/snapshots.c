@@ -324,7 +324,7 @@ int backup_snapshots_list(struct node *node, struct node_snapshot_list *out,
         rc = append_snapshot(out, &b->snapshots.items[i], err);
     }
     pthread_mutex_unlock(&b->snapshots_mutex);
-    if (has_ttl) /* somebody may have copied the snapshot here */
+    if (has_ttl) /* an operator may have copied the snapshot here */
         backupi_schedule_sweep(node);
     return rc;
 }

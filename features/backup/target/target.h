@@ -22,7 +22,7 @@ struct backup_target {
     void (*begin_phase)(const char *verb, uint64_t total_bytes);
     void (*warn)(void *ctx, const char *text);
     void (*notify)(const char *fmt, ...) BASE_PRINTF(1, 2); /* receives a line that is no warning */
-    /* Asks for consent to the losses of which `warn` was told. An error ends the restore before it
+    /* Asks for consent to the losses that `warn` has reported. An error ends the restore before it
      * has changed the target. */
     int (*confirm)(void *ctx, struct base_err *err);
     void *ctx;

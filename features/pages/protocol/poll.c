@@ -16,7 +16,7 @@ static uint64_t get_stagger_ns(const struct pages_connection *db, uint64_t posit
     return position * pagesi_max(2 * POLL_MAX_NS, 3 * db->head.latency_ns);
 }
 
-uint64_t pagesi_get_patience_ns(const struct pages_connection *db)
+uint64_t pagesi_get_eviction_timeout_ns(const struct pages_connection *db)
 {
     const uint64_t position = pagesi_min((unsigned)db->turn.waiter->position, MODEL_DB_QUEUE_MAX);
     const bool is_crowded = db->head.read_ns < db->turn.crowded_until_ns;
@@ -84,7 +84,7 @@ static void assess_queue(struct pages_connection *db)
     struct pagesi_waiter *waiter = db->turn.waiter;
     pagesi_watch_holder(db);
 
-    /* A writer that has been away is a newcomer. It must not take the last place in the queue from
+    /* A writer that has been away arrives again. It must not take the last place in the queue from
      * those who have been waiting for it. */
     if (waiter->position >= 0 ||
         db->head.read_ns - db->turn.backoff.checked_ns > 4 * PAGESI_EVICTION_NS)
@@ -116,7 +116,8 @@ static void probe_contention(struct pages_connection *db)
 {
     struct pagesi_turn *turn = &db->turn;
     struct pagesi_head *head = &db->head;
-    const bool is_due = turn->stalled_ns + PAGESI_SUSPICION_NS / 2 >= pagesi_get_patience_ns(db);
+    const bool is_due =
+        turn->stalled_ns + PAGESI_SUSPICION_NS / 2 >= pagesi_get_eviction_timeout_ns(db);
     turn->has_probed &= is_due;
     if (!is_due || turn->has_probed || turn->reprieves == REPRIEVES_MAX || is_backing_off(db))
         return;

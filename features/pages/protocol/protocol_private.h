@@ -173,7 +173,7 @@ struct pagesi_turn {
     /* A writer outside the queue sends no swap before `due_ns`. This outlasts BUSY. */
     struct pagesi_backoff {
         uint64_t window_ns, due_ns; /* the delay was drawn from the window */
-        /* When the writer last judged the load, and the head's counters at that time. */
+        /* When the writer last estimated the load, and the head's counters at that time. */
         uint64_t checked_ns, arrivals, sequence;
     } backoff;
 };
@@ -421,7 +421,7 @@ void pagesi_finish_turn(struct pages_connection *db, bool has_succeeded);
  * sign of life. */
 void pagesi_watch_holder(struct pages_connection *db);
 /* Returns for how long the holder must be silent before this waiter evicts it. */
-uint64_t pagesi_get_patience_ns(const struct pages_connection *db);
+uint64_t pagesi_get_eviction_timeout_ns(const struct pages_connection *db);
 /* Returns true, and sets *next, if the waiter must remove its own abandoned ticket from the front
  * of the queue. With `may_evict` it also does so to create the state or to evict a dead holder. */
 bool pagesi_draft_unblocking(const struct pages_connection *db, bool may_evict,

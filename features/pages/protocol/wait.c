@@ -12,7 +12,7 @@
 #define RESERVATION_NS (200 * PAGESI_MS) /* for which a writer keeps a turn that it has not used */
 #define RETURN_NS (20 * PAGESI_MS)       /* for which it keeps its place after BUSY */
 #define FRESH_NS (10 * PAGESI_MS)        /* the age up to which a read of the queue is used */
-#define PATIENCE_NS (250 * PAGESI_MS)    /* for which a moving queue is no reason to call on_busy */
+#define GRACE_NS (250 * PAGESI_MS)       /* for which a moving queue is no reason to call on_busy */
 #define OLD_TURN_NS (750 * PAGESI_MS)    /* the age from which a turn is renewed before its use */
 
 /* A gap between two polls counts only in part, because whatever delayed the poll may have delayed
@@ -79,7 +79,7 @@ bool pagesi_draft_unblocking(const struct pages_connection *db, bool may_evict,
                              struct model_db_state *next)
 {
     const struct pagesi_head *head = &db->head;
-    const bool evicts = may_evict && db->turn.stalled_ns >= pagesi_get_patience_ns(db);
+    const bool evicts = may_evict && db->turn.stalled_ns >= pagesi_get_eviction_timeout_ns(db);
     const bool creates = may_evict && !head->state.database_id;
     if (!evicts && !creates && !is_holder_abandoned(db))
         return false;
@@ -167,8 +167,7 @@ static int report_outdated(struct base_err *err)
 }
 
 /* Brings the head up to date as far as the waiter needs that, and assesses the queue. */
-static int look_at_queue(struct pages_connection *db, uint64_t patience_end_ns,
-                         struct base_err *err)
+static int look_at_queue(struct pages_connection *db, uint64_t grace_end_ns, struct base_err *err)
 {
     const struct pagesi_head *head = &db->head;
     struct pagesi_waiter *waiter = db->turn.waiter;
@@ -188,8 +187,8 @@ static int look_at_queue(struct pages_connection *db, uint64_t patience_end_ns,
     if (has_turn && is_recent)
         pagesi_watch_holder(db);
     else
-        BASE_TRY(await_leader(
-            db, is_warm ? patience_end_ns - pagesi_min(patience_end_ns, now_ns) : 0, err));
+        BASE_TRY(
+            await_leader(db, is_warm ? grace_end_ns - pagesi_min(grace_end_ns, now_ns) : 0, err));
     return waiter->polls ? pagesi_begin_polling(db, !is_recent, err) : BASE_OK;
 }
 
@@ -197,18 +196,18 @@ static int wait_for_turn(struct pages_connection *db, bool (*on_busy)(void *ctx)
                          struct base_err *err)
 {
     struct pagesi_waiter *waiter = db->turn.waiter;
-    const uint64_t patience_end_ns = db->turn.arrived_ns + PATIENCE_NS;
-    BASE_TRY(look_at_queue(db, patience_end_ns, err));
+    const uint64_t grace_end_ns = db->turn.arrived_ns + GRACE_NS;
+    BASE_TRY(look_at_queue(db, grace_end_ns, err));
     const uint64_t first_sequence = db->head.state.tip.sequence;
 
     while (waiter->position != 0) {
         const uint64_t now_ns = pagesi_now_ns(&db->config);
         const bool is_moving = db->head.state.tip.sequence != first_sequence &&
                                pagesi_count_writers(&db->head) && !db->turn.stalled_ns;
-        const bool is_busy = is_holder_active(db) || (is_moving && now_ns >= patience_end_ns) ||
+        const bool is_busy = is_holder_active(db) || (is_moving && now_ns >= grace_end_ns) ||
                              (is_snapshot_outdated(db) && !waiter->expects_commits);
         if (!is_busy || (on_busy && waiter->polls && pagesi_can_arrive(db))) {
-            const uint64_t end_ns = waiter->expects_commits ? patience_end_ns : 0;
+            const uint64_t end_ns = waiter->expects_commits ? grace_end_ns : 0;
             BASE_TRY(advance(db, pagesi_max(end_ns, now_ns + FRESH_NS), err));
             continue;
         }

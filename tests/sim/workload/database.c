@@ -22,8 +22,8 @@ struct state {
     struct dbs_cluster cluster;
     struct wl_run *run;
     struct dbs_clients *clients;
-    unsigned leader; /* the replica that a coordinator without one is told to ask */
-    /* Of the calls of the leader, these are delayed on their way there, and on their way back. */
+    unsigned leader; /* the replica that a coordinator without one is redirected to */
+    /* Of the calls of the leader, this share of requests and of responses is delayed. */
     unsigned late_percent;
 };
 
