@@ -149,8 +149,8 @@ struct base_slice repl_dc(const struct repl *repl);
  * still regard this one as DOWN, they would count two replicas as down and reject QUORUM
  * requests. */
 bool repl_is_seen_by_peers(struct repl *repl);
-/* Returns whether this node has found that it runs on an old copy of its data directory, and has not
- * been repaired since. */
+/* Returns whether this node has found that it runs on an old copy of its data directory, and has
+ * not been repaired since. */
 bool repl_is_rolled_back(const struct repl *repl);
 /* Returns whether the host is considered alive, according to gossip or, on a coordinator-only node,
  * to its contact. */

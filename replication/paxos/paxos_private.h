@@ -472,7 +472,8 @@ struct repli_round {
     int64_t since_us;     /* for REPLI_PREPARE_SUMMARY */
     uint64_t lease_ns;    /* for REPLI_PREPARE_LEASE, as is `rank` */
     enum repli_rank rank;
-    /* The client's reservation, to which responses with rows are charged; NULL without a client. */
+    bool has_client; /* the round does more than complete an earlier value */
+    /* The reservation to which responses with rows are charged, or NULL. */
     struct repl_reservation *memory;
     /* Called after sending the requests and after each response. It may close the round. */
     void (*on_response)(struct repl *repl, struct repli_round *round);

@@ -219,6 +219,7 @@ static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_o
     (void)model_mutation_get_timestamp_range(&m, &p->round.since_us, &newest_us);
     p->round.pkey = m.pkey;
     p->round.table_id = m.table_id;
+    p->round.has_client = p->write != NULL;
 
     const int level = !p->write || p->write->spec.consistency == BASE_CL_ANY
                           ? BASE_CL_ONE

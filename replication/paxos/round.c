@@ -247,7 +247,8 @@ bool repli_vote_written(const struct repli_vote *vote)
  * An acceptor that has lost state marks its promise as partial (recovery.c), because it may have
  * forgotten a chosen value. A majority that relied on it could miss that value although another
  * replica still holds it. Partial promises therefore count only if the votes of all the replicas
- * are selected, except those of members that the operator has removed or replaced. They never suffice for LOCAL_SERIAL by themselves, because another data centre may hold the value. */
+ * are selected, except those of members that the operator has removed or replaced. They never
+ * suffice for LOCAL_SERIAL by themselves, because another data centre may hold the value. */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
                                 const struct repli_requirement *need,
                                 const struct ring_set *replica_set, const struct base_slice *dc,
@@ -270,7 +271,7 @@ static unsigned count_set_votes(const struct repl *repl, const struct repli_roun
     }
 
     /* A recovery round, which has no client, must proceed, because repair waits for it. */
-    if (partial && partial == counted && r->memory && r->serial.local_only &&
+    if (partial && partial == counted && r->has_client && r->serial.local_only &&
         repli_spans_dcs(r->placement, replica_set))
         return 0;
     return missing ? counted - partial : counted;

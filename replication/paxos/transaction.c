@@ -395,6 +395,7 @@ bool repli_txn_plan(struct repli_txn *t)
 
     for (size_t i = 0; i < t->part_count; i++) {
         struct repli_round *r = &t->parts[i].round;
+        r->has_client = t->client != NULL;
         rejected = r->highest_rejected > rejected ? r->highest_rejected : rejected;
         if (r->outdated && repl_epoch(repl) <= r->epoch) {
             repli_txn_retry(t, REPLI_TXN_RETRY_NS);

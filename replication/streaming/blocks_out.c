@@ -195,7 +195,8 @@ static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
     return repl->is_abstaining && !repl->paxos_hooks->may_read(repl, &cmd);
 }
 
-/* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, CONDITION, OVERLOADED or NOMEM. */
+/* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, CONDITION, OVERLOADED
+ * or NOMEM. */
 static int check_open_request(struct repl *repl, struct task *task,
                               const struct repli_blocks_request *request, struct base_err *err)
 {
