@@ -88,6 +88,7 @@ libreplication_la_SOURCES = \
 	replication/metadata/schema_agreement.c \
 	replication/metadata/topology.c \
 	replication/paxos/acceptor.c \
+	replication/paxos/catch_up.c \
 	replication/paxos/codec.c \
 	replication/paxos/commit.c \
 	replication/paxos/contention_queue.c \

@@ -229,9 +229,6 @@ struct repli_paxos_waiter {
      * continue. */
     void (*resume)(struct repl *repl, struct repli_paxos_waiter *wait);
     struct repli_paxos_waiter *next;
-    /* Paxos could not resolve the write here, so the coordinator must restart the read on all
-     * replicas. */
-    bool is_late;
     uint64_t since_ns; /* 0 until `defer_read` sets it; a resumed read must preserve it */
 };
 struct model_mutation;

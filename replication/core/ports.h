@@ -634,6 +634,9 @@ struct repl_read {
      * until they have applied the writes planned before the ownership change. If `source` is not
      * zero, only that replica is queried. */
     bool copies;
+    /* Set for the read of one partition with which an acceptor catches up. It does not wait for
+     * accepted values and repairs no replica, and a page may consist of tombstones only. */
+    bool is_catch_up;
     struct base_uuid source;
     /* If this is n > 0, only the n-th replica of the range is queried. The level must be ONE. */
     unsigned replica;

@@ -15,6 +15,9 @@
  *  2. No ballot above `reserved`, which is on disk, is promised.
  *  3. An accepted value is retained until DONE reports that a majority has written it, or until a
  *     higher ballot is accepted. In that case its proposer found the value, or it was not chosen.
+ *     Either way, the local table has the rows of a chosen value before the acceptor forgets it,
+ *     unless the next value repeats them (catch_up.c). The other replicas of a majority may have
+ *     responded to a read or PREPARE before they had those rows.
  *  4. What a response reports about the accepted value is not newer than the rows in the response.
  *  5. A promise grants a lease. A PREPARE with a higher ballot waits for the lease to end or for
  *     the holder's next step, or receives the rows without a promise. A lower ballot is rejected at
@@ -32,7 +35,6 @@
  *     for an earlier epoch. */
 #include <stdlib.h>
 
-#include "base/checksum.h"
 #include "model/database/messages.h"
 #include "model/page/command.h"
 #include "model/page/page.h"
@@ -69,9 +71,10 @@ struct repli_paxos_request {
     struct repl_store_op store_op;
     struct repli_sync sync;
     struct repli_paxos_request *next;
-    struct repli_instance *instance; /* stays allocated during the request */
-    struct repl_inbound *in;         /* a peer's request; a local one uses `vote` */
-    struct repli_vote *vote;         /* receives a local request's response; NULL once cancelled */
+    STAILQ_ENTRY(repli_paxos_request) accept_link; /* in the instance's `waiting_accepts` */
+    struct repli_instance *instance;               /* stays allocated during the request */
+    struct repl_inbound *in;                       /* a peer's request; a local one uses `vote` */
+    struct repli_vote *vote; /* receives a local request's response; NULL once cancelled */
     struct base_shared *shared;
     enum repl_verb verb; /* all but PREPARE have the body of an ACCEPT */
     struct base_slice body;
@@ -90,6 +93,7 @@ struct repli_paxos_request {
     /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
     struct base_slice read_spec, mutation;
     struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */
+    size_t page_count;                 /* the reads of `read_spec` that have completed */
     bool needs_summary, reading_summary;
     struct model_mutation footprint; /* `mutation`, decoded */
     struct model_schema *schema;     /* holds `table` while a summary is needed */
@@ -97,6 +101,7 @@ struct repli_paxos_request {
     int64_t since_us;         /* the summary covers data from this timestamp on */
     struct repli_value value; /* ACCEPT only, as is `value_bytes` */
     struct base_slice value_bytes;
+    bool is_written;      /* the store has applied the value while the request was waiting */
     uint64_t accepted_ns; /* when the store began to write the value */
     struct model_read cmd;
     int64_t gc_before_s;
@@ -225,6 +230,7 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
     if (rc == BASE_OK && request->has_reads)
         rc = base_buf_put_bytes(&request->page, base_buf_view(&page));
 
+    request->page_count++;
     if (newest > request->promise.newest_us)
         request->promise.newest_us = newest;
     if (request->has_reads)
@@ -349,6 +355,13 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         fail_request(repl, request, rc, err.text);
         return;
     }
+
+    /* A later ballot may have written the partition between two of the reads. */
+    if (request->page_count > 1 && request->instance->promised != request->ballot) {
+        reject_ballot(repl, request, request->instance->promised);
+        return;
+    }
+
     request->promise.page = base_buf_view(&request->page);
     request->promise.has_pages = request->has_reads;
     if (request->promise.done < request->stored_done_ballot)
@@ -361,6 +374,19 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         send_promise(repl, request);
 }
 
+/* Remembers a promise to a resolver, or tells a transaction's own coordinator about such promises
+ * (is_resolution_conclusive() in resolution.c). */
+static void track_resolvers(struct repl *repl, struct repli_paxos_request *request)
+{
+    uint64_t *resolver = &repli_instance_get_slot(repl, request->instance)->resolver;
+    const uint64_t floor = repl->paxos->floor;
+
+    if (request->is_own_transaction)
+        request->promise.resolver_ballot = *resolver > floor ? *resolver : floor;
+    else if (*resolver < request->ballot)
+        *resolver = request->ballot;
+}
+
 /* Grants the promise and responds with the rows. If `without_promise` is set, responds with the
  * rows only. */
 static void respond_with_rows(struct repl *repl, struct repli_paxos_request *request,
@@ -371,6 +397,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
 
     request->read_spec_left = base_reader(request->read_spec);
     if (without_promise) {
+        BASE_ASSERT(!i->is_in_undecided_list); /* invariant 6 */
         request->promise = (struct repli_promise){
             .rows_only = true, .ballot = i->promised, .newest_us = MODEL_TS_NONE};
     } else {
@@ -391,6 +418,8 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
                                                   .newest_us = MODEL_TS_NONE};
         request->promise.is_partial =
             BASE_UNLIKELY(repl->is_abstaining) && !repli_paxos_may_vote(repl, i, false);
+        if (request->rank == REPLI_RANK_RESOLVER)
+            track_resolvers(repl, request);
         if (i->accepted)
             rc = base_arena_copy(&request->arena, i->value_bytes, &request->promise.value);
     }
@@ -514,15 +543,16 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
 /* Returns whether this PREPARE must wait for a claim, a database's leader or an undecided value. A
  * deep PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a
  * recent part of another coordinator's transaction, which is probably still running and would be
- * aborted. A coordinator that resolves its own transaction never waits: it knows whether the
- * transaction has committed only during the short time before other nodes start to resolve it
- * too. Every PREPARE waits while a starting node checks for a rollback. */
+ * aborted. A coordinator that resolves its own transaction never waits: it may not learn whether the
+ * transaction has committed once other nodes resolve it too. Every PREPARE waits behind an ACCEPT,
+ * and while a starting node checks for a rollback. */
 static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
                                     const struct repli_paxos_request *request)
 {
     const bool is_fresh = repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
                           i->accepted != request->previous_ballot && !request->is_own_transaction;
-    return i->is_claimed || repli_rollback_is_checking(repl) ||
+    return i->is_claimed || !STAILQ_EMPTY(&i->waiting_accepts) ||
+           repli_rollback_is_checking(repl) ||
            repli_instance_get_kept_until(repl, i) > repli_now(repl) ||
            (is_undecided(repl, i) && (!request->deep || is_fresh));
 }
@@ -615,6 +645,8 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
  * fail, and then need no promise. */
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i, bool changed)
 {
+    repli_instance_resume_accepts(repl, i, 0, BASE_OK);
+
     struct repli_paxos_request **at = &i->waiting_prepares;
     size_t left = 0; /* bounds the loop, since a request may be requeued */
     for (const struct repli_paxos_request *request = i->waiting_prepares; request;
@@ -653,19 +685,6 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
     repli_instance_free_if_idle(repl, i);
 }
 
-void repli_instance_reject_waiters(struct repl *repl, struct repli_instance *i)
-{
-    struct repli_paxos_request *waiting_prepares = i->waiting_prepares;
-    i->waiting_prepares = NULL;
-    for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
-        next = waiting_prepares->next;
-        waiting_prepares->next = NULL;
-        reject_ballot(repl, waiting_prepares, i->promised);
-    }
-    for (struct repli_paxos_waiter *read = i->reads; read; read = read->next)
-        read->is_late = true;
-}
-
 /* Returns whether a recovery round would only disturb a resolution, or could not start now. */
 static bool must_postpone_recovery(const struct repl *repl, const struct repli_instance *i)
 {
@@ -680,6 +699,10 @@ void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_instance *i = BASE_CONTAINER(timer, struct repli_instance, timer);
     const bool is_due = i->accepted && i->recover_at_ns <= repli_now(repl);
+
+    if (i->is_done_unrecorded)
+        repli_paxos_notify_done(repl, repl->config.host_id, i->done, &i->table_id,
+                                repli_instance_pkey(i), true);
 
     i->busy++;
     if (is_due && !repli_instance_is_locally_replicated(repl, i)) {
@@ -798,6 +821,71 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
                       continue_request);
 }
 
+static bool holds_mutation(const struct repli_instance *i, struct base_slice mutation)
+{
+    return i->accepted &&
+           base_slice_equal(base_slice(i->value_bytes.data, i->mutation_len), mutation);
+}
+
+/* Returns whether handle_accept() would forget a value that is not written here (invariant 3). */
+static bool would_forget_value(const struct repli_paxos_request *request)
+{
+    const struct repli_instance *i = request->instance;
+    return (request->verb == REPL_VERB_PAXOS_ACCEPT || request->verb == REPL_VERB_PAXOS_CHAIN) &&
+           i->is_in_undecided_list && request->ballot >= i->promised &&
+           !holds_mutation(i, request->value.mutation);
+}
+
+uint64_t repli_instance_get_waiting_ballot(const struct repli_instance *i, bool *is_local)
+{
+    const struct repli_paxos_request *first = STAILQ_FIRST(&i->waiting_accepts);
+    *is_local = first && first->value.is_local;
+    return first ? first->ballot : 0;
+}
+
+static int decode_request(struct repl *repl, struct repli_paxos_request *request,
+                          struct base_err *err);
+static void dispatch_request(struct repl *repl, struct repli_paxos_request *request);
+static void mark_written(struct repl *repl, struct repli_instance *i);
+
+/* Handles a request that has waited as if it had just arrived, because the ring or the schema may
+ * have changed. The caller keeps the instance allocated. */
+static void resume_accept(struct repl *repl, struct repli_paxos_request *request)
+{
+    struct repli_instance *i = request->instance;
+    const uint64_t written_ballot = request->is_written ? request->ballot : 0;
+    struct base_err err = {0};
+
+    const int rc = decode_request(repl, request, &err);
+    if (rc == BASE_OK)
+        dispatch_request(repl, request);
+    else
+        fail_request(repl, request, rc, err.text);
+
+    if (i->is_in_undecided_list && i->accepted == written_ballot)
+        mark_written(repl, i);
+}
+
+void repli_instance_resume_accepts(struct repl *repl, struct repli_instance *i, uint64_t ballot,
+                                   int rc)
+{
+    i->busy++;
+    for (struct repli_paxos_request *request;
+         !repl->closing && (request = STAILQ_FIRST(&i->waiting_accepts)); ballot = 0) {
+        const bool is_blocked =
+            would_forget_value(request) && (rc != BASE_OK || request->ballot != ballot);
+        if (is_blocked && rc == BASE_OK && repli_instance_catch_up(repl, i))
+            break;
+
+        STAILQ_REMOVE_HEAD(&i->waiting_accepts, accept_link);
+        if (is_blocked)
+            fail_request(repl, request, BASE_E_BUSY, "cannot fetch the rows of the previous value");
+        else
+            resume_accept(repl, request);
+    }
+    i->busy--;
+}
+
 /* Continues a request after its store operation has completed. */
 static void continue_request(struct repl_store_op *op)
 {
@@ -848,7 +936,8 @@ static bool decode_prepare(struct repli_paxos_request *request, struct base_read
            model_mutation_check(&request->footprint);
 }
 
-/* Decodes and validates request->body, which outlives the request, and attaches the instance. */
+/* Decodes and validates request->body, which outlives the request, and attaches the instance
+ * unless the request has it already. */
 static int decode_request(struct repl *repl, struct repli_paxos_request *request,
                           struct base_err *err)
 {
@@ -869,7 +958,6 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
 
-    request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
     if (request->epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
@@ -888,6 +976,8 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
         request->table = table;
     }
 
+    if (request->instance)
+        return BASE_OK;
     request->instance = repli_instance_find_or_create(repl, &table_id, pkey);
     if (!request->instance)
         return base_err_set(err, BASE_E_OVERLOADED,
@@ -928,23 +1018,14 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
     try_promise(repl, request);
 }
 
-/* Admits and decodes a request and passes it to its handler. Fails it if the acceptor's state is
- * not loaded yet, or if the acceptor has lost state and may not vote on the partition. */
-static void start_request(struct repl *repl, struct repli_paxos_request *request)
+/* Passes a decoded request to its handler. Fails it if the disk is full, or if the acceptor has
+ * lost state and may not vote on the partition. */
+static void dispatch_request(struct repl *repl, struct repli_paxos_request *request)
 {
     struct base_err err = {0};
     int rc = BASE_OK;
 
-    if (!repl->paxos->loaded || repl->is_too_old)
-        rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is still starting");
-    else if (!repli_admit(repl, request->body.len + REQUEST_OVERHEAD_BYTES))
-        rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are in flight on this node");
-    else
-        request->admitted_bytes = request->body.len + REQUEST_OVERHEAD_BYTES;
-
-    if (rc == BASE_OK)
-        rc = decode_request(repl, request, &err);
-    if (rc == BASE_OK && BASE_UNLIKELY(repl->is_abstaining) &&
+    if (BASE_UNLIKELY(repl->is_abstaining) &&
         !repli_paxos_may_vote(repl, request->instance,
                               request->verb == REPL_VERB_PAXOS_ACCEPT || request->deep))
         rc =
@@ -962,6 +1043,35 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
         handle_accept(repl, request);
     else
         handle_prepare(repl, request);
+}
+
+/* Admits and decodes a request, and then dispatches or queues it. */
+static void start_request(struct repl *repl, struct repli_paxos_request *request)
+{
+    struct base_err err = {0};
+    int rc = BASE_OK;
+
+    if (!repl->paxos->loaded || repl->is_too_old)
+        rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is still starting");
+    else if (!repli_admit(repl, request->body.len + REQUEST_OVERHEAD_BYTES))
+        rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are in flight on this node");
+    else
+        request->admitted_bytes = request->body.len + REQUEST_OVERHEAD_BYTES;
+
+    request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
+    if (rc == BASE_OK)
+        rc = decode_request(repl, request, &err);
+
+    struct repli_instance *i = request->instance;
+    if (rc != BASE_OK) {
+        fail_request(repl, request, rc, err.text);
+    } else if (request->accept &&
+               (!STAILQ_EMPTY(&i->waiting_accepts) || would_forget_value(request))) {
+        STAILQ_INSERT_TAIL(&i->waiting_accepts, request, accept_link);
+        repli_instance_resume_accepts(repl, i, 0, BASE_OK);
+    } else {
+        dispatch_request(repl, request);
+    }
 }
 
 static struct repli_paxos_request *request_new(unsigned verb)
@@ -1084,8 +1194,28 @@ bool repli_paxos_has_accepted(struct repl *repl, const struct model_mutation *m,
                               struct base_slice encoded)
 {
     const struct repli_instance *i = repli_instance_find(repl, &m->table_id, m->pkey);
-    return i && i->accepted &&
-           base_slice_equal(base_slice(i->value_bytes.data, i->mutation_len), encoded);
+    return i && holds_mutation(i, encoded);
+}
+
+/* Records that the store has applied the accepted value, and resumes the reads that wait for it. */
+static void mark_written(struct repl *repl, struct repli_instance *i)
+{
+    BASE_ASSERT(i->accepted && !i->written);
+    i->written = true;
+    i->lease_until_ns = 0;
+
+    /* DONE is expected soon, so postpone recovery. */
+    repli_instance_schedule_recovery(repl, i,
+                                     repli_instance_is_part(i)
+                                         ? repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS)
+                                         : 4 * REPLI_PAXOS_RECOVER_NS);
+    i->recover_at_ns += i->allowance_ns;
+
+    i->busy++;
+    if (i->is_in_series)
+        start_early_sync(repl, i);
+    repli_instance_mark_decided(repl, i);
+    i->busy--;
 }
 
 void repli_paxos_on_written(struct repl *repl, struct base_slice group)
@@ -1098,36 +1228,22 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
             return; /* the store's internal tables use other formats */
 
         struct repli_instance *i = repli_instance_find(repl, &m.table_id, m.pkey);
-        const bool is_accepted =
-            i && repli_paxos_has_accepted(repl, &m, base_slice(start, (size_t)(in.next - start)));
-        if (i && i->standing && !is_accepted)
-            repli_standing_note_write(repl, i, &m);
-
-        /* The next value of a database's leader can always arrive before the previous one is
-         * written. The reads that began before its arrival need only the previous one. */
-        if (i && !is_accepted && i->replaced_checksum &&
-            i->replaced_checksum == base_checksum(start, (size_t)(in.next - start))) {
-            i->undecided_ns = i->first_accepted_ns;
-            repli_paxos_resume_reads(repl, &i->reads);
-        }
-        if (!is_accepted || i->written)
+        if (!i)
             continue;
 
-        i->written = true;
-        i->lease_until_ns = 0;
-        /* DONE is expected soon, so postpone recovery. */
-        repli_instance_schedule_recovery(repl, i,
-                                         repli_instance_is_part(i)
-                                             ? repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS)
-                                             : 4 * REPLI_PAXOS_RECOVER_NS);
-        i->recover_at_ns += i->allowance_ns;
+        const struct base_slice mutation = base_slice(start, (size_t)(in.next - start));
+        for (struct repli_paxos_request *request = STAILQ_FIRST(&i->waiting_accepts); request;
+             request = STAILQ_NEXT(request, accept_link))
+            request->is_written |=
+                request->value.has_changes && base_slice_equal(request->value.mutation, mutation);
 
-        i->busy++;
-        if (i->is_in_series)
-            start_early_sync(repl, i);
-        repli_instance_mark_decided(repl, i);
-        i->busy--;
-        repli_instance_grant_next_lease(repl, i, true);
+        const bool is_accepted = holds_mutation(i, mutation);
+        if (i->standing && !is_accepted)
+            repli_standing_note_write(repl, i, &m);
+        if (is_accepted && !i->written) {
+            mark_written(repl, i);
+            repli_instance_grant_next_lease(repl, i, true);
+        }
     }
 }
 
@@ -1139,6 +1255,10 @@ void repli_paxos_free_instances(struct repl *repl)
         while (i->waiting_prepares) {
             struct repli_paxos_request *request = i->waiting_prepares;
             i->waiting_prepares = request->next;
+            drop_request(repl, request);
+        }
+        for (struct repli_paxos_request *request; (request = STAILQ_FIRST(&i->waiting_accepts));) {
+            STAILQ_REMOVE_HEAD(&i->waiting_accepts, accept_link);
             drop_request(repl, request);
         }
         BASE_ASSERT(!i->busy);

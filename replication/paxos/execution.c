@@ -217,7 +217,7 @@ static bool has_ageing_lease(const struct repli_txn *t)
     return false;
 }
 
-/* Returns whether the partition has another proposer's unfinished value, and if so starts a
+/* Returns whether the partition has another proposer's unfinished value or its rows may lack one, and if so starts a
  * recovery round for it. A contended partition also ends a series of commits. */
 static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
 {
@@ -225,8 +225,10 @@ static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
     struct repli_value value;
     const struct repli_vote *last = repli_round_find_accepted(r, &done);
     t->is_in_series &= !last && r->ballot >= done + CONTENDED_US;
-    if (!last || !repli_value_get(last->promise.value, &value) ||
-        (!value.transaction.len && repli_round_is_met(t->repl, r, &r->serial, repli_vote_written)))
+    const bool is_open =
+        last && repli_value_get(last->promise.value, &value) &&
+        (value.transaction.len || !repli_round_is_met(t->repl, r, &r->serial, repli_vote_written));
+    if (!is_open && repli_round_has_current_rows(t->repl, r))
         return false;
 
     (void)repli_paxos_recover_partition(t->repl, &r->table_id, r->pkey, t->is_local);
@@ -318,10 +320,10 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_fail(t, rc, base_err_message(&err, rc));
     } else if (spec->mutation_count) {
         repli_txn_pause_point(t, "transaction-decided");
-        t->proposed_ns = repli_precise_now(t->repl);
         t->proposed_epoch = t->parts[0].round.epoch;
         repli_txn_enter(t, PHASE_ACCEPT);
-    } else if (t->part_count > 1 && (!spec->pauses || repli_txn_is_transactional(t))) {
+    } else if ((t->part_count > 1 || !repli_round_has_equal_rows(&t->parts[0].round)) &&
+               (!spec->pauses || repli_txn_is_transactional(t))) {
         repli_txn_enter(t, PHASE_CONFIRM);
     } else {
         repli_txn_finish_reading(t);

@@ -4,7 +4,6 @@
  * accepted but not yet written to the table here (invariant 6). */
 #include <stdlib.h>
 
-#include "base/checksum.h"
 #include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/gossip/gossip.h"
@@ -21,12 +20,10 @@ static uint64_t hash_key(const struct base_uuid *table_id, struct base_slice pke
     return base_get_be64(pkey.data) ^ base_get_le64(table_id->bytes);
 }
 
-/* Returns the slot that holds the partition's highest promised ballot while it has no instance.
- * Partitions share slots. */
-static uint64_t *get_promise_slot(const struct repl *repl, const struct base_uuid *table_id,
-                                  struct base_slice pkey)
+struct repli_promise_slot *repli_instance_get_slot(const struct repl *repl,
+                                                   const struct repli_instance *i)
 {
-    uint64_t mixed = (base_get_be64(pkey.data) ^ base_get_le64(table_id->bytes + 8)) *
+    uint64_t mixed = (base_get_be64(i->pkey) ^ base_get_le64(i->table_id.bytes + 8)) *
                      UINT64_C(0x9e3779b97f4a7c15);
     return &repl->paxos->promises[mixed >> 48];
 }
@@ -59,7 +56,8 @@ struct repli_instance *repli_instance_find_or_create(struct repl *repl,
     i->table_id = *table_id;
     i->pkey_len = pkey.len;
     memcpy(i->pkey, pkey.data, pkey.len);
-    i->promised = *get_promise_slot(repl, table_id, pkey);
+    i->promised = repli_instance_get_slot(repl, i)->promised;
+    STAILQ_INIT(&i->waiting_accepts);
     i->timer.fired = repli_instance_on_timer;
     base_hash_insert(&subsystem->instances, &i->by_key, hash_key(table_id, pkey));
     return i;
@@ -79,6 +77,7 @@ void repli_instance_free(struct repl *repl, struct repli_instance *i)
 {
     base_hash_remove(&repl->paxos->instances, &i->by_key);
     unlist_undecided(repl, i);
+    repli_instance_stop_catch_up(repl, i);
     repli_timer_disarm(repl, &i->timer);
     base_shared_release(i->value);
     free(i);
@@ -86,11 +85,11 @@ void repli_instance_free(struct repl *repl, struct repli_instance *i)
 
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
-    if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering ||
-        i->lease_until_ns > repli_now(repl) || i->done_until_ns > repli_now(repl) ||
-        i->kept_until_ns > repli_now(repl))
+    if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering || i->catch_up ||
+        i->is_done_unrecorded || i->lease_until_ns > repli_now(repl) ||
+        i->done_until_ns > repli_now(repl) || i->kept_until_ns > repli_now(repl))
         return;
-    uint64_t *promise = get_promise_slot(repl, &i->table_id, repli_instance_pkey(i));
+    uint64_t *promise = &repli_instance_get_slot(repl, i)->promised;
     if (*promise < i->promised)
         *promise = i->promised;
     repli_instance_free(repl, i);
@@ -180,6 +179,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
                            const struct repli_value *value)
 {
     struct repli_paxos *subsystem = repl->paxos;
+    BASE_ASSERT(ballot >= i->accepted); /* invariant 1 of acceptor.c */
 
     struct base_shared *value_buffer = repli_retain_bytes(shared, &bytes);
     if (!value_buffer)
@@ -188,9 +188,6 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
         i->first_accepted_ns = repli_now(repl);
         i->epoch = repl_epoch(repl);
-        i->replaced_checksum = i->is_head && i->is_in_undecided_list
-                                   ? base_checksum(i->value_bytes.data, i->mutation_len)
-                                   : 0;
     }
 
     const bool is_already_written = i->written && base_slice_equal(i->value_bytes, bytes);
@@ -215,9 +212,6 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     i->recover_at_ns += i->allowance_ns;
 
     if (i->written) {
-        /* The value that these reads waited for may have been written only on other replicas. */
-        for (struct repli_paxos_waiter *read = i->reads; read; read = read->next)
-            read->is_late = true;
         repli_instance_mark_decided(repl, i);
     } else if (!i->is_in_undecided_list) {
         LIST_INSERT_HEAD(&subsystem->undecided, i, undecided_link);
@@ -232,6 +226,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
 
 void repli_instance_mark_decided(struct repl *repl, struct repli_instance *i)
 {
+    BASE_ASSERT(i->written || !i->accepted); /* invariant 6 of acceptor.c */
     unlist_undecided(repl, i);
     repli_paxos_resume_reads(repl, &i->reads);
 }

@@ -1,6 +1,7 @@
 /* Internal declarations of the Paxos subsystem.
  *
  *   instance.c, acceptor.c  the acceptor: promises and accepted values
+ *   catch_up.c              fetching the rows of a value that is superseded but not written
  *   state_table.c           the acceptor's state on disk
  *   codec.c, value.c        the formats of responses and of proposed values
  *   round.c                 sending PREPARE and ACCEPT, and counting the votes
@@ -57,7 +58,7 @@ static inline uint64_t repli_paxos_scale(const struct repl *repl, uint64_t ns)
 }
 
 /* Returns the time that is added to the leases, timeouts and recovery delays of a transaction with
- * `count` partitions. All nodes must agree on it (is_resolution_conclusive() in resolution.c). */
+ * `count` partitions. */
 static inline uint64_t repli_paxos_get_allowance_ns(size_t count)
 {
     return (count - 1) * UINT64_C(2000000);
@@ -125,8 +126,6 @@ struct repli_instance {
      * here. */
     bool is_in_undecided_list;
     uint64_t undecided_ns; /* reads that began before this monotonic time need not wait */
-    /* For a head: the checksum of the unwritten mutation that the value has replaced, or 0. */
-    uint64_t replaced_checksum;
     /* The highest promised ballot, and the monotonic time at which its lease ends. */
     uint64_t promised, lease_until_ns;
     enum repli_rank lease_rank;
@@ -147,10 +146,11 @@ struct repli_instance {
     uint64_t first_accepted_ns;
     /* The last done ballot. It and the abandoned ones are kept until that monotonic time. */
     uint64_t done, done_until_ns;
-    bool written;      /* the value is in the local store or changes nothing */
-    bool is_in_series; /* it has replaced a value whose DONE had not arrived yet */
-    uint64_t synced;   /* a ballot whose value is known to be written durably */
-    unsigned busy;     /* references held by operations in progress */
+    bool is_done_unrecorded; /* the write of that ballot has failed, and is going to be repeated */
+    bool written;            /* the value is in the local store or changes nothing */
+    bool is_in_series;       /* it has replaced a value whose DONE had not arrived yet */
+    uint64_t synced;         /* a ballot whose value is known to be written durably */
+    unsigned busy;           /* references held by operations in progress */
     /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
     uint64_t recover_at_ns, recovery_delay_ns;
     /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and
@@ -162,6 +162,9 @@ struct repli_instance {
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     uint64_t recheck_ns;              /* when they next poll repli_rollback_is_checking(), or 0 */
     struct repli_paxos_waiter *reads; /* reads that wait for the undecided value */
+    /* In order of arrival, an ACCEPT that would replace the undecided value and those behind it. */
+    STAILQ_HEAD(, repli_paxos_request) waiting_accepts;
+    struct repli_catch_up *catch_up; /* or NULL */
     /* For the head of a replicated database: the member that has last used a standing ballot, that
      * ballot and its epoch, and the monotonic time at which its lease ends. */
     bool is_head;
@@ -175,12 +178,18 @@ struct repli_instance {
     uint8_t pkey[];
 };
 
+/* The highest ballots that the acceptor has promised in all partitions that hash to a slot. */
+struct repli_promise_slot {
+    /* This omits the partitions that have an instance. A collision may cause a ballot to be
+     * rejected needlessly, and the proposer then retries. */
+    uint64_t promised;
+    uint64_t resolver; /* to a node that resolves a transaction of another coordinator */
+};
+
 struct repli_paxos {
     struct base_hash_table instances; /* by table and partition key */
     LIST_HEAD(, repli_instance) undecided;
-    /* The highest promised ballot of all partitions that hash to a slot. A collision may cause a
-     * ballot to be rejected needlessly, and the proposer then retries. */
-    uint64_t *promises;
+    struct repli_promise_slot *promises;
     /* Promises are not stored individually. Instead, `reserved` is a ballot on disk that no promise
      * exceeds. After a restart it becomes `floor`, and ballots up to `floor` are rejected because
      * any of them may have been promised. */
@@ -270,8 +279,13 @@ struct repli_promise {
     uint64_t accepted; /* ballot of an accepted value not known to be done, or 0 */
     bool written;      /* the acceptor has written that value to its table, durably */
     struct base_slice value;
-    uint64_t done;             /* last done ballot, or 0; read from disk only in a deep round */
-    int64_t newest_us;         /* the highest timestamp in the rows */
+    uint64_t done; /* last done ballot, or 0; read from disk only in a deep round */
+    union {
+        int64_t newest_us; /* the highest timestamp in the rows */
+        /* For REPLI_PREPARE_OWN_TRANSACTION, which has no rows: no other resolver has been promised
+         * a higher ballot. Release 0.7.0 sends 2^63, which proves nothing. */
+        uint64_t resolver_ballot;
+    };
     struct base_slice summary; /* for REPLI_PREPARE_SUMMARY; empty: there is no such data */
     struct base_slice page;    /* the requested rows */
     bool has_pages;            /* `page` holds one length-prefixed page per read command */
@@ -317,6 +331,8 @@ struct repli_instance *repli_instance_find_or_create(struct repl *repl,
  * Otherwise the accepted value can be dropped: either the table is gone, or the range has moved and
  * its new replicas have received whatever was chosen. */
 bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *instance);
+struct repli_promise_slot *repli_instance_get_slot(const struct repl *repl,
+                                                   const struct repli_instance *instance);
 /* Frees the instance if it holds nothing but its promised ballot. */
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *instance);
 static inline struct base_slice repli_instance_pkey(const struct repli_instance *instance)
@@ -365,11 +381,19 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *ins
  * receive the current rows. May free the instance. */
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *instance,
                                      bool changed);
-/* Rejects the waiting PREPAREs and marks the waiting reads as late, so that they are repeated on
- * all replicas. Called when a ballot later than the accepted one turns out to be done. This node
- * may lack that ballot's write, and the other replicas may have responded to the same requests
- * before they had it, so a response from here could complete a majority that misses the write. */
-void repli_instance_reject_waiters(struct repl *repl, struct repli_instance *instance);
+/* Handles the waiting ACCEPTs, up to the first that would still replace an undecided value. If a
+ * catch-up has just ended, `ballot` is that of the ACCEPT that it served and `rc` is its result.
+ * Otherwise both are 0. Does not free the instance. */
+void repli_instance_resume_accepts(struct repl *repl, struct repli_instance *instance,
+                                   uint64_t ballot, int rc);
+/* Returns the ballot of the first waiting ACCEPT, or 0. Sets *is_local if it is at LOCAL_SERIAL. */
+uint64_t repli_instance_get_waiting_ballot(const struct repli_instance *instance, bool *is_local);
+/* Starts to fetch the rows of the undecided value, for a waiting ACCEPT or for the DONE of a later
+ * round (catch_up.c). Does nothing if that is in progress. The result follows in a later event.
+ * Returns false if memory is exhausted. */
+bool repli_instance_catch_up(struct repl *repl, struct repli_instance *instance);
+/* Frees the instance's catch-up, if any. It must have no store operation pending. */
+void repli_instance_stop_catch_up(struct repl *repl, struct repli_instance *instance);
 void repli_instance_free(struct repl *repl, struct repli_instance *instance);
 /* Removes the instance from the undecided list and resumes the reads that wait for it. */
 void repli_instance_mark_decided(struct repl *repl, struct repli_instance *instance);
@@ -488,9 +512,11 @@ struct repli_round {
     uint64_t ballot, previous_ballot,
         highest_rejected; /* current, previous, highest seen in a rejection */
     uint64_t found;       /* highest accepted ballot in the promises */
-    unsigned busy;        /* nonzero while sending; suppresses `on_response` */
-    bool has_summaries;   /* the last PREPARE requested them */
-    bool has_rows;        /* the last request was a PREPARE that asked for rows */
+    /* The highest done ballot in any response, and its value when the last request was sent. */
+    uint64_t highest_done, known_done;
+    unsigned busy;      /* nonzero while sending; suppresses `on_response` */
+    bool has_summaries; /* the last PREPARE requested them */
+    bool has_rows;      /* the last request was a PREPARE that asked for rows */
     /* A replica has responded with STALE: the round must be planned again in a newer epoch. */
     bool outdated;
     bool exceeds_limit;        /* a replica has failed the last request because it reads too much */
@@ -523,7 +549,8 @@ const char *repli_round_advise(const struct repl *repl, const struct repli_round
 bool repli_round_lacks_space(struct repl *repl, struct repli_round *r,
                              struct repl_outcome *outcome);
 /* Returns whether this data centre has a replica of the partition, and is going to keep one. */
-bool repli_round_has_local_replica(struct repl *repl, const struct repli_round *round);
+bool repli_paxos_has_local_replica(struct repl *repl, struct base_uuid table_id,
+                                   struct base_slice pkey);
 /* Stops the round and releases the schema, placement and votes that repli_round_plan() set. */
 void repli_round_unplan(struct repl *repl, struct repli_round *round);
 /* Stops the round and releases everything that it holds. */
@@ -562,9 +589,12 @@ unsigned repli_round_count_votes(const struct repli_round *round, enum repli_vot
 typedef bool repli_vote_predicate(const struct repli_vote *vote);
 repli_vote_predicate repli_vote_agreed, repli_vote_has_rows, repli_vote_may_agree,
     repli_vote_written;
-/* Counts a vote whose rows include the value that the acceptor has accepted, if any. Other
- * acceptors' rows may lack a chosen value. */
+/* Counts a vote whose rows include the value that the acceptor has accepted, if any. A value that
+ * was done before the request was sent is exempt, because every majority then has its rows. */
 repli_vote_predicate repli_vote_has_current_rows;
+/* Returns whether a majority has promised with such rows. Otherwise the merged rows may lack a
+ * chosen value even if a promise reports it as done, and the PREPARE must be repeated. */
+bool repli_round_has_current_rows(const struct repl *repl, const struct repli_round *round);
 /* Returns whether the votes that `counts` selects satisfy `need`. For a pending range, both the old
  * and the new replicas must satisfy it. */
 bool repli_round_is_met(const struct repl *repl, const struct repli_round *round,
@@ -595,6 +625,10 @@ bool repli_contention_queue_allow_delay(struct repl *repl, const struct repli_ro
 
 /* Rows (rows.c). */
 
+/* Returns whether all replicas that returned rows have returned the same. Differing rows may have
+ * been read before and after a later ballot's writes, so their merge may never have existed. It may
+ * be reported only once a majority has accepted or confirmed the ballot. */
+bool repli_round_has_equal_rows(const struct repli_round *round);
 /* Opens a source that merges the rows which the replicas returned for read number `read` (0 for
  * conditions). The caller closes *out. */
 BASE_MUST int repli_round_merge_rows(const struct repli_round *round, struct base_arena *arena,

@@ -21,7 +21,9 @@
  *  4. After an ACCEPT of our own mutation, the operation starts afresh only if no acceptor can have
  *     accepted it. If nothing has been chosen since, the same mutation is proposed again. Otherwise
  *     the outcome is unknown. The client is notified of that only once a later ballot has been
- *     chosen, so that a minority that holds our mutation can no longer bring it into effect. */
+ *     chosen, so that a minority that holds our mutation can no longer bring it into effect.
+ *  5. A result without a write rests on equal rows from a majority, or on promises that a majority
+ *     has confirmed after all rows had arrived. */
 #include <stdlib.h>
 
 #include "base/checksum.h"
@@ -44,7 +46,7 @@
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
 /* In PHASE_WAITING no votes are expected: a retry or the write at the client's level is pending. */
-enum phase { PHASE_PREPARE, PHASE_ACCEPT, PHASE_WAITING };
+enum phase { PHASE_PREPARE, PHASE_CONFIRM, PHASE_ACCEPT, PHASE_WAITING };
 
 /* A lightweight transaction or a recovery round in progress. A value is "open" if it has been
  * accepted but is not known to be "done", that is, written by a majority. A "deep" round also reads
@@ -59,13 +61,14 @@ struct repli_proposal {
     struct base_arena arena;
     struct base_slice conditions, mutation;
     enum phase phase;
-    bool deep;            /* send REPLI_PREPARE_DEEP */
-    bool waits;           /* send REPLI_PREPARE_WAITS */
-    bool holds;           /* the conditions hold on the rows returned so far */
-    bool own;             /* the proposed mutation is ours */
-    bool may_be_accepted; /* some acceptor may have accepted ours */
-    bool is_finalizing;   /* an empty value is proposed, to make the outcome of ours final */
-    bool is_final;        /* ours has taken effect, or never will */
+    struct base_slice current; /* in PHASE_CONFIRM, the rows for the client */
+    bool deep;                 /* send REPLI_PREPARE_DEEP */
+    bool waits;                /* send REPLI_PREPARE_WAITS */
+    bool holds;                /* the conditions hold on the rows returned so far */
+    bool own;                  /* the proposed mutation is ours */
+    bool may_be_accepted;      /* some acceptor may have accepted ours */
+    bool is_finalizing;        /* an empty value is proposed, to make the outcome of ours final */
+    bool is_final;             /* ours has taken effect, or never will */
     struct base_slice own_mutation; /* our own value, as proposed */
     uint64_t last_own_ballot;       /* the last ballot under which we proposed it */
     struct level_write *level_write;
@@ -174,7 +177,7 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
         p->write->outcome.required = p->round.serial.required;
         p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
     }
-    if (p->phase == PHASE_PREPARE)
+    if (p->phase == PHASE_PREPARE || p->phase == PHASE_CONFIRM)
         release_promises(repl, p);
     fail_proposal(repl, p, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
 }
@@ -201,7 +204,7 @@ static bool holds_local_serial_value(struct repl *repl, const struct repli_round
     const struct repli_instance *i = repli_instance_find(repl, &round->table_id, round->pkey);
     struct repli_value value;
     return i && i->accepted && repli_value_get(i->value_bytes, &value) && value.is_local &&
-           repli_round_has_local_replica(repl, round);
+           repli_paxos_has_local_replica(repl, round->table_id, round->pkey);
 }
 
 /* Validates the request and plans the round with the current schema and ring. */
@@ -282,6 +285,9 @@ static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t
 
 static void propose(struct repl *repl, struct repli_proposal *p, struct base_slice mutation)
 {
+    BASE_ASSERT(p->phase == PHASE_PREPARE); /* invariant 2 */
+    BASE_ASSERT(repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_agreed));
+
     p->phase = PHASE_ACCEPT;
     p->may_be_accepted |= p->own;
     if (p->own)
@@ -391,6 +397,18 @@ static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_
     return rc;
 }
 
+/* Asks whether the promises still stand, before `current` is reported (invariant 5). */
+static void confirm_promises(struct repl *repl, struct repli_proposal *p, struct base_slice current)
+{
+    struct base_slice empty;
+    p->phase = PHASE_CONFIRM;
+    if (base_arena_copy(&p->arena, current, &p->current) != BASE_OK ||
+        make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) != BASE_OK ||
+        repli_round_prepare(repl, &p->round, &p->arena, REPLI_PREPARE_CONFIRM,
+                            (struct base_slice){0}, empty) != BASE_OK)
+        fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
+}
+
 /* Reports an unknown but final outcome: our mutation has either taken effect already or never
  * will. */
 static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
@@ -476,6 +494,9 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         propose(repl, p, p->own_mutation);
     } else if (majority_promised && p->may_be_accepted && !is_empty) {
         finalize_unknown_outcome(repl, p);
+    } else if (!proposes && !repli_round_has_equal_rows(&p->round)) {
+        BASE_ASSERT(majority_promised);
+        confirm_promises(repl, p, base_buf_view(&evaluation.current));
     } else if (!proposes) {
         respond_with_result(repl, p, evaluation.holds, base_buf_view(&evaluation.current));
     }
@@ -578,6 +599,9 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
             repli_round_notify_acceptors(repl, &p->round, ballot, true);
         release_promises(repl, p);
         end_proposal(repl, p, BASE_OK);
+    } else if (!repli_round_has_current_rows(repl, &p->round)) {
+        repli_round_notify_acceptors(repl, &p->round, done, true);
+        begin_round(repl, p);
     } else {
         (void)evaluate_conditions(repl, p, true);
     }
@@ -737,11 +761,16 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         return;
     }
 
-    /* The rows of a majority suffice to report failed conditions, even without its promises. */
+    if (p->phase == PHASE_CONFIRM && met) {
+        respond_with_result(repl, p, p->holds, p->current);
+        return;
+    }
+
+    /* Equal rows of a majority suffice to report failed conditions, even without its promises. */
     if (p->phase == PHASE_PREPARE && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) &&
         !p->holds && !p->may_be_accepted && !p->standing &&
         repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&
-        !evaluate_conditions(repl, p, false))
+        repli_round_has_equal_rows(r) && !evaluate_conditions(repl, p, false))
         return;
 
     if (met) {
@@ -749,7 +778,8 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         if (level_met || !repli_round_is_met(repl, r, &r->level, repli_vote_may_agree))
             finish_accept(repl, p, level_met);
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree) ||
-               (p->standing && repli_round_count_votes(r, REPLI_VOTE_REFUSED))) {
+               (p->standing && p->phase != PHASE_CONFIRM &&
+                repli_round_count_votes(r, REPLI_VOTE_REFUSED))) {
         /* All clients of a database wait for a leader, so it does not wait for a frozen voter. */
         on_rejected(repl, p);
     }

@@ -119,6 +119,10 @@ struct prune_write {
         /* The entries whose accepted value `group` writes to the table first. They are processed
          * again once that write has completed. */
         deferred_entries;
+    /* The instances whose done ballots the write records. Each is kept allocated, because a deep
+     * PREPARE must find that ballot either in memory or in the table. */
+    struct repli_instance **instances;
+    size_t instance_count, instance_capacity;
     /* The write ends a round that began before range ownership last changed, and is counted in
      * `older_prune_writes`. */
     bool predates_ring_change;
@@ -129,14 +133,25 @@ static void prune_write_free(struct repl *repl, struct prune_write *prune_write)
     repl->paxos->older_prune_writes -= prune_write->predates_ring_change;
     base_buf_fini(&prune_write->group);
     base_buf_fini(&prune_write->deferred_entries);
+    free(prune_write->instances);
     free(prune_write);
 }
 
-/* Completes the write. If it failed, the accepted values are loaded again after a restart and their
- * rounds are ended then. */
+/* Completes the write. If it failed, the instances' timers repeat it. */
 static void finish_prune_write(struct repl_store_op *op)
 {
     struct prune_write *prune_write = BASE_CONTAINER(op, struct prune_write, store_op);
+    for (size_t n = 0; n < prune_write->instance_count; n++) {
+        struct repli_instance *i = prune_write->instances[n];
+        i->busy--;
+        if (op->rc != BASE_OK) {
+            i->is_done_unrecorded = true;
+            i->done_until_ns = repli_now(op->repl) + DONE_CACHE_NS;
+            repli_instance_arm_timer(op->repl, i);
+        }
+        repli_instance_free_if_idle(op->repl, i);
+    }
+
     if (op->rc == BASE_OK && prune_write->deferred_entries.len && !op->repl->closing)
         repli_paxos_end_rounds(op->repl, base_buf_view(&prune_write->deferred_entries), true);
     prune_write_free(op->repl, prune_write);
@@ -163,6 +178,24 @@ static int add_missing_write(struct prune_write *prune_write, const struct repli
     return BASE_OK;
 }
 
+/* Adds the record of a done round to the write. `i` may be NULL. */
+static int add_done_record(struct prune_write *prune_write, struct repli_instance *i,
+                           const struct base_uuid *table_id, struct base_slice pkey,
+                           uint64_t ballot)
+{
+    BASE_TRY(base_array_reserve((void **)&prune_write->instances, &prune_write->instance_capacity,
+                                prune_write->instance_count + 1, sizeof *prune_write->instances));
+    BASE_TRY(repli_paxos_put_done_record(&prune_write->group, table_id, pkey, ballot));
+    prune_write->store_op.mutation_count++;
+
+    if (i) {
+        prune_write->instances[prune_write->instance_count++] = i;
+        i->busy++;
+        i->is_done_unrecorded &= ballot < i->done;
+    }
+    return BASE_OK;
+}
+
 /* Applies one entry: adds the changes of the Paxos tables to the write, updates the instance, and
  * lets waiting PREPAREs proceed. */
 static int end_round(struct repl *repl, struct prune_write *prune_write,
@@ -171,13 +204,16 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
 {
     const bool written = end == END_WRITTEN;
     struct repli_instance *i = repli_instance_find_or_create(repl, table_id, pkey);
+    const bool must_catch_up = written && i && i->is_in_undecided_list && i->accepted < ballot;
+    const bool prunes = end != END_RELEASED && !must_catch_up;
 
-    if (end != END_RELEASED) {
-        struct base_buf *group = &prune_write->group;
-        BASE_TRY(repli_paxos_put_dropped(group, table_id, pkey, ballot, repli_now_s(repl)));
-        if (written)
-            BASE_TRY(repli_paxos_put_done_record(group, table_id, pkey, ballot));
-        prune_write->store_op.mutation_count += written ? 2 : 1;
+    /* A value that a done round has superseded is deleted together with the record of that. */
+    if (written || (prunes && i && i->done > ballot))
+        BASE_TRY(add_done_record(prune_write, i, table_id, pkey, written ? ballot : i->done));
+    if (prunes) {
+        BASE_TRY(repli_paxos_put_dropped(&prune_write->group, table_id, pkey, ballot,
+                                         repli_now_s(repl)));
+        prune_write->store_op.mutation_count++;
     }
 
     if (!i)
@@ -190,10 +226,10 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
         i->done_until_ns = (repli_now(repl) + DONE_CACHE_NS) | (DONE_CACHE_STEP_NS - 1);
     }
 
-    if (written && i->accepted && i->accepted < ballot && !i->written)
-        repli_instance_reject_waiters(repl, i);
+    if (must_catch_up)
+        (void)repli_instance_catch_up(repl, i); /* Otherwise a recovery round repeats the DONE. */
 
-    if (end != END_RELEASED && i->accepted && i->accepted <= ballot) {
+    if (prunes && i->accepted && i->accepted <= ballot) {
         if (!prune_write->predates_ring_change && repli_instance_predates_ring_change(repl, i)) {
             prune_write->predates_ring_change = true;
             repl->paxos->older_prune_writes++;

@@ -108,7 +108,8 @@ static uint64_t highest_ballot(const struct repli_paxos *subsystem)
     uint64_t highest =
         subsystem->floor > subsystem->last_ballot ? subsystem->floor : subsystem->last_ballot;
     for (size_t n = 0; n < REPLI_PAXOS_PROMISE_SLOTS; n++)
-        highest = subsystem->promises[n] > highest ? subsystem->promises[n] : highest;
+        if (highest < subsystem->promises[n].promised)
+            highest = subsystem->promises[n].promised;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
         highest = i->promised > highest ? i->promised : highest;
     return highest;

@@ -46,31 +46,34 @@ static int classify_promises(struct repli_txn *t, struct repli_part *part, bool 
     return base_arena_copy(&t->arena, last->promise.value, &part->value);
 }
 
-/* Returns whether a missing part, if this resolution finds one, proves that the client's
- * transaction has not committed, so that it is safe to retry.
+static bool has_promised_no_resolver(const struct repli_vote *vote)
+{
+    const struct repli_part *part = BASE_CONTAINER(vote->of, struct repli_part, round);
+    return repli_vote_agreed(vote) && vote->promise.resolver_ballot < part->proposed_ballot;
+}
+
+/* Returns whether an abort under the present ballots proves that the client's transaction has not
+ * committed, so that it is safe to retry.
  *
  * A part is also missing if another node has completed the transaction and the acceptors have
- * pruned it. That can be ruled out in two ways:
- *  - Less than REPLI_PAXOS_RECOVER_NS and the transaction's allowance have passed since our ACCEPT.
- *    No other node resolves the transaction that early.
- *  - Some partition still has the same replicas, and its promises show that nothing has been chosen
- *    since our ACCEPT, not even our part.
+ * pruned it. That node would have had the part chosen again in every partition. One partition
+ * therefore rules it out, if since our ACCEPT a majority has promised nothing to a resolver, or has
+ * accepted no later ballot. That majority is certain to overlap with the other node's only if the
+ * replicas have changed at most once.
  *
  * An abort record is no proof. A node that starts to resolve the transaction after it was completed
  * finds no part, and proposes abort records too. */
 static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 {
-    const uint64_t allowance_ns = repli_paxos_get_allowance_ns(t->total);
-    if (repli_precise_now(repl) - t->proposed_ns <
-        repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS + allowance_ns))
-        return true;
+    if (repl->ring->placement_epoch > t->proposed_epoch + 1)
+        return false;
 
-    for (size_t i = 0; i < t->part_count && !repli_is_outdated(repl, t->proposed_epoch); i++) {
-        struct repli_round *round = &t->parts[i].round;
-        const uint64_t ballot = t->parts[i].proposed_ballot;
+    for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
+        struct repli_round *r = &part->round;
         uint64_t done;
-        (void)repli_round_find_accepted(round, &done);
-        if (!round->range->move && round->found < ballot && done < ballot)
+        (void)repli_round_find_accepted(r, &done);
+        if ((r->found <= part->proposed_ballot && done < part->proposed_ballot) ||
+            repli_round_is_met(repl, r, &r->serial, has_promised_no_resolver))
             return true;
     }
     return false;
@@ -83,7 +86,7 @@ static void finish_abort(struct repli_txn *t)
     repli_txn_release(t, true);
     if (!t->client) {
         repli_txn_end(t, BASE_OK);
-    } else if (t->is_aborted) {
+    } else if (t->is_aborted || t->is_conclusive) {
         t->may_be_accepted = t->is_aborted = false;
         repli_txn_retry(t, 0);
     } else {
@@ -111,9 +114,10 @@ static void follow_head(struct repli_txn *t)
     repli_txn_end(t, BASE_OK);
 }
 
-/* Decides from the promises whether to commit or abort. Even if no partition has a part, the abort
- * must be accepted, because a delayed ACCEPT may still arrive. */
-static void commit_or_abort(struct repli_txn *t)
+/* Decides from the promises whether to commit or abort, and proposes a later value wherever the
+ * part is missing. Until that is chosen, a delayed ACCEPT or another resolver may still supply the
+ * part there, and the other parts must stay (invariant 2 of transaction.c). */
+static void rule_out_missing_parts(struct repli_txn *t)
 {
     size_t parts = 0;
     bool is_written = false;
@@ -127,35 +131,34 @@ static void commit_or_abort(struct repli_txn *t)
         return;
     }
 
-    const bool is_committed = parts == t->part_count || is_written;
+    t->is_committed = parts == t->part_count || is_written;
     t->is_conclusive = t->client && is_resolution_conclusive(t->repl, t);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct repli_part *part = &t->parts[i];
-        part->is_contacted = (part->found == FOUND_PART) == is_committed;
+        part->is_contacted = part->found != FOUND_PART;
         if (part->is_contacted && part->holds_own_value && part->found == FOUND_NOTHING)
             rc = put_abort_record(t, part);
     }
 
     if (rc == BASE_OK)
-        repli_txn_enter(t, is_committed ? PHASE_REACCEPT : PHASE_ABORT_MISSING);
+        repli_txn_enter(t, PHASE_ABORT_MISSING);
     else
         repli_txn_fail(t, rc, "out of memory");
 }
 
-/* Proposes abort records in the partitions that have a part, after the others have ruled out
- * theirs. */
-static void abort_remaining_parts(struct repli_txn *t)
+/* Proposes the parts again, or abort records in their place, after the other partitions have ruled
+ * out theirs. */
+static void commit_or_abort(struct repli_txn *t)
 {
     int rc = BASE_OK;
-    t->is_aborted |= t->is_conclusive;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         t->parts[i].is_contacted = t->parts[i].found == FOUND_PART;
-        if (t->parts[i].is_contacted)
+        if (t->parts[i].is_contacted && !t->is_committed)
             rc = put_abort_record(t, &t->parts[i]);
     }
 
     if (rc == BASE_OK)
-        repli_txn_enter(t, PHASE_ABORT_REST);
+        repli_txn_enter(t, t->is_committed ? PHASE_REACCEPT : PHASE_ABORT_REST);
     else
         repli_txn_fail(t, rc, "out of memory");
 }
@@ -163,9 +166,9 @@ static void abort_remaining_parts(struct repli_txn *t)
 void repli_txn_continue_resolution(struct repli_txn *t)
 {
     if (t->phase == PHASE_RESOLVE)
-        commit_or_abort(t);
+        rule_out_missing_parts(t);
     else if (t->phase == PHASE_ABORT_MISSING)
-        abort_remaining_parts(t);
+        commit_or_abort(t);
     else
         finish_abort(t);
 }

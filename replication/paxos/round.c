@@ -163,14 +163,15 @@ const char *repli_round_advise(const struct repl *repl, const struct repli_round
            "LOCAL_SERIAL (in SQL, ringlet_serial_consistency('LOCAL_SERIAL')) with LOCAL_QUORUM";
 }
 
-bool repli_round_has_local_replica(struct repl *repl, const struct repli_round *r)
+bool repli_paxos_has_local_replica(struct repl *repl, struct base_uuid table_id,
+                                   struct base_slice pkey)
 {
-    const struct model_table *table = model_schema_table_by_id(repl->schema, r->table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
     const struct ring_placement *placement = table ? repl_placement(repl, table->keyspace) : NULL;
     if (!placement)
         return true; /* planning is going to fail */
 
-    const struct ring_range *range = ring_placement_find(placement, model_token_get(r->pkey.data));
+    const struct ring_range *range = ring_placement_find(placement, model_token_get(pkey.data));
     const struct ring_set *set = range->move ? &range->move->to : &range->write;
     for (uint16_t i = 0; i < set->count; i++)
         if (base_slice_equal(repl->ring->members[set->members[i]].dc, repl->config.dc))
@@ -228,7 +229,8 @@ bool repli_vote_has_rows(const struct repli_vote *vote)
 }
 bool repli_vote_has_current_rows(const struct repli_vote *vote)
 {
-    return repli_vote_has_rows(vote) && (!vote->promise.accepted || vote->promise.written);
+    return repli_vote_has_rows(vote) &&
+           (vote->promise.accepted <= vote->of->known_done || vote->promise.written);
 }
 bool repli_vote_may_agree(const struct repli_vote *vote)
 {
@@ -301,6 +303,16 @@ bool repli_round_is_met(const struct repl *repl, const struct repli_round *r,
         return is_met_in_set(repl, r, need, &r->range->write, counts);
     return is_met_in_set(repl, r, need, &move->from, counts) &&
            is_met_in_set(repl, r, need, &move->to, counts);
+}
+
+static bool has_promised_with_current_rows(const struct repli_vote *vote)
+{
+    return repli_vote_agreed(vote) && repli_vote_has_current_rows(vote);
+}
+
+bool repli_round_has_current_rows(const struct repl *repl, const struct repli_round *r)
+{
+    return repli_round_is_met(repl, r, &r->serial, has_promised_with_current_rows);
 }
 
 static bool is_any_vote(const struct repli_vote *vote)
@@ -396,6 +408,8 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
 
     if (vote->promise.ballot > r->highest_rejected)
         r->highest_rejected = vote->promise.ballot;
+    if (repli_vote_agreed(vote) && vote->promise.done > r->highest_done)
+        r->highest_done = vote->promise.done;
     r->outdated |= rc == BASE_E_STALE;
     r->exceeds_limit |= rc == BASE_E_LIMIT;
     vote->is_full = rc == BASE_E_NOSPACE;
@@ -439,6 +453,7 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
 
     r->busy++;
     r->exceeds_limit = false;
+    r->known_done = r->highest_done;
     repli_round_stop(repl, r);
 
     for (size_t i = 0; i < r->vote_count; i++) {

@@ -16,6 +16,19 @@ static bool find_page(const struct repli_promise *promise, size_t read, struct b
     return out->len > 0;
 }
 
+bool repli_round_has_equal_rows(const struct repli_round *r)
+{
+    const struct repli_vote *previous = NULL;
+    for (const struct repli_vote *vote = r->votes; vote < r->votes + r->vote_count; vote++) {
+        if (!repli_vote_has_rows(vote))
+            continue;
+        if (previous && !base_slice_equal(previous->promise.page, vote->promise.page))
+            return false;
+        previous = vote;
+    }
+    return true;
+}
+
 int repli_round_merge_rows(const struct repli_round *r, struct base_arena *arena, size_t read,
                            const struct model_merge_options *options, struct model_source **out,
                            struct base_err *err)

@@ -349,6 +349,7 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
 /* Commits after every part has been accepted: responds to the client and writes the mutations. */
 static void commit(struct repl *repl, struct repli_txn *t)
 {
+    BASE_ASSERT(t->open_count == 0 && t->next_part == t->part_count); /* invariant 1 */
     repli_txn_pause_point(t, "transaction-accepted");
     stop_rounds(t);
     leave_queues(t);
@@ -405,7 +406,8 @@ bool repli_txn_plan(struct repli_txn *t)
             continue;
 
         /* A range that is leaving this data centre is resolved by a global majority. */
-        const bool local = t->is_local && (t->client || repli_round_has_local_replica(repl, r));
+        const bool local =
+            t->is_local && (t->client || repli_paxos_has_local_replica(repl, r->table_id, r->pkey));
         const struct model_table *table = model_schema_table_by_id(repl->schema, r->table_id);
         const int level =
             t->client && table && !table->options.transactional ? t->level : BASE_CL_ONE;

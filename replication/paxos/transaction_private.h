@@ -18,9 +18,9 @@ enum repli_txn_phase {
     PHASE_PAUSED,        /* the promises are kept for the client's next transaction */
     PHASE_ACCEPT,        /* propose the client's parts */
     PHASE_RESOLVE,       /* resolution: find out which partitions have their parts */
-    PHASE_REACCEPT,      /* resolution: propose the parts again, then write them */
-    PHASE_ABORT_MISSING, /* abort, step 1: partitions without a part accept a later value */
-    PHASE_ABORT_REST,    /* abort, step 2: the others accept an abort record */
+    PHASE_ABORT_MISSING, /* resolution: the partitions without a part accept a later value */
+    PHASE_REACCEPT,      /* then either the others accept their parts again, which are written, */
+    PHASE_ABORT_REST,    /* or they accept an abort record */
 };
 
 /* What resolution found in a partition: no value of this transaction, its part, or its abort
@@ -86,6 +86,7 @@ struct repli_txn {
     bool is_renewed;      /* the current attempt has renewed its promises */
     bool may_be_accepted; /* some acceptor may have accepted a part */
     bool is_final;        /* it has taken effect, or never will */
+    bool is_committed;    /* the current round has found all parts, or a written one */
     bool is_conclusive;   /* is_resolution_conclusive() in the current round */
     bool is_aborted;      /* it certainly has not committed, so it may be retried */
 
@@ -95,7 +96,7 @@ struct repli_txn {
     /* The duration of the client's requests that have paused, or 0 if there were none. They count
      * as one request together with the one that follows them. */
     uint64_t uncounted_ns;
-    uint64_t proposed_ns, proposed_epoch; /* of the client's ACCEPT */
+    uint64_t proposed_epoch; /* of the client's ACCEPT */
     struct repli_timer deadline, retry_timer, split_timer;
     size_t admitted;                /* bytes charged by repli_admit() */
     struct repl_reservation memory; /* for the rows in the promises of all partitions */

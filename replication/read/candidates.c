@@ -45,6 +45,8 @@ bool repli_read_skips_paxos_wait(const struct repl_read *read,
                                  const struct ring_placement *placement,
                                  const struct ring_range *range)
 {
+    if (read->is_catch_up)
+        return true;
     if (read->copies || read->cmd->unrepaired_s)
         return false;
     if (read->consistency == BASE_CL_LOCAL_QUORUM)
@@ -76,7 +78,8 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
             continue;
         const struct ring_member *m = &repl->ring->members[member];
         if (need->local_only && !base_slice_equal(m->dc, repl->config.dc)) {
-            f->omits_replicas |= needs_all_writes && !m->gone;
+            /* The repair of rolled-back replicas waits for their acceptors to catch up. */
+            f->omits_replicas |= needs_all_writes && !m->gone && !read->is_catch_up;
             continue;
         }
 

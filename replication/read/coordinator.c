@@ -18,8 +18,8 @@
  *  1. A read is idle, in progress (admitted and counted in `client_requests`) or finished. `done`
  *     is called once for each repl_read_start() and repl_read_next().
  *  2. Each round uses the metadata snapshot that is current when it begins. After STALE it is
- *     retried when the local epoch advances, or after RETRY_NS, because the replica may only have
- *     lacked a write. After UNAVAILABLE it is retried once, because the missing replica may have
+ *     retried when the local epoch advances, or after RETRY_NS, because a replica of 0.7.0 may only
+ *     have lacked a write. After UNAVAILABLE it is retried once, because the missing replica may have
  *     left the cluster without a coordinator-only node knowing. BUSY means that a required replica
  *     is healing, and the round is repeated until the deadline.
  *  3. The caller owns the read's `cmd` and `table`. The coordinator owns the position and the
@@ -81,7 +81,7 @@ static bool is_range(const struct read_state *s)
  * continues past pages without live rows. */
 static bool is_client_read(const struct repl_read *read)
 {
-    return !read->copies && !read->repair_bytes;
+    return !read->copies && !read->repair_bytes && !read->is_catch_up;
 }
 
 static void record_outcome_stats(struct repl *repl, const struct read_state *s, int rc)
@@ -254,6 +254,12 @@ static int plan_partition_fetch(struct read_state *s)
 
 static void on_partition_fetched(struct repli_fetch *f);
 
+static int skip_read_repair(struct repli_fetch *f)
+{
+    (void)f;
+    return BASE_OK;
+}
+
 static void start_partition_fetch(struct read_state *s)
 {
     struct repl_read *read = s->read;
@@ -289,11 +295,22 @@ static void start_partition_fetch(struct read_state *s)
     f->lane = REPL_LANE_POINT;
     f->copies = false;
     f->repair_bytes = 0;
+    f->compare = read->is_catch_up ? skip_read_repair : NULL;
     f->memory = &s->memory;
     f->done = on_partition_fetched;
     f->ctx = s;
 
     repli_fetch_start(f);
+}
+
+int repli_read_put_missing_rows(struct repl_read *read, struct base_buf *out, size_t *count)
+{
+    const struct repli_fetch *f = ((const struct read_state *)read->state)->fetch;
+    *count = 0;
+    if (f->has_local_response && !f->differed)
+        return BASE_OK;
+    return repli_diff_page(read->table->id, read->cmd->reversed, read->page, &f->end, NULL, out,
+                           count, &read->outcome.err);
 }
 
 /* Rounds. */

@@ -383,6 +383,10 @@ static bool has_pending_contact(const struct repli_fetch *f)
 
 static void finish(struct repli_fetch *f, int rc)
 {
+    f->has_local_response = false;
+    for (const struct repli_contact *c = f->contacts; c; c = c->next)
+        f->has_local_response |= c->self && c->state == REPLI_CONTACT_RESPONDED;
+
     f->received = count_contacts(f).responded;
     f->rc = rc;
     repli_fetch_stop(f);

@@ -5,6 +5,7 @@
 #include "model/row/merge.h"
 #include "replication/core/subsystem.h"
 
+struct repl_read;
 struct ring_placement;
 
 /* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to
@@ -15,6 +16,12 @@ BASE_MUST int repli_repair_compute_difference(struct base_uuid table_id, bool re
                                               struct model_source *replica_version,
                                               struct base_buf *out, size_t *count,
                                               struct base_err *err);
+
+/* Appends to `out` the current page of a single-partition read as mutations, and stores their
+ * number in *count. Appends nothing if the local replica has returned the same page. Returns
+ * CORRUPT, NOMEM or LIMIT, with the message in the read's outcome. */
+BASE_MUST int repli_read_put_missing_rows(struct repl_read *read, struct base_buf *out,
+                                          size_t *count);
 
 /* Returns whether `member`, which may be -1, is in the read set of all the tokens (after, upto], or
  * with `for_writes` in their write set. */

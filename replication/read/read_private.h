@@ -190,8 +190,9 @@ struct repli_fetch {
      * digests matched. */
     uint64_t repaired, equal_bytes;
     struct repl_replica_failure failed[REPL_FAILED_MAX]; /* as in repl_outcome */
-    bool data_present; /* some replica has returned a page, not only a digest */
-    bool differed;     /* the page was merged from pages that differed */
+    bool data_present;       /* some replica has returned a page, not only a digest */
+    bool has_local_response; /* this node is among the replicas that have responded */
+    bool differed;           /* the page was merged from pages that differed */
     struct base_buf page;
     struct model_page_end end; /* points into `page` */
     /* Private state. */

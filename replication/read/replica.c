@@ -411,13 +411,9 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r, uint6
 static void on_paxos_wait_done(struct repl *repl, struct repli_paxos_waiter *wait)
 {
     struct repli_replica_read *r = BASE_CONTAINER(wait, struct repli_replica_read, wait);
-    if (wait->is_late)
-        r->rc =
-            base_err_set(&r->err, BASE_E_STALE,
-                         "this replica is missing a decided Paxos write; the read must restart");
     if (!r->in && !r->done)
         repli_replica_read_release(repl, r);
-    else if (r->rc != BASE_OK || begin_or_wait(repl, r, wait->since_ns))
+    else if (begin_or_wait(repl, r, wait->since_ns))
         deliver_result(repl, r);
 }
 
