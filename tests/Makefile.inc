@@ -30,6 +30,7 @@ include tests/unit/features/admin/Makefile.inc
 include tests/unit/server/Makefile.inc
 include tests/unit/vtab/Makefile.inc
 include tests/unit/cli/Makefile.inc
+include tests/models/Makefile.inc
 include tests/sim/Makefile.inc
 include tests/sql/Makefile.inc
 include tests/proc/Makefile.inc

@@ -9,25 +9,26 @@
  * The model asserts that each chosen value was computed from exactly the values chosen before it.
  * A read or a failed condition must show a state that existed at some time during its request.
  *
- * BALLOTS rounds collect promises, and the first WRITERS of them also propose. The first CHAIN
- * ballots are a leader's standing ballot. The ballot EMPTY proposes a value without rows. READ adds
- * a majority read, and CUTS is the number of power cuts.
+ * BALLOTS rounds collect promises, and the first WRITERS of them also propose, except for SILENT.
+ * The first CHAIN ballots are a leader's standing ballot. The ballot EMPTY proposes a value without
+ * rows. READ adds a majority read, and CUTS is the number of power cuts.
  *
  *   holds: -DBALLOTS=3 -DWRITERS=2
  *   holds: -DREAD
  *   holds: -DREAD -DCHAIN=2
- *   holds: -DCUTS=1
- *   large: -DBALLOTS=3
+ *   holds: -DCUTS=1 -DWRITERS=1
+ *   large: -DBALLOTS=3 -DREAD
+ *   large: -DBALLOTS=4 -DWRITERS=3
  *   large: -DBALLOTS=3 -DEMPTY=2
  *   large: -DBALLOTS=3 -DCHAIN=2 -DREAD
  *   large: -DREAD -DCUTS=3
  *
  * Release 0.7.0 lacked the safeguards that these checks remove:
  *
- *   fails: -DNO_CATCH_UP_BEFORE_REPLACING -DBALLOTS=3
+ *   fails: -DNO_CATCH_UP_BEFORE_REPLACING -DBALLOTS=3 -DWRITERS=2
  *   fails: -DNO_CATCH_UP_BEFORE_PRUNING -DREAD -DCHAIN=2
  *   fails: -DNO_CURRENT_ROWS
- *   fails: -DNO_CONFIRMATION -DBALLOTS=3
+ *   fails: -DNO_CONFIRMATION -DBALLOTS=3 -DSILENT=1
  *   fails: -DNO_DONE_RECORD -DBALLOTS=3
  *
  * It had these:
@@ -35,8 +36,8 @@
  *   fails: -DNO_READ_WAIT -DREAD
  *   fails: -DNO_SECOND_READ -DREAD
  *   fails: -DNO_WRITE_BEFORE_PRUNING -DREAD
- *   fails: -DNO_BARRIER -DCUTS=1
- *   fails: -DNO_SYNC_BEFORE_PROMISE -DCUTS=1
+ *   fails: -DNO_BARRIER -DCUTS=1 -DWRITERS=1
+ *   fails: -DNO_SYNC_BEFORE_PROMISE -DCUTS=1 -DWRITERS=1
  *   fails: -DNO_RESERVATION -DCUTS=1
  */
 #ifndef BALLOTS
@@ -47,6 +48,9 @@
 #endif
 #ifndef CHAIN
 #define CHAIN 0
+#endif
+#ifndef SILENT
+#define SILENT 0
 #endif
 #ifndef EMPTY
 #define EMPTY 0
@@ -84,6 +88,7 @@ typedef Round {
 };
 Round rounds[BALLOTS + 1];
 #define R rounds[b]
+#define PROPOSES (b <= WRITERS && b != SILENT)
 
 byte chosen;              /* the rows of all chosen values */
 byte basis[BALLOTS + 1]; /* the rows from which each ballot's own value was computed */
@@ -133,7 +138,7 @@ inline majority_promised() {
     if
     :: found > last_done && !is_written -> /* complete_open_value() */
         if
-        :: is_deep && b <= WRITERS -> R.value = rounds[found].value; R.phase = ACCEPTING
+        :: is_deep && PROPOSES -> R.value = rounds[found].value; R.phase = ACCEPTING
         :: else
         fi
     :: (found <= last_done || is_written) && is_current -> /* evaluate_conditions() */
@@ -150,7 +155,7 @@ inline majority_promised() {
         fi;
 
         if
-        :: b <= WRITERS -> R.value = (b == EMPTY -> 0 : BIT(b)); basis[b] = rows; R.phase = ACCEPTING
+        :: PROPOSES -> R.value = (b == EMPTY -> 0 : BIT(b)); basis[b] = rows; R.phase = ACCEPTING
         :: else
         fi
     :: else
@@ -274,10 +279,11 @@ active [3 * BALLOTS] proctype deliver() {
     :: d_step { MAY_ACCEPT -> accept_value(1); skip }
     :: d_step { MAY_ACCEPT && UNDECIDED(a) -> accept_value(2); skip }
     :: d_step { /* repli_paxos_commit() and repli_paxos_on_written() */
-            R.phase == CHOSEN -> store[a].rows = store[a].rows | R.value;
+            R.phase == CHOSEN && (UNDECIDED(a) || !HAS(store[a].rows, R.value)) ->
+            store[a].rows = store[a].rows | R.value;
             written[a] = written[a] || (store[a].accepted && VALUE(a) == R.value)
         }
-    :: d_step { IS_DONE(b) -> end_round(1) }
+    :: d_step { IS_DONE(b) && (store[a].accepted || store[a].done < b) -> end_round(1) }
     :: d_step { /* DONE is recorded while the value awaits its catch-up */
             IS_DONE(b) && UNDECIDED(a) && b > store[a].accepted && b > store[a].done -> store[a].done = b
         }

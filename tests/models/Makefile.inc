@@ -1,0 +1,6 @@
+# tests/models/: the models of consensus, which Spin checks.
+extended_script_tests += tests/models/run
+EXTRA_DIST += \
+	tests/models/README.md \
+	tests/models/partition.pml \
+	tests/models/transaction.pml
