@@ -9,6 +9,7 @@ c_tests += \
 	tests/sim/merge_model \
 	tests/sim/power_test \
 	tests/sim/store_model \
+	tests/sim/swarm_sim \
 	tests/sim/threads_test
 script_tests += tests/sim/canary.sh tests/sim/database_canary.sh
 test_helpers += \
@@ -29,6 +30,8 @@ test_helpers += \
 	tests/sim/cluster_end.h \
 	tests/sim/cluster_fault.c \
 	tests/sim/cluster_fault.h \
+	tests/sim/cluster_hold.c \
+	tests/sim/cluster_hold.h \
 	tests/sim/cluster_leader.c \
 	tests/sim/cluster_load.c \
 	tests/sim/cluster_load.h \
@@ -62,6 +65,12 @@ test_helpers += \
 	tests/sim/gen.h \
 	tests/sim/model.c \
 	tests/sim/model.h \
+	tests/sim/swarm/canaries.c \
+	tests/sim/swarm/canaries.h \
+	tests/sim/swarm/clients.c \
+	tests/sim/swarm/clients.h \
+	tests/sim/swarm/history.c \
+	tests/sim/swarm/history.h \
 	tests/sim/workload/counters.c \
 	tests/sim/workload/database.c \
 	tests/sim/workload/feed.c \

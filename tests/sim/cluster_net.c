@@ -15,6 +15,7 @@
 #include "model/page/command.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
+#include "tests/sim/cluster_hold.h"
 
 struct cluster_message {
     struct cluster_event event;
@@ -317,6 +318,8 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
     const unsigned loss_permille = o->loss_permille + (is_write ? o->write_loss_permille : 0);
     bool lost = !w->quiet_net && m->from != m->to && rng_below(&w->rng, 1000) < loss_permille;
     lost |= o->lost_verb && message->verb == o->lost_verb;
+    const uint64_t held_ns = ch_hold_message(w, m->from, m->to, message);
+    lost |= held_ns == CH_DROPPED;
     if (message->verb >= REPL_VERB_WRITE && message->body.len > w->net.data_len_max)
         w->net.data_len_max = message->body.len;
     w->net.messages++;
@@ -353,7 +356,7 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
         free(m);
         return;
     }
-    uint64_t delay = draw_delay(w, m->from, m->to);
+    uint64_t delay = held_ns + draw_delay(w, m->from, m->to);
     if (blocked)
         delay += rng_below(&w->rng, o->late_max_ns + 1);
     in_transit(w, m, delay);

@@ -28,7 +28,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/draw_strategy.h"
-#include "tests/sim/cluster_world.h"
+#include "tests/sim/cluster_hold.h"
 
 #define STORE_DIR "store"
 
@@ -39,6 +39,7 @@ struct cluster_op {
     struct repl_store_op *store; /* exactly one of `store` and `meta` is set */
     struct repl_meta_op *meta;
     bool carried_out;
+    uint64_t held_ns; /* additional delay of the completion */
 };
 
 /* Tables. */
@@ -710,10 +711,12 @@ static void op_fired(struct cluster_world *w, struct cluster_event *event)
     }
     carry_out(op);
     cluster_post(w, event, op->node,
-                 rng_one_in(&w->rng, 4) ? cluster_draw_ns(w, w->options.disk_max_ns) : 0, op_fired);
+                 op->held_ns +
+                     (rng_one_in(&w->rng, 4) ? cluster_draw_ns(w, w->options.disk_max_ns) : 0),
+                 op_fired);
 }
 
-static struct cluster_op *op_new(struct cluster_node *node)
+static struct cluster_op *op_new(struct cluster_node *node, uint64_t held_ns)
 {
     struct cluster_world *w = node->world;
     struct cluster_op *op = cluster_must(calloc(1, sizeof *op));
@@ -723,8 +726,8 @@ static struct cluster_op *op_new(struct cluster_node *node)
     if (op->next)
         op->next->prev = &op->next;
     node->ops = op;
-    cluster_post(w, &op->event, node, cluster_draw_ns(w, w->options.disk_max_ns) * node->slow_disk,
-                 op_fired);
+    cluster_post(w, &op->event, node,
+                 held_ns + cluster_draw_ns(w, w->options.disk_max_ns) * node->slow_disk, op_fired);
     return op;
 }
 
@@ -741,11 +744,17 @@ static enum repl_progress store_submit(struct repl_store *port, struct repl_stor
         store->rc = base_err_set(&store->err, BASE_E_STOPPED, "the process ends");
         return REPL_DONE;
     }
-    if (at_once(node)) {
+
+    const uint64_t before_ns = ch_hold_store_op(node, store, false);
+    const uint64_t after_ns = ch_hold_store_op(node, store, true);
+    if (!before_ns && !after_ns && at_once(node)) {
         store_carry_out(node, store);
         return REPL_DONE;
     }
-    op_new(node)->store = store;
+
+    struct cluster_op *op = op_new(node, before_ns);
+    op->store = store;
+    op->held_ns = after_ns;
     return REPL_PENDING;
 }
 
@@ -761,7 +770,7 @@ static enum repl_progress meta_submit(struct repl_meta *port, struct repl_meta_o
         meta_carry_out(node, meta);
         return REPL_DONE;
     }
-    op_new(node)->meta = meta;
+    op_new(node, 0)->meta = meta;
     return REPL_PENDING;
 }
 

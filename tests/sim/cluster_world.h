@@ -27,6 +27,7 @@
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
 
+struct ch_plan;
 struct model_change;
 struct model_read;
 struct model_schema;
@@ -265,6 +266,7 @@ struct cluster_world {
     void (*on_state)(struct cluster_node *node, uint64_t epoch, uint64_t digest);
     void (*on_fail)(struct cluster_world *w); /* prints more details before a failure exits */
     void *ctx;
+    const struct ch_plan *holds; /* cluster_hold.h; NULL: nothing is held back */
 };
 
 /* Creates the nodes with empty disks and starts none of them. `trace_out`, which may be NULL,

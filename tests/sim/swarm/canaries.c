@@ -1,0 +1,64 @@
+/* Canaries that replace functions of Paxos (canaries.h). */
+#include "tests/sim/swarm/canaries.h"
+
+#include "replication/gossip/rollback.h"
+#include "replication/paxos/paxos_private.h"
+#include "replication/replication.h"
+
+static enum canary {
+    NONE,
+    REPLACED,  /* the next value replaces one that the acceptor has not written */
+    PRUNED,    /* the acceptor drops such a value when a later round is done */
+    MERGED,    /* a round that writes nothing trusts the merge of differing rows */
+    OLD_VOTES, /* the promises of a rolled-back node count like any others */
+    OLD_ROWS,  /* so do its responses to reads */
+    CANARIES
+} canary;
+
+bool sw_enable_canary(const char *name)
+{
+    static const char *const names[CANARIES] = {"none",   "replaced",  "pruned",
+                                                "merged", "old_votes", "old_rows"};
+    for (enum canary n = 0; n < CANARIES; n++) {
+        if (strcmp(names[n], name) == 0) {
+            canary = n;
+            return true;
+        }
+    }
+    return false;
+}
+
+#define DECLARE_WRAPPER(name) __typeof__(name) __real_##name, __wrap_##name
+DECLARE_WRAPPER(repli_instance_catch_up);
+DECLARE_WRAPPER(repli_round_has_equal_rows);
+DECLARE_WRAPPER(repli_rollback_is_suspected);
+DECLARE_WRAPPER(repl_is_rolled_back);
+
+/* Ringlet 0.7.0 restarted the reads that waited for a pruned value, so the canary spares them. */
+bool __wrap_repli_instance_catch_up(struct repl *repl, struct repli_instance *i)
+{
+    bool is_local;
+    const uint64_t waiting = repli_instance_get_waiting_ballot(i, &is_local);
+    if (canary == REPLACED && waiting)
+        repli_instance_resume_accepts(repl, i, waiting, BASE_OK);
+    else if (canary == PRUNED && i->done > i->accepted && !waiting && !i->reads)
+        repli_instance_drop_value(repl, i);
+    else
+        return __real_repli_instance_catch_up(repl, i);
+    return true;
+}
+
+bool __wrap_repli_round_has_equal_rows(const struct repli_round *r)
+{
+    return canary == MERGED || __real_repli_round_has_equal_rows(r);
+}
+
+bool __wrap_repli_rollback_is_suspected(const struct repl *repl)
+{
+    return canary != OLD_VOTES && __real_repli_rollback_is_suspected(repl);
+}
+
+bool __wrap_repl_is_rolled_back(const struct repl *repl)
+{
+    return canary != OLD_ROWS && __real_repl_is_rolled_back(repl);
+}
