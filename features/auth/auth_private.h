@@ -95,8 +95,9 @@ void authi_role_decode(const char *name, const struct base_slice *values, struct
 /* Returns the consistency level at which to repeat a read of system_auth that was unavailable or
  * timed out at the level `failed`, or 0 if there is none. QUORUM is followed by a level that reads
  * exactly half of the replicas, which is still conclusive. If `may_be_local` is set and there are
- * replicas in several data centres, LOCAL_QUORUM comes last. It is never conclusive. */
-int authi_find_fallback_level(struct node *node, int failed, bool may_be_local);
+ * replicas in several data centres, LOCAL_QUORUM comes last. It is never conclusive. ONE is ruled
+ * out if this node was rolled back or the failed read has met such a replica (`has_old_copy`). */
+int authi_find_fallback_level(struct node *node, int failed, bool may_be_local, bool has_old_copy);
 
 /* A read of one role from its replicas. The caller keeps it until it has finished. */
 struct authi_lookup {

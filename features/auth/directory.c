@@ -369,7 +369,8 @@ static int add_grants(struct authi_directory_read *read)
 
 static int find_fallback_level(const struct authi_directory_read *read)
 {
-    return authi_find_fallback_level(read->node, read->consistency, read->login_consistency != 0);
+    return authi_find_fallback_level(read->node, read->consistency, read->login_consistency != 0,
+                                     read->query.outcome.has_rolled_back_replica);
 }
 
 /* Takes the rows of a finished query, or arranges for the query to be repeated. */

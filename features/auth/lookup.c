@@ -70,11 +70,17 @@ static int find_half_replicas_level(struct node *node)
                : 0;
 }
 
-int authi_find_fallback_level(struct node *node, int failed, bool may_be_local)
+/* A read at ONE from a rolled-back replica could revive dropped roles, passwords and grants. */
+static bool may_read_at_one(struct node *node, bool has_old_copy)
+{
+    return !has_old_copy && !repl_is_rolled_back(node->cluster->repl);
+}
+
+int authi_find_fallback_level(struct node *node, int failed, bool may_be_local, bool has_old_copy)
 {
     const struct ring_placement *placement = get_auth_placement(node->cluster->repl);
     const int half = failed == BASE_CL_QUORUM ? find_half_replicas_level(node) : 0;
-    if (half)
+    if (half && (half != BASE_CL_ONE || may_read_at_one(node, has_old_copy)))
         return half;
 
     const bool has_other_dcs = placement && placement->per_dc && placement->dc_count > 1;
@@ -103,13 +109,10 @@ static int choose_next_level(const struct authi_lookup *lookup, int rc, bool fou
         lookup->read_consistency == BASE_CL_ALL || lookup->read_consistency == BASE_CL_ONE)
         return 0;
 
-    const int fallback = authi_find_fallback_level(lookup->node, lookup->read_consistency, true);
-    if (fallback && fallback != BASE_CL_ONE)
-        return fallback;
-    return lookup->query.outcome.has_rolled_back_replica ||
-                   repl_is_rolled_back(lookup->node->cluster->repl)
-               ? 0
-               : BASE_CL_ONE;
+    const bool has_old_copy = lookup->query.outcome.has_rolled_back_replica;
+    const int fallback =
+        authi_find_fallback_level(lookup->node, lookup->read_consistency, true, has_old_copy);
+    return fallback || !may_read_at_one(lookup->node, has_old_copy) ? fallback : BASE_CL_ONE;
 }
 
 /* Processes the result of a read, and starts the next read if choose_next_level() asks for one. A
@@ -163,7 +166,7 @@ static enum cql_progress start_read(struct authi_lookup *lookup, int consistency
     const bool is_last_resort =
         consistency == BASE_CL_ONE ||
         (consistency != BASE_CL_ALL && node_auth_has_permissions(lookup->node) &&
-         !authi_find_fallback_level(lookup->node, consistency, true));
+         !authi_find_fallback_level(lookup->node, consistency, true, false));
     lookup->query.read_timeout_ns = is_last_resort ? 0 : AUTHI_FALLBACK_TIMEOUT_NS;
     if (node_async_start(&lookup->query, lookup->node,
                          "SELECT " AUTHI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
