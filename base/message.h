@@ -16,7 +16,7 @@ struct base_versions {
     uint8_t least, greatest;
 };
 #define BASE_VERSION_LEAST 7
-#define BASE_VERSION_GREATEST 8
+#define BASE_VERSION_GREATEST 9
 /* The latest version that changed a file format. Later ones changed only messages. */
 #define BASE_VERSION_OF_FORMATS 7
 /* The remedy in errors about a version below BASE_VERSION_LEAST, which is that of release 0.6.0. */

@@ -153,7 +153,25 @@ bool ring_state_check(const struct ring_state *state);
 struct ring_set { /* member indexes, in ring order */
     const uint16_t *members;
     uint16_t count;
+    /* The number of former members that were removed or excluded without handing over their data,
+     * at most RING_MEMBERS_MAX. It is 0 except in a move's `from` and `to`, and in the read set
+     * that equals one of them. */
+    uint16_t lost;
 };
+/* Returns how many of `count` members may lack a write that a majority acknowledged before the set
+ * lost any. They are all members of the set, or those of one data centre, to which all losses are
+ * then attributed. The result may exceed `count`. */
+static inline unsigned ring_set_max_stale(const struct ring_set *set, unsigned count)
+{
+    return count ? (count + set->lost - 1) / 2 : 0;
+}
+/* Returns how many of those members must respond to find every such write that any of them still
+ * has. This is a majority, or more if the set has lost several members. */
+static inline unsigned ring_set_quorum(const struct ring_set *set, unsigned count)
+{
+    const unsigned stale = set->lost ? ring_set_max_stale(set, count) : count / 2;
+    return stale && stale >= count ? count : stale + 1;
+}
 static inline bool ring_set_has(const struct ring_set *set, int member)
 {
     for (uint16_t i = 0; i < set->count; i++)
@@ -186,7 +204,7 @@ const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state
                                                   struct base_slice keyspace);
 /* Returns the index of the single replica from which `member` can stream the range: the only old
  * replica, or the one that `member` replaces in its data centre while all others stay. Returns -1
- * if `member` must stream from a quorum of `from` in each data centre.
+ * if `member` must stream from a quorum of `from` in each data centre, as after the loss of one.
  *
  * A single source is not enough when several replicas change. Suppose that {A, B, C} becomes {A, D,
  * E} and that a QUORUM write reached only A and C. If D and E both streamed from B, they would form

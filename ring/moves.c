@@ -14,10 +14,11 @@
  * streamed is first finalized at its original target, because reads already go there.
  *
  * Invariants:
- *  1. Every majority of a range's replicas includes one that has seen any given QUORUM write. This
- *     holds for `from`, and for `to` once no member lacks data. It also holds per data centre, for
- *     LOCAL_QUORUM. If the replica set shrinks so that a majority could consist of replicas that
- *     missed a write, those replicas count as lacking data too.
+ *  1. Every quorum of a range's replicas (ring_set_quorum()) includes one that has seen any given
+ *     QUORUM write, unless all that had it are lost. This holds for `from`, and for `to` once no
+ *     member lacks data. It also holds per data centre, for LOCAL_QUORUM. If the replica set
+ *     shrinks so that a majority could consist of replicas that missed a write, those replicas
+ *     count as lacking data too.
  *  2. A range whose replicas are all gone has no move, because there is nothing to stream.
  *  3. If a range has no target replicas (its data centre has no members), the current replicas keep
  *     it. It has a move with `to` equal to `from` until a target exists.
@@ -27,7 +28,10 @@
  *     only on the departing replicas.
  *  6. The placement epoch advances when a move gets another target, even if the same members
  *     receive the writes. A write that was planned earlier does not wait for a quorum of the new
- *     target, whose members could miss it both as a write and in the data that they stream. */
+ *     target, whose members could miss it both as a write and in the data that they stream.
+ *  7. A set that loses a member counts it in `lost`, and the range has a move until a set without
+ *     losses has taken over, even one with the same members. Outside a move, a majority of the
+ *     replicas therefore has each of those writes (docs/decisions/0152-new-quorums.md). */
 #include "base/container/arena_array.h"
 #include "model/schema/change.h"
 #include "ring/ring_private.h"
@@ -38,6 +42,8 @@
 #define VERSION_WITH_DEPARTURE_STREAMING 3u
 /* The message version that introduced invariant 6, which is restricted for the same reason. */
 #define VERSION_WITH_TARGET_EPOCH 4u
+/* The message version that introduced invariant 7, which is restricted for the same reason. */
+#define VERSION_WITH_LOSS_COUNTS 9u
 
 const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state,
                                                   struct base_slice keyspace)
@@ -66,7 +72,7 @@ static bool same_set(const struct ring_set *a, const struct ring_set *b)
 
 static bool same_order(const struct ring_set *a, const struct ring_set *b)
 {
-    return a->count == b->count &&
+    return a->count == b->count && a->lost == b->lost &&
            (a->count == 0 || memcmp(a->members, b->members, a->count * sizeof *a->members) == 0);
 }
 
@@ -91,7 +97,7 @@ int ring_move_find_source(const struct ring_state *state, const struct ring_move
         return move->from.members[0];
     int departing = find_sole_difference(&move->from, &move->to),
         arriving = find_sole_difference(&move->to, &move->from);
-    return departing >= 0 && arriving == member &&
+    return departing >= 0 && arriving == member && !move->from.lost &&
                    base_slice_equal(state->members[departing].dc, state->members[member].dc)
                ? departing
                : -1;
@@ -175,7 +181,7 @@ struct set_builder {
 
 static void set_clear(struct set_builder *d)
 {
-    d->set = (struct ring_set){d->members, 0};
+    d->set = (struct ring_set){d->members, 0, 0};
 }
 
 static void set_add(struct set_builder *d, uint16_t member)
@@ -186,7 +192,7 @@ static void set_add(struct set_builder *d, uint16_t member)
 static void set_assign(struct set_builder *d, const struct ring_set *from)
 {
     memmove(d->members, from->members, from->count * sizeof *d->members);
-    d->set = (struct ring_set){d->members, from->count};
+    d->set = (struct ring_set){d->members, from->count, from->lost};
 }
 
 static void set_remove(struct set_builder *d, uint16_t member)
@@ -216,6 +222,7 @@ struct move_builder {
     struct set_builder from, to, lacking; /* the move of the current range */
     struct set_builder previous_to;       /* `to` before its lacking members were removed */
     struct set_builder old_read_set, old_write_set; /* read and write sets before the change */
+    bool counts_losses;                             /* invariant 7 applies */
     bool per_dc; /* the keyspace has, or had, a factor for each data centre */
     struct keyspace_moves *keyspace_moves; /* receives the moves of the current keyspace */
 };
@@ -234,6 +241,7 @@ static int move_builder_init(struct move_builder *m, struct ringi_transition *st
         return BASE_E_NOMEM;
     for (size_t i = 0; i < BASE_COUNT(builders); i++)
         builders[i]->members = memory + i * cap;
+    m->counts_losses = ring_cluster_version(step->before) >= VERSION_WITH_LOSS_COUNTS;
 
     if (step->change) {
         int at = ring_member_find(step->next, step->change->host_id);
@@ -248,16 +256,22 @@ static int move_builder_init(struct move_builder *m, struct ringi_transition *st
     return BASE_OK;
 }
 
+/* Removes a member that cannot hand over its data, if the set has it. */
+static void set_lose(const struct move_builder *m, struct set_builder *d, uint16_t member)
+{
+    if (m->counts_losses && ring_set_has(&d->set, member) && d->set.lost < RING_MEMBERS_MAX)
+        d->set.lost++;
+    set_remove(d, member);
+}
+
 /* Translates a set of the old snapshot to the new member indexes, omitting the removed member. */
 static void set_assign_mapped(const struct move_builder *m, struct set_builder *d,
                               const struct ring_set *old)
 {
-    set_clear(d);
-    for (uint16_t i = 0; i < old->count; i++) {
-        uint16_t member = m->step->map[old->members[i]];
-        if (member != m->removed)
-            set_add(d, member);
-    }
+    set_assign(d, old);
+    for (uint16_t i = 0; i < old->count; i++)
+        d->members[i] = m->step->map[old->members[i]];
+    set_lose(m, d, m->removed);
 }
 
 /* Returns the number of members of `set` in the data centre `dc`, or in all of them if it is
@@ -284,11 +298,41 @@ static bool may_miss_quorum_write(const struct ring_state *state, const struct r
            count_in_dc(state, to, dc) / 2 < count_in_dc(state, from, dc) / 2;
 }
 
-/* Returns true if the range loses replicas that no new ones replace, so that all remaining replicas
- * must stream from them (invariant 5). That is the case if there will be fewer replicas, or if a
- * data centre will have none. */
-static bool has_unreplaced_departures(const struct move_builder *m, const struct ring_set *target)
+/* Returns true if `target` is smaller than the set `old` of the previous snapshot was before its
+ * losses, or has fewer members than that set in a data centre with its own factor. */
+static bool is_smaller(const struct move_builder *m, const struct ring_set *target,
+                       const struct ring_set *old)
 {
+    const struct ring_state *before = m->step->before;
+    bool shrinks = target->count < old->count + old->lost;
+    for (uint16_t i = 0; m->per_dc && !shrinks && i < old->count; i++) {
+        const struct base_slice *dc = &before->members[old->members[i]].dc;
+        shrinks = count_in_dc(m->step->next, target, dc) < count_in_dc(before, old, dc);
+    }
+    return shrinks;
+}
+
+/* Returns true if an old replica has yet to stream because of a loss. A set does not record the
+ * data centres of its losses, so this is the only trace of one whose replicas have become fewer. */
+static bool is_survivor_lacking(const struct move_builder *m)
+{
+    for (uint16_t i = 0; m->from.set.lost && i < m->lacking.set.count; i++)
+        if (ring_set_has(&m->from.set, m->lacking.members[i]))
+            return true;
+    return false;
+}
+
+/* Returns true if the range loses replicas that no new ones replace, so that all remaining replicas
+ * must stream (invariants 5 and 7). That is the case if there will be fewer replicas, overall or in
+ * a data centre. Older versions ignore lost members, and data centres that keep a replica. */
+static bool has_unreplaced_departures(const struct move_builder *m, const struct ring_range *old,
+                                      const struct ring_set *target, bool retargets)
+{
+    if (m->counts_losses)
+        return (retargets && is_smaller(m, target, &old->move->from)) ||
+               is_smaller(m, target, old->move ? &old->move->to : &old->read) ||
+               is_survivor_lacking(m);
+
     const struct ring_state *state = m->step->next;
     const struct ring_set *from = &m->from.set;
     bool shrinks = target->count < from->count;
@@ -308,7 +352,8 @@ static bool has_unreplaced_departures(const struct move_builder *m, const struct
  *
  * Members of the trusted group stream too if the replica set shrinks too far (invariants 1 and
  * 5). */
-static void find_lacking(struct move_builder *m, const struct ring_set *target, bool retargets)
+static void find_lacking(struct move_builder *m, const struct ring_range *old,
+                         const struct ring_set *target, bool retargets)
 {
     const struct ring_state *state = m->step->next;
     unsigned only_in_from = 0, only_in_to = 0;
@@ -325,12 +370,14 @@ static void find_lacking(struct move_builder *m, const struct ring_set *target, 
     }
 
     bool trusts_from = only_in_to < only_in_from,
-         all_must_stream = has_unreplaced_departures(m, target);
+         all_must_stream = has_unreplaced_departures(m, old, target, retargets);
     set_clear(&m->lacking);
     for (uint16_t i = 0; i < target->count; i++) {
         uint16_t member = target->members[i];
         bool before = ring_set_has(&m->from.set, member), after = ring_set_has(&m->to.set, member),
              has_rows = only_in_to == 0 || trusts_from ? before : after;
+        if (m->counts_losses && before && m->from.set.count == 1)
+            continue; /* the only old replica has nothing to fetch */
         if (all_must_stream || !has_rows ||
             may_miss_quorum_write(state, &m->from.set, target, member) ||
             (only_in_to && !trusts_from &&
@@ -346,10 +393,22 @@ static void find_lacking(struct move_builder *m, const struct ring_set *target, 
 static void exclude_member(struct move_builder *m)
 {
     if (m->from.set.count > 1)
-        set_remove(&m->from, m->excluded);
+        set_lose(m, &m->from, m->excluded);
     if (ring_set_has(&m->to.set, m->excluded) && !ring_set_has(&m->from.set, m->excluded) &&
         !ring_set_has(&m->lacking.set, m->excluded))
         set_add(&m->lacking, m->excluded);
+}
+
+/* Makes the new replicas the old ones of a range that has lost all of those. Any one of them may
+ * have the only copy of a write, so each must stream from all the others. */
+static void promote_new_replicas(struct move_builder *m)
+{
+    for (uint16_t i = 0; i < m->to.set.count; i++)
+        if (!m->step->next->members[m->to.members[i]].excluded)
+            set_add(&m->from, m->to.members[i]);
+    m->from.set.lost = RING_MEMBERS_MAX;
+    set_assign(&m->lacking, &m->from.set);
+    set_clear(&m->to);
 }
 
 /* Computes the next move of a range into m->from, m->to and m->lacking. Returns false if the range
@@ -371,6 +430,7 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
     if (move) {
         set_assign_mapped(m, &m->to, &move->to);
         set_assign_mapped(m, &m->lacking, &move->lacking);
+        m->lacking.set.lost = 0;
     }
 
     if (m->excluded != UINT16_MAX)
@@ -391,6 +451,8 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         move = NULL;
     }
 
+    if (m->from.set.count == 0 && m->counts_losses)
+        promote_new_replicas(m);
     if (m->from.set.count == 0)
         return false;         /* invariant 2 */
     if (target->count == 0) { /* invariant 3 */
@@ -399,11 +461,11 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         return true;
     }
 
-    if (move && same_set(&m->to.set, target))
+    if (move && same_set(&m->to.set, target) && !m->to.set.lost)
         return true;
-    find_lacking(m, target, move != NULL);
+    find_lacking(m, old, target, move != NULL);
     set_assign(&m->to, target);
-    return !same_set(&m->from.set, target);
+    return !same_set(&m->from.set, target) || (m->from.set.lost && m->lacking.set.count);
 }
 
 /* Returns true if the move in `m` leads to other replicas than the range had or was moving to
@@ -422,6 +484,8 @@ static bool changes_replica_sets(struct move_builder *m, const struct ring_range
 {
     set_assign_mapped(m, &m->old_read_set, &old->read);
     set_assign_mapped(m, &m->old_write_set, &old->write);
+    if (m->old_write_set.set.lost) /* an earlier plan may count the removed member's response */
+        return true;
     if (!moves)
         return !same_set(&m->old_read_set.set, target) || !same_set(&m->old_write_set.set, target);
     const struct ring_set *read = m->lacking.set.count ? &m->from.set : &m->to.set;
@@ -441,7 +505,7 @@ static int copy_set(struct base_arena *arena, const struct ring_set *set, struct
     if (!members)
         return BASE_E_NOMEM;
     memcpy(members, set->members, set->count * sizeof *members);
-    *out = (struct ring_set){members, set->count};
+    *out = (struct ring_set){members, set->count, set->lost};
     return BASE_OK;
 }
 

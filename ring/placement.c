@@ -183,13 +183,13 @@ static int build_ranges(struct ring_placement *p, struct walk *w)
         return BASE_E_NOMEM;
 
     for (size_t i = 0; i < count; i++) {
-        struct ring_set set = {members, find_replicas(w, i, members)};
+        struct ring_set set = {members, find_replicas(w, i, members), 0};
         members += set.count;
         ranges[i] = (struct ring_range){.upto = state->ring[i].token, .read = set, .write = set};
     }
 
     if (wraps) {
-        struct ring_set set = count ? ranges[0].read : (struct ring_set){members, 0};
+        struct ring_set set = count ? ranges[0].read : (struct ring_set){members, 0, 0};
         ranges[count] = (struct ring_range){.upto = INT64_MAX, .read = set, .write = set};
     }
 
@@ -293,8 +293,8 @@ static int build_single_range(struct ring_placement *p, const uint16_t *members,
     struct ring_range *range = base_arena_alloc(&p->arena, sizeof *range);
     if (!range)
         return BASE_E_NOMEM;
-    *range =
-        (struct ring_range){.upto = INT64_MAX, .read = {members, count}, .write = {members, count}};
+    *range = (struct ring_range){
+        .upto = INT64_MAX, .read = {members, count, 0}, .write = {members, count, 0}};
     p->ranges = range;
     p->range_count = 1;
     return BASE_OK;
@@ -348,7 +348,7 @@ static int make_write_set(struct base_arena *arena, const struct ring_move *move
     if (!members)
         return BASE_E_NOMEM;
     memcpy(members, move->from.members, move->from.count * sizeof *members);
-    *out = (struct ring_set){members, move->from.count};
+    *out = (struct ring_set){members, move->from.count, 0};
     for (uint16_t i = 0; i < move->to.count; i++)
         if (!ring_set_has(&move->from, move->to.members[i]))
             members[out->count++] = move->to.members[i];

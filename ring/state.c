@@ -407,7 +407,7 @@ static void put_member(struct base_buf *out, const struct ring_member *m)
 
 static void put_set(struct base_buf *out, const struct ring_set *set)
 {
-    base_buf_add_varint(out, set->count);
+    base_buf_add_varint(out, set->count | (uint64_t)set->lost << 16);
     for (uint16_t i = 0; i < set->count; i++)
         base_buf_add_varint(out, set->members[i]);
 }
@@ -525,13 +525,16 @@ static int get_members(struct base_reader *in, struct ring_state *state, struct 
 /* Decodes a replica set, rejecting unknown and duplicate member indexes. */
 static int get_set(struct base_reader *in, struct ring_state *state, struct ring_set *out)
 {
-    uint64_t count, member;
-    if (!base_get_varint(in, &count) || count > state->member_count)
+    uint64_t sizes, member;
+    if (!base_get_varint(in, &sizes) || (uint16_t)sizes > state->member_count ||
+        sizes >> 16 > RING_MEMBERS_MAX)
         return BASE_E_CORRUPT;
+
+    const uint16_t count = (uint16_t)sizes;
     uint16_t *members = base_arena_alloc(&state->arena, (size_t)(count + 1) * sizeof *members);
     if (!members)
         return BASE_E_NOMEM;
-    *out = (struct ring_set){members, 0};
+    *out = (struct ring_set){members, 0, (uint16_t)(sizes >> 16)};
     for (; out->count < count; out->count++) {
         if (!base_get_varint(in, &member) || member >= state->member_count ||
             ring_set_has(out, (uint16_t)member))

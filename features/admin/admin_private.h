@@ -107,14 +107,15 @@ static inline bool admini_is_option(const char *arg, const char *short_name, con
 struct admini_loss {
     double share; /* fraction of the keyspace's rows whose replicas are all lost */
     /* True if, in a range that still has a replica, a write at this consistency level may have
-     * reached only the lost members. */
+     * reached only the lost members. The quorum levels also allow for members that the range has
+     * already lost, and for those that report a rollback. */
     bool one, two, three, quorum, local_quorum;
 };
 /* Returns true if `host_id` is one of the `count` ids in `hosts`. */
 bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id);
 /* Returns what `keyspace` loses if the members in `lost` never return. The result is all zeros for
  * LocalStrategy, and if the placement cannot be computed. */
-struct admini_loss admini_estimate_loss(struct ring_state *ring,
+struct admini_loss admini_estimate_loss(const struct admini_snapshot *cluster,
                                         const struct model_keyspace *keyspace,
                                         const struct base_uuid *lost, size_t lost_count);
 /* Writes the names of those consistency levels, separated by commas, and returns `text`. */
@@ -181,8 +182,9 @@ int admini_describering(struct admini_call *call);
 int admini_assassinate(struct admini_call *call);
 int admini_decommission(struct admini_call *call);
 /* Excludes the named member, which must be down, from repair, so that the other members can repair
- * and purge tombstones without it. Blocks until the change is committed. */
-int admini_exclude_from_repair(struct admini_call *call, const char *name);
+ * and purge tombstones without it. Blocks until the change is committed. Without `force`, returns
+ * INVALID if the member may have the only copy of a write that a quorum acknowledged. */
+int admini_exclude_from_repair(struct admini_call *call, const char *name, bool force);
 int admini_removenode(struct admini_call *call);
 /* recover.c */
 int admini_recover(struct admini_call *call);

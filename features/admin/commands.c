@@ -52,7 +52,7 @@ const struct admini_command admini_commands[] = {
           "would remain. Like removenode, it first reports what is lost. Prefer "
           "decommission for a live member and removenode for a dead one.\n" ADDRESS_HELP,
       .flags = NODE_COMMAND_FLAGS(
-          {"-f, --force", "Proceed even if rows or writes at LOCAL_QUORUM would be lost"},
+          {"-f, --force", "Proceed even if rows or writes at a quorum would be lost"},
           {"--dry-run", "Show what would be lost, and change nothing"}),
       .examples = "ringlet assassinate 127.0.0.3"},
      FOR_SUPERUSER | CHANGES_STATE | IRREVERSIBLE,
@@ -728,7 +728,7 @@ const struct admini_command admini_commands[] = {
       .flags = NODE_COMMAND_FLAGS(
           {"-f, --force",
            "Proceed even if a keyspace would have fewer replicas than its replication "
-           "factor, or if rows or writes at LOCAL_QUORUM would be lost"},
+           "factor, or if rows or writes at a quorum would be lost"},
           {"--dry-run", "Show what would be lost, and change nothing"}),
       .examples = "ringlet removenode 127.0.0.3\n"
                   "ringlet removenode status"},
@@ -762,7 +762,8 @@ const struct admini_command admini_commands[] = {
           {"-et, --end-token TOKEN", "End at this token, inclusive (default: the end of the ring)"},
           {"-seq, --sequential", "Accepted as in nodetool; ranges are always repaired in sequence"},
           {"-j, --job-threads N", "Accepted as in nodetool, but has no effect: one job is used"},
-          {"--without HOST", "Exclude HOST, which must be down, from this and later repairs"}),
+          {"--without HOST", "Exclude HOST, which must be down, from this and later repairs"},
+          {"--force", "With --without, proceed even if writes at a quorum would be lost"}),
       .examples = "ringlet repair -pr\n"
                   "ringlet repair -full lab readings"},
      FOR_SUPERUSER | CHANGES_STATE | NEEDS_STORE | LONG_RUNNING,

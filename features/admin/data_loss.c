@@ -14,23 +14,26 @@ bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct ba
     return false;
 }
 
-/* Returns true if the lost members are a majority of `replicas` in some data centre. */
-static bool loses_local_quorum(const struct ring_state *ring, const struct ring_set *replicas,
-                               const struct base_uuid *lost, size_t lost_count)
+/* Returns true if only the lost members may have a write that a majority of `replicas` has
+ * acknowledged. If `dc` is not NULL, only the replicas in that data centre count. */
+static bool loses_quorum(const struct admini_snapshot *cluster, const struct ring_set *replicas,
+                         const struct base_slice *dc, const struct base_uuid *lost,
+                         size_t lost_count)
 {
+    unsigned count = 0, intact = 0;
+    bool has_loss = false;
     for (unsigned i = 0; i < replicas->count; i++) {
-        unsigned local_count = 0, lost_replicas = 0;
-        for (unsigned k = 0; k < replicas->count; k++) {
-            const struct ring_member *m = &ring->members[replicas->members[k]];
-            if (!base_slice_equal(m->dc, ring->members[replicas->members[i]].dc))
-                continue;
-            local_count++;
-            lost_replicas += admini_hosts_contain(lost, lost_count, m->host_id);
-        }
-        if (lost_replicas > local_count / 2)
-            return true;
+        const struct admini_member *m =
+            &cluster->members[cluster->ring_to_sorted[replicas->members[i]]];
+        if (dc && !base_slice_equal(m->dc, *dc))
+            continue;
+        count++;
+        if (admini_hosts_contain(lost, lost_count, m->host_id))
+            has_loss = true;
+        else
+            intact += !base_degraded_has(m->info.degraded, BASE_DEGRADED_ROLLED_BACK);
     }
-    return false;
+    return has_loss && intact <= ring_set_max_stale(replicas, count);
 }
 
 const char *admini_format_levels(struct admini_loss loss, char text[64])
@@ -43,11 +46,12 @@ const char *admini_format_levels(struct admini_loss loss, char text[64])
 
 /* Each range covers the tokens in (after, upto]. Dividing its width by 2^64 gives its share of the
  * ring. */
-struct admini_loss admini_estimate_loss(struct ring_state *ring,
+struct admini_loss admini_estimate_loss(const struct admini_snapshot *cluster,
                                         const struct model_keyspace *keyspace,
                                         const struct base_uuid *lost, size_t lost_count)
 {
     static const struct base_uuid no_host;
+    struct ring_state *ring = cluster->ring;
     struct admini_loss loss = {0};
     struct ring_placement *placement;
     int64_t after = INT64_MIN;
@@ -74,8 +78,10 @@ struct admini_loss admini_estimate_loss(struct ring_state *ring,
         loss.one |= lost_replicas >= 1;
         loss.two |= lost_replicas >= 2;
         loss.three |= lost_replicas >= 3;
-        loss.quorum |= lost_replicas >= replica_count / 2 + 1;
-        loss.local_quorum |= loses_local_quorum(ring, &range->read, lost, lost_count);
+        loss.quorum |= loses_quorum(cluster, &range->read, NULL, lost, lost_count);
+        for (unsigned k = 0; k < replica_count; k++)
+            loss.local_quorum |= loses_quorum(
+                cluster, &range->read, &ring->members[range->read.members[k]].dc, lost, lost_count);
     }
 
     ring_placement_release(placement);

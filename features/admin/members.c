@@ -167,32 +167,43 @@ int admini_decommission(struct admini_call *call)
     return wait_until_removed(call, self);
 }
 
-/* Adds a line to `text` for each kind of data that a keyspace loses with the member. Returns true
- * if a user's rows lose their last replica, or their writes at LOCAL_QUORUM. */
-static bool describe_loss(struct admini_call *call, struct base_uuid host_id, struct base_buf *text)
+/* Initializes `text` with a line for each kind of data that is lost if the member `m` is removed,
+ * or else excluded from repair. An excluded member keeps the rows that have no other replica.
+ * Without `has_consent`, returns INVALID if a user's rows lose their last replica, or writes that a
+ * quorum has acknowledged. */
+static int check_loss(struct admini_call *call, const struct admini_member *m, const char *name,
+                      bool is_removal, bool has_consent, struct base_buf *text)
 {
     bool needs_consent = false;
+    base_buf_init_in_arena(text, &call->arena, 1 << 20);
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
         const struct admini_loss loss =
-            admini_estimate_loss(call->cluster.ring, keyspace, &host_id, 1);
+            admini_estimate_loss(&call->cluster, keyspace, &m->host_id, 1);
         char levels[64];
         if (is_loss_tolerated(keyspace))
             continue;
 
-        if (loss.share > 0)
+        if (is_removal && loss.share > 0)
             base_buf_addf(text, "\n%.1f%% of the rows of keyspace %.*s have no other replica",
                           100 * loss.share, BASE_SLICE_ARG(keyspace->name));
         if (loss.one)
             base_buf_addf(text,
                           "\nwrites to keyspace %.*s that only this node has acknowledged, at %s",
                           BASE_SLICE_ARG(keyspace->name), admini_format_levels(loss, levels));
-        needs_consent |= loss.share > 0 || loss.local_quorum;
+        needs_consent |= (is_removal && loss.share > 0) || loss.quorum || loss.local_quorum;
     }
-    return needs_consent;
+
+    BASE_TRY(base_err_explain(call->err, base_buf_end(text), "estimate the loss"));
+    if (!needs_consent || has_consent)
+        return BASE_OK;
+    return base_err_set(call->err, BASE_E_INVALID,
+                        "this data would be lost with %s; restart or decommission that node, "
+                        "or use --force:%.*s",
+                        name, BASE_SLICE_ARG(base_buf_view(text)));
 }
 
-int admini_exclude_from_repair(struct admini_call *call, const char *name)
+int admini_exclude_from_repair(struct admini_call *call, const char *name, bool force)
 {
     BASE_TRY(admini_read_ring(call));
     int member = ring_member_find_by_name(call->cluster.ring, name);
@@ -203,7 +214,12 @@ int admini_exclude_from_repair(struct admini_call *call, const char *name)
     if (m->info.alive)
         return base_err_set(call->err, BASE_E_INVALID,
                             "--without: %s is up and cannot be excluded from repair", name);
-    return m->excluded ? BASE_OK : propose_topology_change(call, RING_CHANGE_EXCLUDE, m->host_id);
+    if (m->excluded)
+        return BASE_OK;
+
+    struct base_buf loss;
+    BASE_TRY(check_loss(call, m, name, false, force, &loss));
+    return propose_topology_change(call, RING_CHANGE_EXCLUDE, m->host_id);
 }
 
 /* Removes the member that the arguments name. `is_assassinate` selects assassinate, which skips the
@@ -230,14 +246,7 @@ static int remove_member(struct admini_call *call, bool is_assassinate)
                             name);
 
     struct base_buf loss, text;
-    base_buf_init_in_arena(&loss, &call->arena, 1 << 20);
-    const bool needs_consent = describe_loss(call, m->host_id, &loss);
-    BASE_TRY(base_err_explain(call->err, base_buf_end(&loss), "remove a member"));
-    if (needs_consent && !force && !is_dry_run)
-        return base_err_set(call->err, BASE_E_INVALID,
-                            "this data would be lost with %s; restart or decommission that node, "
-                            "or use --force:%.*s",
-                            name, BASE_SLICE_ARG(base_buf_view(&loss)));
+    BASE_TRY(check_loss(call, m, name, true, force || is_dry_run, &loss));
     if (!is_assassinate && !force && !is_dry_run)
         BASE_TRY(check_enough_replicas(call, &call->cluster.ring->members[member]));
 
@@ -265,7 +274,8 @@ static bool is_restoring_replicas(const struct ring_state *ring, size_t member)
     for (size_t g = 0; !ring->members[member].excluded && g < ring->moves_count; g++)
         for (size_t i = 0; i < ring->moves[g].count; i++) {
             const struct ring_move *move = &ring->moves[g].moves[i];
-            if (move->to.count > move->from.count && ring_set_has(&move->lacking, (int)member))
+            if ((move->to.count > move->from.count || move->from.lost) &&
+                ring_set_has(&move->lacking, (int)member))
                 return true;
         }
     return false;

@@ -31,8 +31,8 @@ static void put_keyspace_loss(struct admini_call *call, const struct model_keysp
                               const struct repl_quorum_recovery *quorum_recovery)
 {
     char levels[64];
-    struct admini_loss loss = admini_estimate_loss(
-        call->cluster.ring, keyspace, quorum_recovery->lost, quorum_recovery->lost_count);
+    struct admini_loss loss = admini_estimate_loss(&call->cluster, keyspace, quorum_recovery->lost,
+                                                   quorum_recovery->lost_count);
     base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "name", keyspace->name);
     admini_put_double(call, "rows_lost", loss.share);

@@ -25,6 +25,7 @@ struct repair_call {
     struct base_uuid tables[TABLES_MAX], self;
     struct base_slice dcs[DCS_MAX];
     const char *excluded_host; /* member to exclude from repair, or NULL */
+    bool force;                /* exclude it even if writes at a quorum are lost */
     bool local_dc;             /* -local was given */
     /* storage for the name of this node's data centre, for -local */
     char own_dc[RING_NAME_LEN_MAX];
@@ -92,11 +93,13 @@ static int parse_arguments(struct admini_call *call, struct repair_call *r)
             BASE_TRY(parse_number(call, ++i, &r->repair.upto));
         else if (strcmp(arg, "--without") == 0)
             r->excluded_host = ++i < call->arg_count ? call->args[i] : "";
+        else if (strcmp(arg, "--force") == 0)
+            r->force = true;
         else if (arg[0] == '-')
             return base_err_set(
                 call->err, BASE_E_SYNTAX,
                 "unknown option %s; valid options: -pr, -full, -seq, -dc DC, -local, "
-                "-st TOKEN, -et TOKEN, --without HOST",
+                "-st TOKEN, -et TOKEN, --without HOST, --force",
                 arg);
         else if (r->repair.keyspace.len)
             BASE_TRY(add_table(call, r, arg));
@@ -161,8 +164,10 @@ int admini_repair(struct admini_call *call)
     struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX},
                             .self = call->node->identity.host_id};
     BASE_TRY(parse_arguments(call, &r));
+    if (r.force && !r.excluded_host)
+        return base_err_set(call->err, BASE_E_SYNTAX, "option --force requires --without HOST");
     if (r.excluded_host)
-        BASE_TRY(admini_exclude_from_repair(call, r.excluded_host));
+        BASE_TRY(admini_exclude_from_repair(call, r.excluded_host, r.force));
     BASE_TRY(run_job(call, &r, "repair", start_repair));
     const struct repl_repair *repair = &r.repair;
     admini_put_u64(call, "ranges", repair->ranges);

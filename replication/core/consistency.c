@@ -12,7 +12,9 @@
  *  3. At a local level such as LOCAL_QUORUM, one of those two sets may have no replica in the local
  *     data centre, for example while that data centre is being added. The set's replicas in all
  *     data centres then count. Otherwise a write could be acknowledged by new replicas alone, and
- *     be lost with them before it is copied. */
+ *     be lost with them before it is copied.
+ *  4. A set that has lost members may keep an acknowledged write on a minority of the others. Reads
+ *     and Paxos rounds then need ring_set_quorum() of it. A plain write needs only a majority. */
 #include "base/consistency.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
@@ -35,7 +37,8 @@ int repli_get_requirement(const struct repl *repl, const struct ring_placement *
                           int consistency, bool is_write, struct repli_requirement *out,
                           struct base_err *err)
 {
-    *out = (struct repli_requirement){.consistency = consistency, .required = 1};
+    *out =
+        (struct repli_requirement){.consistency = consistency, .required = 1, .is_write = is_write};
     if (consistency < BASE_CL_ANY || consistency > BASE_CL_LOCAL_ONE) {
         *out = (struct repli_requirement){0};
         return base_err_set(err, BASE_E_INVALID, "invalid consistency level %d", consistency);
@@ -178,7 +181,7 @@ unsigned repli_count_required(const struct repl *repl, const struct repli_requir
     case BASE_CL_EACH_QUORUM:
     case BASE_CL_SERIAL:
     case BASE_CL_LOCAL_SERIAL:
-        return dc && n == 0 ? 0 : quorum_of(n);
+        return dc && n == 0 ? 0 : need->is_write ? quorum_of(n) : ring_set_quorum(set, n);
     case BASE_CL_ANY:
     case BASE_CL_ONE:
     case BASE_CL_LOCAL_ONE:

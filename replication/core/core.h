@@ -538,6 +538,7 @@ struct repli_requirement {
     unsigned required; /* total, derived from the replication factor */
     bool local_only;   /* only replicas in the local data centre count */
     bool each_dc;      /* EACH_QUORUM: a quorum in every data centre */
+    bool is_write;     /* for a plain write, which need not find earlier ones */
 };
 /* Computes the requirement of a consistency level. Returns INVALID if the level does not apply to
  * the operation, such as ANY for a read or SERIAL for a plain write. */

@@ -303,6 +303,7 @@ enum repl_feature {
     REPL_FEATURE_LEADER,       /* replication/leader/ */
     REPL_FEATURE_RELAY,        /* node/backend/relay.h */
     REPL_FEATURE_VOTE_COUNTER, /* replication/gossip/rollback.h */
+    REPL_FEATURE_LOSS_COUNTS,  /* invariant 7 of ring/moves.c, which tests the version itself */
     REPL_FEATURE_TEST_ONLY,    /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -644,6 +645,9 @@ struct repl_read {
      * differ in a page larger than this many bytes, a smaller page is read instead, to limit the
      * data transferred. Replicas are repaired regardless of the table's `read_repair` option. */
     uint64_t repair_bytes;
+    /* With `repair_bytes`, a token range and the level ONE: compare all live replicas. The read is
+     * unavailable if those that are down could be the only ones with a write at QUORUM. */
+    bool compares_live;
     /* With `repair_bytes`: read all replicas in these data centres, regardless of the consistency
      * level. If there are none, the level applies. */
     const struct base_slice *dcs;

@@ -20,6 +20,7 @@
  *     node (reachability.c). That also proves that a member which the ring lists at this node's
  *     address is no longer there, so its address may be set to unknown. */
 #include "base/clock.h"
+#include "base/health/degraded.h"
 #include "base/log.h"
 #include "model/schema/legacy.h"
 #include "replication/core/addresses.h"
@@ -422,6 +423,47 @@ static void warn_of_loss(struct repl *repl, uint16_t other)
     }
 }
 
+/* Returns true if the member `other` may have the only copy of a write that a quorum of `set`
+ * acknowledged, in its data centre or overall, because other replicas report a rollback. */
+static bool is_only_current_replica(const struct repl *repl, const struct ring_set *set, int other,
+                                    bool is_local)
+{
+    unsigned count = 0, rolled_back = 0;
+    for (uint16_t i = 0; ring_set_has(set, other) && i < set->count; i++) {
+        const struct ring_member *m = &repl->ring->members[set->members[i]];
+        if (is_local && !base_slice_equal(m->dc, repl->ring->members[other].dc))
+            continue;
+        count++;
+        rolled_back += set->members[i] != other &&
+                       base_degraded_has(repli_gossip_get(repl, m->host_id).degraded,
+                                         BASE_DEGRADED_ROLLED_BACK);
+    }
+    return rolled_back && count - rolled_back - 1 <= ring_set_max_stale(set, count);
+}
+
+/* Refuses the join and returns true if that holds for any range. */
+static bool refuse_lossy_replacement(struct repl *repl, int other, const char *name)
+{
+    for (size_t k = 0; k < repl->schema->keyspace_count; k++) {
+        const struct base_slice keyspace = repl->schema->keyspaces[k].name;
+        const struct ring_placement *placement =
+            model_keyspace_is_diagnostic(keyspace) ? NULL : repl_placement(repl, keyspace);
+        for (size_t i = 0; placement && i < placement->range_count; i++) {
+            const struct ring_set *set = &placement->ranges[i].read;
+            if (!is_only_current_replica(repl, set, other, false) &&
+                !is_only_current_replica(repl, set, other, true))
+                continue;
+            repli_join_refuse(repl,
+                              "cannot replace %s: another replica was rolled back, so quorum "
+                              "writes to keyspace %.*s could be lost; restart it, or "
+                              "accept that with `ringlet repair --force --without %s`",
+                              name, BASE_SLICE_ARG(keyspace), name);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Proposes REPLACE once the member to be replaced is marked down. A new node initially regards all
  * members as up, so it waits up to REPLACE_WAIT_NS before it refuses. */
 static void replace(struct repl *repl)
@@ -438,7 +480,7 @@ static void replace(struct repl *repl)
     if (other < 0) {
         repli_join_refuse(repl, "cannot replace %s: it is not a member of the cluster", name);
     } else if (!repl_is_alive(repl, ring->members[other].host_id)) {
-        if (!acquire_address(repl, other))
+        if (refuse_lossy_replacement(repl, other, name) || !acquire_address(repl, other))
             return;
         if (!j->loss_logged)
             warn_of_loss(repl, (uint16_t)other);

@@ -374,7 +374,8 @@ static bool has_intact_majority(const struct repl *repl, const struct ring_set *
         local += is_local;
         local_intact += is_local && is_intact;
     }
-    return intact > set->count / 2u && (local == 0 || local_intact > local / 2);
+    return intact >= ring_set_quorum(set, set->count) &&
+           (local == 0 || local_intact >= ring_set_quorum(set, local));
 }
 
 /* Returns the placement of the table's keyspace, or NULL if it or the recovery state is missing. */

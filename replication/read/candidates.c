@@ -61,8 +61,9 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
 {
     const struct ring_set *set = &range->read;
     struct repl *repl = f->repl;
-    const bool needs_all_writes = !read->repair_bytes && need->consistency != BASE_CL_ONE &&
-                                  need->consistency != BASE_CL_LOCAL_ONE;
+    const bool needs_all_writes =
+        read->compares_live || (!read->repair_bytes && need->consistency != BASE_CL_ONE &&
+                                need->consistency != BASE_CL_LOCAL_ONE);
 
     f->member_count = f->required_max = 0;
     f->omits_replicas = false;
@@ -125,38 +126,39 @@ static bool is_dc_dead(const struct repl *repl, struct base_slice dc)
     return true;
 }
 
+/* Returns whether a quorum of `set` is alive in the data centre, or overall if `dc` is NULL. */
 static bool has_live_quorum(const struct repl *repl, const struct ring_set *set,
-                            struct base_slice dc)
+                            const struct base_slice *dc)
 {
     unsigned all = 0, alive = 0;
     for (uint16_t i = 0; i < set->count; i++) {
         const struct ring_member *member = &repl->ring->members[set->members[i]];
-        if (!base_slice_equal(member->dc, dc))
+        if (dc && !base_slice_equal(member->dc, *dc))
             continue;
         all++;
         alive += repl_is_alive(repl, member->host_id);
     }
-    return alive > all / 2;
+    return alive >= ring_set_quorum(set, all);
 }
 
-int repli_check_departing(const struct repl *repl, const struct ring_placement *placement,
-                          const struct ring_move *move, struct base_err *err)
+int repli_check_sources(const struct repl *repl, const struct ring_move *move, struct base_err *err)
 {
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct ring_member *member = &repl->ring->members[move->from.members[i]];
-        if (ring_set_has(&move->to, move->from.members[i]) || repl_is_alive(repl, member->host_id))
+        const bool departs = !ring_set_has(&move->to, move->from.members[i]);
+        if (repl_is_alive(repl, member->host_id) || (departs && is_dc_dead(repl, member->dc)))
             continue;
 
-        if (!is_long_down(repl, member))
+        if (departs && !is_long_down(repl, member))
             return base_err_set(err, BASE_E_UNAVAILABLE,
                                 "the departing replica %.*s has only just been marked down",
                                 BASE_SLICE_ARG(member->address));
 
-        if (ring_placement_rf(placement, member->dc) == 0 &&
-            !has_live_quorum(repl, &move->from, member->dc) && !is_dc_dead(repl, member->dc))
+        if (!has_live_quorum(repl, &move->from, NULL) ||
+            !has_live_quorum(repl, &move->from, &member->dc))
             return base_err_set(
                 err, BASE_E_UNAVAILABLE,
-                "the departing data centre %.*s is partly down and has no quorum to hand over its "
+                "data centre %.*s is partly down and has no quorum to hand over its "
                 "writes; start %.*s, or discard its writes with `ringlet removenode`",
                 BASE_SLICE_ARG(member->dc), BASE_SLICE_ARG(member->address));
     }

@@ -100,11 +100,14 @@ static void mark_contact_failed(struct repli_contact *c, int rc, const char *tex
 }
 
 /* Handles a replica's error. A rolled-back replica (invariant 7 in replica.c) is asked again, and
- * one more response is then required to make up for the writes that it may have lost. */
+ * one more response is then required to make up for the writes that it may have lost. A copy
+ * from a single source has no such response, so it fails. */
 static void on_read_failed(struct repli_contact *c, int rc, const char *text)
 {
     struct repli_fetch *f = c->fetch;
-    if (rc != BASE_E_CONDITION || c->verb != REPL_VERB_READ || f->phase == REPLI_FETCH_REPAIR) {
+    const bool may_repeat =
+        c->verb == REPL_VERB_READ || (c->verb == REPL_VERB_COPY && f->required_max);
+    if (rc != BASE_E_CONDITION || !may_repeat || f->phase == REPLI_FETCH_REPAIR) {
         mark_contact_failed(c, rc, text);
         return;
     }

@@ -264,7 +264,7 @@ static void combine_ranges(struct slot *slot, const struct ring_placement *place
         const struct ring_range *next = at + 1;
         BASE_ASSERT(next < placement->ranges + placement->range_count);
         if (need->each_dc || range->avoids_combining || range->read->dc_count || at->move ||
-            next->move ||
+            next->move || range->read->compares_live ||
             repli_read_skips_paxos_wait(range->read, placement, next) !=
                 slot->fetch->skips_paxos_wait ||
             intersect_candidates(slot->fetch, &next->read, false) < need->required) {
@@ -299,11 +299,14 @@ static int plan_slot(struct slot *slot)
     need.required = repli_count_required_for_read(repl, &need, placement, at);
     /* A streaming read of a moving range at EACH_QUORUM requires every live replica, because a
      * write at a low consistency level may have been acknowledged by any single one of them. */
-    if (range->read->copies && need.consistency == BASE_CL_EACH_QUORUM && at->move) {
-        BASE_TRY(repli_check_departing(repl, placement, at->move, &outcome->err));
-        if (need.required < slot->fetch->member_count)
-            need.required = (unsigned)slot->fetch->member_count;
-    }
+    const bool copies_all =
+        range->read->copies && need.consistency == BASE_CL_EACH_QUORUM && at->move;
+    if (copies_all)
+        BASE_TRY(repli_check_sources(repl, at->move, &outcome->err));
+    if (range->read->compares_live && slot->fetch->member_count < at->read.count)
+        need.required = ring_set_max_stale(&at->read, at->read.count) + 1;
+    if ((copies_all || range->read->compares_live) && need.required < slot->fetch->member_count)
+        need.required = (unsigned)slot->fetch->member_count;
 
     restrict_to_source(slot->fetch, range->read, &need);
     restrict_to_dcs(range, slot->fetch, &at->read, &need);

@@ -291,14 +291,13 @@ BASE_MUST int repli_fetch_select_candidates(struct repli_fetch *fetch, const str
 /* Removes the candidates that have not been contacted and are not in the data centre of
  * `host_id`. */
 void repli_fetch_restrict_to_dc(struct repli_fetch *fetch, struct base_uuid host_id);
-/* Checks whether a moving range may be streamed although some of its departing replicas, those that
- * lose the range, are down. Such a replica may hold writes that no other has. Returns UNAVAILABLE
- * in two cases:
- *  - One of them was marked down only moments ago, and may in fact be alive.
- *  - A data centre that loses all its replicas has no live quorum of them, so the live ones may
- *    lack its LOCAL_QUORUM writes. A data centre whose members are all down is not waited for. */
-BASE_MUST int repli_check_departing(const struct repl *repl, const struct ring_placement *placement,
-                                    const struct ring_move *move, struct base_err *err);
+/* Checks whether a moving range may be streamed from those of its old replicas that are alive.
+ * Returns UNAVAILABLE in two cases:
+ *  - A departing replica, which loses the range, was marked down only moments ago.
+ *  - A replica is down, and the live ones are no quorum, overall or in its data centre. A departing
+ *    replica is not waited for if all members of its data centre are down. */
+BASE_MUST int repli_check_sources(const struct repl *repl, const struct ring_move *move,
+                                  struct base_err *err);
 /* Grows `members` to hold `count` entries. Returns false if memory is exhausted. */
 bool repli_fetch_reserve_members(struct repli_fetch *fetch, size_t count);
 /* Returns the delay in nanoseconds before a speculative retry, given the table's speculative_retry

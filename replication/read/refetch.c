@@ -417,7 +417,7 @@ static bool has_quorum(const struct repli_refetch *r, bool is_replica, bool loca
         count += is_in_scope(r, replicas->members[i], local);
     for (size_t i = 0; i < r->source_count; i++)
         unfenced += !r->sources[i].is_fenced && is_in_scope(r, r->sources[i].member, local);
-    return unfenced > count / 2 || unfenced == count - is_replica;
+    return unfenced >= ring_set_quorum(replicas, count) || unfenced == count - is_replica;
 }
 
 /* Checks invariant 1 once every source has responded, and starts the fetch if it holds. */

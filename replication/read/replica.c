@@ -18,11 +18,12 @@
  *  5. A read waits for writes that Paxos may have chosen but that are not applied here yet.
  *  6. A read that fails only because this replica is healing fails with BUSY. The coordinator then
  *     tries another replica, or waits if it needs this one.
- *  7. After a detected rollback, a READ fails with CONDITION. The coordinator thus learns that this
- *     replica may have lost writes, and repeats the request as READ_OUTDATED. */
+ *  7. After a detected rollback, a READ or COPY fails with CONDITION. The coordinator thus learns
+ *     that this replica may have lost writes, and repeats the request as READ_OUTDATED. */
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
+#include "replication/gossip/rollback.h"
 #include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
@@ -157,7 +158,9 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
-    if (BASE_UNLIKELY(repl_is_rolled_back(repl)) && r->verb == REPL_VERB_READ)
+    if (BASE_UNLIKELY(repl_is_rolled_back(repl)) &&
+        (r->verb == REPL_VERB_READ ||
+         (r->verb == REPL_VERB_COPY && !model_keyspace_is_diagnostic(table->keyspace))))
         return base_err_set(&r->err, BASE_E_CONDITION,
                             "this replica runs on an old copy of its data directory, so all "
                             "replicas must respond; see `ringlet status`");
@@ -543,7 +546,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
 
     if (in->message.verb == REPL_VERB_COPY &&
         (repl->writes_before_move > 0 || repl->paxos_hooks->has_unresolved_before_move(repl) ||
-         is_copy_throttled(repl, in))) {
+         repli_rollback_is_checking(repl) || is_copy_throttled(repl, in))) {
         defer_copy(repl, in);
         return;
     }

@@ -9,6 +9,7 @@
  *     after the previous one has arrived. An export that is idle for IDLE_NS is closed.
  *  3. Pieces and the pages of row-by-row streaming share the limit `stream_bytes_s`. */
 #include "model/row/read.h"
+#include "replication/gossip/rollback.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 #include "replication/streaming/blocks_format.h"
@@ -210,6 +211,8 @@ static int check_open_request(struct repl *repl, struct task *task,
     if (repl_is_rolled_back(repl))
         return base_err_set(err, BASE_E_CONDITION,
                             "this node runs on an old copy of its data directory");
+    if (repli_rollback_is_checking(repl))
+        return base_err_set(err, BASE_E_BUSY, "this node is still checking for a rollback");
 
     const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)

@@ -380,6 +380,8 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     if (rc == BASE_E_CORRUPT && fence_remaining_tokens(copy))
         return;
+    const struct repl_outcome *outcome = &scan->read.outcome;
+    copy->is_source_rolled_back |= outcome->failures && outcome->failed[0].rc == BASE_E_CONDITION;
     copy->by_rows = true;
     requeue(copy);
 }
@@ -512,7 +514,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
             all++;
             read += has_records_of(repl, copy, member);
         }
-        if (read <= all / 2)
+        if (read < ring_set_quorum(&move->from, all))
             return false;
     }
 

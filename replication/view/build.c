@@ -12,7 +12,10 @@
  *     again.
  *  4. A node that becomes a read replica of a range builds that range too, because the previous
  *     replica may not have reached it.
- *  5. Only one page is in flight at a time, which leaves capacity for client reads and writes. */
+ *  5. Only one page is in flight at a time, which leaves capacity for client reads and writes.
+ *  6. Tokens are built only after a repair among their live replicas. A stale replica would
+ *     otherwise add view rows for values that were overwritten before the view existed, and no
+ *     other replica would delete them. */
 #include <stdlib.h>
 
 #include "base/consistency.h"
@@ -23,6 +26,7 @@
 #include "model/view/view.h"
 #include "replication/core/core.h"
 #include "replication/core/sync.h"
+#include "replication/read/keyspace_scan.h"
 #include "replication/replication.h"
 #include "replication/view/view.h"
 #include "replication/write/write.h"
@@ -54,6 +58,8 @@ struct repli_view_build {
     /* The token range being built. */
     struct view_state *current; /* its view, or NULL if there is no current range */
     int64_t after, upto;
+    struct repli_keyspace_scan repair;  /* invariant 6; its `repl` is NULL until it has begun */
+    struct model_schema *repair_schema; /* owns the names in `repair`; NULL unless that runs */
     struct model_view_scan scan;
     bool end; /* the scan has reached the end of the range */
     /* The current page. */
@@ -85,8 +91,17 @@ static struct view_state *find_or_add_view_state(struct repli_view_build *b, str
     return state;
 }
 
+static void close_repair(struct repli_view_build *b)
+{
+    repli_keyspace_scan_close(&b->repair);
+    model_schema_release(b->repair_schema);
+    b->repair_schema = NULL;
+}
+
 static void drop_range(struct repli_view_build *b)
 {
+    close_repair(b);
+    b->repair.repl = NULL;
     model_view_scan_fini(&b->scan);
     b->scan = (struct model_view_scan){0};
     b->current = NULL;
@@ -268,6 +283,51 @@ static void begin_page(struct repl *repl, const struct model_table *view)
     repli_store_read(repl, begin_op(b), &b->cmd, generate_view_rows, sync_base_rows);
 }
 
+/* Repairing the base rows (invariant 6). */
+
+static void prepare_repair(struct repli_keyspace_scan *scan)
+{
+    scan->cmd.size_bytes_max = scan->read.repair_bytes = PAGE_BYTES;
+    scan->read.consistency = BASE_CL_ONE;
+    scan->read.compares_live = true;
+}
+
+static void finish_repair(struct repli_keyspace_scan *scan, int rc)
+{
+    BASE_ASSERT(rc == BASE_OK); /* this scan retries until it succeeds */
+    close_repair(scan->repl->view_build);
+    schedule_step(scan->repl, 0);
+}
+
+/* Cuts the current range short once some tokens are repaired, so that an interruption of the build
+ * repeats little work. */
+static void on_page_repaired(struct repli_keyspace_scan *scan)
+{
+    const struct repl_read *read = &scan->read;
+    if (!read->more || model_token_get(read->end_pkey.data) <= scan->after + 1) {
+        repli_keyspace_scan_next(scan);
+        return;
+    }
+    scan->repl->view_build->upto = model_token_get(read->end_pkey.data) - 1;
+    finish_repair(scan, BASE_OK);
+}
+
+static void begin_repair(struct repl *repl, const struct model_table *view)
+{
+    struct repli_view_build *b = repl->view_build;
+    b->repair_schema = model_schema_acquire(repl->schema);
+    b->repair = (struct repli_keyspace_scan){.repl = repl,
+                                             .keyspace = view->keyspace,
+                                             .after = b->after,
+                                             .upto = b->upto,
+                                             .tables = &view->view->table_id,
+                                             .table_count = 1,
+                                             .prepare = prepare_repair,
+                                             .page = on_page_repaired,
+                                             .ended = finish_repair};
+    repli_keyspace_scan_run(&b->repair);
+}
+
 /* Scheduling. */
 
 /* Finds a range that this node has yet to build for the view and makes it the current range.
@@ -314,7 +374,8 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
     struct repli_view_build *b = repl->view_build;
     (void)timer;
 
-    if (b->busy || repl->closing || repl->draining || repli_self_index(repl) < 0)
+    if (b->busy || b->repair_schema || repl->closing || repl->draining ||
+        repli_self_index(repl) < 0)
         return;
 
     if (!b->loaded) {
@@ -359,6 +420,8 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
 
     if (view && repl->writes_before_views > 0)
         schedule_step(repl, OLDER_WRITES_POLL_NS);
+    else if (view && !b->repair.repl)
+        begin_repair(repl, view);
     else if (view)
         begin_page(repl, view);
 }

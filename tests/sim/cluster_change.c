@@ -668,6 +668,8 @@ static bool is_drop_done(struct cluster_world *w, void *ctx)
 static void propose_drop(struct cl_load *load, unsigned index)
 {
     struct cluster_node *node = &load->w->nodes[0];
+    while (node->lost)
+        node++;
     struct base_arena arena;
     bool done = false;
     base_arena_init(&arena);

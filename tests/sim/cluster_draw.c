@@ -5,6 +5,7 @@
 
 #include "model/type/key.h"
 #include "tests/lib/draw_caches.h"
+#include "tests/sim/cluster_quorum_recovery.h"
 
 static void draw_world(struct cluster_options *o, struct rng *rng, const struct settings *s,
                        uint64_t seed)
@@ -222,6 +223,12 @@ static void draw_recover(struct run *r, struct rng *rng)
     struct cluster_options *o = &r->world;
     o->dcs = 1 + (unsigned)rng_below(rng, 2);
     o->late = o->dcs * (2 + (unsigned)rng_below(rng, o->dcs > 1 ? 2 : 5));
+    if (cg_loses_dc(o)) { /* many writes reach only a bare quorum */
+        o->dcs = 2;
+        o->late = 6;
+        o->write_loss_permille = 300;
+        o->config.hinted_handoff_enabled = false;
+    }
     o->nodes = 2 * o->late;                      /* one spare node for each member */
     if (r->load.think_max_ns < 200 * CLUSTER_MS) /* the scenario is long */
         r->load.think_max_ns = 200 * CLUSTER_MS;

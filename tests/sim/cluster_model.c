@@ -324,10 +324,15 @@ static void raise_least(struct atom_checker *j, const struct effect *e, const st
     }
 }
 
-/* Returns whether a write from before a quorum recovery must be visible on every replica. */
+/* Returns whether a write from before a quorum recovery must be visible to the read. If a
+ * survivor has it, every replica has it after a repair, and every quorum at once if a quorum has
+ * acknowledged it (decision 152). */
 static bool is_kept(const struct atom_checker *j, const struct cm_op *op)
 {
-    return j->model->compared && op->strength.total > j->table->lost[j->partition];
+    const bool quorums_meet = op->strength.majority && j->read->strength.majority &&
+                              !j->read->look && op->end < j->read->begin;
+    return (j->model->compared || quorums_meet) &&
+           op->strength.total > j->table->lost[j->partition];
 }
 
 static bool is_of_before(const struct cm_model *m, const struct cm_op *op)

@@ -136,8 +136,8 @@ struct cm_model {
     int64_t latest_s;
     int32_t gc_grace_s; /* of all tables; 0: no tombstone is purged during the run */
     /* Tick of the quorum recovery, or 0 if there was none. An earlier write survives if more
-     * replicas acknowledged it than were removed, but reads must return it only after a full
-     * repair. */
+     * replicas acknowledged it than were removed. Unless both used a quorum, a read must return it
+     * only after a full repair. */
     uint64_t group_tick;
     /* Tick of the last power cut in periodic mode. It may have undone what the reads that began
      * before it have seen or repaired. */

@@ -29,8 +29,10 @@ void cg_lose(struct cg_quorum_recovery *g, struct cluster_world *w, struct cl_lo
     load->some_are_lost = true;
     *g = (struct cg_quorum_recovery){.w = w, .load = load, .faults = faults};
     g->hosts = cluster_must(calloc(nodes, sizeof *g->hosts));
-    while (g->count + 1 < nodes && (voters < enough || rng_one_in(&w->rng, 5))) {
-        struct cluster_node *node = draw(g, false);
+    const size_t dc_size = cg_loses_dc(&w->options) ? nodes / 2 : 0;
+    while (g->count + 1 < nodes &&
+           (g->count < dc_size || voters < enough || (!dc_size && rng_one_in(&w->rng, 5)))) {
+        struct cluster_node *node = g->count < dc_size ? &w->nodes[2 * g->count] : draw(g, false);
         int member = ring_member_find(ring, node->host_id);
         node->lost = node->apart = true;
         g->hosts[g->count++] = node->host_id;
@@ -75,6 +77,13 @@ void cg_recover(struct cg_quorum_recovery *g)
         order(g, draw(g, false));
         cluster_run(w, CLUSTER_S + rng_below(&w->rng, 5 * CLUSTER_S));
     }
+
+    if (!cg_loses_dc(&w->options))
+        return;
+    cf_heal(g->faults);
+    cl_drop_first_dc(g->load);
+    for (struct cm_table *t = g->load->model.tables; t; t = t->next)
+        t->replication.handed_over = false;
 }
 
 void cg_open(struct cg_quorum_recovery *g)

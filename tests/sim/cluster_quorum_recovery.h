@@ -17,6 +17,12 @@ struct cg_quorum_recovery {
     bool ordered; /* a recovery request is in flight */
 };
 
+/* Returns whether the run loses all of dc1, which the keyspaces then drop. */
+static inline bool cg_loses_dc(const struct cluster_options *o)
+{
+    return o->seed % 2 == 0;
+}
+
 /* Cuts off at least half of the voters, and possibly other members. In half of the runs it also
  * kills them. */
 void cg_lose(struct cg_quorum_recovery *g, struct cluster_world *w, struct cl_load *load,

@@ -46,7 +46,7 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
 {
     for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
-        unsigned replicas = 0, missing = 0;
+        unsigned replicas = 0, readable = 0, missing = 0;
         names[0] = 0;
 
         for (uint16_t k = 0; k < range->write.count; k++) {
@@ -56,6 +56,7 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
                 (!m->excluded && !ring_set_has(&range->read, index)))
                 continue;
             replicas++;
+            readable += !m->excluded;
             if (is_present[index] && !m->excluded)
                 continue;
             const size_t len = strlen(names);
@@ -64,10 +65,13 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
         }
 
         /* A replica that was removed or replaced has left the sets, but it may have been in a
-         * write's quorum. Only a strict majority of the rest surely has that write. */
+         * write's quorum. Only a strict majority of the rest surely has that write, and after
+         * several losses even more are needed. */
         const unsigned rf = dc ? dc->rf : placement->rf_total;
         if (missing > (replicas < rf ? replicas : rf) / 2 ||
-            (replicas < rf && missing > 0 && 2 * missing == replicas))
+            (replicas < rf && missing > 0 && 2 * missing == replicas) ||
+            (range->read.lost > 1 && missing > 0 &&
+             replicas - missing < ring_set_quorum(&range->read, readable)))
             return true;
     }
     return false;

@@ -4,6 +4,7 @@
  *
  * For each of a few tokens, the model records the version that each member holds, if any. Writes,
  * streaming and reads use only the placements and ring_move_find_source(). */
+#include "base/message.h"
 #include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
@@ -21,10 +22,14 @@ struct world {
     unsigned has[KEYSPACES][TOKENS][HOSTS], written[KEYSPACES][TOKENS];
     /* Bit mask of the data centres in which a quorum has the latest version; 0 if unknown. */
     unsigned known[KEYSPACES][TOKENS];
+    /* For the test with losses: the scope of the latest write, and whether it must be found. */
+    unsigned scope[KEYSPACES][TOKENS];
+    bool is_owed[KEYSPACES][TOKENS];
+    uint8_t version; /* of all members; 0 selects the oldest rules */
     unsigned next_host, reads, writes, copies, excluded;
 };
 
-static const char *const factors[] = {"0", "1", "2", "3", "4"};
+static const char *const factors[] = {"0", "1", "2", "3", "4", "5"};
 static struct base_err err;
 
 static size_t host_of(const struct world *w, uint16_t member)
@@ -36,7 +41,7 @@ static void draw_replication(struct world *w, size_t k)
 {
     struct model_option *o = w->options[k];
     bool simple = rng_one_in(&w->rng, 2);
-    size_t rf = 1 + rng_below(&w->rng, 3);
+    size_t rf = 1 + rng_below(&w->rng, w->version ? 5 : 3);
     o[0] = (struct model_option){BASE_SLICE_LIT("class"),
                                  simple ? BASE_SLICE_LIT("SimpleStrategy")
                                         : BASE_SLICE_LIT("NetworkTopologyStrategy")};
@@ -44,7 +49,7 @@ static void draw_replication(struct world *w, size_t k)
         (struct model_option){simple ? BASE_SLICE_LIT("replication_factor") : BASE_SLICE_LIT("dc1"),
                               base_slice_str(factors[rf])};
     o[2] = (struct model_option){BASE_SLICE_LIT("dc2"),
-                                 base_slice_str(factors[rng_below(&w->rng, 3)])};
+                                 base_slice_str(factors[rng_below(&w->rng, w->version ? 5 : 3)])};
     w->keyspaces[k].replication = (struct model_options){o, simple ? 2 : 3};
 }
 
@@ -110,7 +115,8 @@ static void lose_some(struct ring_state *state, const struct model_schema *schem
 static void step_to(struct world *w, struct ring_state *next)
 {
     ck_assert(ring_state_check(next));
-    lose_some(next, &w->schema);
+    if (!w->version) /* the test with losses makes its own recoveries */
+        lose_some(next, &w->schema);
     ring_state_release(w->state);
     w->state = next;
     forget_lost(w);
@@ -195,6 +201,36 @@ static void read_one(struct world *w, size_t k, size_t t)
     ring_placement_release(p);
 }
 
+/* A scope is a data centre's number, or 0 for all of them. */
+static bool is_in_scope(const struct world *w, uint16_t member, unsigned scope)
+{
+    return !scope || w->state->members[member].dc.data[2] == '0' + scope;
+}
+
+/* Counts the members of `set` in the scope of the latest write, and those that lack it. */
+static unsigned count_stale(const struct world *w, const struct ring_set *set, size_t k, size_t t,
+                            unsigned *count)
+{
+    unsigned stale = *count = 0;
+    for (uint16_t i = 0; i < set->count; i++) {
+        if (!is_in_scope(w, set->members[i], w->scope[k][t]))
+            continue;
+        ++*count;
+        stale += w->has[k][t][host_of(w, set->members[i])] != w->written[k][t];
+    }
+    return stale;
+}
+
+/* Marks no source if a quorum of `set` lacks the latest write, and otherwise all of them. */
+static void choose_worst_sources(const struct world *w, const struct ring_set *set, size_t k,
+                                 size_t t, bool *hit)
+{
+    unsigned count;
+    const unsigned stale = count_stale(w, set, k, t, &count);
+    for (uint16_t i = 0; i < set->count; i++)
+        hit[set->members[i]] = stale < ring_set_quorum(set, count);
+}
+
 /* Advances a random move: either one member streams part of it and reports that it is ready, or a
  * part is finalized. */
 static void progress(struct world *w)
@@ -225,6 +261,8 @@ static void progress(struct world *w)
             continue;
         if (source >= 0)
             hit[source] = true;
+        else if (w->version)
+            choose_worst_sources(w, &move->from, k, t, hit);
         else
             ck_assert(draw_quorum(w, &move->from, 3, hit));
         unsigned *mine = &w->has[k][t][host_of(w, member)];
@@ -283,6 +321,7 @@ static void change_members(struct world *w)
                             &err),
               err);
         c = joins(w->state, w->next_host, dc, "r1", tokens, count, text);
+        c.version = w->version;
         w->next_host += change(w, &c);
         return;
     }
@@ -349,7 +388,7 @@ static bool moves_left(const struct world *w)
     return false;
 }
 
-static unsigned run(uint64_t seed)
+static struct world *world_new(uint64_t seed, uint8_t version)
 {
     static const char *const names[KEYSPACES] = {"a", "b", "c"};
     struct world *w = calloc(1, sizeof *w);
@@ -363,7 +402,14 @@ static unsigned run(uint64_t seed)
     }
     for (size_t t = 0; t < TOKENS; t++)
         w->tokens[t] = (int64_t)rng_u64(&w->rng);
+    w->version = version;
     change_members(w);
+    return w;
+}
+
+static unsigned run(uint64_t seed)
+{
+    struct world *w = world_new(seed, 0);
     for (int i = 0; i < 600; i++) {
         size_t k = rng_below(&w->rng, KEYSPACES), t = rng_below(&w->rng, TOKENS);
         switch (rng_below(&w->rng, 16)) {
@@ -419,4 +465,96 @@ TEST(what_was_written_at_quorum_is_read_at_quorum)
     for (uint64_t seed = 0; seed < scale_rounds(150); seed++)
         excluded += run(seed);
     ck_assert_uint_gt(excluded, scale_rounds(30));
+}
+
+/* Lost members. */
+
+/* Adds members of `set` to those with the latest write, until they are a bare majority. */
+static void write_majority(struct world *w, const struct ring_set *set, size_t k, size_t t)
+{
+    for (unsigned count, stale;
+         (stale = count_stale(w, set, k, t, &count)) && 2 * stale >= count;) {
+        const uint16_t member = set->members[rng_below(&w->rng, set->count)];
+        if (is_in_scope(w, member, w->scope[k][t]))
+            w->has[k][t][host_of(w, member)] = w->written[k][t];
+    }
+}
+
+/* Checks that every quorum has each write that is owed, and replaces some writes. A write is no
+ * longer owed once a loss has taken it from all read replicas, or its local level has no meaning. */
+static void check_and_write(struct world *w, size_t k, bool follows_loss)
+{
+    struct ring_placement *p = place_keyspace(w, k);
+    for (size_t t = 0; t < TOKENS; t++) {
+        const struct ring_range *range = ring_placement_find(p, w->tokens[t]);
+        if (!follows_loss && rng_one_in(&w->rng, 20)) {
+            w->written[k][t]++;
+            w->scope[k][t] = (unsigned)rng_below(&w->rng, 3);
+            w->is_owed[k][t] = true;
+            write_majority(w, range->move ? &range->move->from : &range->read, k, t);
+            write_majority(w, range->move ? &range->move->to : &range->read, k, t);
+        }
+
+        unsigned count;
+        const unsigned stale = count_stale(w, &range->read, k, t, &count);
+        if (!count || (follows_loss && stale == count) || (w->scope[k][t] && !p->per_dc))
+            w->is_owed[k][t] = false;
+        if (w->is_owed[k][t] &&
+            (range->move ? stale >= ring_set_quorum(&range->read, count) : 2 * stale >= count))
+            ck_abort_msg("%u of %u replicas lack a write of scope %u at epoch %llu", stale, count,
+                         w->scope[k][t], (unsigned long long)w->state->epoch);
+    }
+    ring_placement_release(p);
+}
+
+/* Removes, replaces, excludes or rebuilds a member, or recovers without several. */
+static void lose_members(struct world *w)
+{
+    static const enum ring_change_kind kinds[] = {RING_CHANGE_REMOVE, RING_CHANGE_REPLACE,
+                                                  RING_CHANGE_EXCLUDE, RING_CHANGE_REBUILD,
+                                                  RING_CHANGE_RECOVER};
+    const struct ring_member *m = &w->state->members[rng_below(&w->rng, w->state->member_count)];
+    struct ring_change c = {.kind = kinds[rng_below(&w->rng, BASE_COUNT(kinds))],
+                            .host_id = m->host_id};
+    struct base_uuid lost[HOSTS];
+    char text[24];
+
+    if (c.kind == RING_CHANGE_REPLACE && w->next_host < HOSTS) {
+        c = joins(w->state, w->next_host++, m->dc.data[2] == '1' ? "dc1" : "dc2", "r1", NULL, 0,
+                  text);
+        c.kind = RING_CHANGE_REPLACE;
+        c.other = m->host_id;
+        c.version = w->version;
+    } else if (c.kind == RING_CHANGE_RECOVER) {
+        c.hosts = lost;
+        c.since = ring_next_group_epoch(w->state->epoch, 0);
+        for (size_t i = 0; i < w->state->member_count; i++)
+            if (&w->state->members[i] != m && rng_one_in(&w->rng, 3))
+                lost[c.host_count++] = w->state->members[i].host_id;
+    }
+    (void)change(w, &c);
+}
+
+TEST(every_quorum_has_what_a_survivor_has)
+{
+    for (uint64_t seed = 0; seed < scale_rounds(40); seed++) {
+        struct world *w = world_new(seed, BASE_VERSION_GREATEST);
+        for (int i = 0; i < 300; i++) {
+            const uint64_t step = i < 20 ? 0 : rng_below(&w->rng, 24);
+            if (step < 2)
+                change_members(w);
+            else if (step == 2)
+                lose_members(w);
+            else if (step == 3)
+                alter(w);
+            for (int n = step == 4 ? 200 : step > 4; n > 0; n--)
+                progress(w);
+
+            clean(w);
+            for (size_t k = 0; k < KEYSPACES; k++)
+                check_and_write(w, k, step == 2);
+        }
+        ring_state_release(w->state);
+        free(w);
+    }
 }

@@ -249,3 +249,213 @@ TEST_LOOP(a_departing_replica_alone_does_not_meet_any, 0, 2)
     ck_assert_str_eq(wt_get(0, k, 2), _i ? "late" : "");
     wt_end();
 }
+
+/* Lost and rolled-back replicas (decision 152). */
+
+static void change_member(enum ring_change_kind kind, size_t node)
+{
+    uint8_t bytes[64];
+    struct base_buf topology = base_buf_fixed(bytes, sizeof bytes);
+    const struct ring_change change = {.kind = kind, .host_id = w.nodes[node].host_id};
+    ck_assert_int_eq(ring_change_encode(&change, &topology), BASE_OK);
+    wt_change(1, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                        .topology = base_buf_view(&topology)});
+}
+
+static void end_recovery(struct repl_quorum_recovery *recovery)
+{
+    ck_assert_msg(recovery->outcome.rc == BASE_OK, "%s", recovery->outcome.err.text);
+    free(recovery->lost);
+    recovery->done = NULL;
+}
+
+enum { DC1 = 0x15, DC2_BUT_1 = 0x28 };
+
+/* Gives up the dead dc1 by a quorum recovery. */
+static void recover_without_dc1(void)
+{
+    struct repl_quorum_recovery recovery = {.done = end_recovery};
+    cluster_node_sync_clock(&w.nodes[1]);
+    repl_quorum_recovery_start(w.nodes[1].repl, &recovery);
+    while (recovery.done)
+        cluster_step(&w);
+}
+
+static int insert_if_absent(size_t node, int k, const char *value)
+{
+    struct wt_write write;
+    wt_init_if_not_exists(&write, node, k, value);
+    wt_begin(&write, node);
+    const int rc = wt_finish(&write);
+    wt_write_fini(&write);
+    return rc;
+}
+
+static int try_read(size_t node, int k, int consistency)
+{
+    struct wt_look look;
+    wt_look_begin(&look, node, k, consistency);
+    while (!look.done)
+        cluster_step(&w);
+    return look.rc;
+}
+
+/* Node 1 is the only survivor with the writes. Until the others have copied them, they form no
+ * quorum without it. The members go by a recovery (_i is 0), or one at a time while they run. */
+TEST_LOOP(survivors_copy_before_they_form_a_quorum, 0, 2)
+{
+    start_cluster("3", "3");
+    write_without(DC2_BUT_1, BASE_CL_QUORUM);
+    w.options.lost_verb = REPL_VERB_COPY;
+    if (_i == 0) {
+        kill_nodes(DC1);
+        recover_without_dc1();
+    }
+    for (size_t node = 0; _i == 1 && node < 6; node += 2) {
+        change_member(RING_CHANGE_REMOVE, node);
+        kill_nodes(1u << node);
+    }
+    set_factors("0", "3");
+    ck_assert_str_eq(wt_look(3, 2, BASE_CL_QUORUM), "new");
+
+    kill_nodes(1 << 1);
+    w.options.lost_verb = 0;
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_int_eq(try_read(3, 0, BASE_CL_QUORUM), BASE_E_UNAVAILABLE);
+    ck_assert_int_eq(try_read(3, 0, BASE_CL_LOCAL_QUORUM), BASE_E_UNAVAILABLE);
+    ck_assert_int_eq(try_read(3, 0, BASE_CL_LOCAL_SERIAL), BASE_E_UNAVAILABLE);
+    ck_assert_int_eq(insert_if_absent(3, 1, "rival"), BASE_E_UNAVAILABLE);
+    ck_assert_int_eq(wt_put(3, 0, 2, "plain", BASE_CL_QUORUM), BASE_OK);
+
+    wt_start(1);
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+
+/* Four replicas have accepted a value, and the one that survives has not written it. */
+TEST(a_chosen_value_and_its_record_survive_a_recovery)
+{
+    start_cluster("3", "3");
+    kill_nodes(DC2_BUT_1);
+    struct wt_write write;
+    wt_init_if_not_exists(&write, 0, ROWS, "chosen");
+    wt_begin(&write, 0);
+    w.options.lost_verb = REPL_VERB_WRITE;
+    while (!*wt_get(0, ROWS, 1))
+        cluster_step(&w);
+    kill_nodes(DC1);
+    wt_write_fini(&write);
+    w.options.lost_verb = 0;
+    start_nodes(DC2_BUT_1);
+    ck_assert_str_eq(wt_get(1, ROWS, 1), "");
+
+    recover_without_dc1();
+    await_moves();
+    for (size_t node = 1; node < 6; node += 2) {
+        ck_assert_str_eq(wt_get(node, ROWS, 1), "chosen");
+        ck_assert_uint_eq(wt_count(node, repl_paxos_done_table_id), 1);
+    }
+    wt_end();
+}
+
+/* One of two replicas is half of them, which logins trust. */
+TEST(both_remaining_replicas_get_a_write)
+{
+    start_cluster("3", "0");
+    write_without(1 << 2, BASE_CL_QUORUM);
+    kill_nodes(1 << 0);
+    change_member(RING_CHANGE_REMOVE, 0);
+    set_factors("2", "0");
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+
+/* Nodes 0 and 2 are a majority of dc1, but not with respect to the writes that dc2 and node 4 have. */
+TEST(dropping_a_dead_dc_awaits_the_replica_with_its_writes)
+{
+    start_cluster("3", "3");
+    kill_nodes(1 << 0 | 1 << 2);
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_int_eq(wt_put(4, k, 1, k % 2 ? NULL : "new", BASE_CL_QUORUM), BASE_OK);
+    start_nodes(1 << 0 | 1 << 2);
+
+    w.options.lost_verb = REPL_VERB_COPY;
+    set_factors("3", "0");
+    cluster_run(&w, CLUSTER_S);
+    kill_nodes(DC2 | 1 << 4);
+    w.options.lost_verb = 0;
+    cluster_run(&w, 300 * CLUSTER_S);
+    start_nodes(DC2 | 1 << 4);
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+
+/* Restarts the node with a record of a detected rollback. */
+static void mark_rolled_back(size_t node)
+{
+    uint8_t record[16];
+    base_put_le64(record, UINT64_C(1) << 60);
+    base_put_le64(record + 8, 1);
+    ck_assert_int_eq(cat_local_put(w.nodes[node].catalog, REPL_VOTES_KEY,
+                                   base_slice(record, sizeof record), NULL),
+                     BASE_OK);
+    kill_nodes(1u << node);
+    start_nodes(1u << node);
+    ck_assert(repl_is_rolled_back(w.nodes[node].repl));
+}
+
+/* Node 2 leaves. It has forgotten writes that only node 0 still has. Its successor either never
+ * gets a reply to its request for blocks (_i is 0), or begins while node 0 is down. */
+TEST_LOOP(a_copy_does_not_rely_on_a_rolled_back_source, 0, 2)
+{
+    size_t owners[4];
+    bool is_written[ROWS] = {false};
+    wt_init(&(struct wt_options){.nodes = 4, .rf = 3, .tune = disable_hints});
+    wt_start_all();
+    kill_nodes(0x0e);
+    for (int k = 0; k < ROWS; k++) /* the keys of nodes 0, 1 and 2 */
+        if (wt_owners(0, k, owners) == 3 && owners[0] + owners[1] + owners[2] == 3)
+            is_written[k] = wt_put(0, k, 1, "new", BASE_CL_ONE) == BASE_OK;
+    ck_assert(memchr(is_written, true, ROWS));
+    start_nodes(0x0e);
+    mark_rolled_back(2);
+
+    w.options.lost_verb = _i ? 0 : REPL_VERB_BLOCKS;
+    kill_nodes(_i ? 1 << 0 : 0);
+    change_member(RING_CHANGE_LEAVE, 2);
+    cluster_run(&w, 600 * CLUSTER_S);
+    if (_i)
+        wt_start(0);
+    await_moves();
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_str_eq(wt_get(3, k, 1), is_written[k] ? "new" : "");
+    wt_end();
+}
+
+/* The replicas of dc1 accept a value at LOCAL_SERIAL and then all report a rollback. No client may
+ * rely on them, but the round that completes the value must, or reads and repairs would hang. */
+TEST(a_local_recovery_round_counts_rolled_back_replicas)
+{
+    struct wt_write write;
+    start_cluster("3", "3");
+    wt_init_if_not_exists(&write, 0, ROWS, "chosen");
+    write.write.spec.local_serial = true;
+    wt_begin(&write, 0);
+    while (!wt_count(2, repl_paxos_table_id))
+        cluster_step(&w);
+    w.options.lost_verb = REPL_VERB_PAXOS_PREPARE;
+    kill_nodes(1 << 0);
+    wt_write_fini(&write);
+    start_nodes(1 << 0);
+    for (size_t node = 0; node < 6; node += 2)
+        mark_rolled_back(node);
+    ck_assert_str_eq(wt_get(2, ROWS, 1), "");
+
+    w.options.lost_verb = 0;
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_str_eq(wt_look(1, ROWS, BASE_CL_ALL), "chosen");
+    wt_end();
+}

@@ -404,6 +404,30 @@ TEST(views_are_built_during_writes)
     }
 }
 
+/* The last node has missed overwrites and deletions, and no repair follows the build. */
+TEST(a_stale_replica_adds_no_outdated_rows)
+{
+    without_hints = vl.no_ttl = true;
+    for (seed = test_seed(1); test_has_seed(seed, 3); seed++) {
+        begin(0, false);
+        write_many(false);
+        cluster_node_stop(&w.nodes[NODES - 1]);
+        vl.ts_base = 40;
+        write_many(false);
+        vl.ts_base = 0;
+        start_all();
+        settle();
+
+        for (size_t i = 0; i < BASE_COUNT(views); i++)
+            change_schema(views[i]);
+        ck_assert(cluster_run_until(&w, are_built, NULL, 600 * CLUSTER_S));
+        settle();
+        compare(NODES);
+        end();
+    }
+    without_hints = vl.no_ttl = false;
+}
+
 TEST_GROUP(.name = "repairs", .setup = setup, .teardown = teardown, .timeout_s = 120);
 
 /* Repairing only the views brings a replica that missed writes up to date. */
