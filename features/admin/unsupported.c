@@ -80,7 +80,7 @@ static const struct {
      "name a source data centre, or use `repair -st TOKEN -et TOKEN`"},
     {"repair", "-dcpar --dc-parallel -os --optimise-streams -iuk --ignore-unreplicated-keyspaces",
      "repair plans its work itself, so omit it"},
-    {"repair", "-hosts --in-hosts -force --force -pl --pull",
+    {"repair", "-hosts --in-hosts -force -pl --pull",
      "choose the replicas with -dc or --without, or use rebuild"},
     {"repair", "-prv --preview -vd --validate -tr --trace",
      "there is no preview or trace; `repair -full` reports what it has repaired"},
