@@ -252,9 +252,9 @@ TEST(pending_range_needs_current_and_pending_owners)
     begin(2, 3, WORDS("class", "NetworkTopologyStrategy", "dc1", "2", "dc2", "2"));
     static const uint16_t before[] = {0, 1, 3, 4}, after[] = {0, 2, 3, 5},
                           all[] = {0, 1, 3, 4, 2, 5};
-    const struct ring_move move = {.from = {before, 4}, .to = {after, 4}},
-                           grows = {.from = {before, 1}, .to = {all, 3}};
-    const struct ring_range range = {INT64_MAX, move.to, {all, 6}, &move},
+    const struct ring_move move = {.from = {before, 4, 0}, .to = {after, 4, 0}},
+                           grows = {.from = {before, 1, 0}, .to = {all, 3, 0}};
+    const struct ring_range range = {INT64_MAX, move.to, {all, 6, 0}, &move},
                             growing = {INT64_MAX, grows.from, grows.to, &grows};
     static const struct {
         int level;
