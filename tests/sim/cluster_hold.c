@@ -8,7 +8,7 @@
 #include "replication/core/verbs.h"
 
 /* The rules of a plan that are not about one kind. */
-enum { RULE_SLOW = 2 * CH_KINDS, RULE_CUT };
+enum { RULE_SLOW = 2 * CH_KINDS, RULE_LAG, RULE_CUT };
 
 static const char *const kind_names[CH_KINDS] = {
     "PREPARE", "ACCEPT", "WRITE",      "DONE",       "SYNC",        "READ",      "REPAIR",
@@ -23,7 +23,7 @@ static unsigned draw_percent(struct rng *rng, unsigned one_in)
 static void draw_laggard(struct cluster_world *w, struct ch_plan *plan)
 {
     plan->laggard = rng_below(&w->rng, w->options.nodes);
-    plan->slow_percent = 30 + (unsigned)rng_below(&w->rng, 30);
+    plan->lag_percent = 50 + (unsigned)rng_below(&w->rng, 50);
     for (enum ch_kind kind = CH_ACCEPT; kind <= CH_DONE; kind++)
         plan->laggard_percents[kind] = 30 + (unsigned)rng_below(&w->rng, 40);
     if (rng_chance(&w->rng, 70))
@@ -117,10 +117,12 @@ static uint64_t apply_rule(struct cluster_world *w, unsigned rule, unsigned perc
                                                      : plan->salt ^ (from << 20 | to << 8 | rule));
     if (!rng_chance(&rng, percent))
         return 0;
-    if (from != to && rule != RULE_SLOW && rng_chance(&rng, plan->drop_percent))
+
+    const bool is_brief = rule == RULE_SLOW || rule == RULE_LAG;
+    if (from != to && !is_brief && rng_chance(&rng, plan->drop_percent))
         return CH_DROPPED;
 
-    const uint64_t doublings = rule == RULE_CUT ? 5 : rng_below(&rng, rule == RULE_SLOW ? 3 : 6);
+    const uint64_t doublings = rule == RULE_CUT ? 5 : rng_below(&rng, is_brief ? 3 : 6);
     const uint64_t least_ns = plan->unit_ns / 4 << doublings;
     const uint64_t delay_ns = least_ns + rng_below(&rng, least_ns);
     return plan->has_gates ? delay_ns - w->now_ns % delay_ns : delay_ns;
@@ -152,10 +154,12 @@ uint64_t ch_hold_message(struct cluster_world *w, size_t from, size_t to,
     uint64_t ns = apply_rule(w, 2 * kind + is_reply, plan->percents[kind][is_reply], from, to);
     if (!is_reply)
         ns = get_longer(ns, apply_rule(w, RULE_SLOW, plan->slow_percent, from, to));
+    if (!is_reply && (kind == CH_ACCEPT || kind == CH_WRITE) && to != plan->laggard)
+        ns = get_longer(ns, apply_rule(w, RULE_LAG, plan->lag_percent, from, to));
     if (!is_reply && (kind == CH_WRITE || kind == CH_DONE))
         ns = get_longer(ns, apply_rule(w, RULE_CUT, plan->cut_percent, from, to));
     if (!is_reply && to == plan->laggard && rng_chance(&w->rng, plan->laggard_percents[kind]))
-        ns = kind == CH_READ || kind == CH_PREPARE ? rng_below(&w->rng, 12 * plan->unit_ns)
+        ns = kind == CH_READ || kind == CH_PREPARE ? rng_below(&w->rng, 16 * plan->unit_ns)
                                                    : CH_DROPPED;
 
     trace_hold(w, kind, is_reply, from, to, ns);

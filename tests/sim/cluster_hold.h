@@ -38,6 +38,7 @@ struct ch_plan {
      * and for the completions of store operations. */
     unsigned percents[CH_KINDS][2];
     unsigned slow_percent; /* of links, which delay every kind */
+    unsigned lag_percent; /* of links, which delay ACCEPT and WRITE, so that reads overtake them */
     unsigned cut_percent;  /* of links, which hold all that follows an ACCEPT */
     unsigned drop_percent; /* of holds, which lose their messages */
     bool is_per_message;   /* each message is treated as if it had a link of its own */
