@@ -5,6 +5,7 @@
 
 #include "model/type/key.h"
 #include "tests/lib/draw_caches.h"
+#include "tests/sim/cluster_hold.h"
 #include "tests/sim/cluster_quorum_recovery.h"
 
 static void draw_world(struct cluster_options *o, struct rng *rng, const struct settings *s,
@@ -470,6 +471,27 @@ static void draw_database_scene(struct run *r, struct rng *rng, const struct set
         r->world.config.message_size_max = 16 << 10;
 }
 
+/* Configures the replicated database on a healthy cluster, whose messages are held back. */
+static void draw_held_database_scene(struct run *r, struct rng *rng, const struct settings *s)
+{
+    const struct cluster_options drawn = r->world;
+    cluster_options_init(&r->world);
+    r->world.seed = drawn.seed;
+    r->world.canary = s->canary;
+    r->world.done_percent = drawn.done_percent;
+    r->world.nodes = rng_one_in(rng, 4) ? 5 : 3;
+    r->world.coordinator_only_count = (unsigned)rng_below(rng, 3);
+    r->world.config.dynamic_snitch_badness = CH_BLIND_SNITCH;
+
+    r->faults = (struct cf_options){0};
+    r->workloads = (struct wl_options){.enabled[WL_DATABASE] = true, .is_held = true};
+    r->load.clients = 1;
+    r->load.think_max_ns = 10 * CLUSTER_S;
+    r->load.reads += !r->load.reads;
+    r->load.changes = r->load.indexes = 0;
+    r->load.odd_data = false;
+}
+
 /* Gives a few runs a scenario. */
 static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
 {
@@ -502,6 +524,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_survey_scene(r, &rng);
     else if (r->scene == SCENE_FEED)
         draw_feed_scene(r, &rng);
+    else if (r->scene == SCENE_HELD_DATABASE)
+        draw_held_database_scene(r, &rng, s);
     else if (r->scene == SCENE_POWER)
         draw_power_scene(r, &rng, s);
     else if (r->scene == SCENE_DATABASE)

@@ -11,8 +11,8 @@
 enum { RULE_SLOW = 2 * CH_KINDS, RULE_LAG, RULE_CUT };
 
 static const char *const kind_names[CH_KINDS] = {
-    "PREPARE", "ACCEPT", "WRITE",      "DONE",       "SYNC",        "READ",      "REPAIR",
-    "LEASE",   "LEADER", "store read", "store rows", "store Paxos", "store sync"};
+    "PREPARE", "ACCEPT", "WRITE",        "DONE",       "SYNC",       "READ",        "REPAIR",
+    "LEASE",   "LEADER", "VOTE_COUNTER", "store read", "store rows", "store Paxos", "store sync"};
 
 static unsigned draw_percent(struct rng *rng, unsigned one_in)
 {
@@ -23,6 +23,7 @@ static unsigned draw_percent(struct rng *rng, unsigned one_in)
 static void draw_laggard(struct cluster_world *w, struct ch_plan *plan)
 {
     plan->laggard = rng_below(&w->rng, w->options.nodes);
+    plan->splits_rounds = rng_chance(&w->rng, 60);
     plan->lag_percent = 50 + (unsigned)rng_below(&w->rng, 50);
     for (enum ch_kind kind = CH_ACCEPT; kind <= CH_DONE; kind++)
         plan->laggard_percents[kind] = 30 + (unsigned)rng_below(&w->rng, 40);
@@ -55,6 +56,16 @@ struct ch_plan ch_draw_plan(struct cluster_world *w, uint64_t unit_ns)
     return plan;
 }
 
+void ch_run_with_plans(struct cluster_world *w, uint64_t events)
+{
+    for (const uint64_t end = w->events + events; w->events < end;) {
+        const struct ch_plan plan = ch_draw_plan(w, 4 * CLUSTER_MS << rng_below(&w->rng, 5));
+        w->holds = &plan;
+        cluster_run(w, (10 + rng_below(&w->rng, 50)) * plan.unit_ns);
+        w->holds = NULL;
+    }
+}
+
 /* Returns CH_KINDS for a verb that is never held. */
 static enum ch_kind classify_verb(unsigned verb)
 {
@@ -83,6 +94,8 @@ static enum ch_kind classify_verb(unsigned verb)
         return CH_LEASE;
     case REPL_VERB_LEADER:
         return CH_LEADER;
+    case REPL_VERB_VOTE_COUNTER:
+        return CH_VOTE_COUNTER;
     default:
         return CH_KINDS;
     }
@@ -128,6 +141,20 @@ static uint64_t apply_rule(struct cluster_world *w, unsigned rule, unsigned perc
     return plan->has_gates ? delay_ns - w->now_ns % delay_ns : delay_ns;
 }
 
+static uint64_t hold_for_laggard(struct cluster_world *w, enum ch_kind kind, size_t from)
+{
+    const struct ch_plan *plan = w->holds;
+    if (plan->splits_rounds && (kind == CH_ACCEPT || kind == CH_DONE)) {
+        struct rng rng = rng_seeded(plan->salt + from);
+        return rng_one_in(&rng, 3) == (kind == CH_ACCEPT) ? 0 : CH_DROPPED;
+    }
+
+    if (!rng_chance(&w->rng, plan->laggard_percents[kind]))
+        return 0;
+    return kind == CH_READ || kind == CH_PREPARE ? rng_below(&w->rng, 16 * plan->unit_ns)
+                                                 : CH_DROPPED;
+}
+
 static uint64_t get_longer(uint64_t a_ns, uint64_t b_ns)
 {
     return a_ns > b_ns ? a_ns : b_ns;
@@ -150,6 +177,8 @@ uint64_t ch_hold_message(struct cluster_world *w, size_t from, size_t to,
     const bool is_reply = message->flags & BASE_MESSAGE_REPLY;
     if (kind == CH_KINDS)
         return 0;
+    if (kind == CH_VOTE_COUNTER)
+        return rng_below(&w->rng, plan->unit_ns);
 
     uint64_t ns = apply_rule(w, 2 * kind + is_reply, plan->percents[kind][is_reply], from, to);
     if (!is_reply)
@@ -158,9 +187,8 @@ uint64_t ch_hold_message(struct cluster_world *w, size_t from, size_t to,
         ns = get_longer(ns, apply_rule(w, RULE_LAG, plan->lag_percent, from, to));
     if (!is_reply && (kind == CH_WRITE || kind == CH_DONE))
         ns = get_longer(ns, apply_rule(w, RULE_CUT, plan->cut_percent, from, to));
-    if (!is_reply && to == plan->laggard && rng_chance(&w->rng, plan->laggard_percents[kind]))
-        ns = kind == CH_READ || kind == CH_PREPARE ? rng_below(&w->rng, 16 * plan->unit_ns)
-                                                   : CH_DROPPED;
+    if (!is_reply && to == plan->laggard)
+        ns = get_longer(ns, hold_for_laggard(w, kind, from));
 
     trace_hold(w, kind, is_reply, from, to, ns);
     return ns;

@@ -12,6 +12,8 @@
 #include "tests/sim/cluster_world.h"
 
 #define CH_DROPPED UINT64_MAX
+/* With this dynamic_snitch_badness, reads do not avoid a replica whose messages are held. */
+#define CH_BLIND_SNITCH 1e9
 
 enum ch_kind {
     CH_PREPARE,
@@ -23,6 +25,7 @@ enum ch_kind {
     CH_REPAIR, /* also hints */
     CH_LEASE,
     CH_LEADER,
+    CH_VOTE_COUNTER, /* never held for so long that a starting node stops waiting for it */
     CH_STORE_READ,
     CH_STORE_ROWS,
     CH_STORE_PAXOS,
@@ -38,7 +41,7 @@ struct ch_plan {
      * and for the completions of store operations. */
     unsigned percents[CH_KINDS][2];
     unsigned slow_percent; /* of links, which delay every kind */
-    unsigned lag_percent; /* of links, which delay ACCEPT and WRITE, so that reads overtake them */
+    unsigned lag_percent;  /* of links, which delay ACCEPT and WRITE, so that reads overtake them */
     unsigned cut_percent;  /* of links, which hold all that follows an ACCEPT */
     unsigned drop_percent; /* of holds, which lose their messages */
     bool is_per_message;   /* each message is treated as if it had a link of its own */
@@ -47,9 +50,13 @@ struct ch_plan {
      * receives those that ask for rows late, and never receives the others. */
     size_t laggard;
     unsigned laggard_percents[CH_KINDS];
+    bool splits_rounds; /* from each sender, it instead receives either all ACCEPTs or all DONEs */
 };
 
 struct ch_plan ch_draw_plan(struct cluster_world *w, uint64_t unit_ns);
+
+/* Runs the cluster for about `events` events, under plans that change after some dozen units. */
+void ch_run_with_plans(struct cluster_world *w, uint64_t events);
 
 /* Returns the additional delay in nanoseconds of a message between two nodes, or CH_DROPPED. */
 uint64_t ch_hold_message(struct cluster_world *w, size_t from, size_t to,

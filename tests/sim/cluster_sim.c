@@ -23,13 +23,17 @@
 #include "tests/sim/cluster_corrupt.h"
 #include "tests/sim/cluster_draw.h"
 #include "tests/sim/cluster_end.h"
+#include "tests/sim/cluster_hold.h"
 #include "tests/sim/cluster_members.h"
 #include "tests/sim/cluster_quorum_recovery.h"
+#include "tests/sim/swarm/canaries.h"
 #include "tests/sim/workload/workload.h"
 
 #include "lsm/lsm.h"
 #include "model/type/key.h"
 #include "ring/members.h"
+
+SW_WRAP_CANARIES;
 
 /* Maximum number of events in a safety phase, unless --steps is given. It keeps all runs at a
  * similar size. */
@@ -258,7 +262,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         cad_name_seeds(w);
     cl_init(&load, w, &r.load);
     wl_init(workloads, &load, &r.workloads);
-    load.calm = cd_is_calm(&r);
+    load.calm = cd_is_calm(&r) && r.scene != SCENE_HELD_DATABASE;
     load.may_be_fenced = r.corrupt_every_ns || r.faults.allowed[CF_disk_error];
     load.duty_ns = cd_get_duty_ns(&r);
     if (r.formed) {
@@ -285,6 +289,8 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         drop_dc(w, &r, s, &load, &faults);
     else if (r.scene == SCENE_REGAIN)
         regain_ranges(w, &r, s, &load, &faults);
+    else if (r.scene == SCENE_HELD_DATABASE)
+        ch_run_with_plans(w, s->steps ? s->steps : 4 * STEPS_MAX);
     else if (r.scene == SCENE_OLD_COPY)
         restore_old_copy(w, &r, s, &load, &faults);
     else
@@ -375,6 +381,9 @@ static int run_default(struct settings *s)
     s->scene = asked_scene = SCENE_FEED;
     if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;
+    s->scene = asked_scene = SCENE_HELD_DATABASE;
+    if (run_seeds(s, test_seed(1), test_rounds(16)) != 0)
+        return 1;
     s->scene = asked_scene = SCENE_POWER;
     if (run_seeds(s, test_seed(1), test_rounds(40)) != 0)
         return 1;
@@ -438,7 +447,8 @@ int main(int argc, char **argv)
             s.steps = strtoull(optarg, NULL, 0);
             break;
         case 'c':
-            s.canary = canary_named(optarg);
+            if (!sw_enable_canary(optarg))
+                s.canary = canary_named(optarg);
             break;
         case 't':
             s.trace = fopen(optarg, "w");

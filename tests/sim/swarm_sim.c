@@ -77,6 +77,8 @@ static struct cluster_options draw_options(struct run *run, uint64_t seed)
     o.repeat_permille = rng_one_in(&rng, 5) ? 20 : 0;
     o.skew_max_us = rng_one_in(&rng, 3) ? 500000 : 0;
     o.config.hinted_handoff_enabled = rng_one_in(&rng, 2);
+    if (!rng_one_in(&rng, 4))
+        o.config.dynamic_snitch_badness = CH_BLIND_SNITCH;
     o.varies_compaction = false;
     o.lsm.sync = rng_one_in(&rng, 4) ? LSM_SYNC_BATCH : LSM_SYNC_PERIODIC;
     return o;

@@ -557,6 +557,8 @@ static void run_connection(struct dbs_client *c)
 {
     struct rng *rng = get_rng(c);
     const struct pages_limits limits = draw_limits(rng);
+    if (c->all->options.has_plain_readers)
+        c->all->cluster->plain_percent = c->is_writer ? 0 : 100;
     c->connection = dbs_connect(c->process, c->name, &limits);
     c->snapshot = NULL;
     c->must_reconnect = false;

@@ -40,6 +40,7 @@ struct dbs_options {
     uint64_t fault_interval_ns, fault_max_ns;
     /* Faults also strike while nobody writes, and half of the pauses are suspensions. */
     bool tests_leases;
+    bool has_plain_readers; /* only the connections of writers may use a leader */
     /* The errors that the store and the caller's own faults may cause. If no fault may cause any,
      * the timing of turns is checked too. */
     unsigned allowed_errors;

@@ -466,6 +466,24 @@ static void draw_lease_options(struct state *state, struct dbs_options *o)
     o->fault_max_ns = 3 * CLUSTER_S;
 }
 
+/* Configures a steady series of small commits, which connections without a leader read. */
+static void draw_held_options(struct state *state, struct dbs_options *o)
+{
+    struct rng *rng = &state->run->w->rng;
+    state->cluster.plain_percent = 40;
+    state->late_percent = 0;
+
+    memset(o->faults, 0, sizeof o->faults);
+    o->has_plain_readers = !rng_one_in(rng, 4);
+    o->clients = DBS_CLIENTS_MAX;
+    o->processes = DBS_PROCESSES_MAX;
+    o->writers = 1 + rng_one_in(rng, 3);
+    o->size_max = 10000;
+    o->write_max = 100;
+    o->think_max_ns = (20 + rng_below(rng, 100)) * CLUSTER_MS;
+    o->long_percent = o->burst_percent = 0;
+}
+
 static void set_up(struct wl_run *run)
 {
     static const struct pages_store_ops ops = {
@@ -496,6 +514,8 @@ static void set_up(struct wl_run *run)
         options.ends_turns = false;
         options.allowed_errors = state->late_percent = 0;
     }
+    if (run->mix->options.is_held)
+        draw_held_options(state, &options);
     state->clients = dbs_clients_start(run->w, &state->cluster, &options);
 }
 

@@ -78,7 +78,8 @@ struct wl_options {
     unsigned clients;     /* 0 if no enabled workload needs any; else 1 to WL_CLIENTS_MAX */
     unsigned ddl_percent; /* of requests */
     bool truncates;
-    bool is_calm;      /* the database meets no faults, so its clients may get no errors */
+    bool is_calm; /* the database meets no faults, so its clients may get no errors */
+    bool is_held; /* its only faults are held messages, so its commits are small and frequent */
     bool spans_ranges; /* the workload `indexes` has more partitions, and also scans them */
     bool may_lose_plain_writes; /* the power fails, and commit logs are synced periodically */
     bool may_lose_logs;         /* change logs may be lost, so a cursor may be refused */
