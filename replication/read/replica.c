@@ -165,6 +165,10 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             "this replica runs on an old copy of its data directory, so all "
                             "replicas must respond; see `ringlet status`");
 
+    /* Until its peers have replied, a node cannot tell whether invariant 7 applies to it. */
+    if (BASE_UNLIKELY(repli_rollback_is_checking(repl)) && r->verb == REPL_VERB_READ)
+        return base_err_set(&r->err, BASE_E_BUSY, "this replica is still starting");
+
     r->placement_epoch = repl->ring->placement_epoch;
     r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);
     return r->request.by_index || r->request.rank.count ? admit_index(repl, r, table) : BASE_OK;

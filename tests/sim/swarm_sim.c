@@ -376,7 +376,8 @@ static void run_rollbacks(struct run *run)
         sw_await_requests(&run->episode);
 
     roll_back(run, &copy);
-    cluster_run(w, cluster_draw_ns(w, 4 * CLUSTER_S));
+    if (rng_one_in(&w->rng, 2))
+        cluster_run(w, cluster_draw_ns(w, 4 * CLUSTER_S));
     if (settings.scene->moves)
         begin_move(run);
     if (settings.scene->moves && rng_one_in(&w->rng, 2))

@@ -12,13 +12,14 @@ static enum canary {
     MERGED,    /* a round that writes nothing trusts the merge of differing rows */
     OLD_VOTES, /* the promises of a rolled-back node count like any others */
     OLD_ROWS,  /* so do its responses to reads */
+    UNCHECKED, /* a starting node serves reads before it has checked for a rollback */
     CANARIES
 } canary;
 
 bool sw_enable_canary(const char *name)
 {
-    static const char *const names[CANARIES] = {"none",   "replaced",  "pruned",
-                                                "merged", "old_votes", "old_rows"};
+    static const char *const names[CANARIES] = {"none",      "replaced", "pruned",   "merged",
+                                                "old_votes", "old_rows", "unchecked"};
     for (enum canary n = 0; n < CANARIES; n++) {
         if (strcmp(names[n], name) == 0) {
             canary = n;
@@ -32,6 +33,7 @@ bool sw_enable_canary(const char *name)
 DECLARE_WRAPPER(repli_instance_catch_up);
 DECLARE_WRAPPER(repli_round_has_equal_rows);
 DECLARE_WRAPPER(repli_rollback_is_suspected);
+DECLARE_WRAPPER(repli_rollback_is_checking);
 DECLARE_WRAPPER(repl_is_rolled_back);
 
 /* Ringlet 0.7.0 restarted the reads that waited for a pruned value, so the canary spares them. */
@@ -56,6 +58,11 @@ bool __wrap_repli_round_has_equal_rows(const struct repli_round *r)
 bool __wrap_repli_rollback_is_suspected(const struct repl *repl)
 {
     return canary != OLD_VOTES && __real_repli_rollback_is_suspected(repl);
+}
+
+bool __wrap_repli_rollback_is_checking(const struct repl *repl)
+{
+    return canary != UNCHECKED && __real_repli_rollback_is_checking(repl);
 }
 
 bool __wrap_repl_is_rolled_back(const struct repl *repl)
