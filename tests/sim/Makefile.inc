@@ -100,4 +100,5 @@ EXTRA_DIST += tests/sim/README.md
 script_programs += tests/sim/cluster_sim
 extended_script_tests += \
 	tests/sim/cluster_more.sh \
+	tests/sim/swarm_canary.sh \
 	tests/sim/cluster_canary.sh

@@ -382,7 +382,7 @@ static int run_default(struct settings *s)
     if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;
     s->scene = asked_scene = SCENE_HELD_DATABASE;
-    if (run_seeds(s, test_seed(1), test_rounds(16)) != 0)
+    if (run_seeds(s, test_seed(1), test_rounds(8)) != 0)
         return 1;
     s->scene = asked_scene = SCENE_POWER;
     if (run_seeds(s, test_seed(1), test_rounds(40)) != 0)

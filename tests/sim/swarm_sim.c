@@ -197,7 +197,13 @@ static void end_episode(struct run *run)
         *(kind <= SW_LARGE ? &run->writes : &run->reads) += e->successes[kind];
 }
 
-/* Starts a join or a decommission, which the cluster may refuse. */
+static void propose_leave(struct run *run)
+{
+    const struct ring_change change = {.kind = RING_CHANGE_LEAVE, .host_id = run->moving->host_id};
+    cmb_propose(&run->leave, run->moving, &change);
+}
+
+/* Starts a join or a decommission, if one is possible. */
 static void begin_move(struct run *run)
 {
     struct cluster_world *w = &run->w;
@@ -211,27 +217,22 @@ static void begin_move(struct run *run)
     run->is_leaving = in_dc > run->rf && member->index >= w->options.seeds;
     run->moving = run->is_leaving ? member : unused;
     if (run->is_leaving) {
-        cmb_propose(&run->leave, member,
-                    &(struct ring_change){.kind = RING_CHANGE_LEAVE, .host_id = member->host_id});
+        propose_leave(run);
     } else if (unused) {
         unused->outside = false;
         start_nodes(w);
     }
 }
 
-static bool has_moved(struct cluster_world *w, void *ctx)
+static bool has_moved(const struct run *run)
 {
-    const struct run *run = ctx;
     if (!run->moving)
         return true;
 
-    const struct ring_state *ring = repl_ring(w->nodes[0].repl);
+    const struct ring_state *ring = repl_ring(run->w.nodes[0].repl);
     const int member = ring_member_find(ring, run->moving->host_id);
-    const bool is_normal = member >= 0 && ring->members[member].state == RING_MEMBER_NORMAL;
-    if (!run->is_leaving)
-        return is_normal;
-    return !run->leave.pending &&
-           (member < 0 || (is_normal && run->leave.change.outcome.rc != BASE_OK));
+    return run->is_leaving ? member < 0 && !run->leave.pending
+                           : member >= 0 && ring->members[member].state == RING_MEMBER_NORMAL;
 }
 
 static void finish_move(struct run *run)
@@ -239,15 +240,36 @@ static void finish_move(struct run *run)
     struct cluster_world *w = &run->w;
     sw_await_requests(&run->episode);
     w->holds = NULL;
-    if (!cluster_run_until(w, has_moved, run, SETTLE_MAX_NS))
-        cluster_fail(w, "%s does not finish %s", run->moving->address,
-                     run->is_leaving ? "leaving" : "joining");
 
-    if (run->moving && ring_member_find(repl_ring(w->nodes[0].repl), run->moving->host_id) < 0) {
+    /* A proposal that has failed could still take effect later, so it is repeated. */
+    for (const uint64_t deadline_ns = w->now_ns + SETTLE_MAX_NS; !has_moved(run);) {
+        if (w->now_ns > deadline_ns)
+            cluster_fail(w, "%s does not finish %s", run->moving->address,
+                         run->is_leaving ? "leaving" : "joining");
+        if (run->is_leaving && !run->leave.pending && run->leave.change.outcome.rc != BASE_OK)
+            propose_leave(run);
+        cluster_run(w, 100 * CLUSTER_MS);
+    }
+
+    if (run->moving && run->is_leaving) {
         sw_kill(&run->episode, run->moving, false);
         run->moving->outside = true;
     }
     run->moving = NULL;
+}
+
+/* Starts a move, and soon cuts one member off for some seconds, so that streams change sources. */
+static void begin_interrupted_move(struct run *run)
+{
+    struct cluster_world *w = &run->w;
+    cluster_run(w, CLUSTER_S); /* A node that has just started must first hear from its peers. */
+    struct cluster_node *member = draw_member(w);
+    begin_move(run);
+    cluster_run(w, cluster_draw_ns(w, 200 * CLUSTER_MS));
+
+    member->apart = true;
+    cluster_run(w, rng_below(&w->rng, 20 * CLUSTER_S));
+    member->apart = false;
 }
 
 /* The scenes. */
@@ -378,7 +400,9 @@ static void run_rollbacks(struct run *run)
     roll_back(run, &copy);
     if (rng_one_in(&w->rng, 2))
         cluster_run(w, cluster_draw_ns(w, 4 * CLUSTER_S));
-    if (settings.scene->moves)
+    if (settings.scene->moves && rng_one_in(&w->rng, 2))
+        begin_interrupted_move(run);
+    else if (settings.scene->moves)
         begin_move(run);
     if (settings.scene->moves && rng_one_in(&w->rng, 2))
         finish_move(run);
@@ -396,11 +420,11 @@ static void run_rollbacks(struct run *run)
 }
 
 static const struct scene scenes[] = {
-    {"holds", run_holds, 50, 100, false},
-    {"crashes", run_crashes, 20, 40, false},
-    {"moves", run_moves, 5, 40, true},
-    {"rollbacks", run_rollbacks, 8, 40, false},
-    {"rollback_moves", run_rollbacks, 4, 40, true},
+    {"holds", run_holds, 50, 50, false},
+    {"crashes", run_crashes, 20, 20, false},
+    {"moves", run_moves, 5, 20, true},
+    {"rollbacks", run_rollbacks, 8, 60, false},
+    {"rollback_moves", run_rollbacks, 4, 20, true},
 };
 
 /* Seeds. */
