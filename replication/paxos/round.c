@@ -249,7 +249,7 @@ bool repli_vote_written(const struct repli_vote *vote)
  * An acceptor that has lost state marks its promise as partial (recovery.c), because it may have
  * forgotten a chosen value. A majority that relied on it could miss that value although another
  * replica still holds it. Partial promises therefore count only if the votes of all the replicas
- * are selected, except those of members that the operator has removed or replaced. They never
+ * are selected, except those of members that were removed, replaced or excluded. They never
  * suffice for LOCAL_SERIAL by themselves, because another data centre may hold the value. */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
                                 const struct repli_requirement *need,
@@ -268,7 +268,8 @@ static unsigned count_set_votes(const struct repl *repl, const struct repli_roun
             counted++;
             partial += repli_vote_has_rows(vote) && vote->promise.is_partial;
         } else {
-            missing += !r->placement->state->members[vote->member].gone;
+            const struct ring_member *member = &r->placement->state->members[vote->member];
+            missing += !member->gone && !member->excluded;
         }
     }
 

@@ -535,9 +535,11 @@ static void lose_members(struct world *w)
     (void)change(w, &c);
 }
 
+TEST_GROUP(.name = "losses", .timeout_s = 300);
+
 TEST(every_quorum_has_what_a_survivor_has)
 {
-    for (uint64_t seed = 0; seed < scale_rounds(40); seed++) {
+    for (uint64_t seed = 0; seed < test_rounds(60); seed++) {
         struct world *w = world_new(seed, BASE_VERSION_GREATEST);
         for (int i = 0; i < 300; i++) {
             const uint64_t step = i < 20 ? 0 : rng_below(&w->rng, 24);

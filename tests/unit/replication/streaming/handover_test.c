@@ -459,3 +459,15 @@ TEST(a_local_recovery_round_counts_rolled_back_replicas)
     ck_assert_str_eq(wt_look(1, ROWS, BASE_CL_ALL), "chosen");
     wt_end();
 }
+
+/* An excluded member's votes are void, so a round does not wait for them. */
+TEST(a_rolled_back_replica_votes_once_the_absent_one_is_excluded)
+{
+    start_cluster("3", "0");
+    mark_rolled_back(2);
+    kill_nodes(1 << 4);
+    ck_assert_int_ne(insert_if_absent(0, ROWS, "early"), BASE_OK);
+    change_member(RING_CHANGE_EXCLUDE, 4);
+    ck_assert_int_eq(insert_if_absent(1, ROWS, "late"), BASE_OK);
+    wt_end();
+}
