@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "replication/gossip/rollback.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/workload/workload.h"
@@ -55,6 +56,7 @@ static bool is_empty(struct cluster_node *node, struct base_uuid table)
 static const char *unrest(struct cluster_world *w, struct cl_load *load, size_t *which)
 {
     static char text[64];
+    const bool needs_every_read = load->calm || load->stopping || load->workloads->options.is_calm;
     if (w->net.in_transit)
         return "late messages to it are on the way";
     for (size_t g = 0; g < load->log.ring->moves_count; g++)
@@ -87,6 +89,8 @@ static const char *unrest(struct cluster_world *w, struct cl_load *load, size_t 
             return "requests are in flight";
         if (node->coordinator_only)
             continue;
+        if (needs_every_read && repli_rollback_is_checking(node->repl))
+            return "it still checks for a rollback";
         const int member = ring_member_find(load->log.ring, node->host_id);
         if (member < 0 || load->log.ring->members[member].state == RING_MEMBER_LEAVING)
             return "it is leaving";
