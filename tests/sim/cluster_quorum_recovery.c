@@ -19,6 +19,13 @@ static struct cluster_node *draw(struct cg_quorum_recovery *g, bool lost)
     }
 }
 
+/* Returns whether the clients stop at the loss. Their later writes and read repairs would soon hide
+ * a write that the survivors have not copied. */
+static bool stops_clients(const struct cluster_world *w)
+{
+    return cg_loses_dc(&w->options) && w->options.seed % 4 == 0;
+}
+
 void cg_lose(struct cg_quorum_recovery *g, struct cluster_world *w, struct cl_load *load,
              struct cf_faults *faults)
 {
@@ -26,6 +33,8 @@ void cg_lose(struct cg_quorum_recovery *g, struct cluster_world *w, struct cl_lo
     size_t nodes = w->options.nodes - w->options.late, enough = (ring_voter_count(ring) + 1) / 2,
            voters = 0;
     bool live = rng_chance(&w->rng, 50);
+    if (stops_clients(w))
+        cl_stop(load);
     load->some_are_lost = true;
     *g = (struct cg_quorum_recovery){.w = w, .load = load, .faults = faults};
     g->hosts = cluster_must(calloc(nodes, sizeof *g->hosts));
@@ -65,6 +74,26 @@ static void order(struct cg_quorum_recovery *g, struct cluster_node *node)
     repl_quorum_recovery_start(node->repl, &g->order);
 }
 
+static bool have_moves_ended(struct cluster_world *w, void *ctx)
+{
+    struct cl_load *load = ctx;
+    for (size_t i = 0; i < w->options.late; i++)
+        if (!w->nodes[i].lost && (!cluster_node_is_up(&w->nodes[i]) ||
+                                  repl_epoch(w->nodes[i].repl) != load->log.ring->epoch))
+            return false;
+    return load->log.ring->moves_count == 0 && cl_is_idle(w, load);
+}
+
+/* Checks that the moves alone give each survivor every write that one of them must have had. */
+static void check_survivors(struct cg_quorum_recovery *g)
+{
+    if (!cluster_run_until(g->w, have_moves_ended, g->load, 600 * CLUSTER_S))
+        cluster_fail(g->w, "the survivors of a quorum recovery do not finish their copies");
+    g->load->model.compared = true;
+    cl_check_replicas(g->load);
+    g->load->model.compared = false;
+}
+
 void cg_recover(struct cg_quorum_recovery *g)
 {
     struct cluster_world *w = g->w;
@@ -84,6 +113,8 @@ void cg_recover(struct cg_quorum_recovery *g)
     cl_drop_first_dc(g->load);
     for (struct cm_table *t = g->load->model.tables; t; t = t->next)
         t->replication.handed_over = false;
+    if (stops_clients(w) && !cf_harms_disks(&g->faults->options))
+        check_survivors(g);
 }
 
 void cg_open(struct cg_quorum_recovery *g)
