@@ -156,10 +156,17 @@ static void on_connection(void *ctx, struct MHD_Connection *connection, void **s
             tracked->link = neti_tls_accept(server->tls, tls_session(connection));
     } else if (tracked) {
         neti_connection_end(&server->connections, tracked);
+        if (server->config.on_disconnect)
+            server->config.on_disconnect(server->config.ctx, (uintptr_t)connection);
         neti_tls_connection_free(tracked->link);
         free(tracked);
         *socket_context = NULL;
     }
+}
+
+uintptr_t net_http_get_connection_id(const struct net_http_request *request)
+{
+    return (uintptr_t)request->connection;
 }
 
 void net_http_set_connection_kind(struct net_http_request *request, enum net_http_kind kind)

@@ -141,6 +141,8 @@ struct net_http_server_config {
      * request that it carries is passed to `handle` with the POST's path and headers, and must not
      * be answered with net_http_respond_file(). */
     const char *duplex_path;
+    /* Called when a connection has ended, with its net_http_get_connection_id(). May be NULL. */
+    void (*on_disconnect)(void *ctx, uintptr_t connection);
     size_t body_size_max; /* larger bodies get status 413 */
     /* Limit on the total size of the request bodies that the handler has not taken. A body above
      * NET_HTTP_PROBE_SIZE that exceeds it gets status 503, unless it is the only one. Peers may use
@@ -219,6 +221,8 @@ size_t net_http_get_unsent_bytes(const struct net_http_request *request);
 void net_http_take_body(struct net_http_request *request, struct base_buf *out);
 /* Assigns the request's connection to class `kind` after the client has authenticated. */
 void net_http_set_connection_kind(struct net_http_request *request, enum net_http_kind kind);
+/* Returns a number that no other open connection of this process has. */
+uintptr_t net_http_get_connection_id(const struct net_http_request *request);
 /* Returns true if the client presented a certificate that the server's CA verifies. */
 bool net_http_has_trusted_certificate(const struct net_http_request *request);
 /* Stores the client's numeric address, without a port, or an empty string if it is unknown. */

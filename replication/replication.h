@@ -116,6 +116,9 @@ void repl_on_undelivered(struct repl *repl, uint64_t id);
  * The request may have been executed, and the peer may be alive. Has no effect if the reply has
  * already arrived. */
 void repl_on_unanswered(struct repl *repl, uint64_t id);
+/* Reports the end of an inbound connection, whose number may then be reused. A writer that has kept
+ * a database's turn through it has probably exited. Calls no port. */
+void repl_on_disconnect(struct repl *repl, uintptr_t connection);
 /* Reports that the store's list of fences (key ranges in which it may have lost data) has changed.
  * One call may cover several changes. Must not be called before repl_start(), which reads the list
  * itself. */

@@ -247,10 +247,14 @@ static int run_history(struct job *job, struct base_err *err)
 /* Reads the queue of writers, and reports it. */
 static int show_writers(struct job *job, struct base_err *err)
 {
-    char name[MODEL_DB_NAME_SIZE];
+    char name[MODEL_DB_NAME_SIZE], leader[MODEL_DB_NAME_SIZE];
     struct base_buf names;
     base_buf_init(&names, SIZE_MAX / 2);
-    const int rc = pages_list_writers(job->db, &names, err);
+    const int rc = pages_list_writers(job->db, &names, leader, err);
+    if (leader[0]) {
+        base_json_str(&job->output.json, "leader", sanitize_name(leader, name));
+        print(job, "The leader is %s.\n", name);
+    }
     if (rc == BASE_OK && !names.len)
         print(job, "No writer holds the lock.\n");
 

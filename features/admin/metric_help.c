@@ -59,6 +59,8 @@ static const struct help {
      "by keyspace: how long the deletion of expired history has been due without progress"},
     {"database_history_bytes", "by keyspace: estimated size of one whole copy of the database's "
                                "history before compression, measured about once a minute"},
+    {"database_leader_changes_total", "times that this node has become the leader of a database"},
+    {"database_leases_recalled_total", "read leases that this node has recalled as a leader"},
     {"database_turn_seconds",
      "by keyspace: how long the present writer has held the database's turn"},
     {"database_writers_waiting",

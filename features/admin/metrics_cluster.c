@@ -112,6 +112,9 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
     put_count(m, "ringlet_batches_kept", s->batches_kept);
     put_count(m, "ringlet_batches_replayed_total", s->batches_replayed);
 
+    put_count(m, "ringlet_database_leader_changes_total", s->leader_changes);
+    put_count(m, "ringlet_database_leases_recalled_total", s->leases_recalled);
+
     put_count(m, "ringlet_gossip_rounds_total", s->gossip_rounds);
     put_count(m, "ringlet_gossip_bytes_total", s->gossip_bytes);
     put_count(m, "ringlet_messages_sent_total", s->messages_sent);

@@ -39,8 +39,9 @@ enum {
     WINDOW_GROWTH_MAX = 8,
     ROW_BYTES_MIN = 4096, /* what a row counts at least */
     UPLOAD_TIME_AGE_MS = 10000,
-    DECLINED_MS = 250, /* for which reads bypass a leader that has declined one */
-    AVOIDED_MS = 10000,
+    DECLINED_MS = 250,  /* for which reads bypass a leader that has declined one */
+    AVOIDED_MS = 10000, /* for which no reply leads back to a replica that has failed */
+    AVOIDED_MAX = 16,
 };
 
 enum call { CALL_READ_HEAD, CALL_SWAP, CALL_FETCH, CALL_WRITE, CALL_OTHER, CALL_COUNT };
@@ -62,10 +63,10 @@ struct store {
     struct node_read *reads[READS_MAX];
     size_t windows[TRAFFIC_COUNT]; /* the bytes of the rows that are transferred at once */
 
-    /* The replica of the head that is asked for the leader, and one that has failed, from 0. */
-    unsigned leader, avoided;
+    /* The replica of the head that is asked for the leader, from 0. */
+    unsigned leader;
     unsigned messenger; /* as in the latest reply */
-    uint64_t avoided_until_ms, declined_until_ms;
+    uint64_t avoided_until_ms[AVOIDED_MAX], declined_until_ms;
 
     int64_t server_us;       /* the latest reading of the servers' clock, or 0 */
     uint64_t server_read_ms; /* when it was taken, on the monotonic clock */
@@ -681,18 +682,24 @@ static int delete_chunks(struct pages_store *port, uint64_t first, size_t count,
 
 /* The leader. */
 
-/* Goes to the leader that has answered next time, or else to the next replica. */
-static void choose_leader(struct store *s, int rc, const struct model_db_reply *reply)
+static bool is_avoided(const struct store *s, unsigned replica)
+{
+    return s->began_ms < s->avoided_until_ms[replica % AVOIDED_MAX];
+}
+
+/* Goes to the leader that has answered next time, or else to the next replica. `used` is the
+ * replica to which the request was sent. */
+static void choose_leader(struct store *s, unsigned used, int rc,
+                          const struct model_db_reply *reply)
 {
     const unsigned leader = (unsigned)reply->replica - 1;
     unsigned asked = s->leader;
-    if (reply->replica && (leader != s->avoided || s->began_ms >= s->avoided_until_ms)) {
+    if (reply->replica && !is_avoided(s, leader)) {
         s->leader = leader % count_replicas(&s->port);
     } else if (rc == BASE_E_UNAVAILABLE ||
                (rc != BASE_OK && base_err_outcome(rc) == BASE_OUTCOME_MAYBE)) {
-        s->avoided = s->leader;
-        s->avoided_until_ms = s->began_ms + AVOIDED_MS;
-        s->leader = (s->leader + 1) % count_replicas(&s->port);
+        s->avoided_until_ms[used % AVOIDED_MAX] = s->began_ms + AVOIDED_MS;
+        s->leader = (s->leader + (used == s->leader)) % count_replicas(&s->port);
     }
 
     /* A choice that another store has made during the request stands. */
@@ -710,14 +717,15 @@ static int ask_leader(struct store *s, const struct model_db_request *request,
     BASE_TRY(base_err_explain(err, model_db_request_encode(request, &bytes), "request"));
 
     const unsigned shared = s->config.shared_leader ? *s->config.shared_leader : s->leader;
-    if (shared != s->avoided || s->began_ms >= s->avoided_until_ms)
+    if (!is_avoided(s, shared))
         s->leader = shared;
 
     struct node_request_policy *policy = node_session_policy(s->session);
     const uint64_t wait_ns = request->kind == MODEL_DB_SWAP ? 0 : request->wait_ns;
     policy->timeout_ms +=
         (unsigned)(wait_ns / 1000000) + get_extra_ms(s, TRAFFIC_UPLOAD, bytes.len);
-    const bool uses_messenger = request->kind == MODEL_DB_AWAIT && s->messenger;
+    const bool uses_messenger =
+        request->kind == MODEL_DB_AWAIT && s->messenger && !is_avoided(s, s->messenger - 1);
     policy->replica = uses_messenger ? s->messenger : s->leader + 1;
     const struct node_leader_call call = {.head = s->tables.head,
                                           .pkey = model_db_encode_key(s->tables.head, 0, 0, &key),
@@ -731,8 +739,7 @@ static int ask_leader(struct store *s, const struct model_db_request *request,
     if (rc == BASE_OK && reply->len >= sizeof head)
         memcpy(&head, reply->data, sizeof head);
     s->messenger = (uint8_t)head.messenger;
-    if (rc == BASE_OK || !uses_messenger)
-        choose_leader(s, rc, &head);
+    choose_leader(s, policy->replica - 1, rc, &head);
 
     /* The time for which the leader has held the request says nothing about the network. */
     s->began_ms += get_min(head.held_ns / 1000000, get_now_ms() - s->began_ms);

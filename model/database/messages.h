@@ -43,7 +43,8 @@ struct model_db_request {
     uint64_t after;
     /* For how long a WATCH or an AWAIT may be held. If it is not 0 in a SWAP, the new state ends
      * with `ticket` only for the client's next transaction. The leader then drops the ticket at
-     * once, or grants `lease` and keeps the ticket for at least this long. */
+     * once, or grants `lease` and keeps the ticket for at least this long, and until the
+     * request's connection has closed. */
     uint64_t wait_ns;
     uint64_t waited_ns;       /* since the ticket first asked for the turn; it orders the queue */
     uint64_t distrusts_clock; /* the reply must not rest on the leader's own lease */
@@ -63,9 +64,9 @@ struct model_db_reply {
     uint64_t lease_ns; /* from the request's arrival to the end of `lease`, or 0 without one */
     uint64_t position; /* of a ticket that waits at the leader, from 1; otherwise 0 */
 };
-enum {
-    MODEL_DB_SLOT_NAMES = MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX
-}; /* MODEL_DB_NAME_SIZE bytes for each */
+/* This row has MODEL_DB_NAME_SIZE bytes for each writer, and then the leader's address in fewer
+ * bytes than that. Release 0.7.0 omits and ignores the address. */
+enum { MODEL_DB_SLOT_NAMES = MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX };
 
 /* Returns NOMEM or LIMIT on failure. */
 BASE_MUST int model_db_request_encode(const struct model_db_request *request, struct base_buf *out);

@@ -39,7 +39,8 @@ struct net_internode;
  * net_internode_drop(). */
 struct net_inbound {
     struct base_message message;
-    int lane; /* the connection type on which it arrived */
+    int lane;             /* the connection type on which it arrived */
+    uintptr_t connection; /* net_http_get_connection_id() */
 };
 
 struct net_internode_config {

@@ -317,6 +317,7 @@ static void dispatch_messages(struct neti_inbound_post *post, uint64_t took_ms)
             continue;
         }
         *timeout_ms = *timeout_ms ? *timeout_ms - (uint32_t)took_ms : NETI_DEFAULT_TIMEOUT_MS;
+        own->public.connection = net_http_get_connection_id(post->request);
         own->is_dispatched = true;
         post->unreleased++;
         post->unanswered += own->one_way ? 0 : 1;

@@ -157,6 +157,7 @@ static void on_request(void *ctx, struct net_inbound *net_in)
     in->net = net_in;
     in->repl = (struct repl_inbound){
         .message = net_in->message,
+        .connection = net_in->connection,
         .deadline_ns =
             net_loop_now(cluster->loop).ns + (uint64_t)net_in->message.timeout_ms * 1000000u,
     };
@@ -182,6 +183,13 @@ static void on_unanswered(void *ctx, uint64_t id)
     struct node_cluster *cluster = ctx;
     if (cluster->repl)
         repl_on_unanswered(cluster->repl, id);
+}
+
+static void on_disconnect(void *ctx, uintptr_t connection)
+{
+    struct node_cluster *cluster = ctx;
+    if (cluster->repl)
+        repl_on_disconnect(cluster->repl, connection);
 }
 
 /* Credentials. */
@@ -576,6 +584,7 @@ static int open_listener(struct node_cluster *cluster, struct base_err *err)
         .unauthenticated_timeout_s = 10,
         .tls = node_cluster_get_tls_config(s),
         .handle = handle_http,
+        .on_disconnect = on_disconnect,
         .body_limit = body_limit,
         .ctx = cluster,
     };

@@ -13,8 +13,9 @@ struct node_relay_context {
      * `node`. The first three must be executed on the loop's thread. */
     struct node *node;
     const struct model_schema *schema;
-    size_t size_max; /* the largest write that the client's connection can send, in bytes */
-    uint64_t client; /* a hash of the role's name */
+    size_t size_max;      /* the largest write that the client's connection can send, in bytes */
+    uint64_t client;      /* a hash of the role's name */
+    uintptr_t connection; /* differs from those of all other open connections */
 };
 
 /* Returns true if the untrusted request was built from a later schema than `schema`. It must then
@@ -37,5 +38,7 @@ BASE_MUST int node_relay_prepare(struct base_arena *arena, const struct node_rel
  * the client expects, and clears exec->rc. The errors that the protocol reports itself remain.
  * `epoch` is that of the node's schema. */
 void node_relay_end(struct cql_exec *exec, uint64_t epoch);
+/* Reports the end of node_relay_context.connection, on the loop's thread. */
+void node_relay_on_disconnect(struct node *node, uintptr_t connection);
 
 #endif

@@ -5,6 +5,7 @@
 #include "cql/core/guard.h"
 #include "cql/modify/rows.h"
 #include "model/row/condition.h"
+#include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "node/backend/remote_txn.h"
 #include "node/relay/relay_private.h"
@@ -204,8 +205,9 @@ static void on_transaction_ready(struct cql_transaction *port)
     cqli_exec_finish(port->ctx);
 }
 
-/* Prepares the reads. A hold keeps other writers waiting, so it needs the right to write. */
-static void begin_reads(struct cql_exec *exec, struct transaction *t)
+/* Prepares the reads. A hold keeps other writers waiting, so it needs the right to write. So does
+ * any ballot for the tables of a database, because it would depose the leader. */
+static int begin_reads(struct cql_exec *exec, struct transaction *t)
 {
     struct model_transaction *spec = &t->port.spec;
     for (size_t i = 0; i < spec->read_count; i++) {
@@ -214,10 +216,13 @@ static void begin_reads(struct cql_exec *exec, struct transaction *t)
 
         cmd->now_s = nodei_relay_clamp_time(exec, cmd->now_s);
         nodei_visible_init(&t->visible[i], exec, read->table);
+        if (model_is_database_table(read->table->name))
+            BASE_TRY(cqli_authorize_partition(exec, read->table, cmd->pkey, false));
         spec->pauses = spec->pauses &&
                        cqli_authorize_partition(exec, read->table, cmd->pkey, false) == BASE_OK;
     }
     base_err_clear(&exec->err);
+    return BASE_OK;
 }
 
 /* Replaces the client's mutations by validated ones. */
@@ -241,7 +246,8 @@ static enum cql_progress start_transaction(struct cql_exec *exec)
     t->served.out = &exec->result.rows;
     t->served.start = exec->result.rows.len;
 
-    begin_reads(exec, t);
+    if ((exec->rc = begin_reads(exec, t)) != BASE_OK)
+        return CQL_DONE;
     if (t->served.mutation_count && (exec->rc = rebuild_mutations(exec, t)) != BASE_OK)
         return CQL_DONE;
 

@@ -46,6 +46,7 @@ struct repl_inbound {
     uint64_t deadline_ns;        /* monotonic arrival time plus message.timeout_ms */
     struct repl_inbound *next;   /* queue link for the current holder in replication/ */
     uint32_t skipped_tombstones; /* for the reply; see struct base_message */
+    uintptr_t connection;        /* for repl_on_disconnect() */
 };
 struct repl_transport {
     const struct repl_transport_ops *ops;
@@ -740,6 +741,7 @@ struct repl_leader_call {
     struct base_uuid table_id; /* of the head */
     uint64_t epoch;            /* of the client's schema */
     uint64_t client;           /* identifies the role, or is 0 for this node itself */
+    uintptr_t connection;      /* for repl_on_disconnect(), or 0 for this node itself */
     unsigned replica;          /* the first to ask, from 0 and modulo their number */
     uint64_t timeout_ns;
     struct base_slice request; /* model/database/messages.h */
@@ -778,7 +780,7 @@ enum repl_request_kind {
     X(batches_replayed) X(gossip_rounds) X(gossip_bytes) \
     X(messages_sent) X(messages_received) X(messages_expired) \
     X(stale_epochs) X(metadata_proposals) X(metadata_conflicts) X(metadata_fetches) \
-    X(metadata_checkpoints)
+    X(metadata_checkpoints) X(leader_changes) X(leases_recalled)
 /* clang-format on */
 struct repl_stats {
 #define X(name) uint64_t name;

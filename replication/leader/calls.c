@@ -1,7 +1,8 @@
 /* The way of a request to the leader, and the subsystem's life cycle.
  *
  * A node that is no replica of the head sends the request to the replica that the client prefers. A
- * replica serves it, unless its acceptor knows of another leader, to which it then forwards it. */
+ * replica serves it, unless its acceptor knows of another leader, to which it then forwards it.
+ * That a leader reaches this node does not prove the reverse, so the replica also probes it. */
 #include <stdlib.h>
 
 #include "model/schema/database.h"
@@ -14,6 +15,9 @@
 
 enum { HOPS_MAX = 3, REQUEST_OVERHEAD_BYTES = 2048 };
 #define EARLY_REPLY_NS (50 * REPLI_LEADER_MS)
+#define PROBE_INTERVAL_NS (100 * REPLI_LEADER_MS)
+#define PROBE_TIMEOUT_NS (400 * REPLI_LEADER_MS)
+#define UNREACHABLE_NS (5000 * REPLI_LEADER_MS)
 #define TIMEOUT_NS_MAX (15000 * REPLI_LEADER_MS)
 
 const struct model_table *repli_leader_find_head(const struct repl *repl, struct base_uuid id)
@@ -32,6 +36,14 @@ const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct
     return placement ? &ring_placement_find(placement, token)->read : NULL;
 }
 
+struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid head_id)
+{
+    struct repli_leader *k = LIST_FIRST(&repl->leaders->all);
+    while (k && !base_uuid_equal(k->table_id, head_id))
+        k = LIST_NEXT(k, link);
+    return k;
+}
+
 int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id)
 {
     const struct model_table *head = repli_leader_find_head(repl, head_id);
@@ -39,11 +51,17 @@ int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id)
     if (!replicas || !ring_set_has(replicas, repli_self_index(repl)))
         return -1;
 
-    struct repli_leader *k;
-    LIST_FOREACH (k, &repl->leaders->all, link)
-        if (base_uuid_equal(k->table_id, head_id) && k->standing->phase != REPLI_STANDING_NONE)
-            return (int)repli_leader_count_waiters(k);
-    return 0;
+    const struct repli_leader *k = repli_leader_get(repl, head_id);
+    return k && k->standing->phase != REPLI_STANDING_NONE ? (int)repli_leader_count_waiters(k) : 0;
+}
+
+void repl_on_disconnect(struct repl *repl, uintptr_t connection)
+{
+    struct repli_leader *k = repl->closing ? NULL : LIST_FIRST(&repl->leaders->all);
+    for (; k; k = LIST_NEXT(k, link)) {
+        if (k->idle_holder == REPLI_HOLDER_CONNECTED && k->idle_connection == connection)
+            k->idle_holder = REPLI_HOLDER_DISCONNECTED;
+    }
 }
 
 /* Responses. */
@@ -71,6 +89,8 @@ void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int
     repli_release_admission(repl, r->call->request.len + REQUEST_OVERHEAD_BYTES);
     repli_timer_disarm(repl, &r->timer);
     repli_call_cancel(repl, &r->rpc);
+    if (rc != BASE_OK && r->is_in_doubt)
+        rc = BASE_E_UNKNOWN;
 
     if (!r->in) {
         finish_call(r->call, rc, reply_or_text);
@@ -124,6 +144,10 @@ static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
     if (reply && rc != BASE_OK && (rc = repli_failure_get(reply, &detail, &text)) == BASE_E_CORRUPT)
         rc = BASE_E_UNKNOWN;
 
+    struct repli_leader *k = repli_leader_get(repl, r->call->table_id);
+    if (k && rc == BASE_OK && base_uuid_equal(k->standing->successor, rpc->to))
+        k->standing->successor_seen_ns = repli_uptime(repl);
+
     struct base_reader in = base_reader(rc == BASE_OK ? reply->body : text);
     if (rc == BASE_OK && !base_get_u64le(&in, &r->ballot))
         rc = BASE_E_UNKNOWN;
@@ -164,6 +188,50 @@ void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, siz
                          REPL_VERB_LEADER, base_buf_view(&body), call->timeout_ns - age_ns);
     }
     base_buf_fini(&body);
+}
+
+static void start_request(struct repl *repl, struct repli_leader_request *r);
+
+static void restart_request(struct repl *repl, struct repli_timer *timer)
+{
+    start_request(repl, BASE_CONTAINER(timer, struct repli_leader_request, timer));
+}
+
+static void on_probed(struct repl *repl, struct repli_call *probe, int rc,
+                      const struct base_message *reply)
+{
+    struct repli_leader *k = BASE_CONTAINER(probe, struct repli_leader, probe);
+    const int member = ring_member_find(repl->ring, probe->to);
+    k->next_probe_ns = repli_uptime(repl) + PROBE_INTERVAL_NS;
+    if (reply || member < 0 || repl->closing)
+        return;
+
+    REPLI_LEADER_LOG(k, BASE_LOG_INFO, "cannot reach the leader %.*s: %s",
+                     BASE_SLICE_ARG(repl->ring->members[member].address), base_err_describe(rc));
+    k->unreachable = probe->to;
+    k->unreachable_until_ns = repli_uptime(repl) + UNREACHABLE_NS;
+
+    struct repli_leader_request *r;
+    TAILQ_FOREACH (r, &repl->leaders->routed, link) {
+        if (r->timer.fired != drop_early_reply && base_uuid_equal(r->call->table_id, k->table_id) &&
+            base_uuid_equal(r->rpc.to, probe->to)) {
+            r->is_in_doubt = r->body.kind == MODEL_DB_SWAP;
+            repli_call_cancel(repl, &r->rpc);
+            repli_timer_start(repl, &r->timer, restart_request, 0);
+        }
+    }
+}
+
+/* The probe is an empty request, which is refused at once. The timeout of a real one proves nothing, because its client chooses it and a leader may hold it. */
+void repli_leader_probe(struct repli_leader *k, size_t member)
+{
+    if (k->now_ns < k->next_probe_ns)
+        return;
+
+    k->next_probe_ns = UINT64_MAX;
+    k->probe = (struct repli_call){.done = on_probed};
+    repli_call_start(k->repl, &k->probe, repli_member_peer(k->repl, member), REPL_LANE_POINT,
+                     REPL_VERB_LEADER, (struct base_slice){0}, PROBE_TIMEOUT_NS);
 }
 
 /* Arrival. */
@@ -251,7 +319,8 @@ void repl_leader_call_start(struct repl *repl, struct repl_leader_call *call)
 static void handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader body = base_reader(in->message.body);
-    struct repl_leader_call call = {.timeout_ns = in->deadline_ns - repli_now(repl)};
+    struct repl_leader_call call = {.timeout_ns = in->deadline_ns - repli_now(repl),
+                                    .connection = in->connection};
     uint8_t hops;
     if (!base_get_uuid(&body, &call.table_id) || !base_get_u64le(&body, &call.epoch) ||
         !base_get_u64le(&body, &call.client) || !base_get_u8(&body, &hops)) {

@@ -1,5 +1,6 @@
 /* The leader of one database. Every event leads to a step, which starts the round that is needed
  * next and answers the requests that can be answered. README.md has the invariants. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "model/row/read.h"
@@ -13,9 +14,10 @@ enum {
     CROWD_MIN =
         2, /* behind fewer waiters, an AWAIT has no time for the detour through a messenger */
 };
-#define RENEWAL_NS (80 * REPLI_LEADER_MS)   /* of the leader's own lease, while it is in use */
-#define EXTENSION_NS (40 * REPLI_LEADER_MS) /* the least that is worth a reply to a WATCH */
-#define IDLE_NS (30000 * REPLI_LEADER_MS)   /* after which a leader gives up its ballot */
+#define RENEWAL_NS (80 * REPLI_LEADER_MS)     /* of the leader's own lease, while it is in use */
+#define EXTENSION_NS (40 * REPLI_LEADER_MS)   /* the least that is worth a reply to a WATCH */
+#define FOLLOWING_NS (5000 * REPLI_LEADER_MS) /* for which readers go to an idle leader */
+#define IDLE_NS (30000 * REPLI_LEADER_MS)     /* after which a leader gives up its ballot */
 
 #define FOREACH_REQUEST(r, k)                                                                      \
     for (struct repli_leader_request *r = TAILQ_FIRST(&(k)->requests), *next_;                     \
@@ -113,6 +115,9 @@ static void write_next_state(struct repli_leader *k, struct repli_leader_request
     k->next.admitted +=
         k->next.queue.count && !k->state.queue.count && k->state.admitted == k->arrivals.version;
 
+    BASE_ASSERT(!k->swapper && k->next.version == k->state.version);
+    BASE_ASSERT(k->next.tip.commit_id == k->state.tip.commit_id ||
+                !repli_leader_has_readers(k)); /* invariant 3 */
     k->swapper = r;
     k->next.version++;
     repli_leader_write(
@@ -191,6 +196,7 @@ static void serve_requests(struct repli_leader *k)
 {
     /* A round may end at once, and its end changes the list. */
     const uint64_t round_count = k->standing->round_count;
+    BASE_ASSERT(can_serve(k) && !k->swapper); /* invariant 1 */
     answer_reads(k);
     FOREACH_REQUEST (r, k) {
         if (r->body.kind > MODEL_DB_AWAIT)
@@ -232,19 +238,42 @@ static void announce_turn(struct repli_leader *k)
     }
 }
 
+/* Returns the member that has recently had the ballot and should get the request, or -1. Readers
+ * follow it for longer, so that they do not take the ballot away between two writes. */
+static int find_recent_leader(const struct repli_leader *k, const struct repli_leader_request *r)
+{
+    const struct repli_standing *standing = k->standing;
+    const uint64_t age_max_ns = r->body.kind < MODEL_DB_AWAIT ? FOLLOWING_NS : MODEL_DB_LEASE_NS;
+    if (k->now_ns >= standing->successor_seen_ns + age_max_ns ||
+        (r->in && base_uuid_equal(r->in->message.sender, standing->successor)))
+        return -1;
+    return ring_member_find(k->repl->ring, standing->successor);
+}
+
+static bool can_reach(const struct repli_leader *k, int member)
+{
+    return member >= 0 &&
+           (k->now_ns >= k->unreachable_until_ns ||
+            !base_uuid_equal(k->repl->ring->members[member].host_id, k->unreachable));
+}
+
 /* Leaves the requests to another leader, or acquires the ballot for them. */
 static void seek_ballot(struct repli_leader *k)
 {
-    const int other = repli_standing_find_other(k->repl, k->table_id, k->pkey);
+    const int leased = repli_standing_find_other(k->repl, k->table_id, k->pkey);
 
-    /* Mere readers do not take the ballot away from writers that bypass the leader. */
+    /* Mere readers take the ballot neither from a leader nor from writers that bypass it. */
+    const bool is_taken = leased >= 0 || k->now_ns < k->standing->rivalry_until_ns;
     FOREACH_REQUEST (r, k) {
-        if (other >= 0)
+        const int other = leased >= 0 ? leased : find_recent_leader(k, r);
+        if (can_reach(k, other)) {
+            repli_leader_probe(k, (size_t)other);
             repli_leader_forward(k->repl, r, (size_t)other);
-        else if (r->body.kind == MODEL_DB_WATCH)
+        } else if (r->body.kind == MODEL_DB_WATCH) {
             reply(k, r);
-        else if (r->body.kind == MODEL_DB_READ && k->now_ns < k->standing->rivalry_until_ns)
+        } else if (r->body.kind < MODEL_DB_AWAIT && is_taken) {
             decline(k, r);
+        }
     }
 
     if (!TAILQ_EMPTY(&k->requests) && k->now_ns < k->standing->courtesy_until_ns)
@@ -342,6 +371,18 @@ static void finish_write(struct repli_leader *k, const struct base_err *result)
                base_err_code(result) ? base_err_text(result) : "the leader has stopped");
 }
 
+/* Logs and counts an acquisition, unless it has only replaced this node's own ballot. */
+static void note_leadership(struct repli_leader *k)
+{
+    if (!k->has_led || !base_uuid_equal(k->standing->successor, (struct base_uuid){0})) {
+        k->repl->stats.leader_changes++;
+        REPLI_LEADER_LOG(k, BASE_LOG_INFO, "this node is the leader from commit %" PRIu64 " on",
+                         k->state.tip.sequence);
+    }
+    k->has_led = true;
+    k->standing->successor = (struct base_uuid){0};
+}
+
 static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phase phase,
                           const struct base_err *result, struct base_slice rows)
 {
@@ -356,8 +397,18 @@ static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phas
         /* A client that reads the head itself finds out what is wrong with it. */
         k->standing->is_broken = true;
         refuse_all(k, BASE_E_BUSY, "the leader cannot use the head");
+    } else if (phase == REPLI_STANDING_ACQUIRING) {
+        note_leadership(k);
     }
     step(k);
+}
+
+static bool exceeds_share(const struct repli_leader *k, uint64_t client)
+{
+    size_t count = 0;
+    FOREACH_REQUEST (r, k)
+        count += r->body.kind < MODEL_DB_AWAIT && r->call->client == client;
+    return count > 2 * REPLI_LEADER_SHARE_MAX;
 }
 
 void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r)
@@ -369,6 +420,8 @@ void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r)
 
     repli_leader_end_lease(k, r->body.ended_lease);
     repli_leader_note_writer(k, r);
+    if (r->body.kind < MODEL_DB_AWAIT && exceeds_share(k, r->call->client))
+        decline(k, r);
     step(k);
 }
 
@@ -377,10 +430,9 @@ void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r)
 struct repli_leader *repli_leader_find(struct repl *repl, const struct model_table *head)
 {
     struct repli_leaders *leaders = repl->leaders;
-    struct repli_leader *k;
-    LIST_FOREACH (k, &leaders->all, link)
-        if (base_uuid_equal(k->table_id, head->id))
-            return k;
+    struct repli_leader *k = repli_leader_get(repl, head->id);
+    if (k)
+        return k;
 
     if (leaders->count == LEADERS_MAX || !(k = calloc(1, sizeof *k)))
         return NULL;
@@ -410,6 +462,7 @@ void repli_leader_reset(struct repli_leader *k)
     const bool is_replica = replicas && ring_set_has(replicas, repli_self_index(k->repl));
 
     k->table = is_replica && !k->repl->draining ? head : NULL;
+    k->standing->successor_seen_ns = 0;
     k->standing->is_broken = true;
     repli_timer_arm_after(k->repl, &k->timer, 0);
 }
@@ -423,6 +476,7 @@ void repli_leader_free(struct repli_leader *k)
     repli_leader_drop_rows(k, 0, false);
     repli_standing_free(k->repl, k->standing);
     repli_timer_disarm(k->repl, &k->timer);
+    repli_call_cancel(k->repl, &k->probe);
     LIST_REMOVE(k, link);
     k->repl->leaders->count--;
     free(k->writers);

@@ -3,6 +3,7 @@
 #ifndef REPLICATION_LEADER_LEADER_PRIVATE_H
 #define REPLICATION_LEADER_LEADER_PRIVATE_H
 
+#include "base/log.h"
 #include "model/database/messages.h"
 #include "model/database/rows.h"
 #include "replication/paxos/standing.h"
@@ -10,6 +11,9 @@
 #define REPLI_LEADER_MS UINT64_C(1000000) /* in nanoseconds */
 /* The most leases, and the most writers, that one leader knows. */
 enum { REPLI_LEADER_CLIENTS_MAX = 4096 };
+/* The most leases of one role or process, which can have twice as many reads waiting. Each step
+ * visits them all, so more would slow the writers. */
+enum { REPLI_LEADER_SHARE_MAX = 256 };
 
 /* A client's request, from its arrival to its reply. A leader holds it, or it is being
  * forwarded. */
@@ -25,7 +29,8 @@ struct repli_leader_request {
     uint64_t ballot;
     struct base_buf early_reply;
     struct repli_timer timer;
-    uint8_t hops; /* how often it has been sent */
+    uint8_t hops;     /* how often it has been sent */
+    bool is_in_doubt; /* it is a SWAP that an unreachable leader may have applied */
 
     struct model_db_request body;
     uint64_t arrived_ns, due_ns; /* an AWAIT or a WATCH is answered when it is due */
@@ -66,6 +71,14 @@ struct repli_leader {
     uint64_t used_ns; /* when the latest request arrived */
     struct repli_leader_requests requests;
 
+    /* While this node forwards requests, it checks that it can reach their leader. */
+    struct repli_call probe;
+    uint64_t next_probe_ns; /* UINT64_MAX while one is in flight */
+    struct base_uuid
+        unreachable; /* has failed a probe, and gets no requests until the time below */
+    uint64_t unreachable_until_ns;
+    bool has_led;
+
     /* The head. These are valid while the leader has a ballot that is not broken. */
     struct repli_leader_row rows[MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX];
     struct model_db_state state, next; /* `next` is being drafted or written */
@@ -73,8 +86,15 @@ struct repli_leader {
     uint8_t encoded[MODEL_DB_REGISTER_BYTES_MAX];
     struct repli_leader_request *swapper; /* whose write is in progress, or NULL */
     uint64_t announced_round; /* the latest in which a turn was announced before its write ended */
-    /* If not 0, the holder is not known to be in a transaction, and can be removed at this time. */
+    /* If not 0, the holder is not known to be in a transaction. It can be removed from this time
+     * on, unless it is REPLI_HOLDER_CONNECTED. */
     uint64_t idle_until_ns;
+    enum {
+        REPLI_HOLDER_UNAWARE,      /* no reply has reported its turn */
+        REPLI_HOLDER_CONNECTED,    /* it has kept its turn through `idle_connection` */
+        REPLI_HOLDER_DISCONNECTED, /* that has closed since */
+    } idle_holder;
+    uintptr_t idle_connection;
 
     struct repli_writer *writers; /* by `since_ns` */
     size_t writer_count, writer_capacity;
@@ -101,16 +121,26 @@ static inline void repli_leader_wake_at(struct repli_leader *k, uint64_t at_ns)
     k->wake_ns = at_ns < k->wake_ns ? at_ns : k->wake_ns;
 }
 
+/* Logs a message about the database, unless it has been dropped. `format` must be a literal. */
+#define REPLI_LEADER_LOG(k, level, format, ...)                                                    \
+    base_log_of(BASE_LOG_OF_replication_paxos, (k)->table ? (k)->repl->ports.log : NULL, level,    \
+                "database %.*s: " format, BASE_SLICE_ARG((k)->table->keyspace), __VA_ARGS__)
+
 /* calls.c */
 
 /* Returns the table if it is a head that a leader can serve, and otherwise NULL. */
 const struct model_table *repli_leader_find_head(const struct repl *repl, struct base_uuid id);
 /* Returns the replicas of the head, or NULL if memory is exhausted. */
 const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct model_table *head);
+/* Returns this node's leader for the head, or NULL. */
+struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid head_id);
 /* These take a request away from its leader. The first ends it with a reply or with an error. */
 void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text);
 void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, size_t member);
+/* Checks that the member responds, unless that has just been done. If it does not, the leader gets
+ * back the requests that were forwarded there. */
+void repli_leader_probe(struct repli_leader *k, size_t member);
 
 /* leader.c */
 
@@ -166,6 +196,8 @@ struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id)
 uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_request *r);
 void repli_leader_end_lease(struct repli_leader *k, uint64_t id);
 void repli_leader_expire_leases(struct repli_leader *k);
+/* Returns true if a lease has not ended. */
+bool repli_leader_has_readers(const struct repli_leader *k);
 /* Recalls all leases, and grants no new ones for a while. Returns true if none is left. Otherwise,
  * if `blocks` is set, their clients are charged for the time until they end. */
 bool repli_leader_recall(struct repli_leader *k, bool blocks);

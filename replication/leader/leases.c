@@ -22,6 +22,22 @@ static struct repli_debt *get_debt(struct repli_leader *k, uint64_t client)
     return &k->debts[client % BASE_COUNT(k->debts)];
 }
 
+static bool has_room(const struct repli_leader *k, uint64_t client)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < k->lease_count; i++)
+        count += k->leases[i].client == client && !k->leases[i].has_ended;
+    return count < REPLI_LEADER_SHARE_MAX && k->lease_count < REPLI_LEADER_CLIENTS_MAX;
+}
+
+bool repli_leader_has_readers(const struct repli_leader *k)
+{
+    for (size_t i = 0; i < k->lease_count; i++)
+        if (!k->leases[i].has_ended)
+            return true;
+    return false;
+}
+
 uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_request *r)
 {
     const uint64_t until_ns = k->standing->lease_until_ns, client = r->call->client;
@@ -38,7 +54,7 @@ uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_re
 
     struct repli_lease *lease = repli_leader_find_lease(k, r->body.lease);
     if (!lease) {
-        if (r->body.kind == MODEL_DB_WATCH || k->lease_count == REPLI_LEADER_CLIENTS_MAX ||
+        if (r->body.kind == MODEL_DB_WATCH || !has_room(k, client) ||
             base_array_reserve((void **)&k->leases, &k->lease_capacity, k->lease_count + 1,
                                sizeof *k->leases) != BASE_OK)
             return 0;
@@ -48,6 +64,7 @@ uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_re
     if (lease->is_recalled)
         return 0;
 
+    BASE_ASSERT(k->standing->phase > REPLI_STANDING_ACQUIRING); /* invariant 2 */
     lease->until_ns = until_ns;
     return until_ns - r->arrived_ns;
 }
@@ -58,6 +75,9 @@ static void end_lease(struct repli_leader *k, struct repli_lease *lease)
 {
     struct repli_debt *debt = get_debt(k, lease->client);
     if (k->blocked_ns && !lease->has_ended) {
+        if (debt->blocked_ns != k->blocked_ns && k->now_ns >= k->blocked_ns + MODEL_DB_LEASE_NS / 2)
+            REPLI_LEADER_LOG(k, BASE_LOG_INFO, "a recalled lease has delayed a write by %u ms",
+                             (unsigned)((k->now_ns - k->blocked_ns) / REPLI_LEADER_MS));
         if (debt->blocked_ns != k->blocked_ns)
             debt->earlier_ns = debt->until_ns > k->now_ns ? debt->until_ns : k->now_ns;
         debt->blocked_ns = k->blocked_ns;
@@ -78,32 +98,35 @@ void repli_leader_end_lease(struct repli_leader *k, uint64_t id)
 
 void repli_leader_expire_leases(struct repli_leader *k)
 {
-    bool is_blocked = false;
     for (size_t i = k->lease_count; i-- > 0;) {
         if (k->leases[i].until_ns <= k->now_ns) {
             end_lease(k, &k->leases[i]);
             k->leases[i] = k->leases[--k->lease_count];
-        } else {
-            is_blocked |= !k->leases[i].has_ended;
         }
     }
 
     /* The write that was waiting may have given up. */
-    if (!is_blocked)
+    if (!repli_leader_has_readers(k))
         k->blocked_ns = 0;
 }
 
 bool repli_leader_recall(struct repli_leader *k, bool blocks)
 {
     bool is_clear = true;
+    size_t count = 0;
     k->quiet_until_ns = k->now_ns + QUIET_NS;
     for (struct repli_lease *lease = k->leases; lease < k->leases + k->lease_count; lease++) {
+        count += !lease->is_recalled;
         lease->is_recalled = true;
         if (!lease->has_ended) {
             is_clear = false;
             repli_leader_wake_at(k, lease->until_ns);
         }
     }
+
+    k->repl->stats.leases_recalled += count;
+    if (count)
+        REPLI_LEADER_LOG(k, BASE_LOG_DEBUG, "recalled %zu read leases", count);
 
     if (is_clear)
         k->blocked_ns = 0;

@@ -6,10 +6,12 @@
  * names the successor of a long transaction in advance, so that readers of the table can show
  * it. */
 #include "replication/leader/leader_private.h"
+#include "ring/members.h"
 
 /* For how long a writer is remembered after its request has become due. This covers the time
  * between two renewals of a turn. */
 #define ABSENCE_NS (400 * REPLI_LEADER_MS)
+#define RECHECK_NS (10 * REPLI_LEADER_MS) /* of the connection of an idle holder */
 
 static struct repli_writer *find_writer(const struct repli_leader *k, uint64_t connection)
 {
@@ -116,6 +118,12 @@ static bool asks_to_stay(const struct repli_leader_request *r)
     return r && r->body.kind == MODEL_DB_SWAP && r->body.wait_ns;
 }
 
+/* Returns true if the request has come straight from its client's process. */
+static bool is_direct(const struct repli_leader_request *r)
+{
+    return !r->in || r->call->client == base_get_le64(r->in->message.sender.bytes);
+}
+
 bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_request *r)
 {
     struct model_db_state *next = &k->next;
@@ -124,13 +132,17 @@ bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_reques
     const bool is_swap = r && r->body.kind == MODEL_DB_SWAP;
     const bool has_waiters = find_first_waiter(k, &k->state.queue) != NULL;
 
-    /* A holder that has not come back may have exited. */
-    if (!r && has_waiters && k->idle_until_ns > k->now_ns) {
-        repli_leader_wake_at(k, k->idle_until_ns);
+    /* Silence does not distinguish an exit from a pause in a transaction, but a closed connection
+     * does. The waiters evict a holder that stays connected and silent. */
+    if (!r && has_waiters && k->idle_until_ns &&
+        (k->idle_until_ns > k->now_ns || k->idle_holder == REPLI_HOLDER_CONNECTED)) {
+        repli_leader_wake_at(k, k->idle_until_ns > k->now_ns ? k->idle_until_ns
+                                                             : k->now_ns + RECHECK_NS);
         *next = k->state;
         return true;
     }
     if (!r && has_waiters && k->idle_until_ns) {
+        BASE_ASSERT(k->state.queue.count);
         leaver = k->state.queue.tickets[0];
         leaver.serial++;
     }
@@ -141,8 +153,9 @@ bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_reques
              next->admitted != k->arrivals.version)
         return false;
 
-    /* A pause can cost a writer a turn that it has kept, so only a lone writer may keep one. */
-    if (asks_to_stay(r) && queue->count && (k->writer_count > 1 || queue->count > 1))
+    /* Only a lone writer may keep its turn, and only if this node would notice its exit. */
+    if (asks_to_stay(r) && queue->count &&
+        (k->writer_count > 1 || queue->count > 1 || !is_direct(r)))
         queue->count--;
 
     /* The last place is left to an arrival that does not know of this writer. */
@@ -192,10 +205,14 @@ void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_
                            k->announced_round != k->standing->round_count &&
                            !(r && model_db_is_same_ticket(&r->body.ticket, first));
 
+    BASE_ASSERT(next->version - k->state.version <= 1); /* invariant 4 */
     k->state = *next;
-    k->idle_until_ns = asks_to_stay(r) && repli_leader_is_holder(k, &r->body.ticket)
-                           ? k->now_ns + r->body.wait_ns
-                       : is_absent ? k->now_ns + ABSENCE_NS
+
+    const bool is_kept = asks_to_stay(r) && repli_leader_is_holder(k, &r->body.ticket);
+    k->idle_holder = is_kept ? REPLI_HOLDER_CONNECTED : REPLI_HOLDER_UNAWARE;
+    k->idle_connection = is_kept ? r->call->connection : 0;
+    k->idle_until_ns = is_kept     ? k->now_ns + r->body.wait_ns
+                       : is_absent ? k->now_ns + MODEL_DB_LEASE_NS
                                    : 0;
     if (is_checkpoint)
         repli_leader_drop_rows(k, MODEL_DB_SLOT_LOG, true);
@@ -229,9 +246,13 @@ size_t repli_leader_count_waiters(const struct repli_leader *k)
 
 void repli_leader_put_names(const struct repli_leader *k, struct base_buf *out)
 {
+    const struct base_slice address = k->repl->ring->members[repli_self_index(k->repl)].address;
+    const size_t len = address.len < MODEL_DB_NAME_SIZE ? address.len : MODEL_DB_NAME_SIZE - 1;
+
     base_buf_add_varint(out, MODEL_DB_SLOT_NAMES);
-    base_buf_add_varint(out, repli_leader_count_waiters(k) * MODEL_DB_NAME_SIZE);
+    base_buf_add_varint(out, repli_leader_count_waiters(k) * MODEL_DB_NAME_SIZE + len);
     for (size_t i = 0; i < k->writer_count; i++)
         if (k->writers[i].waits)
             base_buf_add(out, k->writers[i].ticket.client, MODEL_DB_NAME_SIZE);
+    base_buf_add(out, address.data, len);
 }

@@ -55,6 +55,7 @@ void repli_leader_acquire(struct repli_leader *k)
     const int rc = base_buf_end(&conditions);
     BASE_ASSERT(rc == BASE_OK);
 
+    BASE_ASSERT(!repli_leader_has_readers(k)); /* invariant 2 */
     repli_leader_drop_rows(k, 0, false);
     repli_standing_acquire(k->repl, k->standing, base_buf_view(&conditions));
 }
@@ -81,12 +82,19 @@ bool repli_leader_load(struct repli_leader *k, struct base_slice rows)
             set_row(k, slot, data, 0) != BASE_OK)
             return false;
 
-    k->idle_until_ns = 0;
+    const uint64_t known_version = k->state.version;
+    const bool is_valid =
+        k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
+        decode_register(k, MODEL_DB_SLOT_STATE, &k->state, sizeof k->state) &&
+        decode_register(k, MODEL_DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
+        model_db_queues_agree(&k->state, &k->arrivals);
+
+    /* Another leader may have reported the turn to its holder without changing the state. */
+    if (!is_valid || k->state.version != known_version || !k->state.queue.count ||
+        k->idle_holder == REPLI_HOLDER_UNAWARE)
+        k->idle_until_ns = 0;
     repli_leader_confirm_waiters(k);
-    return k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
-           decode_register(k, MODEL_DB_SLOT_STATE, &k->state, sizeof k->state) &&
-           decode_register(k, MODEL_DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
-           model_db_queues_agree(&k->state, &k->arrivals);
+    return is_valid;
 }
 
 void repli_leader_put_rows(const struct repli_leader *k, const struct model_db_tip *tip,

@@ -43,6 +43,7 @@
 
 #define PROPOSALS_MAX 16384u
 #define REQUEST_OVERHEAD_BYTES 2048u
+#define STRAGGLER_NS UINT64_C(100000000)
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
 /* In PHASE_WAITING no votes are expected: a retry or the write at the client's level is pending. */
@@ -756,6 +757,8 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         return;
 
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
+    if (met && p->standing)
+        repli_timer_disarm(repl, &p->retry_timer);
     if (p->phase == PHASE_PREPARE && met) {
         check_local_promise(repl, p);
         return;
@@ -777,11 +780,12 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         const bool level_met = !p->own || repli_round_is_met(repl, r, &r->level, repli_vote_agreed);
         if (level_met || !repli_round_is_met(repl, r, &r->level, repli_vote_may_agree))
             finish_accept(repl, p, level_met);
-    } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree) ||
-               (p->standing && p->phase != PHASE_CONFIRM &&
-                repli_round_count_votes(r, REPLI_VOTE_REFUSED))) {
-        /* All clients of a database wait for a leader, so it does not wait for a frozen voter. */
+    } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
         on_rejected(repl, p);
+    } else if (p->standing && repli_round_count_votes(r, REPLI_VOTE_REFUSED)) {
+        /* All clients of a database wait for a leader, so it does not wait long for a frozen voter.
+         * Nor does it yield at once to a node that is cut off and keeps outbidding it. */
+        repli_timer_arm_after(repl, &p->retry_timer, STRAGGLER_NS);
     }
 }
 

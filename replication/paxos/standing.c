@@ -18,6 +18,7 @@
 #define COURTESY_STEP_NS UINT64_C(50000000)
 #define RIVALRY_NS UINT64_C(2000000000)
 #define STRAGGLER_NS UINT64_C(400000000)
+#define HEAD_START_US UINT64_C(1000000)
 #define FULL_NS UINT64_C(10000000000)
 
 struct standing {
@@ -53,6 +54,7 @@ static void end_phase(struct standing *s, const struct base_err *result, struct 
 {
     const enum repli_standing_phase phase = s->shared.phase;
     const bool has_ballot = base_err_code(result) == BASE_OK || phase != REPLI_STANDING_ACQUIRING;
+    BASE_ASSERT(phase != REPLI_STANDING_NONE && phase != REPLI_STANDING_READY);
     repli_timer_disarm(s->repl, &s->deadline);
 
     s->shared.phase = has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE;
@@ -120,6 +122,11 @@ void repli_standing_acquire(struct repl *repl, struct repli_standing *shared,
 
     /* The new ballot must exceed those with which a restarted acceptor has refused the old one. */
     (void)repli_paxos_pick_ballot(repl, s->round.highest_rejected);
+
+    /* A leader that does not hear this PREPARE keeps raising its ballot until its lease ends. */
+    if (repli_standing_find_other(repl, s->round.table_id, s->round.pkey) >= 0)
+        (void)repli_paxos_pick_ballot(repl, s->instance->promised + HEAD_START_US);
+
     s->acquisition = (struct repl_write){.spec = {.mutations = base_buf_view(&mutation),
                                                   .mutation_count = 1,
                                                   .condition = conditions,
@@ -160,6 +167,22 @@ static void find_messenger(struct standing *s)
             s->shared.messenger = v->host_id;
 }
 
+/* A node that its peers cannot reach learns of its successor only from the ballot in a refusal,
+ * which has the number of its proposer (repli_paxos_pick_ballot()). A node's promise to itself
+ * proves nothing, because it may reach no peer. */
+static void find_successor(struct standing *s, const struct repli_vote *refusal)
+{
+    const uint64_t ballot = refusal->promise.ballot;
+    for (const struct repli_vote *v = s->round.votes; v < s->round.votes + s->round.vote_count;
+         v++) {
+        if (v != refusal && ballot > s->instance->promised && !repli_is_self(s->repl, v->host_id) &&
+            (ballot - v->member) % REPLI_BALLOT_NODE_SLOTS == 0) {
+            s->shared.successor = v->host_id;
+            s->shared.successor_seen_ns = repli_uptime(s->repl);
+        }
+    }
+}
+
 static void check_votes(struct repl *repl, struct repli_round *r)
 {
     struct standing *s = BASE_CONTAINER(r, struct standing, round);
@@ -167,7 +190,14 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     if (shared->phase != REPLI_STANDING_RENEWING && shared->phase != REPLI_STANDING_WRITING)
         return;
 
-    shared->is_broken |= repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0;
+    BASE_ASSERT(r->ballot == shared->ballot); /* invariant 1 */
+    for (const struct repli_vote *v = r->votes; v < r->votes + r->vote_count; v++) {
+        if (v->state == REPLI_VOTE_REFUSED) {
+            shared->is_broken = true;
+            find_successor(s, v);
+        }
+    }
+
     if (repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)) {
         if (repli_round_is_met(repl, r, &r->serial, has_leased))
             shared->lease_until_ns = shared->began_ns + model_db_shorten_lease(MODEL_DB_LEASE_NS);
@@ -266,8 +296,12 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
         s->shared.courtesy_until_ns = s->interruptions = 0;
     if (cause == REPLI_BY_PREPARE && !s->shared.is_broken)
         s->shared.courtesy_until_ns = now_ns + s->interruptions++ % 16 * COURTESY_STEP_NS;
-    if (cause != REPLI_BY_LEADER)
+    if (cause == REPLI_BY_LEADER) {
+        s->shared.successor = i->leader;
+        s->shared.successor_seen_ns = now_ns;
+    } else {
         s->shared.rivalry_until_ns = now_ns + RIVALRY_NS;
+    }
 
     s->shared.is_broken = true;
     repli_timer_arm_after(repl, s->shared.wake, 0);

@@ -41,6 +41,10 @@ struct repli_standing {
     uint64_t rivalry_until_ns;         /* another proposer is likely to come back until then */
     uint64_t courtesy_until_ns;        /* it should be left to finish until then */
     uint64_t full_until_ns;            /* full disks are likely to refuse writes until then */
+    /* The member that seems to have had the ballot since this one, or zeros, and when there was
+     * last a sign of that. These only route requests, and the owner may update them. */
+    struct base_uuid successor;
+    uint64_t successor_seen_ns;
 };
 
 /* Returns a struct without a ballot, or NULL if memory or the limit on instances is exhausted. This

@@ -11,6 +11,7 @@
  *     silently.
  *  5. A connection's memory remains valid until its last request has ended (`refs`), even after the
  *     socket is closed. */
+#include "node/relay/relay.h"
 #include "server/native/native_private.h"
 
 #include <stdio.h>
@@ -163,6 +164,7 @@ void serveri_conn_close(struct serveri_native_conn *conn)
     cql_wire_out_fini(&conn->out);
     base_buf_fini(&conn->unread);
 
+    node_relay_on_disconnect(native->node, (uintptr_t)conn);
     serveri_requests_abandon(conn);
     serveri_conn_release(conn);
 }

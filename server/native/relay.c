@@ -45,7 +45,8 @@ int serveri_relay_prepare(struct serveri_native_request *r, struct base_err *err
 
     r->schema = node_schema(node);
     const struct node_relay_context context = {
-        node, r->schema, size_max - size_max / OVERHEAD_SHARE, base_checksum(role, strlen(role))};
+        node, r->schema, size_max - size_max / OVERHEAD_SHARE, base_checksum(role, strlen(role)),
+        (uintptr_t)r->conn};
     return node_relay_prepare(&r->arena, &context, r->relayed, &r->prepared, err);
 }
 

@@ -317,6 +317,11 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
         (message->verb == REPL_VERB_WRITE || message->verb == REPL_VERB_WRITE_BATCH);
     const unsigned loss_permille = o->loss_permille + (is_write ? o->write_loss_permille : 0);
     bool lost = !w->quiet_net && m->from != m->to && rng_below(&w->rng, 1000) < loss_permille;
+    if (w->links && m->from != m->to && !(message->flags & BASE_MESSAGE_REPLY) &&
+        cluster_link(w, m->from, m->to)->drops_requests) {
+        request_is_lost(&w->nodes[m->to], m, true);
+        lost = true;
+    }
     lost |= o->lost_verb && message->verb == o->lost_verb;
     const uint64_t held_ns = ch_hold_message(w, m->from, m->to, message);
     lost |= held_ns == CH_DROPPED;

@@ -231,7 +231,8 @@ struct cluster_node {
 
 struct cluster_link {
     bool blocked;
-    uint32_t slow; /* delay multiplier; 0 and 1: normal */
+    bool drops_requests; /* replies pass, as through a firewall that admits no connections */
+    uint32_t slow;       /* delay multiplier; 0 and 1: normal */
 };
 
 struct cluster_net_stats {

@@ -161,10 +161,11 @@ int pagesi_report_to_leader(struct pagesi_head *head)
 static void receive_names(void *ctx, unsigned slot, struct base_slice data)
 {
     if (slot == MODEL_DB_SLOT_NAMES)
-        base_buf_add(ctx, data.data, data.len - data.len % MODEL_DB_NAME_SIZE);
+        base_buf_add(ctx, data.data, data.len);
 }
 
-int pages_list_writers(struct pages_connection *db, struct base_buf *names, struct base_err *err)
+int pages_list_writers(struct pages_connection *db, struct base_buf *names,
+                       char leader[MODEL_DB_NAME_SIZE], struct base_err *err)
 {
     struct model_db_request request = {.kind = MODEL_DB_LIST};
     struct base_buf waiting;
@@ -176,6 +177,12 @@ int pages_list_writers(struct pages_connection *db, struct base_buf *names, stru
         rc = pagesi_read_registers(&db->head, err);
     for (size_t i = 0; rc == BASE_OK && i < pagesi_count_writers(&db->head); i++)
         base_buf_add(names, pagesi_get_writer(&db->head, i)->client, MODEL_DB_NAME_SIZE);
+
+    const size_t address_len = waiting.len % MODEL_DB_NAME_SIZE;
+    waiting.len -= address_len;
+    memset(leader, 0, MODEL_DB_NAME_SIZE);
+    if (address_len)
+        memcpy(leader, waiting.data + waiting.len, address_len);
 
     base_buf_record(names, base_buf_end(&waiting));
     base_buf_add_slice(names, base_buf_view(&waiting));

@@ -213,9 +213,10 @@ BASE_MUST int pages_compare_block(struct pages_connection *db, struct pages_conn
 BASE_MUST int pages_purge(struct pages_connection *db, struct base_err *err);
 
 /* Appends the untrusted names of the writers, of MODEL_DB_NAME_SIZE bytes each, in their order. The
- * first holds the turn. */
+ * first holds the turn. `leader` receives the untrusted address of the leader, which is padded with
+ * NULs, and empty if it is unknown. */
 BASE_MUST int pages_list_writers(struct pages_connection *db, struct base_buf *names,
-                                 struct base_err *err);
+                                 char leader[MODEL_DB_NAME_SIZE], struct base_err *err);
 /* Returns the name of the holder as of the latest read of the queue, or NULL. It is valid until the
  * next request. */
 const char *pages_get_holder_name(const struct pages_connection *db);

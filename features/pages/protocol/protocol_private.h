@@ -56,7 +56,9 @@ struct pagesi_head {
     bool is_kept;      /* the leader has served the latest of them, with this reply */
     struct model_db_reply reply;
     bool is_unclaimed; /* the leader regards the ticket as kept for the next transaction */
-    uint64_t swap_ns;  /* the duration of the latest SWAP */
+    /* The ticket waits at the leader, which takes a turn back unless an AWAIT has reported it. */
+    bool is_queued;
+    uint64_t swap_ns; /* the duration of the latest SWAP */
 };
 
 /* A salvage that has found no state creates one with this ID. Real IDs are odd. */

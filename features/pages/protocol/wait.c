@@ -110,6 +110,7 @@ static int await_leader(struct pages_connection *db, uint64_t wait_ns, struct ba
     const uint64_t place = rc == BASE_OK ? pagesi_min(db->head.reply.position, INT32_MAX) : 0;
     waiter->position = waiter->place = place ? (int)place : -1;
     waiter->polls = rc == BASE_E_BUSY;
+    db->head.is_queued = rc == BASE_OK && pagesi_find_ticket(&db->head, db->head.ticket) != 0;
     if (rc != BASE_OK)
         return waiter->polls ? BASE_OK : rc;
 
@@ -171,7 +172,8 @@ static int look_at_queue(struct pages_connection *db, uint64_t grace_end_ns, str
 {
     const struct pagesi_head *head = &db->head;
     struct pagesi_waiter *waiter = db->turn.waiter;
-    const bool has_turn = head->is_complete && pagesi_find_ticket(head, head->ticket) == 0;
+    const bool has_turn =
+        head->is_complete && !head->is_queued && pagesi_find_ticket(head, head->ticket) == 0;
 
     /* A snapshot must rest on a lease or on a read during this call. So must BUSY, because the
      * holder may just have finished. */

@@ -334,9 +334,9 @@ TEST(a_commit_gives_the_turn_to_the_longest_waiter)
     tear_down();
 }
 
-TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
+/* Gives writer 1 a turn, and commits with the wish to keep it, through connection 7. */
+static const struct call *keep_turn(size_t node)
 {
-    set_up(3);
     succeed(begin(LEADER, make_await(1)));
 
     struct model_db_state next = draft_commit();
@@ -344,8 +344,39 @@ TEST(an_idle_turn_is_kept_for_its_lease_and_no_longer)
     struct model_db_request request = make_swap(&next);
     request.wait_ns = LEASE_NS;
     request.lease = 1;
-    const struct call *commit = succeed(begin(LEADER, request));
+    struct call *commit = prepare(node, request);
+    commit->call.connection = 7;
+    return succeed(start(node, commit));
+}
+
+TEST(a_silent_writer_keeps_its_turn_while_it_is_connected)
+{
+    set_up(3);
+    keep_turn(LEADER);
+    repl_on_disconnect(w.nodes[LEADER].repl, 8);
+    for (int i = 0; i < 4; i++)
+        succeed(begin(LEADER, make_await(2)));
     ck_assert_uint_eq(get_holder(), 1);
+    tear_down();
+}
+
+TEST(a_writer_whose_exit_the_leader_would_miss_keeps_no_turn)
+{
+    set_up(3);
+    keep_turn(1);
+    ck_assert_uint_eq(get_holder(), 0);
+    tear_down();
+}
+
+/* In the second case the leader needs a new ballot, as after a schema change. */
+TEST_LOOP(a_writer_that_exits_keeps_its_turn_for_its_lease_and_no_longer, 0, 2)
+{
+    set_up(3);
+    const struct call *commit = keep_turn(LEADER);
+    ck_assert_uint_eq(get_holder(), 1);
+    repl_on_disconnect(w.nodes[LEADER].repl, 7);
+    if (_i)
+        repli_leader_reset(get_leader(LEADER));
 
     const struct call *wait = succeed(begin(LEADER, make_await(2)));
     ck_assert_uint_eq(get_holder(), 2);
@@ -581,6 +612,36 @@ TEST(a_hostile_reader_loses_its_leases)
     tear_down();
 }
 
+TEST(one_client_has_a_limited_share_of_the_leases_and_of_the_waiting_reads)
+{
+    set_up(3);
+    take_lease(1);
+    for (uint64_t id = 2; id <= REPLI_LEADER_SHARE_MAX + 1; id++)
+        ck_assert_int_eq(!succeed(begin(LEADER, make_read(id)))->reply.lease_ns,
+                         id > REPLI_LEADER_SHARE_MAX);
+    for (int i = 0; i <= 2 * REPLI_LEADER_SHARE_MAX; i++)
+        ck_assert_int_eq(begin(LEADER, make_watch(1, 1))->is_done, i == 2 * REPLI_LEADER_SHARE_MAX);
+
+    succeed(begin(LEADER, make_commit()));
+    ck_assert_uint_eq(w.nodes[LEADER].repl->stats.leases_recalled, REPLI_LEADER_SHARE_MAX);
+    tear_down();
+}
+
+/* The reader asks the other replicas whenever the leader's lease has ended. */
+TEST_LOOP(a_reader_does_not_take_the_ballot_between_two_commits, 0, 2)
+{
+    const struct model_db_request request = {.kind = _i ? MODEL_DB_LIST : MODEL_DB_READ};
+    set_up(3);
+    for (size_t i = 0; i < 20; i++) {
+        finish(begin(1 + i % 2, request));
+        finish(begin(2 - i % 2, request));
+        ck_assert_uint_eq(get_duration(succeed(begin(LEADER, make_commit()))), TRIP_NS);
+        cluster_run(&w, 2 * LEASE_NS);
+    }
+    ck_assert_uint_eq(w.nodes[LEADER].repl->stats.leader_changes, 1);
+    tear_down();
+}
+
 TEST(readers_are_not_charged_for_a_commit_that_has_given_up)
 {
     set_up(3);
@@ -709,6 +770,54 @@ TEST_LOOP(a_removal_of_the_head_is_confirmed_after_the_leases, 0, 6)
 /* Failures. */
 
 TEST_GROUP(.name = "failures", .timeout_s = 120);
+
+/* The leader still reaches its peers, and a reader or a writer keeps it at work. */
+TEST_LOOP(an_unreachable_leader_is_replaced_and_follows_its_successor, 0, 4)
+{
+    const struct model_db_request local = {.kind = _i % 2 ? MODEL_DB_LEAVE : MODEL_DB_READ};
+    set_up(3);
+    w.options.refused_percent = _i < 2 ? 0 : 100;
+    for (size_t node = 1; node < 3; node++)
+        cluster_link(&w, node, LEADER)->drops_requests = true;
+
+    for (int i = 0; i < 100 && state.tip.sequence < 31; i++) {
+        struct call *commit = begin(1, make_commit());
+        while (!commit->is_done) {
+            begin(LEADER, local);
+            cluster_run(&w, 2 * TRIP_NS);
+        }
+        ck_assert_uint_le(get_duration(commit), state.tip.sequence > 2 ? TRIP_NS : CLUSTER_S);
+    }
+    ck_assert_uint_eq(succeed(begin(LEADER, local))->state.tip.sequence, 31);
+    ck_assert_uint_eq(w.nodes[1].repl->stats.leader_changes, 1);
+    tear_down();
+}
+
+/* The old leader's connections are refused, so it keeps promising higher ballots to itself. */
+TEST(a_node_that_reaches_no_peer_does_not_outbid_the_leader)
+{
+    set_up(3);
+    w.options.refused_percent = 100;
+    for (size_t node = 1; node < 3; node++)
+        cluster_link(&w, LEADER, node)->drops_requests = true;
+    cluster_run(&w, LEASE_NS);
+
+    for (int i = 0; i < 20; i++) {
+        begin(LEADER, (struct model_db_request){.kind = MODEL_DB_LEAVE});
+        ck_assert_uint_le(get_duration(succeed(begin(1, make_commit()))), 2 * LEASE_NS);
+    }
+    tear_down();
+}
+
+/* The leader applies the commit, but its replies are lost. */
+TEST(a_commit_that_is_taken_back_from_a_leader_is_not_reported_as_refused)
+{
+    set_up(3);
+    cluster_link(&w, LEADER, 1)->blocked = true;
+    ck_assert_int_eq(finish(begin(1, make_commit())), BASE_E_UNKNOWN);
+    ck_assert_uint_eq(insist(2, make_read(0))->state.tip.sequence, 2);
+    tear_down();
+}
 
 TEST(malformed_requests_change_nothing)
 {
