@@ -77,6 +77,8 @@ test_helpers += \
 	tests/sim/workload/indexes.c \
 	tests/sim/workload/ordering.c \
 	tests/sim/workload/registers.c \
+	tests/sim/workload/sick_node.c \
+	tests/sim/workload/sick_node.h \
 	tests/sim/workload/schema.c \
 	tests/sim/workload/transact.c \
 	tests/sim/workload/transactions.c \

@@ -427,15 +427,28 @@ static void draw_calm_database(struct run *r, struct rng *rng)
     r->faults = (struct cf_options){0};
 }
 
+/* Configures a healthy network on which members may join and leave (workload/sick_node.h). */
+static void draw_sick_node(struct run *r, struct rng *rng)
+{
+    draw_calm_database(r, rng);
+    draw_single_workload(r, rng, WL_DATABASE);
+    r->load.alters = false;
+    r->members.every_max_ns *= 4;
+    r->world.delay_max_ns = (1 + rng_below(rng, 10)) * CLUSTER_MS;
+    r->world.config.conditional_timeout_ns = 1800 * CLUSTER_MS;
+}
+
 /* Configures the replicated database. A run has power cuts in the periodic mode, or short faults,
- * or the usual faults and changes of the topology, or now and then no faults. */
+ * or the usual faults and changes of the topology, or one sick node, or no faults. */
 static void draw_database_scene(struct run *r, struct rng *rng, const struct settings *s)
 {
-    enum plan { POWER, SHORT, USUAL, CALM };
+    enum plan { POWER, SHORT, USUAL, CALM, SICK };
     static const enum plan plans[] = {POWER, POWER, SHORT, SHORT, USUAL, USUAL, CALM};
     enum plan plan = plans[rng_below(rng, BASE_COUNT(plans))];
     if (s->canary)
         plan = cluster_is_leader_canary(s->canary) ? SHORT : POWER;
+    else if (r->world.seed % 3 == 0)
+        plan = SICK;
 
     /* The clocks of clients have the same error, so two rates differ by up to 2.5 %. */
     r->world.rate_ppm = rng_one_in(rng, 3) ? 0 : 12000;
@@ -451,6 +464,8 @@ static void draw_database_scene(struct run *r, struct rng *rng, const struct set
             draw_short_faults(r, rng, s->canary);
         else if (plan == USUAL)
             draw_single_workload(r, rng, WL_DATABASE);
+        else if (plan == SICK)
+            draw_sick_node(r, rng);
         else
             draw_calm_database(r, rng);
         r->world.seeds = 1;
@@ -461,6 +476,9 @@ static void draw_database_scene(struct run *r, struct rng *rng, const struct set
 
     r->workloads = (struct wl_options){.enabled[WL_DATABASE] = true,
                                        .is_calm = plan == CALM,
+                                       .has_sick_node = plan == SICK,
+                                       .removes_sick_node =
+                                           plan == SICK && !r->members.leaves && r->world.seed % 2,
                                        .may_lose_plain_writes = r->workloads.may_lose_plain_writes};
     r->load.clients = 1;
     r->load.think_max_ns = CLUSTER_S;
@@ -537,7 +555,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         r->load.per_dc[i] |= r->world.dcs > 1;
         r->load.rf[i] = r->scene == SCENE_REGISTERS || r->scene == SCENE_REGAIN ||
                                 r->scene == SCENE_OLD_COPY || r->scene == SCENE_INDEXES ||
-                                r->scene == SCENE_SURVEYS || rng_chance(&rng, 70)
+                                r->scene == SCENE_SURVEYS || r->workloads.has_sick_node ||
+                                rng_chance(&rng, 70)
                             ? 3
                             : 1 + (unsigned)rng_below(&rng, 5);
         if (r->load.rf[i] > there)

@@ -477,7 +477,7 @@ static void use_turn(struct dbs_client *c, struct dbs_version *version)
         is_ok = change_randomly(c, &version->image);
     sometimes_linger(c);
 
-    if (is_ok && !rng_one_in(rng, 10))
+    if (is_ok && (c->all->options.is_steady || !rng_one_in(rng, 10)))
         commit(c, version);
     else
         roll_back(c, version);
@@ -556,7 +556,8 @@ static bool set_retention(struct dbs_client *c)
 static void run_connection(struct dbs_client *c)
 {
     struct rng *rng = get_rng(c);
-    const struct pages_limits limits = draw_limits(rng);
+    const struct pages_limits limits =
+        c->all->options.is_steady ? pages_default_limits : draw_limits(rng);
     if (c->all->options.has_plain_readers)
         c->all->cluster->plain_percent = c->is_writer ? 0 : 100;
     c->connection = dbs_connect(c->process, c->name, &limits);
@@ -566,7 +567,7 @@ static void run_connection(struct dbs_client *c)
     if (c->is_writer)
         set_retention(c);
     while (!c->all->is_stopping && !c->process->is_dead && !c->must_reconnect) {
-        if (c->is_writer && !rng_one_in(rng, 8))
+        if (c->is_writer && (c->all->options.is_steady || !rng_one_in(rng, 8)))
             run_writer(c);
         else if (c->all->options.reads_past && rng_one_in(rng, 3))
             run_past_reader(c);
@@ -578,10 +579,10 @@ static void run_connection(struct dbs_client *c)
             run_reader(c);
 
         /* Transactions without a pause between them form a series. */
-        const bool pauses = !c->is_writer || rng_one_in(rng, 3);
+        const bool pauses = !c->is_writer || c->all->options.is_steady || rng_one_in(rng, 3);
         const uint64_t pause_max_ns = pauses ? c->all->options.think_max_ns : 100000;
         dbs_process_sleep(c->process, rng_below(rng, pause_max_ns));
-        c->must_reconnect |= rng_one_in(rng, 60);
+        c->must_reconnect |= !c->all->options.is_steady && rng_one_in(rng, 60);
     }
 
     dbs_disconnect(c->connection);

@@ -35,6 +35,7 @@ struct dbs_options {
     unsigned burst_percent; /* of reads, which begin a series of short ones */
     bool reads_past;        /* this needs the store of store.h */
     bool purges, ends_turns;
+    bool is_steady;       /* the writers commit all the time, with the default limits */
     bool has_clock_jumps; /* of the servers, which expire the history early */
     bool faults[DBS_FAULT_COUNT];
     uint64_t fault_interval_ns, fault_max_ns;

@@ -13,9 +13,11 @@
 #include "model/schema/database.h"
 #include "tests/sim/cluster_batch.h"
 #include "tests/sim/database/clients.h"
+#include "tests/sim/workload/sick_node.h"
 #include "tests/sim/workload/workload.h"
 
 enum { HEAD, OBJECTS };
+#define RESUMPTION_MAX_NS (15 * CLUSTER_S)
 #define BUFFER_MAX (16u << 20)
 
 struct state {
@@ -25,6 +27,7 @@ struct state {
     unsigned leader; /* the replica that a coordinator without one is redirected to */
     /* Of the calls of the leader, this share of requests and of responses is delayed. */
     unsigned late_percent;
+    struct wl_sick_node sick;
 };
 
 struct request {
@@ -64,10 +67,26 @@ static bool is_cut_off(const struct cluster_node *node)
     return blocked > 1;
 }
 
+static bool is_reader(const struct state *state)
+{
+    const struct dbs_clients *all = state->clients;
+    for (unsigned i = all->options.writers; i < all->options.clients; i++)
+        if (all->clients[i].thread == dbs_get_current())
+            return true;
+    return false;
+}
+
 /* A leader with a slow clock can do harm only while it is cut off, and only until it tries to
  * write. It then gets the requests that concern leases, and no others. */
 static bool pick_node(struct cl_client *client, bool concerns_lease)
 {
+    /* Writers can reach a majority. Readers also keep a sick leader at work. */
+    const struct state *state = client->load->workloads->runs[WL_DATABASE].state;
+    for (int attempts = state->sick.node ? 64 : 0; attempts > 0; attempts--)
+        if (cl_pick_node(client) &&
+            (client->node != state->sick.node || (concerns_lease && is_reader(state))))
+            return true;
+
     for (int attempts = client->load->w->options.has_slow_uptime ? 8 : 0; attempts > 0; attempts--)
         if (cl_pick_node(client) && is_cut_off(client->node) == concerns_lease)
             return true;
@@ -405,7 +424,8 @@ static int call_leader(struct pages_store *store, const struct model_db_request 
                                     .epoch = r.schema->epoch,
                                     .client = rng_below(&w->rng, 64),
                                     .replica = state->leader,
-                                    .timeout_ns = CLUSTER_S + request->wait_ns,
+                                    .timeout_ns = (state->sick.load ? CLUSTER_S / 2 : CLUSTER_S) +
+                                                  request->wait_ns,
                                     .request = base_buf_view(&bytes),
                                     .reply = reply,
                                     .done = finish_call,
@@ -516,14 +536,35 @@ static void set_up(struct wl_run *run)
     }
     if (run->mix->options.is_held)
         draw_held_options(state, &options);
+    if (run->mix->options.has_sick_node) {
+        memset(options.faults, 0, sizeof options.faults);
+        options.ends_turns = options.purges = false;
+        options.long_percent = state->late_percent = state->cluster.plain_percent = 0;
+        options.think_max_ns = 400 * CLUSTER_MS;
+        options.writers = 1 + (options.writers - 1) % 3;
+        options.write_max = 1000;
+        options.is_steady = true;
+    }
     state->clients = dbs_clients_start(run->w, &state->cluster, &options);
+    if (run->mix->options.has_sick_node)
+        wl_sick_node_start(&state->sick, run->load, &state->clients->commits);
 }
 
 void wl_stop_database(struct wl_mix *mix)
 {
-    const struct state *state = mix->runs[WL_DATABASE].state;
-    if (state)
-        dbs_clients_join(state->clients);
+    struct state *state = mix->runs[WL_DATABASE].state;
+    if (!state)
+        return;
+    wl_sick_node_stop(&state->sick);
+    dbs_clients_join(state->clients);
+
+    /* The faults have ended, but not the movements of ranges, or the backoff that they caused. */
+    struct cluster_world *w = state->run->w;
+    const uint64_t began_ns = w->now_ns;
+    dbs_check_commits(state->clients, 1, 0);
+    if (w->now_ns - began_ns > RESUMPTION_MAX_NS)
+        cluster_fail(w, "the first commit after the faults has taken %" PRIu64 " ms",
+                     (w->now_ns - began_ns) / CLUSTER_MS);
 }
 
 void wl_print_database(const struct wl_mix *mix, FILE *out)
@@ -535,6 +576,10 @@ void wl_print_database(const struct wl_mix *mix, FILE *out)
                 " logged commits through a leader, %" PRIu64 " without\n",
                 state->clients->transactions, state->cluster.leased_reads,
                 state->cluster.leader_commits, state->cluster.plain_commits);
+    if (state && state->sick.load)
+        fprintf(out, "  the longest pause of commits: %" PRIu64 " ms%s\n",
+                state->sick.pause_max_ns / CLUSTER_MS,
+                state->sick.is_dead ? ", with a removal" : "");
 }
 
 void wl_record_database_coverage(const struct wl_mix *mix)
