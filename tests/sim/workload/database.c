@@ -18,6 +18,7 @@
 
 enum { HEAD, OBJECTS };
 #define RESUMPTION_MAX_NS (15 * CLUSTER_S)
+#define OPTIONS " WITH speculative_retry = 'MIN(99p,50ms)'" /* as in features/pages/tables.c */
 #define BUFFER_MAX (16u << 20)
 
 struct state {
@@ -617,11 +618,11 @@ const struct wl_workload wl_database = {
     .name = "database",
     .tables = {{.name = MODEL_DATABASE_HEAD,
                 .definition = "CREATE TABLE " MODEL_DATABASE_HEAD
-                              " (id int, slot int, data blob, PRIMARY KEY (id, slot))"},
+                              " (id int, slot int, data blob, PRIMARY KEY (id, slot))" OPTIONS},
                {.name = MODEL_DATABASE_OBJECTS,
-                .definition =
-                    "CREATE TABLE " MODEL_DATABASE_OBJECTS
-                    " (chunk bigint, checksum bigint, data blob, PRIMARY KEY (chunk, checksum))"}},
+                .definition = "CREATE TABLE " MODEL_DATABASE_OBJECTS
+                              " (chunk bigint, checksum bigint, data blob, PRIMARY KEY (chunk, "
+                              "checksum))" OPTIONS}},
     .state_size = sizeof(struct state),
     .uses_paxos = true,
     .set_up = set_up,
