@@ -1,6 +1,7 @@
 /* See sick_node.h. */
 #include "tests/sim/workload/sick_node.h"
 
+#include "model/database/messages.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/workload/workload.h"
@@ -74,6 +75,39 @@ static void change_fault(struct cluster_world *w, struct wl_sick_node *s)
     }
 }
 
+struct local_read {
+    struct repl_leader_call call;
+    struct base_buf request, reply;
+};
+
+static void free_read(struct repl_leader_call *call)
+{
+    struct local_read *read = BASE_CONTAINER(call, struct local_read, call);
+    base_buf_fini(&read->request);
+    base_buf_fini(&read->reply);
+    free(read);
+}
+
+/* Keeps a sick leader at work, as a reader on its own machine would. */
+static void start_local_read(const struct wl_sick_node *s)
+{
+    struct local_read *read = cluster_must(calloc(1, sizeof *read));
+    base_buf_init(&read->request, SIZE_MAX / 2);
+    base_buf_init(&read->reply, SIZE_MAX / 2);
+    CL_OK(
+        model_db_request_encode(&(struct model_db_request){.kind = MODEL_DB_READ}, &read->request));
+
+    read->call =
+        (struct repl_leader_call){.table_id = s->load->workloads->runs[WL_DATABASE].tables[0].id,
+                                  .epoch = repl_epoch(s->node->repl),
+                                  .timeout_ns = CLUSTER_S / 2,
+                                  .request = base_buf_view(&read->request),
+                                  .reply = &read->reply,
+                                  .done = free_read};
+    cluster_node_sync_clock(s->node);
+    repl_leader_call_start(s->node->repl, &read->call);
+}
+
 static void on_tick(struct cluster_world *w, struct cluster_event *event)
 {
     struct wl_sick_node *s = BASE_CONTAINER(event, struct wl_sick_node, tick);
@@ -85,6 +119,9 @@ static void on_tick(struct cluster_world *w, struct cluster_event *event)
     if (s->pause_max_ns > PAUSE_MAX_NS)
         cluster_fail(w, "commits have paused for three seconds; the sick node is %s",
                      s->is_broken ? s->node->address : "none");
+
+    if (s->is_broken && cluster_node_is_up(s->node))
+        start_local_read(s);
 
     if (s->is_dead)
         try_removal(w, s);

@@ -800,6 +800,7 @@ TEST(a_node_that_reaches_no_peer_does_not_outbid_the_leader)
     w.options.refused_percent = 100;
     for (size_t node = 1; node < 3; node++)
         cluster_link(&w, LEADER, node)->drops_requests = true;
+    cluster_link(&w, 2, 1)->slow = 2; /* so that the refusal arrives first */
     cluster_run(&w, LEASE_NS);
 
     for (int i = 0; i < 20; i++) {
