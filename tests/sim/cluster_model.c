@@ -329,8 +329,9 @@ static void raise_least(struct atom_checker *j, const struct effect *e, const st
  * acknowledged it (decision 152). */
 static bool is_kept(const struct atom_checker *j, const struct cm_op *op)
 {
-    const bool quorums_meet = op->strength.majority && j->read->strength.majority &&
-                              !j->read->look && op->end < j->read->begin;
+    const bool quorums_meet = j->model->counts_losses && op->strength.majority &&
+                              j->read->strength.majority && !j->read->look &&
+                              op->end < j->read->begin;
     return (j->model->compared || quorums_meet) &&
            op->strength.total > j->table->lost[j->partition];
 }

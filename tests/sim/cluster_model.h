@@ -139,6 +139,7 @@ struct cm_model {
      * replicas acknowledged it than were removed. Unless both used a quorum, a read must return it
      * only after a full repair. */
     uint64_t group_tick;
+    bool counts_losses; /* all members had message version 9 then; otherwise only a repair helps */
     /* Tick of the last power cut in periodic mode. It may have undone what the reads that began
      * before it have seen or repaired. */
     uint64_t cut_tick;

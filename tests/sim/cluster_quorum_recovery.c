@@ -113,7 +113,7 @@ void cg_recover(struct cg_quorum_recovery *g)
     cl_drop_first_dc(g->load);
     for (struct cm_table *t = g->load->model.tables; t; t = t->next)
         t->replication.handed_over = false;
-    if (stops_clients(w) && !cf_harms_disks(&g->faults->options))
+    if (stops_clients(w) && g->load->model.counts_losses && !cf_harms_disks(&g->faults->options))
         check_survivors(g);
 }
 

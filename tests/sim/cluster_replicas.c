@@ -84,6 +84,8 @@ void cl_count_losses(struct cl_load *load)
         lost += before->ring->members[i].voter &&
                 ring_member_find(load->log.ring, before->ring->members[i].host_id) < 0;
     load->all_is_known = lost <= voters / 2;
+    load->model.counts_losses =
+        ring_cluster_version(before->ring) >= repl_features[REPL_FEATURE_LOSS_COUNTS].version;
     load->model.group_tick = ++load->model.tick;
     /* A node that responded in time is still a member. */
     for (size_t i = 0; i < load->w->options.nodes; i++)
