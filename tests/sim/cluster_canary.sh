@@ -26,8 +26,8 @@ caught index 1 10 indexes
 caught silence 3640 600 drawn 3782
 caught one_partition 1 40
 caught repaired_early 1 20
-caught no_promise 490 600 recover 576
-caught not_accepted 100 400 registers 203
+caught no_promise 490 600 recover 577
+caught not_accepted 100 400 registers 235
 caught purge 1 5 away
 caught void 10 20 left_out
 caught reserved_time 1 10
@@ -38,7 +38,7 @@ caught half_commit 1 10
 caught truncate 1 20
 caught no_refetch 1 40
 caught old_copy 1 10 old_copy
-caught unsynced 1 100 power 67
+caught unsynced 1 100 power 63
 caught unsynced_pages 1 100 database
 for canary in unrecalled unkept lease_forgotten slow_clock client_sleep slow_leader trusted_clock outbid; do
     caught $canary 1 40 database
