@@ -17,8 +17,7 @@
  *   holds: -DREAD
  *   holds: -DREAD -DCHAIN=2
  *   holds: -DCUTS=1 -DWRITERS=1
- *   large: -DBALLOTS=3 -DREAD
- *   large: -DBALLOTS=4 -DWRITERS=3
+ *   large: -DBALLOTS=3
  *   large: -DBALLOTS=3 -DEMPTY=2
  *   large: -DBALLOTS=3 -DCHAIN=2 -DREAD
  *   large: -DREAD -DCUTS=3

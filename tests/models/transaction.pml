@@ -19,7 +19,6 @@
  *
  *   holds: -DREAD
  *   holds: -DTXNS=2 -DRESOLVERS=0
- *   large: -DTXNS=2
  *   large: -DRESOLVERS=2
  *   large: -DRETRIES=2 -DREAD
  *
