@@ -118,6 +118,7 @@ static bool replaced_proposal_stays_on_a_majority(unsigned moment)
     begin(3, 3, moment);
     cluster_run(&w, CLUSTER_S); /* an acceptor refuses to vote until its state is loaded */
 
+    w.options.lost_verb = REPL_VERB_READ; /* node 2 must not catch up after a late ACCEPT */
     wt_init_if_not_exists(&first, 0, 7, "unused");
     base_buf_reset(&first.mutations);
     first.write.spec.mutation_count = 0;
