@@ -222,7 +222,8 @@ static void on_probed(struct repl *repl, struct repli_call *probe, int rc,
     }
 }
 
-/* The probe is an empty request, which is refused at once. The timeout of a real one proves nothing, because its client chooses it and a leader may hold it. */
+/* The probe is an empty request, which is refused at once. The timeout of a real one proves
+ * nothing, because its client chooses it and a leader may hold it. */
 void repli_leader_probe(struct repli_leader *k, size_t member)
 {
     if (k->now_ns < k->next_probe_ns)
