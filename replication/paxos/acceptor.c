@@ -543,9 +543,9 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
 /* Returns whether this PREPARE must wait for a claim, a database's leader or an undecided value. A
  * deep PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a
  * recent part of another coordinator's transaction, which is probably still running and would be
- * aborted. A coordinator that resolves its own transaction never waits: it may not learn whether the
- * transaction has committed once other nodes resolve it too. Every PREPARE waits behind an ACCEPT,
- * and while a starting node checks for a rollback. */
+ * aborted. A coordinator that resolves its own transaction never waits: it may not learn whether
+ * the transaction has committed once other nodes resolve it too. Every PREPARE waits behind an
+ * ACCEPT, and while a starting node checks for a rollback. */
 static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
                                     const struct repli_paxos_request *request)
 {

@@ -217,8 +217,8 @@ static bool has_ageing_lease(const struct repli_txn *t)
     return false;
 }
 
-/* Returns whether the partition has another proposer's unfinished value or its rows may lack one, and if so starts a
- * recovery round for it. A contended partition also ends a series of commits. */
+/* Returns whether the partition has another proposer's unfinished value or its rows may lack one,
+ * and if so starts a recovery round for it. A contended partition also ends a series of commits. */
 static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
 {
     uint64_t done;

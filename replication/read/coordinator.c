@@ -19,9 +19,9 @@
  *     is called once for each repl_read_start() and repl_read_next().
  *  2. Each round uses the metadata snapshot that is current when it begins. After STALE it is
  *     retried when the local epoch advances, or after RETRY_NS, because a replica of 0.7.0 may only
- *     have lacked a write. After UNAVAILABLE it is retried once, because the missing replica may have
- *     left the cluster without a coordinator-only node knowing. BUSY means that a required replica
- *     is healing, and the round is repeated until the deadline.
+ *     have lacked a write. After UNAVAILABLE it is retried once, because the missing replica may
+ *     have left the cluster without a coordinator-only node knowing. BUSY means that a required
+ *     replica is healing, and the round is repeated until the deadline.
  *  3. The caller owns the read's `cmd` and `table`. The coordinator owns the position and the
  *     page.
  *  4. A client's read has a memory reservation while a page is in progress. A round whose pages do

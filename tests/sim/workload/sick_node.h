@@ -18,7 +18,8 @@ struct wl_sick_node {
 
 /* Starts the faults and the check. *s must be zeroed. */
 void wl_sick_node_start(struct wl_sick_node *s, struct cl_load *load, const uint64_t *commits);
-/* Ends both, and runs the world until a removal has been accepted. Has no effect without a start. */
+/* Ends both, and runs the world until a removal has been accepted. Has no effect without a
+ * start. */
 void wl_sick_node_stop(struct wl_sick_node *s);
 
 #endif

@@ -481,7 +481,8 @@ static void write_majority(struct world *w, const struct ring_set *set, size_t k
 }
 
 /* Checks that every quorum has each write that is owed, and replaces some writes. A write is no
- * longer owed once a loss has taken it from all read replicas, or its local level has no meaning. */
+ * longer owed once a loss has taken it from all read replicas, or its local level has no
+ * meaning. */
 static void check_and_write(struct world *w, size_t k, bool follows_loss)
 {
     struct ring_placement *p = place_keyspace(w, k);

@@ -401,7 +401,8 @@ TEST_LOOP(replica_catches_up_with_a_deletion, 0, 2)
     end_cluster("2");
 }
 
-/* B promises before it has written a value, and C after it has heard only that the value is done. */
+/* B promises before it has written a value, and C after it has heard only that the value is
+ * done. */
 TEST_LOOP(rows_from_before_a_done_are_read_again, 0, 2)
 {
     struct wt_write t;

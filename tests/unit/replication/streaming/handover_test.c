@@ -372,7 +372,8 @@ TEST(both_remaining_replicas_get_a_write)
     wt_end();
 }
 
-/* Nodes 0 and 2 are a majority of dc1, but not with respect to the writes that dc2 and node 4 have. */
+/* Nodes 0 and 2 are a majority of dc1, but not with respect to the writes that dc2 and node 4
+ * have. */
 TEST(dropping_a_dead_dc_awaits_the_replica_with_its_writes)
 {
     start_cluster("3", "3");
