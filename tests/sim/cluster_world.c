@@ -517,6 +517,12 @@ static void take_program(struct cluster_node *node)
         node->versions.greatest = BASE_VERSION_GREATEST + 1;
     else if (node->generation > 1 && node->versions.greatest <= BASE_VERSION_GREATEST)
         node->versions.greatest++;
+
+    /* A node that is not a member does not hold the cluster back, so it may be further behind. */
+    for (const struct cluster_node *peer = w->nodes; peer < w->nodes + w->node_count; peer++)
+        if (cluster_node_is_up(peer) && repl_version(peer->repl) > node->versions.greatest &&
+            ring_member_find(repl_ring(peer->repl), node->host_id) < 0)
+            node->versions.greatest = (uint8_t)repl_version(peer->repl);
 }
 
 bool cluster_node_start(struct cluster_node *node, struct base_err *err)
