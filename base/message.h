@@ -55,6 +55,8 @@ struct base_message {
     /* Optional in a reply to READ: the tombstones that the replica read but left out of the
      * page. */
     uint32_t skipped_tombstones;
+    /* Optional in a reply to READ: a repair may have written a part of a Paxos value meanwhile. */
+    bool overlaps_repair;
     struct base_slice body;
     /* For an outgoing message, the shared bytes that contain `body`, so that they can be retained.
      * If NULL, the body is copied instead. */

@@ -265,6 +265,7 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repl->stats.messages_received++;
     in->next = NULL;
     in->skipped_tombstones = 0;
+    in->overlaps_repair = false;
 
     if (BASE_UNLIKELY(in->message.verb == REPL_VERB_PIECE) && !repl->closing &&
         !in->message.unknown && !repli_pieces_handle(repl, in)) {

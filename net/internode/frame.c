@@ -21,6 +21,7 @@ enum {
     ITEM_TIMES = 1,      /* the message's `received_us` and `sent_us` */
     ITEM_ENTRY_HASH = 2, /* the message's `entry_hash`, a hash of a metadata log entry */
     ITEM_TOMBSTONES = 3, /* the message's `skipped_tombstones` */
+    ITEM_REPAIR = 4,     /* the message's `overlaps_repair` */
     /* a receiver must understand items with this number or a higher one */
     ITEM_REQUIRED_MIN = 0x80,
     TIMES_LEN = 16,
@@ -59,6 +60,8 @@ static bool get_items(struct base_slice items, struct base_message *out)
             out->entry_hash = base_get_le32(bytes.data);
         } else if (number == ITEM_TOMBSTONES && len >= WORD_LEN) {
             out->skipped_tombstones = base_get_le32(bytes.data);
+        } else if (number == ITEM_REPAIR && len >= WORD_LEN) {
+            out->overlaps_repair = base_get_le32(bytes.data) != 0;
         } else if (number >= ITEM_REQUIRED_MIN) {
             out->unknown = number;
         }
@@ -80,7 +83,8 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
 
     size_t times = has_timestamps(message) ? 2 + TIMES_LEN : 0,
            hash = message->entry_hash ? 2 + WORD_LEN : 0,
-           items = times + hash + (message->skipped_tombstones ? 2 + WORD_LEN : 0),
+           tombstones = message->skipped_tombstones ? 2 + WORD_LEN : 0,
+           items = times + hash + tombstones + (message->overlaps_repair ? 2 + WORD_LEN : 0),
            len = items + message->body.len;
     BASE_TRY(base_buf_reserve(out, NETI_FRAME_HEADER + len));
 
@@ -107,9 +111,11 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
 
     if (hash)
         put_word_item(p + NETI_FRAME_HEADER + times, ITEM_ENTRY_HASH, message->entry_hash);
-    if (message->skipped_tombstones)
+    if (tombstones)
         put_word_item(p + NETI_FRAME_HEADER + times + hash, ITEM_TOMBSTONES,
                       message->skipped_tombstones);
+    if (message->overlaps_repair)
+        put_word_item(p + NETI_FRAME_HEADER + times + hash + tombstones, ITEM_REPAIR, 1);
 
     if (message->body.len)
         memcpy(p + NETI_FRAME_HEADER + items, message->body.data, message->body.len);

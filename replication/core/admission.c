@@ -162,6 +162,7 @@ enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *o
     BASE_ASSERT(repl->ports.store && op->done != store_op_done);
     repl->store_ops++;
     repl->store_writes += op->kind == REPL_STORE_WRITE;
+    repl->undecided_repairs += repl->undecided && (op->is_repair || op->is_streamed);
     op->repl = repl;
     op->epoch = repl_epoch(repl);
     if (op->kind == REPL_STORE_WRITE && !op->accepted_epoch)

@@ -385,6 +385,9 @@ struct repl {
     enum repl_progress (*views_submit)(struct repl *repl, struct repl_store_op *op);
     const struct repli_paxos_hooks *paxos_hooks; /* the entry points of Paxos */
     size_t undecided; /* partitions with a possibly chosen write that is not applied here yet */
+    /* Counts the repairs that were submitted while `undecided` was not 0. Each may hold a part of
+     * such a write, which the reads that are already in the store can see without the rest. */
+    uint64_t undecided_repairs;
     size_t standing_count; /* partitions with a struct repli_standing */
     /* This node has lost Paxos state, and abstains from voting because it might break a promise
      * that it has forgotten (replication/paxos/recovery.c). */

@@ -46,6 +46,7 @@ struct repl_inbound {
     uint64_t deadline_ns;        /* monotonic arrival time plus message.timeout_ms */
     struct repl_inbound *next;   /* queue link for the current holder in replication/ */
     uint32_t skipped_tombstones; /* for the reply; see struct base_message */
+    bool overlaps_repair;        /* likewise */
     uintptr_t connection;        /* for repl_on_disconnect() */
 };
 struct repl_transport {

@@ -344,6 +344,7 @@ void repli_reply_as(struct repl *repl, struct repl_inbound *in, enum repl_verb v
     message.flags = (uint8_t)(BASE_MESSAGE_REPLY | flags);
     message.trace_id = in->message.trace_id;
     message.skipped_tombstones = in->skipped_tombstones;
+    message.overlaps_repair = in->overlaps_repair;
     add_clock_sample(repl, in, &message);
     struct base_buf request = repli_pieces_detach(repl, in);
     repl->ports.transport->ops->reply(repl->ports.transport, in, &message);

@@ -94,6 +94,7 @@ struct repli_paxos_request {
     struct base_slice read_spec, mutation;
     struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */
     size_t page_count;                 /* the reads of `read_spec` that have completed */
+    uint64_t undecided_repairs;        /* repl->undecided_repairs before the first of them */
     bool needs_summary, reading_summary;
     struct model_mutation footprint; /* `mutation`, decoded */
     struct model_schema *schema;     /* holds `table` while a summary is needed */
@@ -356,8 +357,11 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         return;
     }
 
-    /* A later ballot may have written the partition between two of the reads. */
-    if (request->page_count > 1 && request->instance->promised != request->ballot) {
+    /* A later ballot may have written the partition between two of the reads, or a repair may have
+     * copied a part of its value before one. */
+    const bool overlaps_repair = request->undecided_repairs != repl->undecided_repairs;
+    if (request->page_count > (overlaps_repair ? 0u : 1u) &&
+        request->instance->promised != request->ballot) {
         reject_ballot(repl, request, request->instance->promised);
         return;
     }
@@ -396,6 +400,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     int rc = BASE_OK;
 
     request->read_spec_left = base_reader(request->read_spec);
+    request->undecided_repairs = repl->undecided_repairs;
     if (without_promise) {
         BASE_ASSERT(!i->is_in_undecided_list); /* invariant 6 */
         request->promise = (struct repli_promise){
@@ -1002,8 +1007,10 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
     }
 
     if (request->is_confirmation) {
-        request->promise = (struct repli_promise){
-            .agreed = i->promised == ballot, .ballot = i->promised, .newest_us = MODEL_TS_NONE};
+        request->promise = (struct repli_promise){.agreed = i->promised == ballot,
+                                                  .is_partial = repli_rollback_is_suspected(repl),
+                                                  .ballot = i->promised,
+                                                  .newest_us = MODEL_TS_NONE};
         send_promise(repl, request);
         return;
     }

@@ -35,6 +35,7 @@ struct repli_catch_up {
     struct model_schema *schema; /* holds the table of `read` */
     struct base_arena arena;
     struct model_read cmd;
+    bool is_whole; /* `cmd` reads the whole partition */
     struct repl_read read;
     struct repl_store_op write;
     struct base_buf group;
@@ -82,6 +83,14 @@ static void read_next_page(struct repl *repl, struct repli_timer *timer)
     repl_read_next(repl, &BASE_CONTAINER(timer, struct repli_catch_up, timer)->read);
 }
 
+static void read_whole_partition(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_catch_up *c = BASE_CONTAINER(timer, struct repli_catch_up, timer);
+    repl_read_close(repl, &c->read);
+    c->cmd.slices = model_slices_all;
+    repl_read_start(repl, &c->read);
+}
+
 static void on_page_written(struct repl_store_op *op)
 {
     struct repli_catch_up *c = BASE_CONTAINER(op, struct repli_catch_up, write);
@@ -101,10 +110,16 @@ static void write_page(struct repl_read *read)
     if (c->write.rc == BASE_OK)
         c->write.rc = repli_read_put_missing_rows(read, &c->group, &count);
 
-    if (count)
+    /* The rows may be a part of a later write. A table without read repair promises that no replica
+     * keeps such a part, so the whole partition is copied. */
+    if (count && !c->is_whole && !repli_has_read_repair(read->table)) {
+        c->is_whole = true;
+        repli_timer_start(c->repl, &c->timer, read_whole_partition, 0);
+    } else if (count) {
         repli_store_write(c->repl, &c->write, &c->group, count, REPL_DURABLE_LOG, on_page_written);
-    else
+    } else {
         on_page_written(&c->write);
+    }
 }
 
 /* Returns whether the value may be durable on a majority that does not include this replica. */

@@ -589,6 +589,8 @@ unsigned repli_round_count_votes(const struct repli_round *round, enum repli_vot
 typedef bool repli_vote_predicate(const struct repli_vote *vote);
 repli_vote_predicate repli_vote_agreed, repli_vote_has_rows, repli_vote_may_agree,
     repli_vote_written;
+/* Selects the replicas that have responded without an error, whether or not they have agreed. */
+repli_vote_predicate repli_vote_is_cast;
 /* Counts a vote whose rows include the value that the acceptor has accepted, if any. A value that
  * was done before the request was sent is exempt, because every majority then has its rows. */
 repli_vote_predicate repli_vote_has_current_rows;

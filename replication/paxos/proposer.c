@@ -75,7 +75,7 @@ struct repli_proposal {
     struct level_write *level_write;
     /* The ballot under which we first proposed it, and hash_replicas at that time. */
     uint64_t first_own_ballot, own_replicas_hash;
-    struct repli_timer deadline, retry_timer;
+    struct repli_timer deadline, retry_timer, split_timer;
     uint64_t started_ns;
     size_t admitted;                /* bytes charged by repli_admit() */
     struct repl_reservation memory; /* for the rows in the promises */
@@ -99,6 +99,7 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
     BASE_ASSERT(!p->write);
     repli_timer_disarm(repl, &p->deadline);
     repli_timer_disarm(repl, &p->retry_timer);
+    repli_timer_disarm(repl, &p->split_timer);
     if (p->level_write)
         p->level_write->proposal = NULL;
     repli_round_close(repl, &p->round);
@@ -757,8 +758,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         return;
 
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
-    if (met && p->standing)
-        repli_timer_disarm(repl, &p->retry_timer);
+    repli_timer_disarm(repl, &p->split_timer);
     if (p->phase == PHASE_PREPARE && met) {
         check_local_promise(repl, p);
         return;
@@ -785,8 +785,19 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     } else if (p->standing && repli_round_count_votes(r, REPLI_VOTE_REFUSED)) {
         /* All clients of a database wait for a leader, so it does not wait long for a frozen voter.
          * Nor does it yield at once to a node that is cut off and keeps outbidding it. */
-        repli_timer_arm_after(repl, &p->retry_timer, STRAGGLER_NS);
+        repli_timer_arm_after(repl, &p->split_timer, STRAGGLER_NS);
+    } else if (repli_round_is_met(repl, r, &r->serial, repli_vote_is_cast)) {
+        repli_timer_arm_after(repl, &p->split_timer,
+                              repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
     }
+}
+
+/* Gives up a phase whose result depends on a replica that may never respond. */
+static void on_split_timer(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, split_timer);
+    if (p->phase != PHASE_WAITING)
+        on_rejected(repl, p);
 }
 
 /* Starting a proposal. */
@@ -804,6 +815,7 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
     p->started_ns = repli_now(repl);
     p->deadline.fired = on_deadline;
     p->retry_timer.fired = on_retry;
+    p->split_timer.fired = on_split_timer;
     LIST_INSERT_HEAD(&subsystem->proposals, p, link);
     subsystem->proposal_count++;
     return p;

@@ -12,13 +12,37 @@
  * holds. If the head has its part, the resolver starts again with the whole list. Otherwise the
  * transaction is complete or will never commit (invariant 2 of transaction.c), and these partitions
  * can be settled without the others. */
+#include "base/consistency.h"
 #include "replication/paxos/transaction_private.h"
 #include "ring/members.h"
+
+/* Returns whether a data centre that is cut off may complete the client's transaction by itself
+ * (resolve_part() in proposer.c), with a majority that need not overlap with ours. */
+static bool may_miss_local_resolver(const struct repli_txn *t)
+{
+    const struct repli_round *r = &t->parts[0].round;
+    return t->client && t->total == 1 && !t->is_local && !r->serial.each_dc &&
+           r->placement->per_dc && repli_round_must_sync_first(r);
+}
+
+/* Makes the round wait for a majority in each data centre, provided that these are alive. */
+static void require_each_dc(struct repl *repl, struct repli_round *r)
+{
+    struct repli_requirement each;
+    struct repl_outcome outcome = {0};
+    if (repli_get_requirement(repl, r->placement, BASE_CL_EACH_QUORUM, false, &each, NULL) ==
+            BASE_OK &&
+
+        repli_check_alive(repl, &each, r->placement, r->range, true, &outcome) == BASE_OK)
+        r->serial = each;
+}
 
 void repli_txn_begin_resolution(struct repli_txn *t)
 {
     if (!repli_txn_plan(t))
         return;
+    if (may_miss_local_resolver(t))
+        require_each_dc(t->repl, &t->parts[0].round);
 
     t->insists = true;
     t->rank = REPLI_RANK_RESOLVER;
@@ -65,7 +89,7 @@ static bool has_promised_no_resolver(const struct repli_vote *vote)
  * finds no part, and proposes abort records too. */
 static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 {
-    if (repl->ring->placement_epoch > t->proposed_epoch + 1)
+    if (repl->ring->placement_epoch > t->proposed_epoch + 1 || may_miss_local_resolver(t))
         return false;
 
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {

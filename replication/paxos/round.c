@@ -227,6 +227,10 @@ bool repli_vote_has_rows(const struct repli_vote *vote)
 {
     return vote->state == REPLI_VOTE_AGREED || vote->state == REPLI_VOTE_ROWS_ONLY;
 }
+bool repli_vote_is_cast(const struct repli_vote *vote)
+{
+    return repli_vote_has_rows(vote) || vote->state == REPLI_VOTE_REFUSED;
+}
 bool repli_vote_has_current_rows(const struct repli_vote *vote)
 {
     return repli_vote_has_rows(vote) &&

@@ -593,17 +593,12 @@ static bool is_counting_votes(const struct repli_txn *t)
     return t->phase != PHASE_WAITING && t->phase != PHASE_PAUSED;
 }
 
-static bool has_voted(const struct repli_vote *vote)
-{
-    return repli_vote_has_rows(vote) || vote->state == REPLI_VOTE_REFUSED;
-}
-
 /* Returns whether a majority has voted but not agreed, so that the result depends on a replica that
  * may never respond. */
 static bool is_split(const struct repl *repl, const struct repli_part *part)
 {
     return part->is_pending &&
-           repli_round_is_met(repl, &part->round, &part->round.serial, has_voted);
+           repli_round_is_met(repl, &part->round, &part->round.serial, repli_vote_is_cast);
 }
 
 static void on_split_timer(struct repl *repl, struct repli_timer *timer)

@@ -384,7 +384,8 @@ static bool should_retry_unavailable(struct read_state *s, int rc)
 }
 
 /* Schedules a retry after BUSY, which a replica returns while it is healing, that is, restoring
- * lost data from other replicas. Fails the page if the deadline is too near. */
+ * lost data from other replicas, or has no space for a read repair.
+ * Fails the page if the deadline is too near. */
 static void wait_for_healing(struct read_state *s)
 {
     struct repl_read *read = s->read;
@@ -452,12 +453,15 @@ static bool needs_another_round(const struct read_state *s, uint64_t rows, bool 
  * existed. For example, replica A responds, and then writes 1 and 2 complete in that order. Replica
  * B, which missed write 1 but received write 2, responds next. The merge shows write 2 without
  * write 1. A page is therefore accepted only if all replicas agree, or if two consecutive rounds
- * produced the same merged page. */
+ * produced the same merged page. Agreement proves nothing if a repair may have given each replica
+ * the same part of a write. */
 static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetch *f)
 {
     int level = s->read->consistency;
-    if ((level != BASE_CL_SERIAL && level != BASE_CL_LOCAL_SERIAL) || !f->differed)
+    if ((level != BASE_CL_SERIAL && level != BASE_CL_LOCAL_SERIAL) ||
+        !(f->differed || f->overlaps_repair))
         return true;
+
     uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     model_page_digest(base_buf_view(&f->page), digest);
     bool same = s->has_merged && memcmp(digest, s->merged, sizeof digest) == 0;

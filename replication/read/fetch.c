@@ -36,6 +36,7 @@
 #include "model/type/key.h"
 #include "replication/core/reservations.h"
 #include "replication/gossip/gossip.h"
+#include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -222,6 +223,7 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
         repli_snitch_observe(repl, c->peer.host_id, repli_now(repl) - c->sent_ns);
     if (rc == BASE_OK) {
         f->skipped_tombstones = reply->skipped_tombstones;
+        f->overlaps_repair |= reply->overlaps_repair;
         base_buf_reset(&c->page);
         if (!c->digest_requested && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
             mark_contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
@@ -239,6 +241,7 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
 static void take_local_result(struct repli_contact *c, struct repli_replica_read *r)
 {
     struct repli_fetch *f = c->fetch;
+    f->overlaps_repair |= r->undecided_repairs != f->repl->undecided_repairs;
     if (r->rc != BASE_OK) {
         on_read_failed(c, r->rc, r->err.text);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
@@ -561,6 +564,11 @@ static void begin_read_by_keys(struct repli_fetch *f)
 
 /* Read repair. */
 
+bool repli_has_read_repair(const struct model_table *table)
+{
+    return !base_slice_equal_nocase(table->options.read_repair, BASE_SLICE_LIT("NONE"));
+}
+
 static void on_repair_response(struct repli_contact *c, int rc, const char *text)
 {
     c->repair_count = 0;
@@ -634,9 +642,7 @@ static void begin_repair(struct repli_fetch *f)
     /* A read that streams data to a new replica sends no repairs. It would have to wait for them,
      * and a replica that is giving up the range because its disk is full could never acknowledge
      * one. */
-    bool blocking =
-        f->repair_bytes || (!f->copies && !base_slice_equal_nocase(f->table->options.read_repair,
-                                                                   BASE_SLICE_LIT("NONE")));
+    const bool blocking = f->repair_bytes || (!f->copies && repli_has_read_repair(f->table));
 
     int rc = repli_repair_merge(f, blocking, &f->err);
     if (rc != BASE_OK) {
@@ -727,9 +733,12 @@ static void step_repair(struct repli_fetch *f)
         return;
 
     /* The repair may have been written. A retry is safe, but the consistency level was not
-     * reached. A repair that exceeds a limit would do so again. */
+     * reached. A repair that exceeds a limit would do so again. A full disk may have room soon,
+     * because a compaction borrows its reserve. */
     if (f->failure_rank > 0) {
-        if (f->failure_rc != BASE_E_STALE && f->failure_rc != BASE_E_LIMIT)
+        if (f->failure_rc == BASE_E_NOSPACE && !f->repair_bytes)
+            f->failure_rc = BASE_E_BUSY;
+        else if (f->failure_rc != BASE_E_STALE && f->failure_rc != BASE_E_LIMIT)
             f->failure_rc = BASE_E_TIMEOUT;
         f->err.code = f->failure_rc;
         (void)base_err_wrap(&f->err, f->failure_rc, "read repair");
@@ -950,6 +959,7 @@ void repli_fetch_start(struct repli_fetch *f)
     f->received = 0;
     f->repaired = f->equal_bytes = f->skipped_tombstones = 0;
     f->data_present = f->differed = f->by_row_keys = f->narrowed = f->lacks_memory = false;
+    f->overlaps_repair = false;
     f->timer.fired = on_deadline;
     f->speculation.fired = on_speculation_timer;
     f->next_member = 0;

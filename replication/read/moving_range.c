@@ -8,6 +8,7 @@
  * A pending replica, which is only in the future set, may lack any row. It never counts towards the
  * consistency level. One that is excluded from repair is not read, since it may have stale rows. */
 #include "base/consistency.h"
+#include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -16,8 +17,7 @@ static bool must_be_monotonic(const struct repl_read *read)
 {
     const int level = read->consistency;
     return !read->copies && !read->repair_bytes && level != BASE_CL_ONE &&
-           level != BASE_CL_LOCAL_ONE &&
-           !base_slice_equal_nocase(read->table->options.read_repair, BASE_SLICE_LIT("NONE"));
+           level != BASE_CL_LOCAL_ONE && repli_has_read_repair(read->table);
 }
 
 /* Moves candidate `from` to the earlier position `to`. */

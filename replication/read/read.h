@@ -5,8 +5,12 @@
 #include "model/row/merge.h"
 #include "replication/core/subsystem.h"
 
+struct model_table;
 struct repl_read;
 struct ring_placement;
+
+/* Returns false if the table has the option read_repair = 'NONE'. */
+bool repli_has_read_repair(const struct model_table *table);
 
 /* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to
  * `merged`, and stores their number in *count. Both sources must come from the same command and

@@ -76,6 +76,7 @@ struct repli_replica_read {
     void (*done)(struct repl *repl, struct repli_replica_read *r);
     void *ctx;
     struct repli_paxos_waiter wait; /* waits for undecided Paxos rounds on the data */
+    uint64_t undecided_repairs;     /* repl->undecided_repairs at the end of that wait */
     struct repli_replica_read *next;
 };
 /* Starts a read of the local replica for the local coordinator. If it returns REPL_DONE, the read
@@ -192,6 +193,7 @@ struct repli_fetch {
     struct repl_replica_failure failed[REPL_FAILED_MAX]; /* as in repl_outcome */
     bool data_present;       /* some replica has returned a page, not only a digest */
     bool has_local_response; /* this node is among the replicas that have responded */
+    bool overlaps_repair;    /* a response was marked so (struct base_message) */
     bool differed;           /* the page was merged from pages that differed */
     struct base_buf page;
     struct model_page_end end; /* points into `page` */

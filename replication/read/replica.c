@@ -363,6 +363,7 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
         if (in->message.verb == REPL_VERB_COPY)
             repli_stream_throttle_charge(repl, r->page.len);
         in->skipped_tombstones = (uint32_t)r->op.skipped_tombstones;
+        in->overlaps_repair = r->undecided_repairs != repl->undecided_repairs;
         repli_reply(repl, in,
                     r->request.digest ? base_slice(r->digest, sizeof r->digest)
                                       : base_buf_view(&r->page));
@@ -412,6 +413,8 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r, uint6
     if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
         repl->paxos_hooks->defer_read(repl, &r->request.cmd, &r->wait))
         return false;
+
+    r->undecided_repairs = repl->undecided_repairs;
     return continue_read(r);
 }
 

@@ -11,16 +11,19 @@
  *
  * BALLOTS rounds collect promises, and the first WRITERS of them also propose, except for SILENT.
  * The first CHAIN ballots are a leader's standing ballot. The ballot EMPTY proposes a value without
- * rows. READ adds a majority read, and CUTS is the number of power cuts.
+ * rows. READ adds a majority read, PARTS a slow one beside repairs, and CUTS is the number of power
+ * cuts.
  *
  *   holds: -DBALLOTS=3 -DWRITERS=2
  *   holds: -DREAD
  *   holds: -DREAD -DCHAIN=2
+ *   holds: -DPARTS -DBALLOTS=1
  *   holds: -DCUTS=1 -DWRITERS=1
  *   large: -DBALLOTS=3
  *   large: -DBALLOTS=3 -DEMPTY=2
  *   large: -DBALLOTS=3 -DCHAIN=2 -DREAD
  *   large: -DREAD -DCUTS=3
+ *   large: -DPARTS
  *
  * Release 0.7.0 lacked the safeguards that these checks remove:
  *
@@ -29,6 +32,7 @@
  *   fails: -DNO_CURRENT_ROWS
  *   fails: -DNO_CONFIRMATION -DBALLOTS=3 -DSILENT=1
  *   fails: -DNO_DONE_RECORD -DBALLOTS=3
+ *   fails: -DNO_REPAIR_OVERLAP -DPARTS -DBALLOTS=1
  *
  * It had these:
  *
@@ -253,7 +257,7 @@ inline end_round(peer) {
 
 /* The replicas are interchangeable, so one request may be assumed to reach 0 and then 1. That is
  * the read if there is one, and otherwise the last PREPARE. */
-#ifdef READ
+#if defined(READ) || defined(PARTS)
 #define IS_NEXT true
 #else
 #define IS_NEXT (b < BALLOTS || a == R.voter)
@@ -344,5 +348,36 @@ active proctype reader() {
             fi
         }
     od
+}
+#endif
+
+#ifdef PARTS
+/* A repair or a catch-up copies only the rows that it has read, which may be a part of a value. The
+ * store of a replica also reads some time after defer_read() has let the read pass. */
+byte parts[2];            /* the values of which each of the reader's replicas has a part */
+bool overlaps_repair[2];  /* repl->undecided_repairs has changed since the read began */
+byte page[2], torn[2], responses;
+#define a (_pid % 2)
+
+active [2] proctype replica_read() {
+    !UNDECIDED(a);
+    do
+    :: d_step { /* repli_store_submit() */
+            parts[a] = store[0].rows | store[1].rows | store[2].rows;
+#ifndef NO_REPAIR_OVERLAP
+            overlaps_repair[a] = overlaps_repair[a] || UNDECIDED(a)
+#endif
+        }
+    :: break
+    od;
+
+    atomic { /* is_consistent_snapshot(), and continue_prepare() for the rows of a promise */
+        page[a] = store[a].rows; torn[a] = parts[a] & ~store[a].rows; responses++;
+        if
+        :: responses == 2 && page[0] == page[1] && torn[0] == torn[1] &&
+           !overlaps_repair[0] && !overlaps_repair[1] -> assert(!torn[0]); assert_existed(page[0])
+        :: else
+        fi
+    }
 }
 #endif

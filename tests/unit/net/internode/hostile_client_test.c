@@ -386,14 +386,17 @@ TEST(items_of_a_frame)
     struct base_err err = {0};
     message.received_us = 12;
     message.sent_us = 15;
+    message.overlaps_repair = true;
     base_buf_reset(&body);
     ck_assert_int_eq(net_frame_put(&message, &body), BASE_OK);
     struct base_reader in = base_reader(base_buf_view(&body));
     ck_ok(net_frame_get(&in, 100, &got, &err), err);
     ck_assert_int_eq(got.received_us, 12);
     ck_assert_int_eq(got.sent_us, 15);
+    ck_assert(got.overlaps_repair);
     ck_assert(base_slice_equal(got.body, message.body) && !base_reader_left(&in));
     message.received_us = message.sent_us = 0;
+    message.overlaps_repair = false;
     for (size_t i = 0; i < BASE_COUNT(frames); i++) {
         base_buf_reset(&body);
         ck_assert_int_eq(net_frame_put(&message, &body), BASE_OK);

@@ -134,6 +134,7 @@ static struct client {
     struct wt_write write;
     int row;         /* that the transaction increments, or 0 */
     int counters[3]; /* that it has read */
+    bool is_local;   /* it uses LOCAL_SERIAL */
     bool is_done;
 } clients[NODES];
 
@@ -200,6 +201,7 @@ static void begin_transaction(size_t node, int row, size_t read_count)
                                          .partitions = &c->partition,
                                          .partition_count = 1,
                                          .consistency = BASE_CL_ONE,
+                                         .local_serial = c->is_local,
                                          .decide = decide};
     c->transaction = (struct repl_transaction){.spec = &c->spec, .done = on_done};
     cluster_node_sync_clock(&w.nodes[node]);
@@ -216,7 +218,8 @@ static int finish_transaction(size_t node)
 static void increment(size_t node, int row)
 {
     begin_transaction(node, row, 1);
-    ck_assert_int_eq(finish_transaction(node), BASE_OK);
+    ck_assert_msg(finish_transaction(node) == BASE_OK, "node %zu: %s", node,
+                  clients[node].transaction.outcome.err.text);
 }
 
 /* Starts `t` on condition that the first `count` rows all exist, or that none does. */
@@ -228,6 +231,24 @@ static void begin_conditional(struct wt_write *t, size_t node, enum model_condit
         ck_assert_int_eq(model_condition_put_row(&t->condition, kind, rows[i].lo), BASE_OK);
     t->write.spec.condition = base_buf_view(&t->condition);
     wt_begin(t, node);
+}
+
+/* Makes the only mutation of `t`, which writes the first row, write the same to the second. */
+static void add_second_row(struct wt_write *t)
+{
+    struct base_buf first = t->mutations;
+    struct base_reader in = base_reader(base_buf_view(&first));
+    struct model_mutation m;
+    struct base_slice ckey, row;
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_next_row(&m.rows, &ckey, &row));
+
+    const struct model_mutation_row_part both[] = {{rows[1].lo, row}, {rows[2].lo, row}};
+    base_buf_init(&t->mutations, SIZE_MAX / 2);
+    ck_assert_int_eq(model_mutation_put(&t->mutations, wt_table->id, pkey, MODEL_DELETION_NONE,
+                                        (struct base_slice){0}, NULL, 0, both, 2),
+                     BASE_OK);
+    t->write.spec.mutations = base_buf_view(&t->mutations);
+    base_buf_fini(&first);
 }
 
 /* The cluster. */
@@ -259,7 +280,7 @@ static void make_keys(void)
 }
 
 /* Starts a cluster in which the replicas' recovery rounds and hints are held back. */
-static void start_cluster(void)
+static void start_cluster_with(struct wt_options options)
 {
     static struct repl_transport_ops transport_ops;
     static struct repl_store_ops store_ops;
@@ -268,7 +289,9 @@ static void start_cluster(void)
     store_ops = cluster_store_ops;
     store_ops.submit = submit_or_hold;
 
-    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .coordinator_only_count = 3, .tune = tune});
+    options.nodes = options.coordinator_only_count = 3;
+    options.tune = tune;
+    wt_init(&options);
     wt_start_all();
     make_keys();
     for (size_t node = 0; node < NODES; node++) {
@@ -280,6 +303,11 @@ static void start_cluster(void)
     run_ms(1000);
     for (size_t node = A; node <= C; node++)
         hold_from(node, PREPARE | WRITE, PREPARE | WRITE, PREPARE | WRITE);
+}
+
+static void start_cluster(void)
+{
+    start_cluster_with((struct wt_options){.rf = 3});
 }
 
 /* Delivers everything, and checks that all rounds end and leave `expected` in the first row. */
@@ -479,6 +507,121 @@ TEST(reads_of_one_promise_show_one_state)
     end_cluster("1");
 }
 
+static bool reads_table(const struct repl_store_op *op)
+{
+    return op->kind == REPL_STORE_READ && base_uuid_equal(op->cmd->table_id, wt_table->id);
+}
+
+/* A read of the first `count` rows. */
+struct reader {
+    struct repl_read read;
+    struct model_read cmd;
+    bool is_done;
+};
+
+static void on_read_done(struct repl_read *read)
+{
+    BASE_CONTAINER(read, struct reader, read)->is_done = true;
+}
+
+static void begin_read(struct reader *r, size_t node, int level, size_t count)
+{
+    *r = (struct reader){
+        .cmd = MODEL_READ_INIT,
+        .read = {.cmd = &r->cmd, .table = wt_table, .consistency = level, .done = on_read_done}};
+    r->cmd.table_id = wt_table->id;
+    r->cmd.pkey = pkey;
+    r->cmd.slices = (struct model_slices){&rows[1], count};
+    r->cmd.epoch = repl_epoch(w.nodes[node].repl);
+    r->cmd.now_s = base_clock_wall_s(&w.nodes[node].clock.base);
+    cluster_node_sync_clock(&w.nodes[node]);
+    repl_read_start(w.nodes[node].repl, &r->read);
+}
+
+/* Returns the number of rows. */
+static uint64_t finish_read(struct reader *r, size_t node)
+{
+    while (!r->is_done)
+        ck_assert(cluster_step(&w));
+    ck_assert_int_eq(r->read.outcome.rc, BASE_OK);
+
+    const uint64_t count = r->read.rows;
+    repl_read_close(w.nodes[node].repl, &r->read);
+    return count;
+}
+
+/* The stores of A and B are slow to read two rows. Meanwhile one value writes both on C, and a read
+ * repair copies only the first to A and B. The slow reader is a read at SERIAL, by a client or by
+ * the only one of the two that has accepted the value, or a transaction. */
+TEST_LOOP(result_never_shows_a_part_of_a_write, 0, 3)
+{
+    const size_t node = _i == 1 ? A : Z;
+    struct reader repairing, slow;
+    struct wt_write t;
+    start_cluster();
+    hold(A, C, ALL);
+    begin_read(&repairing, A, BASE_CL_ALL, 1);
+    run_ms(10);
+
+    is_slow_op = reads_table;
+    held_kinds[node][C] = BROKEN;
+    if (_i == 2)
+        begin_transaction(node, 0, 1);
+    else
+        begin_read(&slow, node, BASE_CL_SERIAL, 2);
+    run_ms(10);
+    ck_assert_uint_eq(slow_op_count, 2);
+    is_slow_op = NULL;
+
+    hold_from(X, WRITE, ALL, 0);
+    wt_init_if_not_exists(&t, X, KEY, "1");
+    add_second_row(&t);
+    wt_begin(&t, X);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+    hold(A, C, 0);
+    ck_assert_uint_eq(finish_read(&repairing, A), 1);
+
+    release_ops();
+    run_ms(10);
+    hold_from(X, 0, 0, 0);
+    if (_i == 2) {
+        ck_assert_int_eq(finish_transaction(node), BASE_OK);
+        ck_assert_int_eq(clients[node].counters[1], clients[node].counters[2]);
+    } else {
+        ck_assert_uint_ne(finish_read(&slow, node), 1);
+    }
+    end_cluster("1");
+}
+
+/* B catches up with a row that a later write of two rows has overwritten on its peers. */
+TEST(catching_up_keeps_writes_whole_without_read_repair)
+{
+    struct wt_write t;
+    start_cluster_with((struct wt_options){.rf = 3, .read_repair = "NONE"});
+    hold_from(X, 0, WRITE | DONE, 0);
+    increment(X, 1);
+    run_ms(20);
+
+    wt_write_init(&t, BASE_CL_QUORUM);
+    wt_add(&t, X, KEY, 1, "5", 0);
+    add_second_row(&t);
+    wt_begin(&t, X);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+
+    wt_write_init(&t, BASE_CL_ONE);
+    wt_add(&t, Y, KEY, 3, "later", 0);
+    begin_conditional(&t, Y, MODEL_CONDITION_EXISTS, 1);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+    run_ms(50);
+
+    ck_assert_str_eq(wt_get(B, KEY, 1), "5");
+    ck_assert_str_eq(wt_get(B, KEY, 2), "5");
+    end_cluster("5");
+}
+
 static bool records_done(const struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);
@@ -529,6 +672,38 @@ TEST(completed_transaction_is_not_run_again)
     hold_from(X, 0, 0, 0);
     ck_assert_int_eq(finish_transaction(X), BASE_E_UNKNOWN);
     end_cluster("2");
+}
+
+/* Each replica is a data centre. Only C accepts a transaction at SERIAL, and completes it for a
+ * client at LOCAL_SERIAL while it is cut off. The coordinator later hears first from A and B. */
+TEST(transaction_that_a_data_centre_completed_alone_is_not_run_again)
+{
+    start_cluster_with((struct wt_options){.rf = 1, .dcs = 3});
+    hold_from(X, ACCEPT, ACCEPT, 0);
+    begin_transaction(X, 1, 1);
+    run_ms(10);
+    cluster_node_pause(&w.nodes[X]);
+
+    for (size_t from = A; from < NODES; from++)
+        for (size_t to = A; to < NODES; to++)
+            cluster_link(&w, from, to)->blocked = (from % 3 == C) != (to % 3 == C);
+    run_ms(60000);
+    clients[C].is_local = true;
+    increment(C, 0);
+    ck_assert_int_eq(clients[C].counters[1], 1);
+    increment(Y, 0);
+
+    cluster_heal_links(&w);
+    hold_from(C, PREPARE, PREPARE, 0);
+    run_ms(30000);
+    ck_assert_str_eq(wt_look(A, KEY, BASE_CL_ALL), "1");
+
+    cluster_node_resume(&w.nodes[X]);
+    hold_from(X, 0, 0, ALL);
+    run_ms(50);
+    hold(X, C, 0);
+    (void)finish_transaction(X);
+    end_cluster("1");
 }
 
 /* A rival overtakes a transaction. However much later the coordinator finds out, it can retry. */

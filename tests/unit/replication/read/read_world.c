@@ -321,6 +321,8 @@ static void deliver(struct rw_world *w, struct rw_event *e)
                 .sender = w->ring->members[to->index].host_id,
                 .epoch = w->ring->epoch};
             post(w, event_of(RW_REPLY, to, e->from, &reply), MESSAGE_NS + to->delay_ns);
+            if (to->refusals && --to->refusals == 0)
+                to->write_rc = BASE_OK;
             break;
         }
         if (e->message.verb != REPL_VERB_READ) { /* metadata log requests are ignored */

@@ -42,6 +42,7 @@ struct rw_node {
     bool repairs_silent; /* only repair requests are dropped */
     bool corrupt;        /* its reply bodies are corrupted */
     int write_rc;        /* error for its store's writes */
+    unsigned refusals;   /* if not 0, the number of repairs after which `write_rc` is cleared */
     int count_rc;        /* error for its store's counts */
     int store_rc;        /* error for its store's reads */
     uint64_t delay_ns;   /* reply delay on top of the 1 ms round trip */

@@ -177,6 +177,11 @@ TEST_LOOP(a_full_replica_is_replaced_in_a_repair, 0, 2)
     struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
     rw_expect_failure(&r, BASE_E_TIMEOUT, "no space left");
+
+    world.nodes[2].refusals = 3; /* a compaction returns the reserve that it has borrowed */
+    rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
+    ck_assert_msg(r.outcome.rc == BASE_OK, "%s", r.outcome.err.text);
+    rw_result_fini(&r);
     rw_fini(&world);
 }
 

@@ -71,6 +71,8 @@ void wt_init(const struct wt_options *o)
                                  base_slice_str(o->tombstone_gc ? o->tombstone_gc : "")};
     if (o->tombstone_gc)
         table->options.extensions = (struct model_options){&mode, 1};
+    if (o->read_repair)
+        table->options.read_repair = base_slice_str(o->read_repair);
     wt_table = table;
     struct model_change change = {
         .kind = MODEL_CHANGE_KEYSPACE_CREATE, .keyspace = ks->name, .keyspace_new = ks};

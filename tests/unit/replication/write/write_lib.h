@@ -21,6 +21,7 @@ struct wt_options {
     unsigned dcs;
     int32_t gc_grace_s;                      /* 0: ten days; -1: zero */
     const char *tombstone_gc;                /* the table's mode, or NULL */
+    const char *read_repair;                 /* the table's option, or NULL */
     bool volatile_writes;                    /* durable_writes = false */
     bool counters;                           /* v is a counter column */
     void (*tune)(struct cluster_options *o); /* may be NULL */
