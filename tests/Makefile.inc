@@ -51,7 +51,7 @@ include tests/examples/Makefile.inc
 include tests/fuzz/Makefile.inc
 include tests/lint/Makefile.inc
 script_tests += tests/lib/find_skips_test
-EXTRA_DIST += tests/lib/find_skips tests/may_skip.list tests/not_default.list tests/not_quick.list tests/slow
+EXTRA_DIST += tests/lib/find_skips tests/lib/timed tests/may_skip.list tests/not_default.list tests/not_quick.list tests/slow
 
 check_PROGRAMS += $(c_tests) $(slow_c_tests) $(script_programs)
 dist_check_SCRIPTS += $(script_tests) $(slow_script_tests) $(extended_script_tests)
