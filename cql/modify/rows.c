@@ -383,7 +383,7 @@ static int add_row(struct validator *v, const struct cql_row *in, const struct m
 /* Marks `rc` as a row fault, unless the node is its cause. */
 static int blame_rows(struct validator *v, int rc)
 {
-    if (rc == BASE_OK || rc == BASE_E_NOMEM || rc == BASE_E_VERSION)
+    if (rc == BASE_OK || rc == BASE_E_NOMEM || rc == BASE_E_VERSION || rc == BASE_E_UNAVAILABLE)
         return rc;
     v->modify.rows->is_row_fault = true;
     return rc == BASE_E_UNAUTHORIZED ? rc : refuse(v, base_err_text(v->err));

@@ -203,7 +203,7 @@ static int authorize(const struct auth_principal *principal, enum cql_permission
     if (rights != AUTH_RIGHTS_ORDINARY)
         return auth_principal_check(principal, AUTH_RIGHTS_SUPERUSER, err);
     if (verdict == VERDICT_UNKNOWN)
-        return base_err_set(err, BASE_E_UNAUTHORIZED,
+        return base_err_set(err, BASE_E_UNAVAILABLE,
                             "Unable to perform authorization of permissions: the permissions of "
                             "role %s cannot be read from system_auth; try again later, and see "
                             "the node's log for the cause",

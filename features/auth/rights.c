@@ -157,7 +157,7 @@ int auth_principal_check(const struct auth_principal *principal, enum auth_right
                             "changed; log in again",
                             principal->role);
     if (rights == AUTH_RIGHTS_UNCONFIRMED)
-        return base_err_set(err, BASE_E_UNAUTHORIZED,
+        return base_err_set(err, BASE_E_UNAVAILABLE,
                             "role %s cannot act as a superuser while too few replicas of "
                             "system_auth respond; try again later, or use the node's token",
                             principal->role);

@@ -73,15 +73,16 @@ void auth_principal_release(struct auth_principal *principal);
  * under AllowAllAuthenticator. Any thread may call this while a reference is held. */
 enum auth_rights auth_principal_get_rights(const struct auth_principal *principal);
 /* Returns BASE_E_UNAUTHORIZED unless the principal has the rights `needed`, which is ORDINARY or
- * SUPERUSER. NULL and threads are as for auth_principal_get_rights(). */
+ * SUPERUSER, or UNAVAILABLE if they cannot be confirmed. NULL and threads are as
+ * for auth_principal_get_rights(). */
 BASE_MUST int auth_principal_check(const struct auth_principal *principal, enum auth_rights needed,
                                    struct base_err *err);
 
 /* Makes every decision about a permission, whichever way a request came in.
  *
  * Returns OK if `principal` has `permission` on `resource` or on one of its parents. Otherwise
- * returns UNAUTHORIZED with Cassandra's text, which names the permission and the resource. `err`
- * may be NULL.
+ * returns UNAUTHORIZED with Cassandra's text, which names the permission and the resource, or
+ * UNAVAILABLE if this node cannot read the role's rights. `err` may be NULL.
  *
  * A NULL principal and a superuser have all permissions. Under AllowAllAuthorizer, other roles have
  * all permissions except BACKUP and those on system_auth and on roles.

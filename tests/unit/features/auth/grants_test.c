@@ -218,7 +218,8 @@ TEST(cycles_and_limits)
         memcpy(member, role, sizeof member);
     }
     loop_run(&su, "GRANT MODIFY ON lab.t TO ann");
-    is_denied(&ann, "SELECT * FROM lab.t", "permissions of role ann cannot be read");
+    fails(&ann, "SELECT * FROM lab.t", BASE_E_UNAVAILABLE,
+          "permissions of role ann cannot be read");
     loop_run(&ann, "SELECT * FROM system.local");
     loop_run(&su, "REVOKE r32 FROM r31");
     loop_run(&su, "REVOKE MODIFY ON lab.t FROM ann");
