@@ -787,8 +787,9 @@ static void check_votes(struct repl *repl, struct repli_round *r)
          * Nor does it yield at once to a node that is cut off and keeps outbidding it. */
         repli_timer_arm_after(repl, &p->split_timer, STRAGGLER_NS);
     } else if (repli_round_is_met(repl, r, &r->serial, repli_vote_is_cast)) {
-        repli_timer_arm_after(repl, &p->split_timer,
-                              repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
+        /* Giving up an ACCEPT can make the outcome unknown, whereas a PREPARE is just repeated. */
+        const uint64_t wait_ns = p->phase == PHASE_ACCEPT ? REPLI_PAXOS_RECOVER_NS : STRAGGLER_NS;
+        repli_timer_arm_after(repl, &p->split_timer, repli_paxos_scale(repl, wait_ns));
     }
 }
 

@@ -62,6 +62,24 @@ static void use_long_timeout(struct cluster_options *o)
     o->config.conditional_timeout_ns = 60 * CLUSTER_S;
 }
 
+/* A restarted replica refuses the first ballot, and the third replica is silent. */
+TEST(refused_proposer_does_not_wait_for_a_silent_replica)
+{
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = 1});
+    wt_start_all();
+    ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK);
+    cluster_run(&w, CLUSTER_S);
+    cluster_node_kill(&w.nodes[1], false);
+    wt_start(1);
+    cluster_run(&w, 2 * CLUSTER_S);
+
+    const uint64_t began_ns = w.now_ns;
+    cluster_link(&w, 0, 2)->blocked = true;
+    ck_assert_int_eq(cas(0, 1, "a", "b"), BASE_OK);
+    ck_assert_uint_lt(w.now_ns - began_ns, CLUSTER_S / 4);
+    wt_end();
+}
+
 /* A hundred clients race to insert one row. Exactly one wins, and all get a response. */
 TEST_LOOP(racing_inserts_have_one_winner, 0, 5)
 {
