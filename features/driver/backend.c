@@ -108,6 +108,7 @@ const struct node_backend driveri_backend = {
     .next = driveri_next,
     .convert_page = driveri_convert_page,
     .check_durability = driveri_check_durability,
+    .queues_proposals = driveri_has_ringlet_node,
 };
 
 /* For the nodes of a cluster that serves relayed requests. */

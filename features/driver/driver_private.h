@@ -520,6 +520,9 @@ BASE_MUST int driveri_prepare(struct node_session *session, struct base_slice te
 
 /* Returns true if the server is known to be a Ringlet node. It may ask. (write_checks.c) */
 bool driveri_is_ringlet(struct node_session *session);
+/* Returns true if a server has shown itself in its handshake to be a Ringlet node that syncs on
+ * request, and thus has size reports too. It sends nothing, and needs no permission. */
+bool driveri_has_ringlet_node(const struct node *node);
 /* Implements node_backend.relay_statement. (change_logs.c) */
 bool driveri_relay_statement(struct node_session *session, struct base_slice line, bool may_wait);
 

@@ -77,9 +77,9 @@ static void convert_estimates(struct node *node, struct base_reader rows)
     model_schema_release(schema);
 }
 
-/* Returns true if a server has shown itself to be a Ringlet node that has size reports. */
-static bool has_reports(struct driveri_client *f)
+bool driveri_has_ringlet_node(const struct node *node)
 {
+    struct driveri_client *f = node->foreign;
     bool found = false;
     pthread_mutex_lock(&f->pool.mutex);
     for (size_t i = 0; i < f->cluster.host_count; i++)
@@ -101,7 +101,7 @@ void driveri_request_sizes(struct node_session *session)
 
     base_arena_init(&arena);
     int rc = BASE_E_SYNTAX;
-    if (has_reports(node->foreign))
+    if (driveri_has_ringlet_node(node))
         rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
     if (rc == BASE_E_SYNTAX) {
         query.text = BASE_SLICE_LIT(SELECT_ESTIMATES);

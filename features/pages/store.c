@@ -800,6 +800,8 @@ int pages_store_open(const struct pages_store_config *config, struct pages_store
     }
 
     s->port.ops = &store_ops;
+    s->port.queues_swaps = !config->node->backend->queues_proposals ||
+                           config->node->backend->queues_proposals(config->node);
     s->config = *config;
     set_window(s, TRAFFIC_UPLOAD, WINDOW_FIRST);
     set_window(s, TRAFFIC_DOWNLOAD, 2 * WINDOW_FIRST);

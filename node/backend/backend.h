@@ -203,6 +203,9 @@ struct node_backend {
     /* Has a size report passed to node_set_sizes(), now or later, unless that fails. NULL if the
      * sizes are read from the node's own store. */
     void (*request_sizes)(struct node_session *session);
+    /* Returns true if concurrent conditional writes wait for each other, whereas in Apache
+     * Cassandra they preempt each other. NULL if they always wait. */
+    bool (*queues_proposals)(const struct node *node);
     /* Checks the servers for node_check_durability(). NULL if synced writes are always durable. */
     int (*check_durability)(struct node_session *session, struct base_err *err);
     /* The next two are only for a client of a cluster that is ready. The first refreshes the

@@ -1262,6 +1262,34 @@ static int time_out(struct pages_store *port, const struct pages_swap *swap,
     return base_err_set(failure, BASE_E_UNKNOWN, "timed out");
 }
 
+static const struct pages_store_ops *healthy_ops;
+
+static int time_out_once(struct pages_store *port, const struct pages_swap *swap,
+                         struct base_err *failure)
+{
+    port->ops = healthy_ops;
+    return time_out(port, swap, failure);
+}
+
+/* Reads are slow, the holder has died, and the next writer's arrival times out. */
+TEST(timeout_is_no_sign_of_a_crowd_where_swaps_are_queued)
+{
+    static struct pages_store_ops ops;
+    commit_value(alice, 0, 0);
+    ck_ok(lock(alice), err);
+    alice->process.is_dead = true;
+    set_network(50);
+
+    ops = *(healthy_ops = store->cluster.store.ops);
+    ops.swap = time_out_once;
+    store->cluster.store.ops = &ops;
+    bob->connection->port.store.queues_swaps = true;
+
+    const uint64_t start_ns = w.now_ns;
+    ck_ok(lock(bob), err);
+    ck_assert_uint_le(w.now_ns - start_ns, 6 * CLUSTER_S);
+}
+
 TEST_LOOP(swaps_that_fail_for_everyone_are_an_outage, 0, 2)
 {
     static struct pages_store_ops ops;

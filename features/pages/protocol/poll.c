@@ -8,7 +8,16 @@
 
 #define POLL_MIN_NS (PAGESI_MS / 10)
 #define POLL_MAX_NS (20 * PAGESI_MS)
+#define CROWD_MIN 8u
 #define REPRIEVES_MAX 8u /* so a dead holder is evicted even if Paxos is always slow */
+
+/* Returns true if a crowd may be why a swap fails or the holder is silent. Where swaps are queued,
+ * a crowd shows in the queue of writers. Without one the cause is a fault or an overloaded machine,
+ * and a backoff that suits a crowd would outlast it by up to minutes. */
+static bool may_be_crowded(const struct pagesi_head *head)
+{
+    return !head->store->queues_swaps || pagesi_count_writers(head) >= CROWD_MIN;
+}
 
 /* Returns a delay that lets the waiters send their swaps one after the other. */
 static uint64_t get_stagger_ns(const struct pages_connection *db, uint64_t position)
@@ -57,7 +66,8 @@ static uint64_t review_backoff(struct pages_connection *db)
 
     /* Only if the waiters in the queue seem dead too is a silent holder a reason to hurry. */
     const uint64_t dead_ns = (pagesi_count_writers(head) > 1 ? 8 : 2) * PAGESI_EVICTION_NS;
-    const bool is_starved = stalled_ns >= period_ns / 2 && stalled_ns < dead_ns;
+    const bool is_starved =
+        may_be_crowded(head) && stalled_ns >= period_ns / 2 && stalled_ns < dead_ns;
 
     /* The first few writers after an eviction arrive exactly in their order. */
     if (!backoff->window_ns && backoff->due_ns - backoff->checked_ns < PAGESI_SUSPICION_NS / 2)
@@ -178,7 +188,8 @@ static int change_queue(struct pages_connection *db, enum model_db_slot slot, vo
     const uint64_t crowd_ns = 2048 * pagesi_min(db->head.latency_ns, 100 * PAGESI_MS);
     const bool has_commits = db->head.state.tip.sequence != sequence;
     uint64_t window_ns = 2 * pagesi_max(previous_ns, swap_ns);
-    if (!was_overtaken && (previous_ns || has_commits || pagesi_count_writers(&db->head))) {
+    if (!was_overtaken && may_be_crowded(&db->head) &&
+        (previous_ns || has_commits || pagesi_count_writers(&db->head))) {
         window_ns = pagesi_max(window_ns, crowd_ns);
         db->turn.crowded_until_ns = db->head.read_ns + 8 * crowd_ns;
     }

@@ -76,6 +76,8 @@ struct pages_store {
     /* The protocol sets this while it uploads a commit that frees space. A full disk then does not
      * refuse `put` at once. */
     bool is_urgent;
+    /* The servers let concurrent swaps wait for each other, so some succeed even in a crowd. */
+    bool queues_swaps;
     /* If not 0, a swap with a larger row of the log might take so long that the writer loses its
      * turn. The store adjusts this to the speed of its link. */
     size_t log_bytes_max;

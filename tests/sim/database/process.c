@@ -428,7 +428,9 @@ struct dbs_connection *dbs_connect(struct dbs_process *process, const char *name
         .host = {&host_ops, &process->clock, &process->random, ""},
         .limits = *limits,
         .ops = port_ops,
-        .port = {.store = {.ops = &connection->ops}, .connection = connection}};
+        .port = {.store = {.ops = &connection->ops,
+                           .queues_swaps = process->cluster->store.queues_swaps},
+                 .connection = connection}};
     snprintf(connection->name, sizeof connection->name, "%s", name);
     snprintf(connection->host.name, sizeof connection->host.name, "%s", name);
     for (size_t i = 0; i < PAGES_TASK_COUNT; i++)
