@@ -64,7 +64,8 @@ int driveri_get_default_timeout_ms(const struct driveri_client *f)
 
 /* Connects and authenticates to conn->name. */
 static int connect_host(struct driveri_client *f, struct driveri_pooled *conn, uint16_t port,
-                        int connect_ms, const struct node_session *session, struct base_err *err)
+                        int connect_ms, bool is_urgent, const struct node_session *session,
+                        struct base_err *err)
 {
     const struct node_settings *s = &f->node->settings;
     struct driver_config config = {
@@ -73,6 +74,7 @@ static int connect_host(struct driveri_client *f, struct driveri_pooled *conn, u
         .lz4 = !net_address_is_loopback(conn->name),
         .relays = f->location->extensions,
         .connect_timeout_ms = connect_ms,
+        .is_urgent = is_urgent,
         .request_timeout_ms = driveri_get_default_timeout_ms(f),
         .tls = {.certificate = s->internode_certificate[0] ? s->internode_certificate : NULL,
                 .key = s->internode_key[0] ? s->internode_key : NULL,
@@ -186,7 +188,8 @@ static int open_connection(struct driveri_client *f, size_t host,
     int connect_ms = has_other_live_host ? CONNECT_WITH_FALLBACK_MS : CONNECT_MS;
     if (f->location->timeout_ms)
         connect_ms = (int)f->location->timeout_ms;
-    if (wanted->timeout_ms && has_other_live_host)
+    const bool is_urgent = wanted->timeout_ms && has_other_live_host;
+    if (is_urgent)
         connect_ms = wanted->timeout_ms;
 
     conn->host = host;
@@ -195,7 +198,7 @@ static int open_connection(struct driveri_client *f, size_t host,
                       err, BASE_E_OVERLOADED,
                       "%d requests to %s:%u are in flight: reduce the number of concurrent threads",
                       CONNECTIONS_MAX, conn->name, port)
-                : connect_host(f, conn, port, connect_ms, wanted->session, err);
+                : connect_host(f, conn, port, connect_ms, is_urgent, wanted->session, err);
 
     pthread_mutex_lock(&f->pool.mutex);
     if (rc == BASE_OK) {
@@ -234,6 +237,7 @@ int driveri_connection_take(struct driveri_client *f, struct driveri_connection_
     const struct node_request_policy policy =
         session ? *node_session_policy(session) : (struct node_request_policy){0};
     wanted->route.replica = policy.replica;
+    wanted->route.now_ms = driveri_now_ms(f);
     if (!wanted->timeout_ms)
         wanted->timeout_ms = (int)policy.timeout_ms;
 

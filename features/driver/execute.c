@@ -50,6 +50,13 @@ static int end_request(struct driveri_client *f, struct driveri_pooled *conn, in
     bool is_host_lost =
         conn->is_broken && (rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_TIMEOUT);
     size_t host = conn->host;
+    if (rc == BASE_E_TIMEOUT ||
+        (rc == BASE_OK && reply->is_error && reply->error.code == CQL_ERROR_UNAVAILABLE)) {
+        pthread_mutex_lock(&f->pool.mutex);
+        driver_cluster_avoid_host(&f->cluster, host, driveri_now_ms(f));
+        pthread_mutex_unlock(&f->pool.mutex);
+    }
+
     conn->has_request_in_flight = false;
     if (conn->is_broken)
         driver_close(&conn->c);
@@ -257,8 +264,9 @@ static struct driveri_pooled *send_to_next_host(struct driveri_client *f,
     return NULL;
 }
 
-/* Returns true if the node does not respond to a trivial query on another connection in time. */
-static bool is_hung(struct driveri_client *f, size_t host,
+/* Returns true if the node does not respond to a trivial query on another connection in time.
+ * `left_ms` is the rest of the request's own timeout, which the query must not outlast. */
+static bool is_hung(struct driveri_client *f, size_t host, int left_ms,
                     const struct driveri_request_options *options)
 {
     const struct cql_query query = {.text = BASE_SLICE_LIT("SELECT key FROM system.local"),
@@ -275,6 +283,8 @@ static bool is_hung(struct driveri_client *f, size_t host,
 
     wanted.timeout_ms =
         can_fail_over ? 2 * (int)f->location->speculative_ms : driveri_get_default_timeout_ms(f);
+    if (wanted.timeout_ms > left_ms)
+        wanted.timeout_ms = left_ms;
 
     base_arena_init(&arena);
     const int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, NULL);
@@ -295,7 +305,8 @@ static int watch_node(struct driveri_client *f, struct driveri_pooled *conn,
     while (step_ms && step_ms < c->config.request_timeout_ms &&
            driver_wait(&c, 1, step_ms, &first, NULL) == BASE_E_TIMEOUT) {
         c->config.request_timeout_ms -= step_ms;
-        if (is_hung(f, conn->host, options) && driver_wait(&c, 1, 1, &first, NULL) != BASE_OK)
+        if (is_hung(f, conn->host, c->config.request_timeout_ms, options) &&
+            driver_wait(&c, 1, 1, &first, NULL) != BASE_OK)
             return base_err_set(err, BASE_E_CLOSED, "%s does not respond", conn->name);
     }
     return BASE_OK;

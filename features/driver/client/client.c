@@ -572,11 +572,13 @@ static int authenticate(struct driver_connection *c, struct base_arena *arena, s
     const struct base_slice view = base_buf_view(&token);
     BASE_TRY(begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0, err));
     /* The node has just responded, but may have a queue of passwords to hash, as when many workers
-     * start together. Another attempt would only lengthen that queue. */
-    const int timeout_ms = c->config.connect_timeout_ms;
-    BASE_TRY(send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
-                              timeout_ms > LOGIN_TIMEOUT_MS_MIN ? timeout_ms : LOGIN_TIMEOUT_MS_MIN,
-                              &message, err));
+     * start together. Another attempt would only lengthen that queue. A ticket needs no hash, so a
+     * node that is slow to accept one probably cannot read the role from its peers. */
+    int timeout_ms = c->config.connect_timeout_ms;
+    if (timeout_ms < LOGIN_TIMEOUT_MS_MIN && !(c->config.is_urgent && c->config.ticket[0]))
+        timeout_ms = LOGIN_TIMEOUT_MS_MIN;
+    BASE_TRY(
+        send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view), timeout_ms, &message, err));
     if (message.opcode != CQL_OPCODE_AUTH_SUCCESS)
         return fail_handshake(c, arena, &message, err);
 

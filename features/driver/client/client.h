@@ -25,6 +25,7 @@ struct driver_config {
     bool relays;                     /* send CQL_RELAY_KEY if the node supports it */
     char ticket[CQL_TICKET_LEN + 1]; /* for that key, or empty; the node may replace it */
     int connect_timeout_ms, request_timeout_ms;
+    bool is_urgent; /* a login with a ticket gets no more than connect_timeout_ms */
     bool ssl;
     /* Used if `ssl` is set: the optional client certificate and key, and the CA that verifies the
      * node (NULL for the system's CAs). */

@@ -213,6 +213,12 @@ static bool has_tried(const struct driver_query_plan *route, size_t host)
     return false;
 }
 
+void driver_cluster_avoid_host(struct driver_cluster *cluster, size_t host, uint64_t now_ms)
+{
+    cluster->avoided = host;
+    cluster->avoided_until_ms = now_ms + DRIVER_AVOIDED_MS;
+}
+
 enum { REPLICAS_MAX = 32 };
 
 /* Works like driver_ring_replicas(). Returns 0 if the ring or the keyspace is unknown. */
@@ -313,12 +319,19 @@ size_t driver_cluster_next_host(struct driver_cluster *cluster, struct driver_qu
     if (route->tried_count == DRIVER_TRIES_MAX)
         return DRIVER_NO_HOST;
     cluster->round_robin += route->tried_count == 0;
+
+    struct driver_query_plan preferred = *route;
+    if (route->now_ms < cluster->avoided_until_ms)
+        preferred.tried[preferred.tried_count++] = (uint16_t)cluster->avoided;
+
     size_t host =
         route->has_first && cluster->hosts[route->first].is_up && !has_tried(route, route->first)
             ? route->first
-            : next_replica(cluster, route);
+            : next_replica(cluster, &preferred);
     if (route->replica && !route->has_token)
         host = next_in_ring(cluster, route);
+    if (host == DRIVER_NO_HOST)
+        host = next_round_robin(cluster, &preferred, true);
     if (host == DRIVER_NO_HOST)
         host = next_round_robin(cluster, route, true);
     if (host == DRIVER_NO_HOST && cluster->remote_max && !route->is_local)

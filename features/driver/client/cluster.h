@@ -14,6 +14,7 @@
 enum {
     DRIVER_HOSTS_MAX = DRIVER_RING_NODES_MAX + 256,
     DRIVER_TRIES_MAX = 8,               /* maximum nodes tried per request */
+    DRIVER_AVOIDED_MS = 10000,          /* see driver_cluster_avoid_host() */
     DRIVER_PROBE_BACKOFF_MIN_MS = 1000, /* first delay before a down host is probed again */
     /* limit of that delay, which doubles with each failure */
     DRIVER_PROBE_BACKOFF_MAX_MS = 60000
@@ -61,6 +62,8 @@ struct driver_cluster {
     struct driver_metadata *metadata; /* NULL until first loaded */
     uint16_t *host_by_node;           /* host index for each of metadata->ring.nodes */
     uint32_t round_robin; /* advanced for each new request to rotate among equally good hosts */
+    size_t avoided;       /* see driver_cluster_avoid_host() */
+    uint64_t avoided_until_ms;
 };
 
 void driver_cluster_init(struct driver_cluster *cluster);
@@ -86,12 +89,18 @@ struct driver_query_plan {
     /* If this is n > 0, the n-th replica is preferred to all others. Without a token, the hosts are
      * tried in the order of the ring. */
     unsigned replica;
+    uint64_t now_ms; /* is compared with driver_cluster.avoided_until_ms */
     uint16_t tried[DRIVER_TRIES_MAX];
     size_t tried_count;
 };
 /* Returns the next live host for the request and marks it as tried. Returns DRIVER_NO_HOST if there
  * is none or DRIVER_TRIES_MAX hosts have been tried. */
 size_t driver_cluster_next_host(struct driver_cluster *cluster, struct driver_query_plan *route);
+/* Puts a host that has failed a request behind the other local hosts for DRIVER_AVOIDED_MS, unless
+ * a plan names it as `first` or follows the order of the ring. A node that cannot reach its peers
+ * passes every probe, so marking it down has no lasting effect. Only the latest such host is
+ * avoided, because a healthy node can fail a request that depends on the sick one. */
+void driver_cluster_avoid_host(struct driver_cluster *cluster, size_t host, uint64_t now_ms);
 /* Stores up to `max` eligible, untried hosts in `out` and returns their number. This is the
  * fallback when no host is up. */
 size_t driver_cluster_list_fallback_hosts(const struct driver_cluster *cluster,

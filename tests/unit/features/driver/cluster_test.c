@@ -119,6 +119,24 @@ TEST(a_request_goes_to_a_near_replica_then_to_its_neighbours)
     ck_assert_str_eq(route(other, 1), "0, 2");
 }
 
+TEST(the_host_that_has_failed_last_is_asked_last)
+{
+    struct driver_query_plan plan = of_150;
+    driver_cluster_avoid_host(&cluster, 2, 0);
+    driver_cluster_avoid_host(&cluster, 1, 0);
+    driver_host_on_probe_success(&cluster.hosts[1]);
+    for (plan.replica = 0; plan.replica <= 2; plan.replica++) {
+        ck_assert_str_eq(route(plan, 1), "2, 0 1");
+        ck_assert_str_eq(route(plan, 2), "0 2, 1");
+    }
+
+    /* A paused transaction must return to its coordinator. */
+    ck_assert_str_eq(route((struct driver_query_plan){.has_first = true, .first = 1}, 1), "1, 0 2");
+
+    plan.now_ms = DRIVER_AVOIDED_MS;
+    ck_assert_str_eq(route(plan, 2), "1 2, 0");
+}
+
 TEST(replicas_are_used_round_robin)
 {
     unsigned asked[6] = {0};

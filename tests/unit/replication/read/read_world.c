@@ -388,7 +388,7 @@ static void make_snapshots(struct rw_world *w, const struct rw_options *o)
         add_allocated(&w->ring, i + 1, o->dcs > 1 && i % 2 ? "dc2" : "dc1", "r1",
                       o->tokens ? o->tokens : 4, o->rf);
     struct model_table *table =
-        make_table(&w->arena, "ks", "t",
+        make_table(&w->arena, o->keyspace ? o->keyspace : "ks", "t",
                    o->lacks_static ? "p k blob; c c text; r s blob; r a blob; r b blob"
                                    : "p k blob; c c text; s s blob; r a blob; r b blob; "
                                      "r m map<text, text>; r n map<text, text>");
@@ -408,7 +408,8 @@ static void make_snapshots(struct rw_world *w, const struct rw_options *o)
     if (o->read_repair)
         table->options.read_repair = base_slice_str(o->read_repair);
     struct model_schema *schema = model_schema_new();
-    struct model_change change = make_create_keyspace(&w->arena, schema, "ks");
+    struct model_change change =
+        make_create_keyspace(&w->arena, schema, o->keyspace ? o->keyspace : "ks");
     struct model_keyspace keyspace = *change.keyspace_new;
     struct model_option options[2] = {{BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
                                       {BASE_SLICE_LIT("replication_factor"), base_slice_str(rf)}};
@@ -517,7 +518,7 @@ void rw_alive(struct rw_world *w, size_t node, bool alive)
 
 bool rw_is_replica(struct rw_world *w, size_t node, struct base_slice pkey)
 {
-    const struct ring_placement *placement = repl_placement(w->nodes[0].repl, BASE_SLICE_LIT("ks"));
+    const struct ring_placement *placement = repl_placement(w->nodes[0].repl, w->table->keyspace);
     ck_assert_ptr_nonnull(placement);
     return set_has(ring_placement_find(placement, model_token_get(pkey.data))->read,
                    (uint16_t)node);

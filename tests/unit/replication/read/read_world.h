@@ -76,6 +76,7 @@ struct rw_world {
 struct rw_options {
     size_t nodes;
     unsigned rf, tokens;
+    const char *keyspace;                        /* NULL: "ks" */
     const char *speculative_retry, *read_repair; /* NULL: the table's defaults */
     uint64_t page_size_bytes;                    /* 0: the default */
     bool indexed;                                /* the table has indexes on c, s, a and b */

@@ -326,6 +326,24 @@ TEST(slow_replica_triggers_speculative_retry)
     rw_fini(&world);
 }
 
+TEST_LOOP(read_of_roles_does_not_wait_long_for_a_silent_replica, 1, 3)
+{
+    struct rw_result r;
+    struct rw_options options = three;
+    options.keyspace = "system_auth";
+    options.speculative_retry = "2000ms"; /* as a percentile is after some timeouts */
+    rw_init(&world, &options, 7);
+    rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
+    world.nodes[_i].silent = true;
+
+    const struct model_read cmd = rw_command(&world, 0);
+    const uint64_t before = base_clock_mono(&world.clock.base).ns;
+    rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
+    rw_expect_text(&r, "0/a [] live@3 4=a@3\n");
+    ck_assert_uint_lt(base_clock_mono(&world.clock.base).ns - before, 250000000);
+    rw_fini(&world);
+}
+
 /* Combined subranges have no spare replica, so a scan must split them to avoid a silent node. */
 TEST_LOOP(scan_avoids_a_silent_replica, 0, 2)
 {
