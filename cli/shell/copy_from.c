@@ -12,6 +12,7 @@
 #include "cli/shell/shell_private.h"
 #include "cql/core/ast.h"
 #include "cql/cql.h"
+#include "model/type/type.h"
 
 #include <errno.h>
 #include <glob.h>
@@ -372,18 +373,24 @@ static int format_raw_record(struct import *im, struct base_buf *raw)
 {
     base_buf_reset(raw);
     for (size_t i = 0; i < im->record.count; i++)
-        BASE_TRY(cli_csv_put(&im->copy->dialect, cli_csv_field(&im->record, i), i == 0, raw));
+        BASE_TRY(cli_csv_put(&im->copy->dialect, cli_csv_field(&im->record, i), i == 0,
+                             im->record.fields[i].is_quoted, raw));
     return BASE_OK;
 }
 
 /* Converts the field for bind marker `bind` and appends it to `f->values`. The value is null if the
- * field equals the NULL option, or if it is empty and the type has no empty representation. */
+ * field equals the NULL option and is not quoted text, or if it is empty and the type has no empty
+ * representation. */
 static int convert_field(struct import *im, struct row_slot *f, size_t bind, struct base_err *err)
 {
     struct cli_copy *c = im->copy;
     const struct cli_copy_column *column = &c->columns[im->bind_columns[bind]];
     struct base_slice field = cli_csv_field(&im->record, im->bind_columns[bind]);
-    bool null = base_slice_equal(field, base_slice_str(c->format.null));
+    const enum model_type_kind kind = im->prepared.binds[bind].type->kind;
+    const bool is_quoted_text = im->record.fields[im->bind_columns[bind]].is_quoted &&
+                                !strchr(c->format.null, c->dialect.delimiter) &&
+                                (kind == MODEL_TYPE_TEXT || kind == MODEL_TYPE_ASCII);
+    const bool null = !is_quoted_text && base_slice_equal(field, base_slice_str(c->format.null));
     size_t at = f->values.len;
 
     f->ends[bind] = SIZE_MAX;

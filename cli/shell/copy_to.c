@@ -49,22 +49,13 @@ static int write_line(struct output *out, struct base_err *err)
     return rc == BASE_OK ? rc : base_err_set(err, rc, "a row is too long");
 }
 
-static int put_field(const struct cli_copy *c, struct output *out, struct base_slice field,
-                     bool first)
-{
-    if (field.len == 0 && c->column_count == 1) { /* a blank line would be skipped on import */
-        uint8_t quotes[2] = {c->dialect.quote, c->dialect.quote};
-        return base_buf_put(&out->line, quotes, 2);
-    }
-    return cli_csv_put(&c->dialect, field, first, &out->line);
-}
-
 static int write_header(const struct cli_copy *c, struct output *out, struct base_err *err)
 {
     base_buf_reset(&out->line);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < c->column_count; i++)
-        rc = put_field(c, out, base_slice_str(c->columns[i].name), i == 0);
+        rc =
+            cli_csv_put(&c->dialect, base_slice_str(c->columns[i].name), i == 0, false, &out->line);
     return rc == BASE_OK ? write_line(out, err) : base_err_set(err, rc, "the header is too long");
 }
 
@@ -87,8 +78,14 @@ static int write_rows(struct cli_copy *c, const struct cql_result_info *result, 
             struct cli_text text = {.out = &out->value};
             base_buf_reset(&out->value);
             rc = cli_format_value(&c->format, result->columns[i].type, &cells[i], &text);
+
+            /* Quotes distinguish a value from a null, and an only field from a blank line. */
+            const struct base_slice field = base_buf_view(&out->value);
+            const bool needs_quotes = cells[i].state == CQL_VALUE_SET &&
+                                      (base_slice_equal(field, base_slice_str(c->format.null)) ||
+                                       (!field.len && c->column_count == 1));
             if (rc == BASE_OK)
-                rc = put_field(c, out, base_buf_view(&out->value), i == 0);
+                rc = cli_csv_put(&c->dialect, field, i == 0, needs_quotes, &out->line);
         }
 
         if (rc == BASE_OK)

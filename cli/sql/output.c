@@ -278,7 +278,7 @@ void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err)
 static int put_csv_text(struct base_slice text, struct base_buf *line)
 {
     static const struct cli_csv_dialect dialect = {.delimiter = ',', .quote = '"', .escape = '"'};
-    return text.len ? cli_csv_put(&dialect, text, true, line) : base_buf_put_str(line, "\"\"");
+    return cli_csv_put(&dialect, text, true, text.len == 0, line);
 }
 
 static int put_csv_value(struct result_printer *printer, int column, struct base_buf *line)

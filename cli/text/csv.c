@@ -13,28 +13,28 @@ void cli_csv_record_init(struct cli_csv_record *record)
 void cli_csv_record_fini(struct cli_csv_record *record)
 {
     base_buf_fini(&record->text);
-    free(record->ends);
-    record->ends = NULL;
+    free(record->fields);
+    record->fields = NULL;
     record->count = record->cap = 0;
 }
 
 struct base_slice cli_csv_field(const struct cli_csv_record *record, size_t i)
 {
     BASE_ASSERT(i < record->count);
-    size_t begin = i ? record->ends[i - 1] : 0;
-    return base_slice(record->text.data + begin, record->ends[i] - begin);
+    size_t begin = i ? record->fields[i - 1].end : 0;
+    return base_slice(record->text.data + begin, record->fields[i].end - begin);
 }
 
 /* Ends the current field at the end of `record->text`. */
-static int end_field(struct cli_csv_record *record, struct base_err *err)
+static int end_field(struct cli_csv_record *record, bool is_quoted, struct base_err *err)
 {
     if (record->count == CLI_CSV_FIELDS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "line %llu: more than %d fields",
                             (unsigned long long)record->lines, CLI_CSV_FIELDS_MAX);
-    if (base_array_reserve((void **)&record->ends, &record->cap, record->count + 1,
-                           sizeof *record->ends) != BASE_OK)
+    if (base_array_reserve((void **)&record->fields, &record->cap, record->count + 1,
+                           sizeof *record->fields) != BASE_OK)
         return base_err_set(err, BASE_E_NOMEM, "a record");
-    record->ends[record->count++] = record->text.len;
+    record->fields[record->count++] = (struct cli_csv_field){record->text.len, is_quoted};
     return BASE_OK;
 }
 
@@ -79,6 +79,7 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
                  bool *more, struct base_err *err)
 {
     bool at_start = true; /* at the start of a field */
+    bool is_quoted = false;
 
     base_buf_reset(&record->text);
     record->count = 0;
@@ -105,14 +106,16 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
                     return BASE_OK;
                 continue;
             }
-            return end_field(record, err);
+            return end_field(record, is_quoted, err);
         }
 
         if (c == d->delimiter) {
-            BASE_TRY(end_field(record, err));
+            BASE_TRY(end_field(record, is_quoted, err));
+            is_quoted = false;
             at_start = true;
         } else if (c == d->quote && at_start) {
             BASE_TRY(read_quoted(d, file, record, err));
+            is_quoted = true;
             at_start = false;
         } else {
             if (c == d->escape && d->escape != d->quote && (c = getc_unlocked(file)) == EOF)
@@ -123,10 +126,10 @@ int cli_csv_read(const struct cli_csv_dialect *d, FILE *file, struct cli_csv_rec
     }
 }
 
-int cli_csv_put(const struct cli_csv_dialect *d, struct base_slice field, bool first,
+int cli_csv_put(const struct cli_csv_dialect *d, struct base_slice field, bool first, bool quoted,
                 struct base_buf *out)
 {
-    bool quoted = false; /* as in Python's csv, an escaped quote needs no quoting */
+    /* As in Python's csv, an escaped quote needs no quoting. */
     for (size_t i = 0; i < field.len && !quoted; i++)
         quoted = field.data[i] == d->delimiter || field.data[i] == '\n' || field.data[i] == '\r' ||
                  (field.data[i] == d->quote && d->escape == d->quote);

@@ -17,7 +17,10 @@ struct cli_csv_dialect {
 
 struct cli_csv_record {
     struct base_buf text;
-    size_t *ends; /* end offset of each field in `text` */
+    struct cli_csv_field {
+        size_t end; /* the offset in `text` after the field */
+        bool is_quoted;
+    } * fields;
     size_t count, cap;
     uint64_t lines; /* lines read from the file so far */
 };
@@ -31,10 +34,10 @@ struct base_slice cli_csv_field(const struct cli_csv_record *record, size_t i);
  * BASE_E_NOMEM. */
 BASE_MUST int cli_csv_read(const struct cli_csv_dialect *dialect, FILE *file,
                            struct cli_csv_record *record, bool *more, struct base_err *err);
-/* Appends a field to `out`, quoting it if necessary. A delimiter precedes it unless it is the
- * `first` field of its line. */
+/* Appends a field to `out`, quoting it if necessary or if `quoted` is set. A delimiter precedes it
+ * unless it is the `first` field of its line. */
 BASE_MUST int cli_csv_put(const struct cli_csv_dialect *dialect, struct base_slice field,
-                          bool first, struct base_buf *out);
+                          bool first, bool quoted, struct base_buf *out);
 
 /* Parses `field` as a value of `type` and appends the serialized value to `out`. Accepts what COPY
  * TO writes with `format`, whose words for true and false match in any case, and whose

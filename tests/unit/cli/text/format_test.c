@@ -319,8 +319,8 @@ TEST(what_is_written_is_read)
         bool more;
         base_buf_init(&line, 1 << 20);
         for (size_t i = 0; i < BASE_COUNT(texts); i++)
-            ck_assert_int_eq(cli_csv_put(&dialects[d], base_slice_str(texts[i]), i == 0, &line),
-                             BASE_OK);
+            ck_assert_int_eq(
+                cli_csv_put(&dialects[d], base_slice_str(texts[i]), i == 0, false, &line), BASE_OK);
         ck_assert_int_eq(base_buf_put_u8(&line, '\n'), BASE_OK);
         FILE *file = fmemopen(line.data, line.len, "r");
         cli_csv_record_init(&record);
