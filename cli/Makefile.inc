@@ -61,6 +61,7 @@ ringlet_SOURCES = \
 	cli/shell/shell.c \
 	cli/shell/shell_private.h \
 	cli/shell/trace.c \
+	cli/sql/names.c \
 	cli/sql/output.c \
 	cli/sql/progress.c \
 	cli/sql/safe.c \

@@ -271,12 +271,13 @@ static const struct {
       .description =
           "Runs SQLite statements, including joins and aggregates, on tables named "
           "KEYSPACE.TABLE. It reads them from -e, -f or standard input, and stops at the first "
-          "error. `ringlet --json sql` prints one line of JSON per statement. The dot commands "
-          "of sqlite3 are not available.\n"
+          "error. `ringlet --json sql` prints one line of JSON per statement. Of the dot commands "
+          "of sqlite3, it has only .tables, which lists both kinds of table.\n"
           "LOCATION is " LOCATION_HELP
           " It can also be a database file (app.db), whose own tables and views are then available "
           "too. A URL that ends in /KEYSPACE opens the replicated database of that keyspace. "
-          "The default is the node at --host and --port.\n"
+          "The default is the node at --host and --port. An unqualified name never refers to "
+          "another keyspace.\n"
           "With --safe, statements can read and change all tables of LOCATION, but cannot "
           "reach files or other addresses. They cannot use node=, ringlet_open, ringlet_close, "
           "ringlet_connect, ringlet_source, ringlet_nodetool, load_extension, FTS, R-Tree or "

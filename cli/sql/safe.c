@@ -250,15 +250,9 @@ static int remove_forbidden_functions(sqlite3 *db)
 
 /* Pragmas. */
 
-/* Denies pragmas that are not listed. SQLite also calls this for the table-valued form of a
- * pragma. */
-static int authorize_pragma(void *ctx, int action, const char *name, const char *argument,
-                            const char *schema, const char *trigger)
+bool cli_sql_is_safe_pragma(const char *name, const char *argument)
 {
-    (void)ctx, (void)schema, (void)trigger;
-    const bool allowed = action != SQLITE_PRAGMA || is_listed(allowed_pragmas, name) ||
-                         (!argument && is_listed(readable_pragmas, name));
-    return allowed ? SQLITE_OK : SQLITE_DENY;
+    return is_listed(allowed_pragmas, name) || (!argument && is_listed(readable_pragmas, name));
 }
 
 /* Implements cli_sql_confine_connection(). Returns a SQLite result code. */
@@ -270,8 +264,7 @@ static int confine_connection(sqlite3 *db)
     BASE_TRY(sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL));
 
     /* Sorts and temporary tables then count against the heap limit instead of needing a file. */
-    BASE_TRY(sqlite3_exec(db, "PRAGMA temp_store = memory", NULL, NULL, NULL));
-    return sqlite3_set_authorizer(db, authorize_pragma, NULL);
+    return sqlite3_exec(db, "PRAGMA temp_store = memory", NULL, NULL, NULL);
 }
 
 int cli_sql_confine_connection(sqlite3 *db, struct base_err *err)

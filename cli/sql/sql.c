@@ -2,7 +2,7 @@
  * extension, or an in-memory database that it connects to one cluster or data directory.
  *
  * 1. A keyspace is imported when a statement fails to compile without it. Tables therefore have
- *    their CQL names, and unused keyspaces cost nothing.
+ *    their CQL names, and unused keyspaces cost nothing (names.c).
  * 2. The first failure ends the run, because later statements may depend on the failed one.
  * 3. With --safe the connection is confined (safe.c) as soon as the cluster or data directory is
  *    open, before the keyspace, the consistency level or any statement is used. */
@@ -37,10 +37,8 @@ static void on_interrupt(int signal)
 
 /* Calling the extension. */
 
-/* Runs `text` with `values` bound as its parameters. If `out` is not NULL, appends the first column
- * of each row to it, NUL-terminated. */
-static int run_internal_query(struct cli_sql *sql, const char *text, const char *const *values,
-                              int count, struct base_buf *out, struct base_err *err)
+int cli_sql_query(struct cli_sql *sql, const char *text, const char *const *values, int count,
+                  struct base_buf *out, struct base_err *err)
 {
     sqlite3_stmt *statement = NULL;
     int rc = sqlite3_prepare_v2(sql->db, text, -1, &statement, NULL), step = SQLITE_DONE,
@@ -59,12 +57,6 @@ static int run_internal_query(struct cli_sql *sql, const char *text, const char 
     return result;
 }
 
-/* Creates virtual tables for the tables of `keyspace`. */
-static int import_keyspace(struct cli_sql *sql, const char *keyspace, struct base_err *err)
-{
-    return run_internal_query(sql, "SELECT ringlet_import(?1)", &keyspace, 1, NULL, err);
-}
-
 /* Sets `path` to the data directory beside a database file, and returns true if it exists. */
 static bool find_store(const char *database_file, char path[PATH_MAX])
 {
@@ -72,33 +64,15 @@ static bool find_store(const char *database_file, char path[PATH_MAX])
            access(path, F_OK) == 0;
 }
 
-/* Imports the default keyspace and every keyspace whose name appears before a dot in `text`. The
- * default comes first, because SQLite searches databases in the order of their attachment. */
-static int import_referenced_keyspaces(struct cli_sql *sql, const char *text, struct base_err *err)
+/* Imports the keyspaces that `text` may need. A file without a data directory has none. */
+static int import_keyspaces(struct cli_sql *sql, const char *text, struct base_err *err)
 {
-    struct base_buf names;
-    const char *const values[] = {text, sql->keyspace ? NULL : NODE_DEFAULT_KEYSPACE};
-    base_buf_init(&names, 1 << 20);
-
-    int rc = sql->keyspace ? import_keyspace(sql, sql->keyspace, err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = run_internal_query(
-            sql,
-            "SELECT DISTINCT keyspace FROM ringlet_tables WHERE instr(lower(?1), "
-            "lower(keyspace) || '.') OR instr(?1, keyspace || '\".') OR keyspace = ?2 "
-            "ORDER BY keyspace = ?2 DESC",
-            values, 2, &names, err);
-
     char store[PATH_MAX];
-    if (rc != BASE_OK && sql->database_file &&
-        !find_store(sqlite3_db_filename(sql->db, "main"), store))
-        rc = BASE_OK; /* a file without a data directory has no keyspaces */
-
-    for (size_t at = 0; at < names.len && rc == BASE_OK;
-         at += strlen((const char *)names.data + at) + 1)
-        rc = import_keyspace(sql, (const char *)names.data + at, err);
-    base_buf_fini(&names);
-    return rc;
+    const int rc = cli_sql_import_referenced(sql, text, err);
+    return sql->database_file && !sql->guarded.len &&
+                   !find_store(sqlite3_db_filename(sql->db, "main"), store)
+               ? BASE_OK
+               : rc;
 }
 
 /* Statements. */
@@ -112,27 +86,70 @@ static const char *get_ordinary_advice(const struct cli_sql *sql)
                : "; for an ordinary table, run `ringlet sql FILE` and use its plain name";
 }
 
-/* Compiles the first statement of `text` and sets `*rest` to the text after it. If that fails,
- * imports the keyspaces that the text names and tries once more. */
+/* Compiles the first statement of `text` and sets `*rest` to the text after it. */
+static int compile(struct cli_sql *sql, const char *text, sqlite3_stmt **out, const char **rest,
+                   struct base_err *err)
+{
+    sql->is_preparing = true;
+    sql->has_action = false;
+    const int code = sqlite3_prepare_v2(sql->db, text, -1, out, rest);
+    sql->is_preparing = false;
+    if (code == SQLITE_OK)
+        return BASE_OK;
+    if (sql->is_definition_refused)
+        return base_err_set(err, BASE_E_INVALID,
+                            "this connection cannot drop or alter that table; use ringlet_cql(), "
+                            "or open its keyspace as URL/KEYSPACE and use its plain name");
+
+    const char *message = vtab_describe_error(sql->db);
+    const bool no_table = strncmp(message, "no such table: ", 15) == 0;
+    const bool may_be_elsewhere = no_table && !sql->is_replicated;
+    const bool is_unqualified = may_be_elsewhere && !sql->keyspace && !strchr(message, '.');
+    const bool may_be_ordinary = may_be_elsewhere && (sql->is_cluster || sql->is_console);
+    base_err_set(err, BASE_E_INVALID, "%s%s%s", message,
+                 is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "",
+                 may_be_ordinary ? get_ordinary_advice(sql) : "");
+    if (!no_table)
+        base_redact_error(err, base_slice_str(text));
+    return BASE_E_INVALID;
+}
+
+/* Compiles a statement with the keyspaces that it needs. */
 static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt **out,
                              const char **rest, struct base_err *err)
 {
-    if (sqlite3_prepare_v2(sql->db, text, -1, out, rest) == SQLITE_OK)
+    struct base_err ignored = {0};
+    int rc = compile(sql, text, out, rest, &ignored);
+    if (rc == BASE_OK && (!*out || sql->has_action || sql->database_file))
         return BASE_OK;
-    int rc = import_referenced_keyspaces(sql, text, err);
-    if (rc == BASE_OK && sqlite3_prepare_v2(sql->db, text, -1, out, rest) != SQLITE_OK) {
-        const char *message = vtab_describe_error(sql->db);
-        const bool no_table = strncmp(message, "no such table: ", 15) == 0;
-        const bool may_be_elsewhere = no_table && !sql->is_replicated;
-        const bool is_unqualified = may_be_elsewhere && !sql->keyspace && !strchr(message, '.');
-        const bool may_be_ordinary = may_be_elsewhere && (sql->is_cluster || sql->is_console);
-        rc = base_err_set(err, BASE_E_INVALID, "%s%s%s", message,
-                          is_unqualified ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "",
-                          may_be_ordinary ? get_ordinary_advice(sql) : "");
-        if (!no_table)
-            base_redact_error(err, base_slice_str(text));
-    }
-    return rc;
+
+    /* DROP TABLE IF EXISTS compiles to no action as long as its table has not been imported. */
+    rc = import_keyspaces(sql, *out ? sqlite3_sql(*out) : text, err);
+    sqlite3_finalize(*out);
+    *out = NULL;
+    BASE_TRY(rc);
+
+    rc = compile(sql, text, out, rest, err);
+    if (rc == BASE_OK || sql->is_definition_refused || !cli_sql_detach_others(sql))
+        return rc;
+    return compile(sql, text, out, rest, &ignored);
+}
+
+/* Compiles the query of the command .tables. */
+static int prepare_table_list(struct cli_sql *sql, sqlite3_stmt **out, struct base_err *err)
+{
+#define LIST_OF(schema)                                                                            \
+    "SELECT name, CASE WHEN type = 'view' THEN type WHEN NOT rootpage AND sql LIKE "               \
+    "'%USING ringlet%' THEN 'partitioned' ELSE 'ordinary' END AS kind FROM " schema                \
+    ".sqlite_schema WHERE type IN ('table', 'view') AND name NOT GLOB 'sqlite_*' AND "             \
+    "name <> 'ringlet_owned_tables'"
+
+    const char *query =
+        sql->is_replicated   ? LIST_OF("main") " UNION ALL " LIST_OF("partitioned") " ORDER BY 1"
+        : sql->database_file ? LIST_OF("main") " ORDER BY 1"
+                             : "SELECT keyspace || '.' || name AS name, 'partitioned' AS kind "
+                               "FROM ringlet_tables ORDER BY 1";
+    return compile(sql, query, out, NULL, err);
 }
 
 /* Returns INVALID if a database in memory has an ordinary table. Such a database stands for the
@@ -155,7 +172,7 @@ static int refuse_transient_tables(struct cli_sql *sql, struct base_err *err)
             "SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND (rootpage OR %d) AND "
             "name <> 'ringlet_owned_tables' AND name NOT GLOB 'sqlite_*'",
             schema, is_temp);
-        rc = run_internal_query(sql, query, NULL, 0, &name, err);
+        rc = cli_sql_query(sql, query, NULL, 0, &name, err);
         if (rc == BASE_OK && name.len)
             rc = base_err_set(err, BASE_E_INVALID,
                               "table %s would vanish at the end of this command%s, or use %s",
@@ -175,7 +192,12 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
     int rc = BASE_OK;
     for (const char *rest = text; rc == BASE_OK && *rest;) {
         sqlite3_stmt *statement = NULL;
-        rc = prepare_statement(sql, rest, &statement, &rest, err);
+        int command_len = 0;
+        if (rest[strspn(rest, " \t\r\n")] == '.')
+            sscanf(rest, " .tables%n", &command_len);
+        rest += command_len;
+        rc = command_len ? prepare_table_list(sql, &statement, err)
+                         : prepare_statement(sql, rest, &statement, &rest, err);
         if (rc == BASE_OK && statement) {
             cli_sql_progress_begin(sql);
             rc = cli_sql_run_and_print(sql, statement, err);
@@ -269,7 +291,7 @@ static int connect_to_url(struct cli_sql *sql, const struct cli_options *options
         }
     }
 
-    return run_internal_query(sql, strcat(text, ")"), values, count, NULL, err);
+    return cli_sql_query(sql, strcat(text, ")"), values, count, NULL, err);
 }
 
 /* Opens the data directory `path`. If there is none, opens that of the database file `path`, which
@@ -282,7 +304,7 @@ static int open_directory(struct cli_sql *sql, const char *path, struct base_err
         return base_err_set(err, BASE_E_NOTFOUND, "%s: no such database file or data directory%s",
                             path,
                             strchr(path, ' ') ? "; to run a statement, put -e before it" : "");
-    return run_internal_query(sql, "SELECT ringlet_open(?1)", &directory, 1, NULL, err);
+    return cli_sql_query(sql, "SELECT ringlet_open(?1)", &directory, 1, NULL, err);
 }
 
 /* Opens `target`, which is a URL, a path, or NULL for the node at --host and --port. */
@@ -448,10 +470,25 @@ static int run_input(struct cli_sql *sql, const struct arguments *a, struct base
     return rc;
 }
 
+/* Decides where unqualified names resolve, and installs the authorizer. */
+static int choose_keyspace(struct cli_sql *sql, struct base_err *err)
+{
+    if (sql->is_replicated && sql->keyspace)
+        return base_err_set(err, BASE_E_INVALID,
+                            "the location already names a keyspace; omit -k, and write %s.TABLE",
+                            sql->keyspace);
+
+    if (!sql->is_replicated)
+        sql->own_keyspace = sql->keyspace ? sql->keyspace : NODE_DEFAULT_KEYSPACE;
+    sqlite3_set_authorizer(sql->db, cli_sql_authorize, sql);
+    return sql->keyspace ? cli_sql_import(sql, sql->keyspace, err) : BASE_OK;
+}
+
 int cli_sql(const struct cli_options *options, const struct cli_command *command, int argc,
             char **argv)
 {
-    struct cli_sql sql = {.json = options->json,
+    struct cli_sql sql = {.guarded.len_max = 1 << 20,
+                          .json = options->json,
                           .colours = isatty(STDOUT_FILENO) && !options->json};
     struct arguments a = {0};
     struct base_err err = {0};
@@ -469,10 +506,9 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
     if (rc == BASE_OK && sql.safe)
         rc = cli_sql_confine_connection(sql.db, &err);
     if (rc == BASE_OK && a.consistency)
-        rc = run_internal_query(&sql, "SELECT ringlet_consistency(?1)", &a.consistency, 1, NULL,
-                                &err);
-    if (rc == BASE_OK && sql.keyspace)
-        rc = import_keyspace(&sql, sql.keyspace, &err);
+        rc = cli_sql_query(&sql, "SELECT ringlet_consistency(?1)", &a.consistency, 1, NULL, &err);
+    if (rc == BASE_OK)
+        rc = choose_keyspace(&sql, &err);
 
     if (rc == BASE_OK)
         rc = run_input(&sql, &a, &err);
@@ -484,5 +520,6 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
     if (rc != BASE_OK && sql.json)
         cli_sql_print_error(&sql, &err);
     sqlite3_close(sql.db);
+    base_buf_fini(&sql.guarded);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

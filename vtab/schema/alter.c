@@ -13,6 +13,7 @@
 #include "model/sql/text/token.h"
 #include "node/session/ddl.h"
 #include "vtab/connection/txn.h"
+#include "vtab/extension.h"
 #include "vtab/sqlite/statement.h"
 
 /* Tables. */
@@ -71,9 +72,11 @@ int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const cha
                            "COLLATE NOCASE ORDER BY name <> 'temp', seq",
                            schema);
 
-    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
-        rc = (schema = copy_text(a, row, 0)) ? list_database(a, schema, name, &out)
-                                             : base_err_no_memory(a->err, NULL);
+    while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW) {
+        if ((schema = copy_text(a, row, 0)) && strcmp(schema, VTAB_GUARD_SCHEMA) == 0)
+            break;
+        rc = schema ? list_database(a, schema, name, &out) : base_err_no_memory(a->err, NULL);
+    }
     return vtabi_finalize(a->host->db, row, rc, a->err);
 }
 
