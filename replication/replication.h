@@ -155,6 +155,9 @@ bool repl_is_seen_by_peers(struct repl *repl);
 /* Returns whether this node has found that it runs on an old copy of its data directory, and has
  * not been repaired since. */
 bool repl_is_rolled_back(const struct repl *repl);
+/* Returns the ring index of a member that is down and without which this leaving node cannot hand
+ * over its ranges, or -1 if there is none. */
+int repl_find_decommission_blocker(const struct repl *repl);
 /* Returns whether the host is considered alive, according to gossip or, on a coordinator-only node,
  * to its contact. */
 bool repl_is_alive(const struct repl *repl, struct base_uuid host_id);

@@ -227,6 +227,22 @@ struct move_builder {
     struct keyspace_moves *keyspace_moves; /* receives the moves of the current keyspace */
 };
 
+/* Returns true if invariant 7 applies. The versions of the members that are being removed do not
+ * matter, because those members compute no further moves. */
+static bool can_count_losses(const struct ring_state *before, const struct ring_change *change)
+{
+    const bool is_removal = change && change->kind == RING_CHANGE_REMOVE;
+    for (size_t i = 0; i < before->member_count; i++) {
+        const struct ring_member *m = &before->members[i];
+        bool is_lost = m->gone || (is_removal && base_uuid_equal(m->host_id, change->host_id));
+        for (size_t k = 0; is_removal && k < change->host_count; k++)
+            is_lost |= base_uuid_equal(m->host_id, change->hosts[k]);
+        if (!is_lost && m->version < VERSION_WITH_LOSS_COUNTS)
+            return false;
+    }
+    return true;
+}
+
 static int move_builder_init(struct move_builder *m, struct ringi_transition *step)
 {
     struct set_builder *const builders[] = {&m->from,        &m->to,           &m->lacking,
@@ -241,7 +257,7 @@ static int move_builder_init(struct move_builder *m, struct ringi_transition *st
         return BASE_E_NOMEM;
     for (size_t i = 0; i < BASE_COUNT(builders); i++)
         builders[i]->members = memory + i * cap;
-    m->counts_losses = ring_cluster_version(step->before) >= VERSION_WITH_LOSS_COUNTS;
+    m->counts_losses = can_count_losses(step->before, step->change);
 
     if (step->change) {
         int at = ring_member_find(step->next, step->change->host_id);

@@ -72,7 +72,11 @@ int ringi_apply_recovery(const struct ring_state *state, const struct ring_chang
     struct ring_state *before = ring_state_acquire((struct ring_state *)state), *next = NULL;
     BASE_ASSERT(c->host_count > 0);
     for (size_t i = 0; i < c->host_count; i++) {
-        const struct ring_change removal = {.kind = RING_CHANGE_REMOVE, .host_id = c->hosts[i]};
+        /* Each removal lists all lost members, for can_count_losses(). */
+        const struct ring_change removal = {.kind = RING_CHANGE_REMOVE,
+                                            .host_id = c->hosts[i],
+                                            .hosts = c->hosts,
+                                            .host_count = c->host_count};
         int rc = ring_state_apply(before, &removal, c->since, schema, &next, err);
         ring_state_release(before);
         BASE_TRY(rc);

@@ -123,13 +123,11 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
     [BASE_DEGRADED_ROLLED_BACK] =
         {"rolled_back", BASE_OK,
          "the node runs on an old copy of its data directory, so its votes and reads count only if "
-         "all "
-         "replicas respond",
-         "Start all members and run `ringlet repair -full` on the node. Do not remove, replace or "
-         "exclude "
-         "members that are down: they may hold the only copy of some writes. "
-         "If the node has served while other "
-         "replicas were down, check for lost commits."},
+         "all replicas respond",
+         "Start all members and run `ringlet repair -full` on the node, or on all if ranges have "
+         "moved. Do not remove, replace or exclude members that are down: they may hold the only "
+         "copy of some writes. If the node has served while other replicas were down, check for "
+         "lost commits."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

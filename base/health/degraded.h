@@ -96,6 +96,11 @@ struct base_degraded {
     char causes[BASE_DEGRADED_COUNT][320];
 };
 
+/* The mask of the states in which a node may lack writes that it has acknowledged. */
+#define BASE_DEGRADED_INCOMPLETE                                                                   \
+    (1u << BASE_DEGRADED_ROLLED_BACK | 1u << BASE_DEGRADED_DATA_TOO_OLD |                          \
+     1u << BASE_DEGRADED_DATA_FENCED | 1u << BASE_DEGRADED_PAXOS_ABSTAINING)
+
 static inline bool base_degraded_has(uint32_t states, enum base_degraded_state state)
 {
     return states >> state & 1;

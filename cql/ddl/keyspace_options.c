@@ -101,14 +101,16 @@ static void remove_zero_factors(struct cqli_map *map)
 static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct model_options *old,
                                         const struct cqli_map *new_options)
 {
-    for (size_t i = 0; i < old->count; i++) {
-        const struct cql_datacenter *datacenter = find_datacenter(a->context, old->items[i].key);
+    const bool was_simple = model_options_get(old, "replication_factor").len > 0;
+    for (size_t i = 0; i < (was_simple ? a->context->centre_count : old->count); i++) {
+        const struct cql_datacenter *datacenter =
+            was_simple ? &a->context->centres[i] : find_datacenter(a->context, old->items[i].key);
         if (datacenter && datacenter->down &&
             cqli_map_find(new_options, datacenter->name) == new_options->count)
             cqli_ddl_warn(a,
                           "Datacenter %.*s is removed from keyspace %.*s while %u of its %u nodes "
-                          "are down: writes that only those nodes have are lost if the ranges move "
-                          "without them",
+                          "are down: ranges without a live quorum there wait until you start those "
+                          "nodes, or give up their writes with `ringlet removenode`",
                           BASE_SLICE_ARG(datacenter->name),
                           BASE_SLICE_ARG(a->statement->target.name), datacenter->down,
                           datacenter->members);

@@ -108,9 +108,17 @@ struct admini_loss {
     double share; /* fraction of the keyspace's rows whose replicas are all lost */
     /* True if, in a range that still has a replica, a write at this consistency level may have
      * reached only the lost members. The quorum levels also allow for members that the range has
-     * already lost, and for those that report a rollback. */
+     * already lost, and for those that report a rollback or corruption. */
     bool one, two, three, quorum, local_quorum;
+    /* True if a survivor may have a quorum write that new quorums miss until a full repair. Either
+     * it is a pending replica, or the cluster is too old to count the range's losses. */
+    bool needs_repair;
 };
+/* The text that follows a keyspace's loss in a report if `needs_repair` is set. */
+#define ADMINI_REPAIR_ADVICE                                                                       \
+    "; also quorum writes that only some survivors have, because a range movement or an "          \
+    "upgrade is unfinished (to keep those, stop the clients first, and once the ranges have "      \
+    "moved, run `ringlet repair -full` on every node before any other step)"
 /* Returns true if `host_id` is one of the `count` ids in `hosts`. */
 bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id);
 /* Returns what `keyspace` loses if the members in `lost` never return. The result is all zeros for

@@ -31,7 +31,7 @@ static bool loses_quorum(const struct admini_snapshot *cluster, const struct rin
         if (admini_hosts_contain(lost, lost_count, m->host_id))
             has_loss = true;
         else
-            intact += !base_degraded_has(m->info.degraded, BASE_DEGRADED_ROLLED_BACK);
+            intact += !(m->info.degraded & BASE_DEGRADED_INCOMPLETE);
     }
     return has_loss && intact <= ring_set_max_stale(replicas, count);
 }
@@ -61,6 +61,11 @@ struct admini_loss admini_estimate_loss(const struct admini_snapshot *cluster,
                            NULL) != BASE_OK)
         return loss;
 
+    bool counts_losses = true;
+    for (const struct ring_member *m = ring->members; m < ring->members + ring->member_count; m++)
+        counts_losses &= m->version >= repl_features[REPL_FEATURE_LOSS_COUNTS].version || m->gone ||
+                         admini_hosts_contain(lost, lost_count, m->host_id);
+
     for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
         unsigned lost_replicas = 0, replica_count = range->read.count;
@@ -82,6 +87,12 @@ struct admini_loss admini_estimate_loss(const struct admini_snapshot *cluster,
         for (unsigned k = 0; k < replica_count; k++)
             loss.local_quorum |= loses_quorum(
                 cluster, &range->read, &ring->members[range->read.members[k]].dc, lost, lost_count);
+
+        const bool has_pending = range->write.count > replica_count;
+        loss.needs_repair |=
+            lost_replicas &&
+            (counts_losses ? has_pending && (loss.quorum || loss.local_quorum)
+                           : replica_count - lost_replicas + 1 < placement->rf_total);
     }
 
     ring_placement_release(placement);

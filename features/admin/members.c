@@ -8,10 +8,14 @@
 #include "features/admin/render/render.h"
 #include "model/schema/change.h"
 #include "node/backend/backend.h"
+#include "node/cluster/service.h"
+#include "replication/replication.h"
 #include "ring/members.h"
 
 #define DRY_RUN_OPTION "--dry-run" /* decommission shares the parser, but not this option */
 enum { TRIES_MAX = 50, POLL_US = 20 * 1000 };
+/* A decommission outlasts the restart of a member that it needs, if that takes up to 10 seconds. */
+enum { BLOCKED_POLLS_MAX = 500 };
 
 int admini_read_ring(struct admini_call *call)
 {
@@ -100,12 +104,23 @@ static int propose_topology_change(struct admini_call *call, enum ring_change_ki
     return BASE_E_STALE;
 }
 
+/* Sets the error `ctx` if the decommission waits for a member that is down. Runs on the loop. */
+static void describe_blocker(void *ctx, struct repl *repl)
+{
+    const int member = repl_find_decommission_blocker(repl);
+    if (member >= 0)
+        base_err_set(ctx, BASE_E_UNAVAILABLE,
+                     "the decommission waits for %.*s, which is down; keep this node running, and "
+                     "it leaves once you start that member or remove it with `ringlet removenode`",
+                     BASE_SLICE_ARG(repl_ring(repl)->members[member].address));
+}
+
 /* Blocks until the member has left the ring, which happens once its data has reached the new
  * replicas. Returns BASE_E_CLOSED if this node is drained first, because a shutdown waits for
- * running commands. */
+ * running commands, and UNAVAILABLE if a member that it needs stays down. */
 static int wait_until_removed(struct admini_call *call, struct base_uuid host_id)
 {
-    for (;;) {
+    for (unsigned blocked_polls = 0;;) {
         BASE_TRY(admini_read_ring(call));
         if (ring_member_find(call->cluster.ring, host_id) < 0)
             return BASE_OK;
@@ -113,6 +128,12 @@ static int wait_until_removed(struct admini_call *call, struct base_uuid host_id
             return base_err_set(call->err, BASE_E_CLOSED,
                                 "this node was drained or stopped before it had left the cluster; "
                                 "it continues to leave when it is started again");
+
+        struct base_err blocker = {0};
+        BASE_TRY(node_run_on_loop(call->node, describe_blocker, &blocker, call->err));
+        blocked_polls = base_err_code(&blocker) ? blocked_polls + 1 : 0;
+        if (blocked_polls > BLOCKED_POLLS_MAX)
+            return base_err_set(call->err, BASE_E_UNAVAILABLE, "%s", blocker.text);
         usleep(POLL_US);
     }
 }
@@ -189,9 +210,11 @@ static int check_loss(struct admini_call *call, const struct admini_member *m, c
                           100 * loss.share, BASE_SLICE_ARG(keyspace->name));
         if (loss.one)
             base_buf_addf(text,
-                          "\nwrites to keyspace %.*s that only this node has acknowledged, at %s",
-                          BASE_SLICE_ARG(keyspace->name), admini_format_levels(loss, levels));
-        needs_consent |= (is_removal && loss.share > 0) || loss.quorum || loss.local_quorum;
+                          "\nwrites to keyspace %.*s that only this node has acknowledged, at %s%s",
+                          BASE_SLICE_ARG(keyspace->name), admini_format_levels(loss, levels),
+                          loss.needs_repair ? ADMINI_REPAIR_ADVICE : "");
+        needs_consent |=
+            (is_removal && loss.share > 0) || loss.quorum || loss.local_quorum || loss.needs_repair;
     }
 
     BASE_TRY(base_err_explain(call->err, base_buf_end(text), "estimate the loss"));

@@ -13,7 +13,6 @@
 #include "node/client.h"
 #include "node/cluster/service.h"
 #include "replication/replication.h"
-#include "ring/members.h"
 
 enum { POLL_NS = 5 * 1000 * 1000, NAMED_HOSTS_MAX = 256 };
 
@@ -38,6 +37,7 @@ static void put_keyspace_loss(struct admini_call *call, const struct model_keysp
     admini_put_slice(call, "name", keyspace->name);
     admini_put_double(call, "rows_lost", loss.share);
     admini_put_str(call, "writes_at_risk", admini_format_levels(loss, levels));
+    admini_put_bool(call, "needs_repair", loss.needs_repair);
     base_json_close_object(&call->json);
 }
 
@@ -47,9 +47,6 @@ static void put_result(struct admini_call *call, const struct repl_quorum_recove
 {
     admini_put_bool(call, "done", !quorum_recovery->dry);
     admini_put_u64(call, "epoch", call->cluster.epoch);
-    admini_put_bool(call, "needs_repair",
-                    ring_cluster_version(call->cluster.ring) <
-                        repl_features[REPL_FEATURE_LOSS_COUNTS].version);
 
     for (int lost = 0; lost < 2; lost++) {
         base_json_open_array(&call->json, lost ? "lost" : "living");
@@ -188,13 +185,9 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
                        share > 0 ? ";" : ":");
             admini_put_scalar(l, levels);
         }
-        admini_put(l, "\n");
+        admini_put(l, "%s\n", admini_is_true(k.value, "needs_repair") ? ADMINI_REPAIR_ADVICE : "");
     }
 
-    if (admini_is_true(json, "needs_repair"))
-        admini_put(l, "  writes that only some survivors have, because not all members were "
-                      "upgraded beyond 0.7.0; to keep them, stop the clients, recover, and run "
-                      "`ringlet repair -full` on every node before any other step\n");
     if (done)
         admini_put(l, "Run `ringlet status`, whose warnings name the next steps.\n");
 }

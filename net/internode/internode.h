@@ -52,6 +52,9 @@ struct net_internode_config {
     /* Supported message versions. A peer with no version in common is rejected with an error that
      * names it. */
     struct base_versions versions;
+    /* Returns the cluster's message version, below which coordinator-only nodes are rejected. May
+     * be NULL. */
+    unsigned (*get_cluster_version)(void *ctx);
     /* Handshakes that name a different cluster are rejected. A coordinator-only node may use "" to
      * connect to any cluster. */
     const char *cluster_name;

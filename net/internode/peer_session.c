@@ -434,6 +434,13 @@ static int check_hello(const struct net_internode_config *config, bool certified
                             "handshake: a joining node requires the cluster secret; start it with "
                             "the same cluster_secret_file as the members");
 
+    /* Such a client would stop by itself, but up to 0.7.0 it shows only a handshake's error. */
+    if (!cluster.len && config->get_cluster_version &&
+        request.data[3] < config->get_cluster_version(config->ctx))
+        return base_err_set(err, BASE_E_VERSION,
+                            "handshake: this client is older than all nodes of the cluster; "
+                            "upgrade it, or use a cassandra:// URL");
+
     if (cluster.len && !base_slice_equal(cluster, base_slice_str(config->cluster_name))) {
         char shown[CLUSTER_NAME_LEN_MAX + 1];
         for (size_t i = 0; i < cluster.len; i++) /* sanitize it for the log */

@@ -245,6 +245,12 @@ static void on_hello_failed(void *ctx, const char *address, const struct base_er
     pthread_mutex_unlock(&cluster->mutex);
 }
 
+static unsigned get_cluster_version(void *ctx)
+{
+    const struct node_cluster *cluster = ctx;
+    return cluster->repl ? repl_version(cluster->repl) : 0;
+}
+
 static int get_connect_error(void *ctx, struct base_slice address, struct base_err *err)
 {
     struct node_cluster *cluster = ctx;
@@ -633,6 +639,7 @@ static int open_internode(struct node_cluster *cluster, struct base_err *err)
     config.token = base_slice_str(cluster->token);
     config.credential = node_cluster_get_credential;
     config.tls = node_cluster_get_tls_config(&node->settings);
+    config.get_cluster_version = get_cluster_version;
     config.https = node->settings.internode_encryption;
     config.queue_bytes_max = node->settings.internode_queue_size;
     config.inbound_bytes_max = node->settings.internode_inbound_size;

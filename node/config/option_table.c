@@ -404,7 +404,8 @@ const struct nodei_option nodei_options[] = {
     {"repair_throughput", NULL, NODEI_KIND_RATE, FIELD(repair_throughput), 0, 1 * TIB, "16MiB/s",
      NULL, "Maximum rate at which auto repair compares data. `0` disables the limit."},
     {"replace", NULL, NODEI_KIND_TEXT, TEXT_FIELD(replace), 0, 0, "", NULL,
-     "Dead member that this joining node replaces: HOST, HOST:PORT or a host id."},
+     "Dead member that this joining node replaces: HOST, HOST:PORT or a host id. Append "
+     "`,force` to accept the loss of quorum writes that only it may have."},
     {"roles_validity", "credentials_validity", NODEI_KIND_DURATION, FIELD(roles_validity_ns), 0,
      3600 * SECOND, "2s", NULL,
      "How long roles and passwords are cached before they are read again."},

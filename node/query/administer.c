@@ -92,8 +92,11 @@ static void list_centres(void *ctx, struct repl *repl)
             call->rc = base_arena_copy(call->arena, ring->members[i].dc, &call->centres[at].name);
             call->count++;
         }
+
+        struct repl_peer_info info; /* this agrees with `status`, also right after a start */
+        repl_peer_get(repl, i, &info);
         call->centres[at].members++;
-        call->centres[at].down += !repl_is_alive(repl, ring->members[i].host_id);
+        call->centres[at].down += !info.alive;
     }
 }
 

@@ -703,8 +703,10 @@ static int put_summary(const struct node_query *query, struct base_buf *out, str
     else
         rc = base_buf_printf(out, kind == CQL_LIST_PERMISSIONS ? "[]" : "nothing to do");
 
-    bool is_table_change = r->kind == CQL_RESULT_SCHEMA_CHANGE && strcmp(r->target, "TABLE") == 0;
-    for (size_t i = 0; rc == BASE_OK && is_table_change && i < query->exec.warning_count; i++)
+    /* The warnings of ALTER KEYSPACE can announce a loss of data. */
+    const bool shows_warnings = r->kind == CQL_RESULT_SCHEMA_CHANGE &&
+                                (kind == CQL_ALTER_KEYSPACE || strcmp(r->target, "TABLE") == 0);
+    for (size_t i = 0; rc == BASE_OK && shows_warnings && i < query->exec.warning_count; i++)
         rc = base_buf_printf(out, "; warning: %s", query->exec.warnings[i]);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }

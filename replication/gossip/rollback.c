@@ -273,6 +273,20 @@ bool repli_rollback_is_suspected(const struct repl *repl)
     return repl->rollback->detection || repl->rollback->awaited_count;
 }
 
+int repli_rollback_find_unchecked(const struct repl *repl)
+{
+    for (size_t i = 0; is_active(repl) && i < repl->ring->member_count; i++) {
+        const struct ring_member *m = &repl->ring->members[i];
+        if (m->gone || m->excluded || repli_is_self(repl, m->host_id))
+            continue;
+
+        const struct peer *peer = get_peer(repl->rollback, m->host_id);
+        if (!peer || !peer->is_checked)
+            return (int)i;
+    }
+    return -1;
+}
+
 bool repl_is_rolled_back(const struct repl *repl)
 {
     return repl->rollback && repl->rollback->detection;

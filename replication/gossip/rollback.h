@@ -16,6 +16,10 @@ bool repli_rollback_is_checking(const struct repl *repl);
 /* Returns true during that check, and while a rollback has not been repaired. */
 bool repli_rollback_is_suspected(const struct repl *repl);
 
+/* Returns the ring index of a member that has not told this node since its start what it remembers,
+ * or -1 if there is none. Members that were removed or excluded from repair do not count. */
+int repli_rollback_find_unchecked(const struct repl *repl);
+
 /* Returns a number that identifies the latest detection, or 0 if no rollback needs repair. */
 uint64_t repli_rollback_get_detection(const struct repl *repl);
 

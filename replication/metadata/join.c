@@ -404,41 +404,21 @@ static void step_as_joining(struct repl *repl, const struct ring_member *self)
         check_old_address(repl, self->address);
 }
 
-/* Logs a warning for each keyspace with ranges whose only replica is the replaced member
- * `other`. */
-static void warn_of_loss(struct repl *repl, uint16_t other)
-{
-    for (size_t k = 0; k < repl->schema->keyspace_count; k++) {
-        const struct model_keyspace *keyspace = &repl->schema->keyspaces[k];
-        const struct ring_placement *placement = repl_placement(repl, keyspace->name);
-        size_t sole_replica_ranges = 0;
-        for (size_t i = 0; placement && i < placement->range_count; i++)
-            sole_replica_ranges += placement->ranges[i].read.count == 1 &&
-                                   placement->ranges[i].read.members[0] == other;
-        if (sole_replica_ranges)
-            base_logf(repl->ports.log, BASE_LOG_WARN,
-                      "cluster: keyspace %.*s: the replaced member is the only replica of %zu of "
-                      "%zu ranges; their rows are lost",
-                      BASE_SLICE_ARG(keyspace->name), sole_replica_ranges, placement->range_count);
-    }
-}
-
 /* Returns true if the member `other` may have the only copy of a write that a quorum of `set`
- * acknowledged, in its data centre or overall, because other replicas report a rollback. */
+ * acknowledged, in its data centre or overall. */
 static bool is_only_current_replica(const struct repl *repl, const struct ring_set *set, int other,
                                     bool is_local)
 {
-    unsigned count = 0, rolled_back = 0;
+    unsigned count = 0, intact = 0;
     for (uint16_t i = 0; ring_set_has(set, other) && i < set->count; i++) {
         const struct ring_member *m = &repl->ring->members[set->members[i]];
         if (is_local && !base_slice_equal(m->dc, repl->ring->members[other].dc))
             continue;
         count++;
-        rolled_back += set->members[i] != other &&
-                       base_degraded_has(repli_gossip_get(repl, m->host_id).degraded,
-                                         BASE_DEGRADED_ROLLED_BACK);
+        intact += set->members[i] != other &&
+                  !(repli_gossip_get(repl, m->host_id).degraded & BASE_DEGRADED_INCOMPLETE);
     }
-    return rolled_back && count - rolled_back - 1 <= ring_set_max_stale(set, count);
+    return count && intact <= ring_set_max_stale(set, count);
 }
 
 /* Refuses the join and returns true if that holds for any range. */
@@ -448,16 +428,19 @@ static bool refuse_lossy_replacement(struct repl *repl, int other, const char *n
         const struct base_slice keyspace = repl->schema->keyspaces[k].name;
         const struct ring_placement *placement =
             model_keyspace_is_diagnostic(keyspace) ? NULL : repl_placement(repl, keyspace);
+        /* Roles are written at QUORUM, so a data centre's only replica of them is dispensable. */
+        const bool is_auth = base_slice_equal(keyspace, BASE_SLICE_LIT("system_auth"));
         for (size_t i = 0; placement && i < placement->range_count; i++) {
             const struct ring_set *set = &placement->ranges[i].read;
             if (!is_only_current_replica(repl, set, other, false) &&
-                !is_only_current_replica(repl, set, other, true))
+                (is_auth || !is_only_current_replica(repl, set, other, true)))
                 continue;
-            repli_join_refuse(repl,
-                              "cannot replace %s: another replica was rolled back, so quorum "
-                              "writes to keyspace %.*s could be lost; restart it, or "
-                              "accept that with `ringlet repair --force --without %s`",
-                              name, BASE_SLICE_ARG(keyspace), name);
+            repli_join_refuse(
+                repl,
+                "cannot replace %s: it may have the only intact copy of quorum writes "
+                "to keyspace %.*s; restart it, or accept their loss with "
+                "--replace=%s,force",
+                name, BASE_SLICE_ARG(keyspace), name);
             return true;
         }
     }
@@ -473,18 +456,31 @@ static void replace(struct repl *repl)
     char name[128];
 
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(repl->config.replace));
+    char *suffix = strchr(name, ',');
+    const bool is_forced = suffix && strcmp(suffix, ",force") == 0;
+    if (is_forced)
+        *suffix = 0;
+
     int other = ring_member_find_by_name(ring, name);
     if (!j->replace_since_ns)
         j->replace_since_ns = repli_now(repl);
 
+    /* The estimate of the loss needs the gossip state of every live member. */
+    bool lacks_states = false;
+    for (size_t i = 0; i < ring->member_count; i++) {
+        const struct base_uuid host_id = ring->members[i].host_id;
+        lacks_states |= (int)i != other && repl_is_alive(repl, host_id) &&
+                        !repli_gossip_get(repl, host_id).version;
+    }
+
     if (other < 0) {
         repli_join_refuse(repl, "cannot replace %s: it is not a member of the cluster", name);
+    } else if (lacks_states) {
+        repli_join_step_after(repl, RETRY_NS);
     } else if (!repl_is_alive(repl, ring->members[other].host_id)) {
-        if (refuse_lossy_replacement(repl, other, name) || !acquire_address(repl, other))
+        if ((!is_forced && refuse_lossy_replacement(repl, other, name)) ||
+            !acquire_address(repl, other))
             return;
-        if (!j->loss_logged)
-            warn_of_loss(repl, (uint16_t)other);
-        j->loss_logged = true;
         struct ring_change change = describe_self(repl, RING_CHANGE_REPLACE);
         change.other = ring->members[other].host_id;
         repli_join_propose(repl, &change);

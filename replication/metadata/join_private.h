@@ -90,7 +90,6 @@ struct repli_join {
     bool is_for_other_member; /* that change concerns another member, such as a dead joining node */
     int64_t *tokens;          /* buffer for the `num_tokens` tokens to propose */
     unsigned joins;           /* number of join attempts started */
-    bool loss_logged;         /* the data loss warning for the replaced member has been logged */
     /* in COPYING: this is the node's first join, not a renewed streaming of an existing member's
      * rows */
     bool is_bootstrapping;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "model/type/key.h"
+#include "replication/gossip/rollback.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 
@@ -72,21 +73,34 @@ static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t
     return !subsystem->loaded || subsystem->older_prune_writes > 0 || repl->writes_before_move > 0;
 }
 
-/* Serves one page of records. The request holds the token range (after, upto] as two le64. If this
+/* Serves one page of records. The request holds the token range (after, upto] as two le64, and
+ * one more byte if its sender knew of this node's rollback before it copied the rows. If this
  * acceptor has lost state (`is_abstaining`), a normal read could fail with CORRUPT in the
  * damaged range, so the read sets `salvage` and returns the records that are left. */
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
 {
     const struct base_slice body = in->message.body;
-    const int64_t after = body.len == 16 ? (int64_t)base_get_le64(body.data) : 0,
-                  upto = body.len == 16 ? (int64_t)base_get_le64(body.data + 8) : 0;
+    const int64_t after = body.len >= 16 ? (int64_t)base_get_le64(body.data) : 0,
+                  upto = body.len >= 16 ? (int64_t)base_get_le64(body.data + 8) : 0;
 
-    if (after >= upto) {
+    if (after >= upto || body.len > 17) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "invalid token range");
         return;
     }
     if (has_unrecorded_round(repl, after, upto)) {
         repli_refuse(repl, in, BASE_E_BUSY, "an earlier Paxos round is still open");
+        return;
+    }
+
+    /* This is the last request of a copy. Once a node has left, its rollback can no longer be
+     * detected, so it first waits for every member that could prove one. */
+    if (repli_is_leaving(repl) && repli_rollback_find_unchecked(repl) >= 0) {
+        repli_refuse(repl, in, BASE_E_BUSY, "this node is still checking for a rollback");
+        return;
+    }
+    if (repl_is_rolled_back(repl) && body.len == 16 &&
+        repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS)) {
+        repli_refuse(repl, in, BASE_E_CONDITION, "this node was rolled back");
         return;
     }
 

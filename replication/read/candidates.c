@@ -115,17 +115,6 @@ static bool is_long_down(const struct repl *repl, const struct ring_member *memb
     return repli_now(repl) - info.down_since_ns >= DEPARTING_DOWN_NS;
 }
 
-/* Returns whether every member of the data centre has been down for DEPARTING_DOWN_NS. */
-static bool is_dc_dead(const struct repl *repl, struct base_slice dc)
-{
-    for (size_t i = 0; i < repl->ring->member_count; i++) {
-        const struct ring_member *member = &repl->ring->members[i];
-        if (!member->gone && base_slice_equal(member->dc, dc) && !is_long_down(repl, member))
-            return false;
-    }
-    return true;
-}
-
 /* Returns whether a quorum of `set` is alive in the data centre, or overall if `dc` is NULL. */
 static bool has_live_quorum(const struct repl *repl, const struct ring_set *set,
                             const struct base_slice *dc)
@@ -146,7 +135,7 @@ int repli_check_sources(const struct repl *repl, const struct ring_move *move, s
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct ring_member *member = &repl->ring->members[move->from.members[i]];
         const bool departs = !ring_set_has(&move->to, move->from.members[i]);
-        if (repl_is_alive(repl, member->host_id) || (departs && is_dc_dead(repl, member->dc)))
+        if (repl_is_alive(repl, member->host_id))
             continue;
 
         if (departs && !is_long_down(repl, member))
@@ -158,7 +147,7 @@ int repli_check_sources(const struct repl *repl, const struct ring_move *move, s
             !has_live_quorum(repl, &move->from, &member->dc))
             return base_err_set(
                 err, BASE_E_UNAVAILABLE,
-                "data centre %.*s is partly down and has no quorum to hand over its "
+                "data centre %.*s has no live quorum to hand over its "
                 "writes; start %.*s, or discard its writes with `ringlet removenode`",
                 BASE_SLICE_ARG(member->dc), BASE_SLICE_ARG(member->address));
     }

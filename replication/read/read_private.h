@@ -296,8 +296,7 @@ void repli_fetch_restrict_to_dc(struct repli_fetch *fetch, struct base_uuid host
 /* Checks whether a moving range may be streamed from those of its old replicas that are alive.
  * Returns UNAVAILABLE in two cases:
  *  - A departing replica, which loses the range, was marked down only moments ago.
- *  - A replica is down, and the live ones are no quorum, overall or in its data centre. A departing
- *    replica is not waited for if all members of its data centre are down. */
+ *  - A replica is down, and the live ones are no quorum, overall or in its data centre. */
 BASE_MUST int repli_check_sources(const struct repl *repl, const struct ring_move *move,
                                   struct base_err *err);
 /* Grows `members` to hold `count` entries. Returns false if memory is exhausted. */

@@ -1,6 +1,10 @@
 /* Final step of decommission. Waits until this node's ranges have been streamed, its hints
  * delivered (or, for dead hosts, forwarded to a live member), its batchlog drained and its local
  * writes completed. Then hands over its change logs and proposes RING_CHANGE_REMOVE. */
+#include "base/health/degraded.h"
+#include "replication/gossip/gossip.h"
+#include "replication/gossip/rollback.h"
+#include "replication/replication.h"
 #include "replication/streaming/streaming_private.h"
 #include "ring/members.h"
 
@@ -15,6 +19,41 @@ static bool has_pending_ranges(const struct ring_state *ring, int self)
                 ring_set_has(&ring->moves[g].moves[i].to, self))
                 return true;
     return false;
+}
+
+/* Returns whether the move cannot end while `member` is down. That holds if the member has yet to
+ * copy the range, or if its data centre has too few other sources that can be trusted. */
+static bool needs_member(const struct repl *repl, const struct ring_move *move, int member)
+{
+    unsigned all = 0, usable = 0;
+    for (uint16_t i = 0; i < move->from.count; i++) {
+        const struct ring_member *m = &repl->ring->members[move->from.members[i]];
+        const struct repl_peer_info info = repli_gossip_get(repl, m->host_id);
+        const bool is_local = base_slice_equal(m->dc, repl->ring->members[member].dc);
+        all += is_local;
+        usable +=
+            is_local && info.alive && !base_degraded_has(info.degraded, BASE_DEGRADED_ROLLED_BACK);
+    }
+
+    return ring_set_has(&move->lacking, member) ||
+           (ring_set_has(&move->from, member) && usable < ring_set_quorum(&move->from, all));
+}
+
+int repl_find_decommission_blocker(const struct repl *repl)
+{
+    const struct ring_state *ring = repl->ring;
+    const int self = repli_self_index(repl), unchecked = repli_rollback_find_unchecked(repl);
+
+    for (int m = 0; m < (int)ring->member_count; m++)
+        for (size_t g = 0; g < ring->moves_count && !repl_is_alive(repl, ring->members[m].host_id);
+             g++)
+            for (size_t i = 0; i < ring->moves[g].count; i++) {
+                const struct ring_move *move = &ring->moves[g].moves[i];
+                if (ring_set_has(&move->from, self) &&
+                    (m == unchecked || needs_member(repl, move, m)))
+                    return m;
+            }
+    return -1;
 }
 
 static void try_leave_ring(struct repl *repl, struct repli_timer *timer)

@@ -24,13 +24,17 @@
  *     entry, or fails.
  *  3. A copy that is closed during a store operation is freed when the operation completes.
  *  4. If a corrupt source could not supply some tokens, the local store has a fence (a durable
- *     record that data may be missing) for them before READY names them. */
+ *     record that data may be missing) for them before READY names them.
+ *  5. Every copy began after this node learned of the rollbacks in `distrusted`. A source reports
+ *     its rollback by gossip, and at the latest when it is asked for its records. */
 #include "base/clock.h"
+#include "base/health/degraded.h"
 #include "base/log.h"
 #include "replication/streaming/streaming_private.h"
 
 #include "base/consistency.h"
 #include "replication/core/fences.h"
+#include "replication/gossip/gossip.h"
 #include "replication/read/keyspace_scan.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -42,6 +46,7 @@
 #define ANNOUNCE_DELAY_NS UINT64_C(5000000000)
 #define ANNOUNCE_RETRY_NS UINT64_C(20000000)
 #define HEALING_POLL_NS UINT64_C(500000000)
+#define ROLLBACK_POLL_NS UINT64_C(500000000)
 #define RECORDS_RETRY_NS UINT64_C(100000000)
 
 enum state {
@@ -187,6 +192,47 @@ static const struct ring_move *find_move(const struct ring_state *ring,
             return ring_set_has(&move->lacking, self) ? move : NULL;
     }
     return NULL;
+}
+
+/* Rolled-back sources. */
+
+static bool contains_host(const struct base_buf *host_ids, struct base_uuid host_id)
+{
+    for (size_t at = 0; at < host_ids->len; at += sizeof host_id.bytes)
+        if (memcmp(host_ids->data + at, host_id.bytes, sizeof host_id.bytes) == 0)
+            return true;
+    return false;
+}
+
+static bool is_distrusted(const struct repl *repl, uint16_t member)
+{
+    return contains_host(&repl->streaming->distrusted, repl->ring->members[member].host_id);
+}
+
+/* Closes all copies and starts them again, because they may have relied on this member before it
+ * detected its rollback. If memory runs out, its next report restarts them once more. */
+static void distrust_source(struct repl *repl, struct base_uuid host_id)
+{
+    base_buf_add(&repl->streaming->distrusted, host_id.bytes, sizeof host_id.bytes);
+    if (base_buf_end(&repl->streaming->distrusted) != BASE_OK)
+        base_buf_reset(&repl->streaming->distrusted);
+
+    ring_state_release(repl->streaming->ring);
+    repl->streaming->ring = NULL; /* this has the effect of a skipped snapshot */
+    repli_range_streamer_on_epoch(repl);
+}
+
+/* Distrusts the members whose rollback gossip reports. This node can be its own source. */
+static void check_for_rollbacks(struct repl *repl)
+{
+    for (uint16_t i = 0; repl->streaming->copies && i < repl->ring->member_count; i++) {
+        const struct base_uuid host_id = repl->ring->members[i].host_id;
+        const uint32_t states = repli_gossip_get(repl, host_id).degraded;
+        if (!is_distrusted(repl, i) &&
+            (base_degraded_has(states, BASE_DEGRADED_ROLLED_BACK) ||
+             (repli_is_self(repl, host_id) && repl_is_rolled_back(repl))))
+            distrust_source(repl, host_id);
+    }
 }
 
 /* Copying by rows. */
@@ -481,10 +527,7 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
 static bool has_records_of(const struct repl *repl, const struct repli_copy *copy, uint16_t member)
 {
     const struct base_uuid host_id = repl->ring->members[member].host_id;
-    for (size_t at = 0; at < copy->records.finished.len; at += sizeof host_id.bytes)
-        if (memcmp(copy->records.finished.data + at, host_id.bytes, sizeof host_id.bytes) == 0)
-            return true;
-    return repli_is_self(repl, host_id);
+    return contains_host(&copy->records.finished, host_id) || repli_is_self(repl, host_id);
 }
 
 /* Returns whether the Paxos records fetched so far are sufficient. A previous replica that is down
@@ -498,7 +541,8 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     const struct ring_member *members = repl->ring->members;
     const int source = ring_move_find_source(repl->ring, move, (uint16_t)repli_self_index(repl));
 
-    if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
+    if (source >= 0 && has_records_of(repl, copy, (uint16_t)source) &&
+        !is_distrusted(repl, (uint16_t)source))
         return true;
 
     const struct ring_placement *placement = repl_placement(repl, copy->scan.keyspace);
@@ -512,7 +556,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
             if (placement->per_dc && !base_slice_equal(members[member].dc, members[absent].dc))
                 continue;
             all++;
-            read += has_records_of(repl, copy, member);
+            read += has_records_of(repl, copy, member) && !is_distrusted(repl, member);
         }
         if (read < ring_set_quorum(&move->from, all))
             return false;
@@ -533,7 +577,7 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
 
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct repli_peer peer = repli_member_peer(repl, move->from.members[i]);
-        uint8_t body[16];
+        uint8_t body[17] = {[16] = 1}; /* the last byte acknowledges a rollback */
         if (has_records_of(repl, copy, move->from.members[i]) || !repl_is_alive(repl, peer.host_id))
             continue;
 
@@ -542,8 +586,10 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
         copy->records.host_id = peer.host_id;
         base_put_le64(body, (uint64_t)copy->records.after);
         base_put_le64(body + 8, (uint64_t)copy->scan.upto);
+        const bool knows_rollback = is_distrusted(repl, move->from.members[i]) &&
+                                    repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS);
         repli_call_start(repl, &copy->records.call, peer, REPL_LANE_POINT, REPL_VERB_PAXOS_RECORDS,
-                         base_slice(body, sizeof body), repl->config.range_timeout_ns);
+                         base_slice(body, 16u + knows_rollback), repl->config.range_timeout_ns);
         return;
     }
 
@@ -587,6 +633,11 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
     uint64_t last = 0;
     size_t count = 0;
 
+    if (rc == BASE_E_CONDITION && !contains_host(&repl->streaming->distrusted, call->to)) {
+        distrust_source(repl, call->to);
+        return;
+    }
+
     base_buf_reset(&copy->group);
     if (!base_get_u64le(&in, &last) || (int64_t)last <= copy->records.after ||
         (int64_t)last > copy->scan.upto ||
@@ -627,7 +678,12 @@ static struct repli_copy *find_next_queued(const struct repli_streaming *subsyst
 static void start_queued_copies(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;
-    (void)timer;
+
+    /* A rollback may be detected and repaired within one long transfer. */
+    if (subsystem->copies && !repl->draining)
+        repli_timer_arm_after(repl, timer, ROLLBACK_POLL_NS);
+    check_for_rollbacks(repl);
+
     for (struct repli_copy *copy;
          subsystem->active < ACTIVE_MAX && (copy = find_next_queued(subsystem));) {
         if (start_stream_session(repl, copy))
@@ -750,6 +806,8 @@ void repli_range_streamer_on_epoch(struct repl *repl)
     if (subsystem->copies) {
         schedule_queued_copies(repl);
         schedule_announcement(repl);
+    } else {
+        base_buf_reset(&subsystem->distrusted);
     }
 }
 
@@ -829,6 +887,7 @@ static void announce_ready(struct repl *repl, struct repli_timer *timer)
     struct repli_streaming *subsystem = repl->streaming;
     size_t count = 0;
 
+    check_for_rollbacks(repl);
     repli_fences_refresh(repl);
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         count += copy->state == READY;
@@ -861,6 +920,7 @@ void repli_range_streamer_open(struct repl *repl)
     subsystem->start_timer.fired = start_queued_copies;
     subsystem->announce_timer.fired = announce_ready;
     subsystem->ready.done = on_ready_decided;
+    base_buf_init(&subsystem->distrusted, REPLI_BODY_SIZE_MAX);
 }
 
 void repli_range_streamer_close(struct repl *repl)
@@ -877,4 +937,5 @@ void repli_range_streamer_close(struct repl *repl)
     }
     ring_state_release(subsystem->ring);
     subsystem->ring = NULL;
+    base_buf_fini(&subsystem->distrusted);
 }

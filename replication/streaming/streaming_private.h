@@ -17,6 +17,8 @@ struct repli_streaming {
     struct ring_state *ring;                    /* the snapshot that the copies are based on */
     LIST_HEAD(, repli_stream_session) sessions; /* incoming stream sessions */
     struct repli_blocks_out *out;               /* the sending side */
+    /* The host IDs of the members that have reported a rollback since `copies` was last empty. */
+    struct base_buf distrusted;
     /* `start_timer` starts queued copies. `announce_timer` proposes RING_CHANGE_READY, the metadata
      * log entry that says that this node has the data of some ranges. */
     struct repli_timer start_timer, announce_timer;

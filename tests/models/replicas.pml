@@ -10,13 +10,17 @@
  * With PAXOS, the write is a value that replicas accept, and write only in a later round. A quorum
  * in which a replica still holds it after that round must also have the round's record.
  *
+ * With LATE, a rollback is detected at any later time, and no copy is announced before that. The
+ * code ensures this only if the node is being decommissioned (repli_paxos_handle_records()).
+ *
  * Sets of nodes are bit masks. The metadata log is atomic, and a node learns of an entry as late as
- * it can. A rollback is detected at once, and a request that the node had answered before it has
- * ended by then. The model leaves out data centres and exclusions, which
+ * it can. A request that a node had answered before its rollback has ended by the time of the
+ * rollback. The model leaves out data centres and exclusions, which
  * tests/unit/ring/moves_test.c covers, and readers whose ring is outdated. The round that completes
  * a value is one step here, and partition.pml has its details.
  *
  *   holds: -DPAXOS -DROLLBACKS=1
+ *   holds: -DLATE -DROLLBACKS=1
  *   holds: -DNODES=3 -DCHANGES=2 -DLOSSES=1
  *   holds: -DRF=4 -DLOSSES=2 -DCHANGES=0
  *   large: -DCHANGES=2 -DLOSSES=1
@@ -28,6 +32,8 @@
  *   fails: -DNO_COPY_AFTER_LOSS -DNODES=5 -DRF=5 -DLOSSES=2 -DCHANGES=0
  *   fails: -DNO_LARGER_QUORUM -DNODES=5 -DRF=5 -DLOSSES=2 -DCHANGES=0
  *   fails: -DNO_ROLLBACK_REFUSAL -DROLLBACKS=1
+ *   fails: -DNO_COPY_AFTER_DETECTION -DLATE -DROLLBACKS=1
+ *   fails: -DNO_WAIT_FOR_CHECK -DLATE -DROLLBACKS=1
  *   fails: -DNO_OVERALL_QUORUM
  *
  * It had these:
@@ -74,12 +80,17 @@
 #ifdef NO_ROLLBACK_REFUSAL
 #define REFUSING 0
 #else
-#define REFUSING rolled_back
+#define REFUSING (rolled_back & ~undetected)
+#endif
+#ifdef NO_WAIT_FOR_CHECK
+#define ANNOUNCING copied
+#else
+#define ANNOUNCING (undetected -> 0 : copied)
 #endif
 
 /* The ring. Without a move, `from` and `to` equal `target`. */
 byte from = BIT(RF) - 1, to = BIT(RF) - 1, target = BIT(RF) - 1, lacking, from_lost, to_lost;
-byte removed, rolled_back, changes;
+byte removed, rolled_back, undetected, changes;
 
 /* The nodes that have the rows, the accepted value and the record of its round. */
 byte rows, accepted, records;
@@ -285,7 +296,7 @@ active proctype range()
             :: d_step { IS_SINGLE_SOURCE || ARE_ENOUGH_SOURCES -> copy() }
             :: else
             fi
-        :: choose_node(copied) -> /* announce_ready() */
+        :: choose_node(ANNOUNCING) -> /* announce_ready() */
             skip;
             d_step {
                 lacking = lacking & ~node;
@@ -314,8 +325,16 @@ active proctype range()
                 d_step { remove_node() }
             :: else
             fi
-        :: COUNT(rolled_back) < ROLLBACKS -> /* record_detection() */
+        :: undetected -> /* record_detection(), and then distrust_source() */
+#ifndef NO_COPY_AFTER_DETECTION
+            copied = 0;
+#endif
+            undetected = 0
+        :: COUNT(rolled_back) < ROLLBACKS -> /* record_detection(), unless LATE is defined */
             choose_node(from | to);
+#ifdef LATE
+            undetected = undetected | node;
+#endif
             rolled_back = rolled_back | node;
             acks = acks & ~node;
             rows = rows & ~node;

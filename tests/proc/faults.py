@@ -367,7 +367,7 @@ class Faults:
         node, = self.choose()
         node.kill()
         shutil.rmtree(node.data)
-        node.start("--replace=" + node.host)
+        node.start(f"--replace={node.host},force")
 
     def change_replication(self):
         self.replication["dc2"] = 3 - self.replication["dc2"]
@@ -400,7 +400,7 @@ class Churn:
         elif (not self.replaced or self.rng.random() < 0.4) and self.is_member():
             self.node.kill()
             shutil.rmtree(self.node.data)
-            self.options, self.replaced = ["--replace=" + self.node.host], self.replaced + 1
+            self.options, self.replaced = [f"--replace={self.node.host},force"], self.replaced + 1
             self.respawn("has lost its disk, and is replaced")
         elif self.rng.random() < 0.5:
             self.log(f"  {self.node.name} leaves")

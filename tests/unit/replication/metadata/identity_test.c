@@ -325,7 +325,7 @@ static void fail_if_node_2_serves(struct cluster_node *node)
 
 static void expect_node_2_rejected(void)
 {
-    char id[37];
+    char id[37 + sizeof ",force"];
     log_expect_refused(2, "diverged");
     cluster_run(&lw.w, 20 * CLUSTER_S);
     expect_connected(2);
@@ -339,7 +339,7 @@ static void expect_node_2_rejected(void)
     base_uuid_print(NODE(2)->host_id, id);
     ck_assert_ptr_nonnull(strstr(repl_stage_text(NODE(2)->repl), id));
     stop_range(2, 3);
-    NODE(3)->replace = id;
+    NODE(3)->replace = strcat(id, ",force"); /* the keyspaces have one replica */
     start_range(3, 4);
     ck_assert_int_eq(repl_stage(NODE(3)->repl), REPL_MEMBER);
     ck_assert(log_has_keyspace(3, "after0"));

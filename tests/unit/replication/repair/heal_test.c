@@ -7,6 +7,7 @@
 #include "base/health/degraded.h"
 #include "lsm/fence.h"
 #include "model/row/condition.h"
+#include "model/schema/change.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "tests/lib/ck.h"
@@ -160,6 +161,38 @@ TEST(waits_for_a_quorum)
     ck_assert(heals());
     cluster_run(&w, CLUSTER_S);
     ck_assert(!is_degraded(0, BASE_DEGRADED_HEALING_BLOCKED));
+    ck_assert_int_eq(count_rows(0), ROWS);
+    wt_end();
+}
+
+/* Four of seven replicas have the rows, and two of those are removed. Nodes 2, 3 and 4 are then a
+ * majority, but must not lift node 0's fence without node 1. */
+TEST(waits_for_a_larger_quorum_after_several_losses)
+{
+    start((struct wt_options){.nodes = 7, .rf = 7});
+    for (size_t node = 2; node < 5; node++)
+        stop(node);
+    put_rows(0, value, BASE_CL_QUORUM);
+    for (size_t node = 2; node < 5; node++)
+        restart(node);
+
+    w.options.lost_verb = REPL_VERB_COPY;
+    for (size_t node = 5; node < 7; node++) {
+        uint8_t bytes[64];
+        struct base_buf topology = base_buf_fixed(bytes, sizeof bytes);
+        const struct ring_change removal = {.kind = RING_CHANGE_REMOVE,
+                                            .host_id = w.nodes[node].host_id};
+        stop(node);
+        ck_assert_int_eq(ring_change_encode(&removal, &topology), BASE_OK);
+        wt_change(0, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                            .topology = base_buf_view(&topology)});
+    }
+    stop(1);
+    corrupt(0, 50);
+    ck_assert(!heals());
+
+    restart(1);
+    ck_assert(heals());
     ck_assert_int_eq(count_rows(0), ROWS);
     wt_end();
 }

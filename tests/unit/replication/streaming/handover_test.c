@@ -87,7 +87,7 @@ static void check_every_replica(void)
             ck_assert_str_eq(wt_get(owners[i], k, 1), k % 2 ? "" : "new");
 }
 
-enum { DC2 = 0x2a, ALL_BUT_0 = 0x3e };
+enum { DC1 = 0x15, DC2 = 0x2a, ALL_BUT_0 = 0x3e };
 
 static const struct {
     const char *before[2], *after[2];
@@ -124,6 +124,24 @@ TEST(a_partly_down_dc_is_awaited)
     set_factors("0", "3");
     cluster_run(&w, 120 * CLUSTER_S);
     start_nodes(WRITERS);
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+
+/* All of dc1 goes down after the ALTER, so nobody has been warned. */
+TEST(a_wholly_down_dc_is_awaited)
+{
+    start_cluster("3", "3");
+    write_without(DC2, BASE_CL_LOCAL_QUORUM);
+    w.options.lost_verb = REPL_VERB_COPY;
+    set_factors("0", "3");
+    cluster_run(&w, CLUSTER_S);
+    kill_nodes(DC1);
+    w.options.lost_verb = 0;
+    cluster_run(&w, 300 * CLUSTER_S);
+
+    start_nodes(DC1);
     await_moves();
     check_every_replica();
     wt_end();
@@ -269,7 +287,7 @@ static void end_recovery(struct repl_quorum_recovery *recovery)
     recovery->done = NULL;
 }
 
-enum { DC1 = 0x15, DC2_BUT_1 = 0x28 };
+enum { DC2_BUT_1 = 0x28 };
 
 /* Gives up the dead dc1 by a quorum recovery. */
 static void recover_without_dc1(void)
@@ -408,20 +426,26 @@ static void mark_rolled_back(size_t node)
     ck_assert(repl_is_rolled_back(w.nodes[node].repl));
 }
 
-/* Node 2 leaves. It has forgotten writes that only node 0 still has. Its successor either never
- * gets a reply to its request for blocks (_i is 0), or begins while node 0 is down. */
-TEST_LOOP(a_copy_does_not_rely_on_a_rolled_back_source, 0, 2)
+/* Starts four nodes. Only node 0 gets the rows whose replicas are nodes 0, 1 and 2. */
+static void write_to_node_0(bool is_written[ROWS])
 {
     size_t owners[4];
-    bool is_written[ROWS] = {false};
     wt_init(&(struct wt_options){.nodes = 4, .rf = 3, .tune = disable_hints});
     wt_start_all();
     kill_nodes(0x0e);
-    for (int k = 0; k < ROWS; k++) /* the keys of nodes 0, 1 and 2 */
+    for (int k = 0; k < ROWS; k++)
         if (wt_owners(0, k, owners) == 3 && owners[0] + owners[1] + owners[2] == 3)
             is_written[k] = wt_put(0, k, 1, "new", BASE_CL_ONE) == BASE_OK;
     ck_assert(memchr(is_written, true, ROWS));
     start_nodes(0x0e);
+}
+
+/* Node 2 leaves. It has forgotten writes that only node 0 still has. Its successor either never
+ * gets a reply to its request for blocks (_i is 0), or begins while node 0 is down. */
+TEST_LOOP(a_copy_does_not_rely_on_a_rolled_back_source, 0, 2)
+{
+    bool is_written[ROWS] = {false};
+    write_to_node_0(is_written);
     mark_rolled_back(2);
 
     w.options.lost_verb = _i ? 0 : REPL_VERB_BLOCKS;
@@ -433,6 +457,134 @@ TEST_LOOP(a_copy_does_not_rely_on_a_rolled_back_source, 0, 2)
     await_moves();
     for (int k = 0; k < ROWS; k++)
         ck_assert_str_eq(wt_get(3, k, 1), is_written[k] ? "new" : "");
+    wt_end();
+}
+
+/* Stops `witness` with a record of votes that `node` has forgotten, and restarts `node`. */
+static void roll_back_unnoticed(size_t node, size_t witness)
+{
+    enum { PEERS_AT = 16 + 16 * 16 };
+    uint8_t record[PEERS_AT + 24] = {0};
+    memcpy(record + PEERS_AT, w.nodes[node].host_id.bytes, 16);
+    base_put_le64(record + PEERS_AT + 16, UINT64_C(1) << 60);
+    ck_assert_int_eq(cat_local_put(w.nodes[witness].catalog, REPL_VOTES_KEY,
+                                   base_slice(record, sizeof record), NULL),
+                     BASE_OK);
+    kill_nodes(1u << node | 1u << witness);
+    start_nodes(1u << node);
+    ck_assert(!repl_is_rolled_back(w.nodes[node].repl));
+}
+
+/* Node 2 has streamed all its rows when node 0 returns and proves its rollback. */
+TEST(a_decommission_awaits_the_witness_of_a_rollback)
+{
+    bool is_written[ROWS] = {false};
+    write_to_node_0(is_written);
+    roll_back_unnoticed(2, 0);
+    change_member(RING_CHANGE_LEAVE, 2);
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    wt_start(0);
+    await_moves();
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_str_eq(wt_get(3, k, 1), is_written[k] ? "new" : "");
+    wt_end();
+}
+
+/* The new replicas have read nodes 2 and 4, which seemed to be a quorum. If _i is 1, node 2 is down
+ * again before it can refuse a request, so only gossip reports its rollback. */
+TEST_LOOP(a_late_detection_restarts_a_copy_by_rows, 0, 2)
+{
+    start_cluster("3", "0");
+    write_without(1 << 2 | 1 << 4, BASE_CL_ONE);
+    roll_back_unnoticed(2, 0);
+    w.options.lost_verb = REPL_VERB_PAXOS_RECORDS;
+    set_factors("0", "3");
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert(has_a_row(1));
+
+    start_nodes(1 << 0);
+    cluster_run(&w, 5 * CLUSTER_S);
+    kill_nodes(_i ? 1 << 2 : 0);
+    w.options.lost_verb = 0;
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+
+/* Node 0 is a future replica. The decommission ends when it returns (_i is 0) or is removed. */
+TEST_LOOP(a_decommission_names_the_dead_member_that_it_needs, 0, 2)
+{
+    wt_init(&(struct wt_options){.nodes = 5, .rf = 3});
+    wt_start_all();
+    kill_nodes(1 << 0);
+    change_member(RING_CHANGE_LEAVE, 2);
+    cluster_run(&w, 90 * CLUSTER_S);
+    const struct repl *leaving = w.nodes[2].repl;
+    ck_assert_int_eq(repl_find_decommission_blocker(leaving),
+                     ring_member_find(repl_ring(leaving), w.nodes[0].host_id));
+
+    if (_i)
+        change_member(RING_CHANGE_REMOVE, 0);
+    else
+        wt_start(0);
+    await_moves();
+    ck_assert_int_lt(ring_member_find(repl_ring(w.nodes[1].repl), w.nodes[2].host_id), 0);
+    wt_end();
+}
+
+static void end_repair(struct repl_repair *repair)
+{
+    ck_assert_msg(repair->outcome.rc == BASE_OK, "%s", repair->outcome.err.text);
+    repair->done = NULL;
+}
+
+/* Node 4 is the only old replica that survives, and only the pending ones have the writes. The
+ * report of such a removal prescribes this repair. */
+TEST(a_repair_spreads_what_only_pending_replicas_had)
+{
+    start_cluster("3", "0");
+    w.options.lost_verb = REPL_VERB_COPY;
+    set_factors("3", "3");
+    write_without(1 << 4, BASE_CL_QUORUM);
+    for (size_t node = 0; node < 4; node += 2) {
+        kill_nodes(1u << node);
+        change_member(RING_CHANGE_REMOVE, node);
+    }
+    w.options.lost_verb = 0;
+    await_moves();
+
+    struct repl_repair repair = {
+        .after = INT64_MIN, .upto = INT64_MAX, .full = true, .done = end_repair};
+    cluster_node_sync_clock(&w.nodes[4]);
+    repl_repair_start(w.nodes[4].repl, &repair);
+    while (repair.done)
+        cluster_step(&w);
+    check_every_replica();
+    wt_end();
+}
+
+static void use_version_8(struct cluster_options *o)
+{
+    disable_hints(o);
+    o->config.versions.greatest = 8;
+}
+
+/* Only dc2 has been upgraded when dc1 is lost. */
+TEST(upgraded_survivors_copy_after_the_loss_of_older_members)
+{
+    wt_init(&(struct wt_options){.nodes = 6, .dcs = 2, .rf = 3, .tune = use_version_8});
+    for (size_t node = 1; node < 6; node += 2)
+        w.nodes[node].versions.greatest = BASE_VERSION_GREATEST;
+    wt_start_all();
+    write_without(DC2_BUT_1, BASE_CL_QUORUM);
+    kill_nodes(DC1);
+    ck_assert_uint_eq(repl_version(w.nodes[1].repl), 8);
+
+    recover_without_dc1();
+    set_factors("0", "3");
+    await_moves();
+    check_every_replica();
     wt_end();
 }
 
