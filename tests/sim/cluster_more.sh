@@ -1,5 +1,7 @@
 #!/bin/sh
 # Runs more seeds than `make check` has time for.
 tests/sim/cluster_sim --scene recover --seed 4 --runs 9 --quiet || exit
-tests/sim/cluster_sim --scene database --seed 21 --runs 1 --quiet || exit # an unreachable leader
+for seed in 21 726 774 1713; do # an unreachable leader, and writers without a leader beside a sick node
+    tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
+done
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet

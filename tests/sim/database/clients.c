@@ -586,6 +586,7 @@ static void run_connection(struct dbs_client *c)
     }
 
     dbs_disconnect(c->connection);
+    c->connection = NULL;
 }
 
 /* A dead process restarts when its last connection has gone. */

@@ -18,8 +18,15 @@
 
 enum { HEAD, OBJECTS };
 #define RESUMPTION_MAX_NS (15 * CLUSTER_S)
+#define TIMEOUT_NS (CLUSTER_S / 2) /* the shortest of features/pages/store.c */
 #define OPTIONS " WITH speculative_retry = 'MIN(99p,50ms)'" /* as in features/pages/tables.c */
 #define BUFFER_MAX (16u << 20)
+
+/* How a client chooses its coordinators in a run with a sick node. */
+struct route {
+    const struct cluster_node *avoided; /* as in driver_cluster_avoid_host() */
+    unsigned leader;                    /* replaces state.leader */
+};
 
 struct state {
     struct dbs_cluster cluster;
@@ -29,6 +36,7 @@ struct state {
     /* Of the calls of the leader, this share of requests and of responses is delayed. */
     unsigned late_percent;
     struct wl_sick_node sick;
+    struct route routes[DBS_CLIENTS_MAX];
 };
 
 struct request {
@@ -68,24 +76,34 @@ static bool is_cut_off(const struct cluster_node *node)
     return blocked > 1;
 }
 
-static bool is_reader(const struct state *state)
+/* Returns the route of the client whose thread or task is running. Returns NULL for the main
+ * program, and in a run without a sick node. */
+static struct route *find_route(struct state *state)
 {
-    const struct dbs_clients *all = state->clients;
-    for (unsigned i = all->options.writers; i < all->options.clients; i++)
-        if (all->clients[i].thread == dbs_get_current())
-            return true;
-    return false;
+    const struct dbs_coroutine *thread = dbs_get_current();
+    for (unsigned i = 0; state->sick.load && thread && i < state->clients->options.clients; i++) {
+        const struct dbs_client *client = &state->clients->clients[i];
+        for (size_t task = 0; client->connection && task < PAGES_TASK_COUNT; task++)
+            if (thread == client->thread || thread == client->connection->tasks[task].thread)
+                return &state->routes[i];
+    }
+    return NULL;
 }
 
 /* A leader with a slow clock can do harm only while it is cut off, and only until it tries to
  * write. It then gets the requests that concern leases, and no others. */
 static bool pick_node(struct cl_client *client, bool concerns_lease)
 {
-    /* Writers can reach a majority. Readers also keep a sick leader at work. */
-    const struct state *state = client->load->workloads->runs[WL_DATABASE].state;
-    for (int attempts = state->sick.node ? 64 : 0; attempts > 0; attempts--)
-        if (cl_pick_node(client) &&
-            (client->node != state->sick.node || (concerns_lease && is_reader(state))))
+    struct state *state = client->load->workloads->runs[WL_DATABASE].state;
+    const struct route *route = find_route(state);
+    if (route == state->routes && state->sick.has_pinned_writer && state->sick.node &&
+        cluster_node_is_up(state->sick.node)) {
+        client->node = state->sick.node;
+        return true;
+    }
+
+    for (int attempts = route ? 64 : 0; attempts > 0; attempts--)
+        if (cl_pick_node(client) && client->node != route->avoided)
             return true;
 
     for (int attempts = client->load->w->options.has_slow_uptime ? 8 : 0; attempts > 0; attempts--)
@@ -139,6 +157,12 @@ static int await_request(struct request *r, struct base_err *err)
     if (rc == BASE_E_CLOSED || rc == BASE_E_STOPPED || rc == BASE_E_NOSPACE || rc == BASE_E_BUSY ||
         rc == BASE_E_STALE || rc == BASE_E_CORRUPT)
         rc = BASE_E_UNAVAILABLE;
+
+    struct route *route = find_route(r->run->state);
+    /* A coordinator reports the timeout of a call of the leader before its client gives up. */
+    const bool is_forwarded = !r->write.done && !r->read.done;
+    if (route && (r->outcome.rc == BASE_E_UNAVAILABLE || (rc == BASE_E_TIMEOUT && !is_forwarded)))
+        route->avoided = r->node;
     return base_err_explain(err, rc, r->outcome.err.text);
 }
 
@@ -204,6 +228,8 @@ static int send_write(struct request *r, struct base_err *err)
     r->write.spec.consistency = BASE_CL_QUORUM;
     r->write.spec.is_synced =
         r->write.spec.condition.len || r->run->w->options.canary != CLUSTER_CANARY_UNSYNCED_PAGES;
+    if (find_route(r->run->state))
+        r->write.timeout_ns = (r->write.spec.condition.len ? 1 : 4) * TIMEOUT_NS;
     r->write.done = finish_write;
     r->write.ctx = r;
     repl_write_start(r->node->repl, &r->write);
@@ -328,6 +354,7 @@ static int send_read(struct request *r, struct model_slices slices, int consiste
     r->read = (struct repl_read){.cmd = &cmd,
                                  .table = r->table,
                                  .consistency = consistency,
+                                 .timeout_ns = find_route(r->run->state) ? TIMEOUT_NS : 0,
                                  .page_rows_max = 5000,
                                  .done = finish_page,
                                  .ctx = r};
@@ -420,12 +447,15 @@ static int call_leader(struct pages_store *store, const struct model_db_request 
     struct base_buf bytes = make_buffer(&r);
     CL_OK(model_db_request_encode(&sent, &bytes));
 
+    struct route *route = find_route(state);
+    unsigned *leader = route ? &route->leader : &state->leader;
+
     /* With many roles, few clients lose their leases for the faults of others. */
     struct repl_leader_call call = {.table_id = r.table->id,
                                     .epoch = r.schema->epoch,
                                     .client = rng_below(&w->rng, 64),
-                                    .replica = state->leader,
-                                    .timeout_ns = (state->sick.load ? CLUSTER_S / 2 : CLUSTER_S) +
+                                    .replica = *leader,
+                                    .timeout_ns = (state->sick.load ? TIMEOUT_NS : CLUSTER_S) +
                                                   request->wait_ns,
                                     .request = base_buf_view(&bytes),
                                     .reply = reply,
@@ -436,11 +466,11 @@ static int call_leader(struct pages_store *store, const struct model_db_request 
     int rc = await_request(&r, err);
 
     if (rc == BASE_OK)
-        state->leader = reply->data[offsetof(struct model_db_reply, replica)] - 1u;
+        *leader = reply->data[offsetof(struct model_db_reply, replica)] - 1u;
     else if (r.outcome.rc == BASE_E_BUSY)
         rc = base_err_set(err, BASE_E_BUSY, "%s", r.outcome.err.text);
-    else if (rc != BASE_E_CONDITION)
-        state->leader++;
+    else if (rc != BASE_E_CONDITION && (!route || *leader == call.replica))
+        ++*leader;
 
     /* A machine without power does not close its connections. */
     if (r.node->power_off)
@@ -520,6 +550,7 @@ static void set_up(struct wl_run *run)
     };
     struct state *state = run->state;
     state->cluster.store.ops = &ops;
+    state->cluster.store.queues_swaps = true;
     state->run = run;
     run->tables[OBJECTS].has_bigint_keys = true;
 
@@ -540,9 +571,11 @@ static void set_up(struct wl_run *run)
     if (run->mix->options.has_sick_node) {
         memset(options.faults, 0, sizeof options.faults);
         options.ends_turns = options.purges = false;
-        options.long_percent = state->late_percent = state->cluster.plain_percent = 0;
+        options.long_percent = state->late_percent = 0;
+        state->cluster.plain_percent = 50 * (unsigned)rng_below(&run->w->rng, 3);
         options.think_max_ns = 400 * CLUSTER_MS;
         options.writers = 1 + (options.writers - 1) % 3;
+        state->sick.has_pinned_writer = options.writers > 1 && rng_one_in(&run->w->rng, 2);
         options.write_max = 1000;
         options.is_steady = true;
     }

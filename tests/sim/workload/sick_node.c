@@ -7,6 +7,7 @@
 #include "tests/sim/workload/workload.h"
 
 #define PAUSE_MAX_NS (3 * CLUSTER_S)
+#define EVICTION_NS (2 * CLUSTER_S)
 #define RECOVERY_NS (3 * CLUSTER_S) /* lets gossip mark one node up before the next one fails */
 #define TICK_NS (20 * CLUSTER_MS)
 
@@ -116,8 +117,8 @@ static void on_tick(struct cluster_world *w, struct cluster_event *event)
     s->seen_commits = *s->commits;
     if (w->now_ns - s->commit_ns > s->pause_max_ns)
         s->pause_max_ns = w->now_ns - s->commit_ns;
-    if (s->pause_max_ns > PAUSE_MAX_NS)
-        cluster_fail(w, "commits have paused for three seconds; the sick node is %s",
+    if (s->pause_max_ns > PAUSE_MAX_NS + (s->has_pinned_writer ? EVICTION_NS : 0))
+        cluster_fail(w, "commits have paused for too long; the sick node is %s",
                      s->is_broken ? s->node->address : "none");
 
     if (s->is_broken && cluster_node_is_up(s->node))
@@ -139,16 +140,27 @@ void wl_sick_node_start(struct wl_sick_node *s, struct cl_load *load, const uint
     cluster_post(load->w, &s->tick, NULL, TICK_NS, on_tick);
 }
 
+static bool is_ring_stable(struct cluster_world *w, void *ctx)
+{
+    const struct wl_sick_node *s = ctx;
+    (void)w;
+    return s->load->log.ring->moves_count == 0;
+}
+
 void wl_sick_node_stop(struct wl_sick_node *s)
 {
     if (!s->load)
         return;
 
     struct cluster_world *w = s->load->w;
-    cluster_cancel(w, &s->tick);
+    s->change_ns = UINT64_MAX;
     if (s->is_dead && !cluster_run_until(w, try_removal, s, 60 * CLUSTER_S))
         cluster_fail(w, "%s cannot be removed: %s", s->node->address,
                      s->removal.change.outcome.err.text);
+    if (!cluster_run_until(w, is_ring_stable, s, 120 * CLUSTER_S))
+        cluster_fail(w, "ranges are still moving two minutes after the last fault");
+
+    cluster_cancel(w, &s->tick);
     cmb_proposal_fini(&s->removal);
     s->node = NULL;
 }

@@ -10,16 +10,17 @@ struct wl_sick_node {
     const uint64_t *commits;   /* the clients' count */
     struct cluster_node *node; /* whose links are broken or have just been restored, or NULL */
     bool is_broken, is_dead;   /* a dead node is removed from the ring */
+    bool has_pinned_writer;    /* the first writer uses only `node`, and may have to be evicted */
     uint64_t change_ns;        /* when the fault next begins or ends */
     uint64_t seen_commits, commit_ns, pause_max_ns;
     struct cluster_event tick;
     struct cmb_proposal removal;
 };
 
-/* Starts the faults and the check. *s must be zeroed. */
+/* Starts the faults and the check. *s must be zeroed, except for `has_pinned_writer`. */
 void wl_sick_node_start(struct wl_sick_node *s, struct cl_load *load, const uint64_t *commits);
-/* Ends both, and runs the world until a removal has been accepted. Has no effect without a
- * start. */
+/* Starts no further fault, and runs the world with the check until no ranges are moving. Has no
+ * effect without a start. */
 void wl_sick_node_stop(struct wl_sick_node *s);
 
 #endif
