@@ -124,6 +124,7 @@ static void pretend(struct cluster_node *node, struct repl_inbound *in, struct b
     reply.sender = node->host_id;
     reply.generation = node->generation;
     reply.epoch = repl_epoch(node->repl);
+    reply.entry_hash = 0;
     reply.timeout_ms = 0;
     reply.body = body;
     cluster_transport_ops.reply(&node->transport, in, &reply);
