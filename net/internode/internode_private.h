@@ -80,8 +80,9 @@ struct neti_session {
     bool accepts_duplex; /* client side: the server accepts duplex exchanges */
     /* Server side: */
     struct neti_replay_window *windows[NET_INTERNODE_LANES];
-    bool proven;      /* a body with a valid MAC has arrived, so the client has the key */
-    uint64_t used_ns; /* time of the last use, for expiry */
+    bool is_coordinator_only; /* the peer has named no cluster */
+    bool proven;              /* a body with a valid MAC has arrived, so the client has the key */
+    uint64_t used_ns;         /* time of the last use, for expiry */
     struct base_hash_entry by_id;
     TAILQ_ENTRY(neti_session) lru_link;
     struct neti_sessions *table; /* the table that contains the session, or NULL */

@@ -434,7 +434,7 @@ static int check_hello(const struct net_internode_config *config, bool certified
                             "handshake: a joining node requires the cluster secret; start it with "
                             "the same cluster_secret_file as the members");
 
-    /* Such a client would stop by itself, but up to 0.7.0 it shows only a handshake's error. */
+    /* Such a client would coordinate requests by outdated rules. */
     if (!cluster.len && config->get_cluster_version &&
         request.data[3] < config->get_cluster_version(config->ctx))
         return base_err_set(err, BASE_E_VERSION,
@@ -486,6 +486,7 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
         goto out;
     }
 
+    session->is_coordinator_only = request.data[56] == 0;
     session->used_ns = now_ns;
     session->table = sessions;
     base_hash_insert(&sessions->by_id, &session->by_id, base_get_le64(session->id));

@@ -440,9 +440,11 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
         return;
     }
 
+    /* The end of an upgrade also ends the sessions of older clients. */
     struct neti_session *session =
         neti_sessions_find(&internode->sessions, body.session_id, now_ns);
-    if (!session) {
+    if (!session || (session->is_coordinator_only && config->get_cluster_version &&
+                     session->version < config->get_cluster_version(config->ctx))) {
         refuse(internode, request, 401, "no session\n"); /* the peer repeats the handshake */
         return;
     }
