@@ -12,6 +12,7 @@
 #include "model/row/read.h"
 #include "model/schema/change.h"
 #include "model/type/key.h"
+#include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
@@ -62,20 +63,20 @@ static void use_long_timeout(struct cluster_options *o)
     o->config.conditional_timeout_ns = 60 * CLUSTER_S;
 }
 
-/* A restarted replica refuses the first ballot, and the third replica is silent. */
+/* One replica refuses the first ballot, and the third replica is silent. */
 TEST(refused_proposer_does_not_wait_for_a_silent_replica)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = 1});
     wt_start_all();
     ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK);
     cluster_run(&w, CLUSTER_S);
-    cluster_node_kill(&w.nodes[1], false);
-    wt_start(1);
-    cluster_run(&w, 2 * CLUSTER_S);
+    w.nodes[1].repl->paxos->floor = (uint64_t)repli_now_us(w.nodes[0].repl) + 5000000;
 
     const uint64_t began_ns = w.now_ns;
-    cluster_link(&w, 0, 2)->blocked = true;
+    w.options.refused_percent = 0;
+    cluster_link(&w, 0, 2)->drops_requests = true;
     ck_assert_int_eq(cas(0, 1, "a", "b"), BASE_OK);
+    ck_assert_uint_ge(w.now_ns - began_ns, CLUSTER_S / 10);
     ck_assert_uint_lt(w.now_ns - began_ns, CLUSTER_S / 4);
     wt_end();
 }
