@@ -136,7 +136,7 @@ start() {
     cd "$run"
     setsid java "${options[@]}" "-Xms$heap" "-Xmx$heap" -Xss256k -XX:+UseG1GC -XX:MaxGCPauseMillis=300 -XX:+ParallelRefProcEnabled \
         -XX:+AlwaysPreTouch -XX:+UseTLAB -XX:+UseNUMA -Djava.net.preferIPv4Stack=true \
-        -Djdk.attach.allowAttachSelf=true "-javaagent:$lib/jars/jamm-0.4.0.jar" -ea:org.apache.cassandra... -da:net.openhft... \
+        -Djdk.attach.allowAttachSelf=true "-javaagent:$(echo "$lib"/jars/jamm-*.jar)" -ea:org.apache.cassandra... -da:net.openhft... \
         -Dcassandra.storagedir="$run" -Dcassandra.config="file://$run/conf/cassandra.yaml" -Dlogback.configurationFile="file://$run/conf/logback.xml" \
         -Dcassandra.logdir="$run/log" -Dcassandra-foreground=yes -Dcassandra.skip_wait_for_gossip_to_settle=0 -Dcassandra.ring_delay_ms=${RING_DELAY:-100} \
         -Djava.io.tmpdir="$run" -Dio.netty.tryReflectionSetAccessible=true \

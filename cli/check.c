@@ -8,11 +8,13 @@
 
 #include "base/consistency.h"
 #include "base/json.h"
+#include "cli/backup/copy.h"
 #include "cli/command_table.h"
 #include "cli/core/wait.h"
 #include "cli/text/statement.h"
 #include "cql/auth/requirements.h"
 #include "cql/cql.h"
+#include "cql/ddl/foreign.h"
 #include "cql/exec.h"
 #include "node/client.h"
 
@@ -22,8 +24,8 @@ struct check {
     struct node_session *session;
     bool json;
     const char *path;
-    unsigned line; /* where the current statement begins, from 1 */
-    bool has_current_keyspace;
+    unsigned line;                         /* where the current statement begins, from 1 */
+    char keyspace[MODEL_NAME_LEN_MAX + 1]; /* the current one, or empty */
     /* Each keyspace that the files have dropped and not tried to create since, between slashes. */
     struct base_buf dropped;
     unsigned statement_count, error_count, warning_count, skipped_count;
@@ -85,7 +87,8 @@ static int run_query(struct check *c, struct node_query *query, struct base_err 
         return BASE_OK;
     }
     BASE_TRY(rc);
-    c->has_current_keyspace |= statement->kind == CQL_USE;
+    if (statement->kind == CQL_USE)
+        snprintf(c->keyspace, sizeof c->keyspace, "%.*s", BASE_SLICE_ARG(statement->target.name));
 
     const char *const *warnings;
     const size_t count = node_query_get_warnings(query, &warnings);
@@ -166,7 +169,7 @@ static bool assume_current_keyspace(struct check *c)
     if (run_keyspace_statement(c, CQL_USE, name, "\"", &err) == BASE_OK)
         report(c, "note", note);
     model_schema_release(schema);
-    return c->has_current_keyspace;
+    return c->keyspace[0];
 }
 
 /* Supplies the keyspace that a failed statement lacks. Returns whether there was one to supply. */
@@ -182,7 +185,42 @@ static bool supply_keyspace(struct check *c, const struct cql_statement *s)
                                 ((s->kind == CQL_COMMENT || s->kind == CQL_SECURITY_LABEL) &&
                                  s->annotation.object == CQL_OBJECT_KEYSPACE);
     return names_keyspace ? assume_keyspace(c, s->target.name)
-                          : !c->has_current_keyspace && assume_current_keyspace(c);
+                          : !c->keyspace[0] && assume_current_keyspace(c);
+}
+
+/* Adapts a statement that has failed with `rc` as `ringlet copy` would, and reports the difference.
+ * The error stays if the statement may be a mistake rather than the output of another server. */
+static int adapt_statement(struct check *c, struct cql_statement *s, struct base_arena *arena,
+                           int rc, struct base_err *err)
+{
+    struct model_schema *schema = node_schema(node_session_node(c->session));
+    const struct cql_context context = {.schema = schema, .keyspace = base_slice_str(c->keyspace)};
+    struct cql_removed_options removed;
+    struct cql_ddl ddl;
+    struct base_err note = {0};
+    struct base_buf text;
+    base_buf_init_in_arena(&text, arena, FILE_SIZE_MAX);
+
+    if (cql_analyze_foreign_ddl(arena, s, &context, &ddl, &removed, &note) == BASE_OK &&
+        !ddl.nothing && (removed.names[0] || s->compact_storage)) {
+        base_err_set(&note, rc, "%s; with `ringlet copy`, %.*s " BACKUP_COPY_LACKS_OPTIONS ": %s",
+                     base_err_text(err), BASE_SLICE_ARG(s->target.name), removed.names);
+        if (removed.has_unfamiliar) {
+            base_err_copy(err, &note);
+        } else {
+            if (removed.names[0])
+                report(c, "warning", note.text);
+            c->warning_count += removed.names[0] != 0;
+
+            /* Later statements need the table. A keyspace is assumed to exist. */
+            rc = s->kind == CQL_CREATE_TABLE ? cql_describe_table(ddl.change.table_new, &text)
+                                             : BASE_OK;
+            if (text.len)
+                rc = run_statement(c, base_buf_view(&text), err);
+        }
+    }
+    model_schema_release(schema);
+    return rc;
 }
 
 /* Runs a statement of a file, and runs it again if it has failed for lack of a keyspace. */
@@ -199,6 +237,8 @@ static int check_statement(struct check *c, struct base_slice text, struct base_
             base_err_clear(err);
             rc = run_statement(c, text, err);
         }
+        if (rc != BASE_OK)
+            rc = adapt_statement(c, s, &arena, rc, err);
 
         if (s->kind == CQL_DROP_KEYSPACE && rc == BASE_OK)
             rc = base_buf_printf(&c->dropped, "/%.*s/", BASE_SLICE_ARG(s->target.name));
@@ -218,8 +258,15 @@ static int check_script(struct check *c, struct base_slice rest, struct base_err
     const uint8_t *counted = rest.data;
     c->line = 1;
     while (rest.len && !cli_interrupted) {
-        struct base_slice text;
-        const enum cli_statement_step step = cli_statement_next(&rest, &text);
+        struct base_slice text = cql_unwrap_compact_table(rest);
+        enum cli_statement_step step = CLI_STATEMENT_READY;
+        if (text.data == rest.data) {
+            step = cli_statement_next(&rest, &text);
+        } else {
+            const uint8_t *end = rest.data + rest.len, *next = text.data + text.len;
+            next += end - next >= 3 && memcmp(next, "\n*/", 3) == 0 ? 3 : 0;
+            rest = base_slice(next, (size_t)(end - next));
+        }
         if (step == CLI_STATEMENT_NONE)
             break;
 
@@ -307,7 +354,7 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
               char **argv)
 {
     static const struct option flags[] = {{"keyspace", required_argument, NULL, 'k'}, {0}};
-    const char *keyspace = NULL;
+    char *keyspace = NULL;
 
     argc++; /* getopt_long() skips the first word */
     argv--;
@@ -317,6 +364,10 @@ int cli_check(const struct cli_options *options, const struct cli_command *comma
             return cli_reject_option(command, argv);
     if (optind == argc)
         return cli_usage(command, "missing file argument");
+    if (node_is_url(base_slice_str(argv[optind])))
+        return optind + 1 == argc && !options->json
+                   ? cli_check_source(options, argv[optind], keyspace)
+                   : cli_usage(command, "a URL cannot be combined with files or --json");
 
     struct check c = {.json = options->json, .path = "--keyspace"};
     struct base_err err = {0};

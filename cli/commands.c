@@ -333,6 +333,9 @@ static const struct {
            "Read and write at this consistency level (default LOCAL_QUORUM)"},
           {"--keep-timestamps", "Accept write times that are ahead of the clock of TO"},
           {"--no-check", "Skip the comparison after a plain copy"},
+          {"--skip NAME", "Leave out this KEYSPACE or KEYSPACE.TABLE; may be repeated"},
+          {"--skip-unknown-ttls", "Copy data without a TTL where FROM does not report it"},
+          {"--roles", "Also copy roles, with their password hashes and grants"},
           {"--partitioned-only", "Skip the ordinary tables of a keyspace instead of refusing it"},
           {"--from-secret FILE", "Read the password or cluster secret for FROM from FILE"},
           {"--to-secret FILE", "Read the password or cluster secret for TO from FILE"}),
@@ -800,7 +803,9 @@ static const struct {
           "Each "
           "assumption is listed as a note.\n"
           "Shell commands and statements about roles are listed as skipped. The names of "
-          "datacenters are not checked.",
+          "datacenters are not checked.\n"
+          "Given the URL of a cluster instead of files, it lists what `ringlet copy` would leave "
+          "out.",
       .flags = NODE_COMMAND_FLAGS(
           {"-k, --keyspace NAME", "Create and use this keyspace before the first file"},
           {"--json", "Print one JSON object per line"}),

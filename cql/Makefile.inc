@@ -34,6 +34,8 @@ libcql_la_SOURCES = \
 	cql/ddl/describe.c \
 	cql/ddl/describe.h \
 	cql/ddl/describe_statement.c \
+	cql/ddl/foreign.c \
+	cql/ddl/foreign.h \
 	cql/ddl/keyspace_options.c \
 	cql/ddl/option_map.c \
 	cql/ddl/option_warnings.c \

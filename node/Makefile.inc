@@ -182,6 +182,8 @@ libnode_la_SOURCES = \
 	node/query/statements.h \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
+	node/query/verdicts.c \
+	node/query/verdicts.h \
 	node/relay/leader.c \
 	node/relay/reads.c \
 	node/relay/relay.c \

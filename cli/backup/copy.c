@@ -26,7 +26,8 @@
 struct request {
     const struct cli_options *options;
     const char *from_secret, *to_secret;
-    bool has_consent; /* --yes */
+    bool has_consent;    /* --yes */
+    char *skipped[1024]; /* the arguments of --skip */
     /* The keyspace that a URL names, or empty, and a pointer to it for the job's list of names. */
     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1], *keyspace_name;
 };
@@ -267,6 +268,9 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         {"keep-timestamps", no_argument, NULL, 'k'},
         {"no-check", no_argument, NULL, 'n'},
         {"partitioned-only", no_argument, NULL, 'p'},
+        {"skip", required_argument, NULL, 's'},
+        {"skip-unknown-ttls", no_argument, NULL, 'u'},
+        {"roles", no_argument, NULL, 'R'},
         {NULL, 0, NULL, 0},
     };
 
@@ -310,6 +314,18 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         case 'n':
             job->skips_check = true;
             break;
+        case 's':
+            if (job->skipped.count == BASE_COUNT(request->skipped))
+                return cli_usage(command, "too many uses of --skip; name the tables to copy");
+            request->skipped[job->skipped.count++] = optarg;
+            job->skipped.items = request->skipped;
+            break;
+        case 'u':
+            job->skips_unknown_ttls = true;
+            break;
+        case 'R':
+            job->copies_roles = true;
+            break;
         case 'p':
             job->skips_databases = true;
             break;
@@ -343,6 +359,24 @@ struct backup_copy_job cli_make_copy_job(void *ctx)
                                     .ctx = ctx};
 }
 
+int cli_check_source(const struct cli_options *options, const char *url, char *keyspace)
+{
+    struct base_err err = {0};
+    struct request request = {.options = options};
+    struct backup_copy_job job = cli_make_copy_job(&request);
+    job.from.name = url;
+    job.names = (struct backup_copy_names){&keyspace, keyspace != NULL};
+
+    int rc = open_side(&request, &job.from, options->secret_file, true, &err);
+    if (rc == BASE_OK && (rc = select_keyspace(&job, url, &err)) == BASE_OK)
+        rc = backup_copy_review_source(&job, false, &err);
+    node_session_free(job.from.session);
+    if (rc != BASE_OK)
+        return cli_fail(&err);
+    puts("all tables and views can be copied");
+    return CLI_OK;
+}
+
 int cli_copy(const struct cli_options *options, const struct cli_command *command, int argc,
              char **argv)
 {
@@ -367,7 +401,7 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
                 job.from.name);
 
     if (job.different == 0)
-        return CLI_OK;
+        return job.lacks_views ? CLI_FAILED : CLI_OK;
     if (!job.deletes && !job.is_dry_run)
         fprintf(stderr,
                 "The source and the target differ. The target has kept its own data; to "

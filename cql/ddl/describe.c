@@ -379,16 +379,22 @@ static void put_id(struct base_buf *out, bool *has_option, const struct model_ta
 }
 
 /* Writes the table options. A view omits default_time_to_live because its rows expire with those of
- * the base table. */
+ * the base table. `is_portable` omits the newer options while they have their defaults. */
 static void put_table_options(struct base_buf *out, bool *has_option,
-                              const struct model_table_options *o, bool is_view)
+                              const struct model_table_options *o, bool is_view, bool is_portable)
 {
+    struct model_table_options defaults;
+    model_table_options_default(&defaults);
+
     for (size_t i = 0; i < model_table_option_count; i++) {
         const struct model_table_option *row = &model_table_option_list[i];
         if (is_view && row->offset == offsetof(struct model_table_options, default_time_to_live_s))
             continue;
         union model_table_option_ref at = model_table_option_get_ref(o, row);
         if (row->on && !*at.flag) /* Cassandra 5 lacks this option, so it is omitted when off. */
+            continue;
+        if (is_portable && row->in_schema == MODEL_OPTION_UNLESS_DEFAULT &&
+            model_table_option_equal(row, o, &defaults))
             continue;
 
         put_option(out, has_option, row->name);
@@ -465,7 +471,7 @@ int cqli_describe_table(const struct model_table *table, bool is_virtual, bool i
         put_option(out, &has_option, "comment");
         put_string(out, table->options.comment);
     } else {
-        put_table_options(out, &has_option, &table->options, false);
+        put_table_options(out, &has_option, &table->options, false, as_declared && !internals);
     }
 
     base_buf_add_str(out, is_virtual ? ";\n*/" : ";");
@@ -569,8 +575,8 @@ int cql_describe_view_where(const struct model_table *view, const struct model_t
     return base_buf_end_or_undo(out, start);
 }
 
-int cqli_describe_view(const struct model_table *view, const struct model_table *table,
-                       bool internals, struct base_buf *out)
+static int put_view(const struct model_table *view, const struct model_table *table, bool internals,
+                    bool is_portable, struct base_buf *out)
 {
     size_t start = out->len;
 
@@ -595,9 +601,21 @@ int cqli_describe_view(const struct model_table *view, const struct model_table 
         put_id(out, &has_option, view);
     if (view->clustering_count)
         put_clustering_order(out, &has_option, view);
-    put_table_options(out, &has_option, &view->options, true);
+    put_table_options(out, &has_option, &view->options, true, is_portable);
     base_buf_add_str(out, ";");
     return base_buf_end_or_undo(out, start);
+}
+
+int cqli_describe_view(const struct model_table *view, const struct model_table *table,
+                       bool internals, struct base_buf *out)
+{
+    return put_view(view, table, internals, false, out);
+}
+
+int cql_describe_portable_view(const struct model_table *view, const struct model_table *table,
+                               struct base_buf *out)
+{
+    return put_view(view, table, false, true, out);
 }
 
 int cql_describe_view(const struct model_table *view, const struct model_table *table,

@@ -11,9 +11,13 @@ struct model_schema;
 struct model_table;
 
 /* Appends the same CREATE TABLE statement as cql_describe_table(), but with the columns in the
- * order in which they were declared and added, which is the order that SQL sees. May fail with
- * NOMEM or LIMIT. */
+ * order in which they were declared and added, which is the order that SQL sees. It omits the
+ * options that Cassandra 4 may lack while they have their defaults. May fail with NOMEM or
+ * LIMIT. */
 BASE_MUST int cql_describe_table_as_declared(const struct model_table *table, struct base_buf *out);
+/* Works like cql_describe_view(), but omits the same options. */
+BASE_MUST int cql_describe_portable_view(const struct model_table *view,
+                                         const struct model_table *table, struct base_buf *out);
 /* Appends the ALTER TABLE statement that gives a column its constraints, of which it must have
  * some. May fail with NOMEM or LIMIT. */
 BASE_MUST int cql_describe_check(const struct model_table *table, const struct model_column *column,

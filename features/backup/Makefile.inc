@@ -31,8 +31,10 @@ librepository_la_SOURCES = \
 	features/backup/copy/copy_private.h \
 	features/backup/copy/difference.c \
 	features/backup/copy/history.c \
+	features/backup/copy/omissions.c \
 	features/backup/copy/parts.c \
 	features/backup/copy/passes.c \
+	features/backup/copy/roles.c \
 	features/backup/copy/row.c \
 	features/backup/copy/schema.c \
 	features/backup/copy/written.c \

@@ -63,6 +63,11 @@ static int put_ckey(struct driveri_page *rows, const struct cql_value *cells, st
     base_buf_reset(&rows->originals);
     for (size_t i = 0; i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
+        if (table->options.compact && cells[i].state != CQL_VALUE_SET)
+            return base_err_set(err, BASE_E_INVALID,
+                                "a row of the compact table %.*s lacks the clustering column %.*s; "
+                                "replace it in CQL by a row with a complete key",
+                                BASE_SLICE_ARG(table->name), BASE_SLICE_ARG(column->name));
         BASE_TRY(model_ckey_put(column->type, column->descending, cells[i].bytes, &rows->ckey,
                                 &exact, err));
         if (base_buf_put_bytes(&rows->originals, cells[i].bytes) != BASE_OK)

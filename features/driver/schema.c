@@ -1,5 +1,5 @@
 /* Builds a schema snapshot for a foreign cluster by parsing the output of DESCRIBE SCHEMA.
- * Unsupported objects (functions, triggers) are skipped.
+ * Unsupported objects are skipped, and node/query/verdicts.h names them.
  *
  * Ids are assigned locally: a table's id is derived from its name, and its columns are numbered.
  * Both are stable across snapshots, because a transaction's buffered writes refer to them.
@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/ddl/annotation.h"
+#include "cql/ddl/foreign.h"
 #include "features/driver/driver_private.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
@@ -146,10 +147,11 @@ static int apply_create_statement(const struct model_schema *before, struct mode
 {
     struct cql_statement *statement;
     struct cql_ddl ddl;
+    struct cql_removed_options removed;
     struct model_schema *after;
     const struct cql_context context = {.schema = *schema, .new_id = id, .keyspace = keyspace};
     BASE_TRY(cql_parse(arena, text, &statement, err));
-    BASE_TRY(cql_analyze_ddl(arena, statement, &context, &ddl, err));
+    BASE_TRY(cql_analyze_foreign_ddl(arena, statement, &context, &ddl, &removed, err));
     if (ddl.nothing)
         return BASE_OK;
     take_annotations(arena, rest, &ddl.change);
@@ -178,7 +180,7 @@ int driver_schema_add_object(struct model_schema **schema, struct base_slice key
 static int apply_describe_row(struct node *node, struct model_schema **schema,
                               const struct cql_value *cells)
 {
-    struct base_slice rest = cells[3].bytes;
+    struct base_slice rest = cql_unwrap_compact_table(cells[3].bytes);
     int rc = BASE_OK;
     for (size_t n; rc != BASE_E_NOMEM && rest.len && (n = cql_split(rest)) > 0;) {
         const struct base_slice text = base_slice(rest.data, n);

@@ -92,6 +92,7 @@ slow_script_tests += \
 	tests/proc/connect_errors_test \
 	tests/proc/consent_test \
 	tests/proc/copy_and_switch_test \
+	tests/proc/copy_roles_test \
 	tests/proc/copy_test \
 	tests/proc/database_lease_test \
 	tests/proc/database_operations_test \

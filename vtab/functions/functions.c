@@ -25,9 +25,11 @@
 #include "features/admin/admin.h"
 #include "features/cdc/cdc.h"
 #include "node/query/keyspace.h"
+#include "node/query/verdicts.h"
 #include "vtab/connection/open.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/alter.h"
+#include "vtab/schema/mirror.h"
 #include "vtab/schema/owned.h"
 
 /* One call of a function. If the function fails, call_function() replaces its result with the
@@ -626,6 +628,8 @@ static int import_table(struct vtabi_host *host, const char *schema,
     int rc = BASE_OK;
     if (imported && !keep)
         rc = vtabi_exec(host->db, err, "DROP TABLE \"%w\".\"%w\"", schema, name);
+    else if (!imported) /* See import_verdict(). */
+        rc = vtabi_exec(host->db, err, "DROP VIEW IF EXISTS \"%w\".\"%w\"", schema, name);
     if (rc == BASE_OK && !keep)
         rc = vtabi_exec(host->db, err,
                         "CREATE VIRTUAL TABLE \"%w\".\"%w\" USING ringlet(\"%.*w\".\"%w\")", schema,
@@ -683,6 +687,27 @@ static bool lacks_definitions(struct node *node, const char *name)
     return is_missing;
 }
 
+struct import {
+    sqlite3 *db;
+    struct base_buf *names;
+};
+
+/* Adds a table that SQL cannot serve to the result of the struct import at `ctx`. An unusable view
+ * takes its place, so that the error of each statement on it includes the reason. */
+static int import_verdict(void *ctx, const struct node_verdict *v, struct base_err *err)
+{
+    const struct import *import = ctx;
+    if (!v->is_missing || !v->has_rows)
+        return BASE_OK;
+
+    BASE_TRY(base_buf_printf(import->names, "%sSQL cannot serve %.*s.%.*s: %s",
+                             import->names->len ? "; " : "", BASE_SLICE_ARG(v->keyspace),
+                             BASE_SLICE_ARG(v->name), v->reason));
+    return vtabi_exec(
+        import->db, err, "CREATE VIEW IF NOT EXISTS \"%.*w\".\"%.*w\" AS " VTABI_UNSERVED_QUERY,
+        BASE_SLICE_ARG(v->keyspace), BASE_SLICE_ARG(v->name), BASE_SLICE_ARG(v->name), v->reason);
+}
+
 /* Imports all tables of the keyspace `name` and appends their qualified names to `names`. */
 static int import_keyspace(struct vtabi_host *host, const char *name, struct base_buf *names,
                            struct base_err *err)
@@ -715,6 +740,9 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
 
     if (rc == BASE_OK)
         rc = put_table_names(keyspace, names);
+    if (rc == BASE_OK)
+        rc = node_list_verdicts(link->session, keyspace->name, import_verdict,
+                                &(struct import){host->db, names}, err);
     model_schema_release(schema);
     return rc;
 }

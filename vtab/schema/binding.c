@@ -9,6 +9,7 @@
 #include "features/admin/admin.h"
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/times.h"
+#include "node/query/verdicts.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/table.h"
@@ -161,10 +162,26 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
     return BASE_OK;
 }
 
+/* Returns NOTFOUND with the reason if the verdict concerns the table whose name is at `ctx`. */
+static int explain_absence(void *ctx, const struct node_verdict *v, struct base_err *err)
+{
+    if (!v->is_missing || !v->has_rows || !base_slice_equal(v->name, *(struct base_slice *)ctx))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_NOTFOUND,
+                        "SQL cannot serve table %.*s.%.*s: %s; read it with ringlet_query()",
+                        BASE_SLICE_ARG(v->keyspace), BASE_SLICE_ARG(v->name), v->reason);
+}
+
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
     if (table->is_owned && vtabi_link_can(table->link, VTABI_OWN_TABLES))
         return vtabi_owned_fail_not_found(table, err);
+
+    struct base_slice name = table->cql_name;
+    if (node_list_verdicts(table->link->session, table->keyspace, explain_absence, &name, err) ==
+        BASE_E_NOTFOUND)
+        return BASE_E_NOTFOUND;
+
     const int rc = base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
                                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
                                 table->link->dir);

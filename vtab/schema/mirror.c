@@ -12,6 +12,7 @@
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/token.h"
 #include "node/query/keyspace.h"
+#include "node/query/verdicts.h"
 #include "vtab/schema/partitioned.h"
 
 /* Names. */
@@ -231,6 +232,25 @@ static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
     return rc;
 }
 
+/* Inserts the view for a table that SQL cannot serve, unless its name is taken or reserved. */
+static int insert_unserved(void *db, const struct node_verdict *v, struct base_err *err)
+{
+    if (!v->is_missing || !v->has_rows || !model_name_valid(v->name))
+        return BASE_OK;
+
+    char *sql = sqlite3_mprintf("CREATE VIEW \"%.*w\" AS " VTABI_UNSERVED_QUERY,
+                                BASE_SLICE_ARG(v->name), BASE_SLICE_ARG(v->name), v->reason);
+    const int rc =
+        !sql ? BASE_E_NOMEM
+             : vtabi_exec(db, err,
+                          "INSERT INTO main.sqlite_schema SELECT 'view', n, n, 0, %Q FROM "
+                          "(SELECT %.*Q AS n) WHERE lower(n) NOT GLOB 'sqlite_*' AND "
+                          "lower(n) NOT IN (SELECT lower(name) FROM main.sqlite_schema)",
+                          sql, BASE_SLICE_ARG(v->name));
+    sqlite3_free(sql);
+    return rc;
+}
+
 int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_slice definitions,
                       struct base_err *err)
 {
@@ -242,6 +262,11 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
                            "INSERT INTO main.sqlite_schema VALUES ('table', ?1, ?1, 0, ?2)");
     for (size_t i = 0; rc == BASE_OK && keyspace && i < keyspace->table_count; i++)
         rc = insert_row(insert, schema, keyspace->tables[i], definitions, err);
+
+    /* These views only improve an error, so the mirror is usable without them. */
+    if (rc == BASE_OK && keyspace)
+        (void)!node_list_verdicts(host->default_link->session, keyspace->name, insert_unserved, db,
+                                  &(struct base_err){0});
     model_schema_release(schema);
     sqlite3_finalize(insert);
     return rc;

@@ -7,6 +7,11 @@
 #include "node/query/owned_tables.h"
 #include "vtab/schema/table.h"
 
+/* The query of an unusable view that stands for a table which SQL cannot serve, so that errors
+ * include the reason. This format of sqlite3_mprintf() takes the table's name and the reason. */
+#define VTABI_UNSERVED_QUERY                                                                       \
+    "SELECT * FROM \"%.*w (SQL cannot serve it: %w; read it with ringlet_query())\""
+
 /* Returns a hash of all that decides the rows of the mirror and the declarations of its tables. It
  * is 0 if the keyspace has no tables. */
 uint64_t vtabi_mirror_hash(const struct vtabi_host *host);

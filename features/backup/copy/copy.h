@@ -95,6 +95,9 @@ struct backup_copy_pass {
 struct backup_copy_job {
     struct backup_copy_side from, to;
     struct backup_copy_names names;
+    struct backup_copy_names skipped; /* --skip; here an empty list matches nothing */
+    bool skips_unknown_ttls;          /* --skip-unknown-ttls */
+    bool copies_roles;                /* --roles */
     /* If not NULL, this replaces the schema of a source that is a standalone store. Its tables keep
      * their IDs and columns, but may have another keyspace and other options. */
     struct model_schema *schema;
@@ -139,10 +142,18 @@ struct backup_copy_job {
     int64_t began_us;
     bool has_consent;   /* `confirm` has succeeded */
     bool lacks_objects; /* the target has refused an index, a view or a constraint */
+    bool lacks_views;   /* one of those is a view */
     unsigned different; /* number of tables that differ */
 };
 /* Copies the schema and the rows, and sets job->different. Only differences are written, so
  * another run completes one that has failed. */
 BASE_MUST int backup_copy_run(struct backup_copy_job *job, struct base_err *err);
+
+/* Reports all that the job would leave out of its source, and returns INVALID if that includes rows
+ * or expiries that no option excuses. It needs no target, and backup_copy_run() begins with it.
+ * With `is_repeated`, it reads no rows and reports only the causes of that error. */
+BASE_MUST int backup_copy_review_source(const struct backup_copy_job *job, bool is_repeated,
+                                        struct base_err *err);
+#define BACKUP_COPY_LACKS_OPTIONS "is copied without these unsupported settings"
 
 #endif

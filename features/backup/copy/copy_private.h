@@ -15,10 +15,16 @@ struct node_read;
 
 /* Schema (schema.c).
  *
- * Returns true if `names` selects the table. Materialized views are never selected, because the
+ * Returns true if the job selects the table. Materialized views are never selected, because the
  * target rebuilds their rows from the base table. */
-bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
+bool backupi_copy_is_table_selected(const struct backup_copy_job *job,
                                     const struct model_table *table);
+/* Returns true if `names` selects the table or, if `table` is empty, any part of the keyspace. */
+bool backupi_copy_is_named(const struct backup_copy_names *names, struct base_slice keyspace,
+                           struct base_slice table);
+/* Returns true if --skip names the keyspace, or the table or view `table`, which may be empty. */
+bool backupi_copy_is_skipped(const struct backup_copy_job *job, struct base_slice keyspace,
+                             struct base_slice table);
 /* Returns the source's schema. The caller releases it. */
 struct model_schema *backupi_copy_get_source_schema(const struct backup_copy_job *job);
 /* Returns NOTFOUND unless every name of the job is a keyspace or table of the source's `schema`. */
@@ -43,6 +49,14 @@ BASE_MUST int backupi_copy_find_target_table(const struct model_schema *schema,
  * between the two that applications would notice. */
 void backupi_copy_definition(const struct backup_copy_job *job, const struct model_schema *schema,
                              const struct model_table *source, const struct model_table *target);
+
+/* Roles (roles.c). */
+
+/* Warns that the source's roles are not copied, and names them. `arena` is scratch space. */
+void backupi_copy_name_roles(const struct backup_copy_job *job, struct base_arena *arena);
+/* Creates the roles, memberships and grants that the target lacks, and reports those that it must
+ * not or cannot have. The tables must exist. Another call completes one that has failed. */
+BASE_MUST int backupi_copy_roles(const struct backup_copy_job *job, struct base_err *err);
 
 /* Other runs (history.c). */
 
@@ -142,6 +156,12 @@ BASE_MUST int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base
                                       struct base_slice ckey,
                                       struct backupi_row_overwrite *overwrite, struct base_buf *out,
                                       bool *put, struct base_err *err);
+/* Returns true if the encoded `row`, which may be empty, or one of its elements may have a TTL that
+ * the source has not reported. */
+bool backupi_row_hides_expiry(struct base_slice row);
+#define BACKUPI_UNKNOWN_TTL                                                                        \
+    "the source does not report the TTL of a row that has only a key or, before Cassandra 5.0, "   \
+    "of collection elements; to copy such data without a TTL, use --skip-unknown-ttls"
 /* Sets *sum to a checksum of the row's key and values. Write times are ignored, so rows with equal
  * values have equal checksums on both sides. An empty `ckey` denotes the static row. */
 BASE_MUST int backupi_row_checksum(const struct model_table *table, struct base_slice pkey,

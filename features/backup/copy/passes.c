@@ -7,6 +7,7 @@
 #include "model/schema/sql_definition.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
+#include "node/query/verdicts.h"
 #include "node/serial/isolation.h"
 
 #define PAUSE_US 200000 /* between two passes */
@@ -138,7 +139,8 @@ static int copy_and_verify(struct backup_copy_job *job, struct backup_table_copy
                            unsigned pass_number, struct base_err *err)
 {
     BASE_TRY(copy_rows(copy, pass_number, err));
-    backupi_copy_indexes(job, copy->source);
+    if (!node_is_cql_only(job->to.node))
+        backupi_copy_indexes(job, copy->source);
 
     BASE_TRY(verify_table(job, copy, err));
     return collect_caveats(job, copy, err);
@@ -197,12 +199,20 @@ static int run_pass(struct backup_copy_job *job, struct backup_copy_pass *pass,
     if (rc == BASE_OK)
         rc = backupi_copy_schema(job, err);
 
+    /* Only an attempt shows which indexes and views another kind of server refuses. */
+    for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++)
+        if (node_is_cql_only(job->to.node) &&
+            backupi_copy_is_table_selected(job, schema->tables_by_id[i]))
+            backupi_copy_indexes(job, schema->tables_by_id[i]);
+    if (rc == BASE_OK && job->copies_roles && pass->number == 1)
+        rc = backupi_copy_roles(job, err);
+
     job->different = 0;
     base_buf_reset(&job->caveats);
     for (size_t k = 0; rc == BASE_OK && k < schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-            if (backupi_copy_is_table_selected(&job->names, keyspace->tables[i]))
+            if (backupi_copy_is_table_selected(job, keyspace->tables[i]))
                 rc = copy_table(job, keyspace->tables[i], pass, err);
     }
 
@@ -308,9 +318,9 @@ static int review_tables(struct backup_copy_job *job, struct base_err *err)
     struct base_buf losses;
     base_buf_init(&losses, SIZE_MAX);
 
-    int rc = backupi_copy_check_names(job, source, err);
+    int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < source->table_count; i++)
-        if (backupi_copy_is_table_selected(&job->names, source->tables_by_id[i]))
+        if (backupi_copy_is_table_selected(job, source->tables_by_id[i]))
             rc = review_table(job, job->found, source->tables_by_id[i], &losses, err);
     if (base_buf_end(&losses) != BASE_OK && rc == BASE_OK)
         rc = base_err_no_memory(err, "copy");
@@ -339,6 +349,7 @@ static int follow_source(struct backup_copy_job *job, struct base_err *err)
     while ((rc = run_pass(job, &pass, err)) == BASE_OK) {
         const bool done = !pass.changed && !pass.deleted;
         if (done || (last.number > 1 && !last.first_attempts && pass.sum == last.sum)) {
+            BASE_TRY(backup_copy_review_source(job, true, err)); /* It may have new tables. */
             report_caveats(job);
             job->on_follow_done(job, &pass, done);
             job->different = !done || pass.kept || pass.skipped;
@@ -363,6 +374,8 @@ int backup_copy_run(struct backup_copy_job *job, struct base_err *err)
         rc = backupi_written_new(job->began_us, &job->attempts, err);
     base_buf_init(&job->caveats, 64u << 20);
 
+    if (rc == BASE_OK)
+        rc = backup_copy_review_source(job, false, err);
     if (rc == BASE_OK)
         rc = review_tables(job, err);
     if (rc == BASE_OK && !job->is_dry_run)

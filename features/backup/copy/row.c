@@ -131,7 +131,8 @@ static int64_t get_latest_time(const struct model_row *row, const struct row_tim
 
 static bool has_row_marker(const struct backupi_row_copy *copy, const struct model_row *row)
 {
-    return row->flags & MODEL_ROW_LIVENESS && !copy->has_counters;
+    return row->flags & MODEL_ROW_LIVENESS && !copy->has_counters &&
+           model_table_writes_row_markers(copy->to);
 }
 
 /* Returns the row marker as a cell without a value. If its timestamp is unknown, its expiry is
@@ -216,6 +217,22 @@ static void count_caveats(struct backupi_row_copy *copy, const struct both_rows 
         copy->caveats[times->has_cells ? BACKUP_CAVEAT_ALL_EXPIRE : BACKUP_CAVEAT_KEY_ONLY]++;
     else if (has_row_marker(copy, &rows->target) && rows->target.row_ts == MODEL_TS_UNKNOWN)
         copy->caveats[BACKUP_CAVEAT_TARGET_MARKER]++;
+}
+
+bool backupi_row_hides_expiry(struct base_slice encoded)
+{
+    struct model_row row;
+    struct model_cell cell;
+    if (!encoded.len || !model_row_decode(encoded, &row))
+        return false;
+
+    bool is_key_only = row.flags & MODEL_ROW_LIVENESS;
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;) {
+        if (cell.ts == MODEL_TS_UNKNOWN && cell.path.len)
+            return true;
+        is_key_only = false;
+    }
+    return is_key_only && row.row_ts == MODEL_TS_UNKNOWN;
 }
 
 /* Counters. */
@@ -319,6 +336,9 @@ int backupi_row_copy_put(struct backupi_row_copy *copy, struct base_slice pkey,
         !scan_row(overwrite->row, &rows.target, copy->target_spans, copy->target_span_count,
                   &rows.target_times))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
+
+    if (!overwrite->table->job->skips_unknown_ttls && backupi_row_hides_expiry(encoded))
+        return base_err_set(err, BASE_E_INVALID, BACKUPI_UNKNOWN_TTL);
 
     const int64_t target_us = get_latest_time(&rows.target, &rows.target_times);
     if (!copy->has_counters && target_us > get_latest_time(&rows.source, &rows.source_times))

@@ -10,6 +10,7 @@
 #include "model/schema/legacy.h"
 #include "model/schema/outbox.h"
 #include "model/schema/system_keyspaces.h"
+#include "model/schema/table_options.h"
 #include "model/sql/column.h"
 #include "model/type/type.h"
 #include "node/client.h"
@@ -18,6 +19,16 @@
 
 /* a cassandra:// client refreshes its schema once a second (features/driver/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
+
+/* The options that a target may refuse, and that do not affect the results of queries. */
+static const struct {
+    const char *name;
+    size_t size;
+} storage_options[] = {{"allow_auto_snapshot", sizeof(bool)},
+                       {"incremental_backups", sizeof(bool)},
+                       {"memtable", sizeof(struct base_slice)},
+                       {"compaction", sizeof(struct model_options)},
+                       {"compression", sizeof(struct model_options)}};
 
 /* Returns true if `name`, which is KEYSPACE or KEYSPACE.TABLE, matches. An empty `table` matches
  * any table of the keyspace. */
@@ -33,8 +44,8 @@ static bool matches_name(const char *name, struct base_slice keyspace, struct ba
            (!table.len || base_slice_equal(base_slice(rest.data + 1, rest.len - 1), table));
 }
 
-static bool is_selected(const struct backup_copy_names *names, struct base_slice keyspace,
-                        struct base_slice table)
+bool backupi_copy_is_named(const struct backup_copy_names *names, struct base_slice keyspace,
+                           struct base_slice table)
 {
     bool wanted = names->count == 0 && !model_is_system_keyspace(keyspace);
     for (size_t i = 0; i < names->count && !wanted; i++)
@@ -42,11 +53,20 @@ static bool is_selected(const struct backup_copy_names *names, struct base_slice
     return wanted;
 }
 
-bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
+bool backupi_copy_is_skipped(const struct backup_copy_job *job, struct base_slice keyspace,
+                             struct base_slice table)
+{
+    /* No table is called "/", so only the name of the whole keyspace matches that. */
+    return job->skipped.count &&
+           backupi_copy_is_named(&job->skipped, keyspace, table.len ? table : BASE_SLICE_LIT("/"));
+}
+
+bool backupi_copy_is_table_selected(const struct backup_copy_job *job,
                                     const struct model_table *table)
 {
     return !table->view && !model_table_is_outbox(table) && !model_is_database_table(table->name) &&
-           is_selected(names, table->keyspace, table->name);
+           backupi_copy_is_named(&job->names, table->keyspace, table->name) &&
+           !backupi_copy_is_skipped(job, table->keyspace, table->name);
 }
 
 struct model_schema *backupi_copy_get_source_schema(const struct backup_copy_job *job)
@@ -62,14 +82,15 @@ int backupi_copy_check_names(const struct backup_copy_job *job, const struct mod
     const struct backup_copy_names *names = &job->names;
 
     for (size_t i = 0; i < schema->table_count; i++)
-        if (backupi_copy_is_table_selected(names, schema->tables_by_id[i]))
+        if (backupi_copy_is_table_selected(job, schema->tables_by_id[i]))
             BASE_TRY(model_legacy_check_table(schema->tables_by_id[i], err));
 
     /* Scans of the two tables would not be of one instant, and two histories cannot be merged. */
     for (size_t i = 0; i < schema->table_count && !job->skips_databases; i++) {
         const struct model_table *table = schema->tables_by_id[i];
         if (model_is_database_table(table->name) &&
-            is_selected(names, table->keyspace, table->name))
+            backupi_copy_is_named(names, table->keyspace, table->name) &&
+            !backupi_copy_is_skipped(job, table->keyspace, (struct base_slice){0}))
             return base_err_set(
                 err, BASE_E_INVALID,
                 "keyspace %.*s has ordinary tables, which this command cannot copy; copy them with "
@@ -217,6 +238,63 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
     return rc;
 }
 
+/* Restores the defaults of the storage options whose bits are set in `subset`, and lists them in
+ * `names`. Returns false if one of them already has its default. */
+static bool reset_options(struct model_table_options *options, unsigned subset, char names[128])
+{
+    struct model_table_options defaults;
+    model_table_options_default(&defaults);
+
+    for (size_t i = 0; i < BASE_COUNT(storage_options); i++) {
+        const struct model_table_option *option = model_table_option_list;
+        if (!(subset >> i & 1))
+            continue;
+        while (strcmp(option->name, storage_options[i].name) != 0)
+            option++;
+        if (model_table_option_equal(option, options, &defaults))
+            return false;
+        memcpy((char *)options + option->offset, (char *)&defaults + option->offset,
+               storage_options[i].size);
+        strcat(strcat(names, names[0] ? ", " : ""), option->name);
+    }
+    return true;
+}
+
+/* Creates a table, or a view of `base`. An error has no code for the option that it concerns, so
+ * each subset of the storage options is left out in turn, and always before its supersets. */
+static int create_with_known_options(const struct backup_copy_job *job,
+                                     const struct model_table *source,
+                                     const struct model_table *base, struct base_buf *text,
+                                     struct base_err *err)
+{
+    int rc = BASE_E_CONFIG;
+    for (unsigned subset = 0;
+         subset < 1u << BASE_COUNT(storage_options) && (rc == BASE_E_CONFIG || rc == BASE_E_SYNTAX);
+         subset++) {
+        struct model_table table = *source;
+        char names[128] = "";
+        if (!reset_options(&table.options, subset, names))
+            continue;
+
+        base_err_clear(err);
+        rc = execute_ddl(job,
+                         base ? cql_describe_portable_view(&table, base, text)
+                              : cql_describe_table_as_declared(&table, text),
+                         text, err);
+        if (rc == BASE_OK && subset)
+            job->notify("warning: %.*s.%.*s " BACKUP_COPY_LACKS_OPTIONS ": %s\n",
+                        BASE_SLICE_ARG(table.keyspace), BASE_SLICE_ARG(table.name), names);
+    }
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(err, rc,
+                              "cannot create %s %.*s in %s: %s; to leave it out, use `ringlet copy "
+                              "--skip %.*s.%.*s`",
+                              base ? "materialized view" : "table", BASE_SLICE_ARG(source->name),
+                              job->to.name, base_err_message(err, rc),
+                              BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name));
+}
+
 /* Creates the table. Over cassandra://, its constraints wait for backupi_copy_constraints(). */
 static int create_table(const struct backup_copy_job *job, const struct model_table *source,
                         struct base_buf *text, struct base_err *err)
@@ -231,7 +309,7 @@ static int create_table(const struct backup_copy_job *job, const struct model_ta
             columns[i].check = (struct base_slice){0};
     }
     table.columns = columns;
-    int rc = execute_ddl(job, cql_describe_table_as_declared(&table, text), text, err);
+    int rc = create_with_known_options(job, &table, NULL, text, err);
     free(columns);
 
     if (rc == BASE_OK && backupi_copy_defers_constraints(job, source))
@@ -260,7 +338,7 @@ static int create_keyspace(const struct backup_copy_job *job, const struct model
         rc = create_types(job, keyspace, text, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
-        if (backupi_copy_is_table_selected(&job->names, table) &&
+        if (backupi_copy_is_table_selected(job, table) &&
             !model_schema_table(existing, table->keyspace, table->name))
             rc = create_table(job, table, text, err);
         if (rc == BASE_E_INVALID && model_table_has_counters(table))
@@ -278,7 +356,8 @@ int backupi_copy_schema(const struct backup_copy_job *job, struct base_err *err)
     base_buf_init(&text, 64u << 20);
     int rc = backupi_copy_check_names(job, schema, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->keyspace_count; i++)
-        if (is_selected(&job->names, schema->keyspaces[i].name, (struct base_slice){0}))
+        if (backupi_copy_is_named(&job->names, schema->keyspaces[i].name, (struct base_slice){0}) &&
+            !backupi_copy_is_skipped(job, schema->keyspaces[i].name, (struct base_slice){0}))
             rc = create_keyspace(job, &schema->keyspaces[i], &text, err);
     base_buf_fini(&text);
     model_schema_release(schema);
@@ -309,10 +388,11 @@ void backupi_copy_indexes(struct backup_copy_job *job, const struct model_table 
         const struct model_table *view = table->views[i];
         struct base_err err = {0};
         if (!model_schema_table(existing, view->keyspace, view->name) &&
-            execute_ddl(job, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
-            job->notify("cannot create materialized view %.*s in %s: %s\n",
-                        BASE_SLICE_ARG(view->name), job->to.name, err.text);
-        job->lacks_objects |= err.code && err.code != BASE_E_EXISTS;
+            !backupi_copy_is_skipped(job, view->keyspace, view->name) &&
+            create_with_known_options(job, view, table, &text, &err) != BASE_OK) {
+            job->notify("%s\n", err.text);
+            job->lacks_objects = job->lacks_views = true;
+        }
     }
 
     base_buf_fini(&text);
@@ -327,7 +407,7 @@ void backupi_copy_constraints(struct backup_copy_job *job)
     base_buf_init(&text, 64u << 20);
     for (size_t t = 0; t < schema->table_count; t++) {
         const struct model_table *table = schema->tables_by_id[t], *target;
-        if (!backupi_copy_is_table_selected(&job->names, table) ||
+        if (!backupi_copy_is_table_selected(job, table) ||
             !backupi_copy_defers_constraints(job, table) ||
             backupi_copy_find_target_table(existing, table, &target, NULL) != BASE_OK)
             continue;

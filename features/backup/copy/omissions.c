@@ -1,0 +1,158 @@
+/* Names all that a copy leaves out, before its first change (README.md, Omissions). */
+#include "features/backup/copy/copy_private.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "node/query/verdicts.h"
+
+enum { SAMPLE_ROWS = 5000 }; /* one page of a cassandra:// client */
+
+struct review {
+    const struct backup_copy_job *job;
+    bool is_repeated;       /* the warnings have been reported before */
+    unsigned refusal_count; /* omissions that no option allows */
+};
+
+static int report_verdict(void *ctx, const struct node_verdict *v, struct base_err *err)
+{
+    struct review *r = ctx;
+    const struct backup_copy_job *job = r->job;
+    const bool is_refused = v->is_missing && v->has_rows &&
+                            !backupi_copy_is_skipped(job, v->keyspace, v->name) &&
+                            !backupi_copy_is_skipped(job, v->keyspace, v->table);
+    (void)err;
+    if (!backupi_copy_is_named(&job->names, v->keyspace, v->table) ||
+        (r->is_repeated && !is_refused))
+        return BASE_OK;
+
+    job->notify("%s: %.*s %.*s", is_refused ? "error" : "warning", BASE_SLICE_ARG(v->kind),
+                BASE_SLICE_ARG(v->keyspace));
+    if (!base_slice_equal(v->kind, BASE_SLICE_LIT("keyspace")))
+        job->notify(".%.*s", BASE_SLICE_ARG(v->name));
+    job->notify(" %s: %s", v->is_missing ? "is not copied" : BACKUP_COPY_LACKS_OPTIONS, v->reason);
+    if (is_refused)
+        job->notify("; to leave it out, use --skip %.*s.%.*s", BASE_SLICE_ARG(v->keyspace),
+                    BASE_SLICE_ARG(v->name));
+    job->notify("\n");
+    r->refusal_count += is_refused;
+    return BASE_OK;
+}
+
+/* Reads the first rows of a table, and sets *hides_expiry if one has a TTL that is not reported. */
+static int sample_table(const struct backup_copy_job *job, const struct model_table *table,
+                        bool *hides_expiry, struct base_err *err)
+{
+    struct model_read cmd = MODEL_READ_INIT;
+    struct node_read *read = NULL;
+    struct model_live_row row;
+    cmd.table_id = table->id;
+    cmd.slices = model_slices_all;
+    cmd.times = true;
+    cmd.now_s = node_now_s(job->from.node);
+
+    int rc = node_read_open(job->from.session, table, &cmd, job->consistency, &read, err);
+    for (int i = 0; rc == BASE_OK && i < SAMPLE_ROWS; i++) {
+        if ((rc = node_read_next(read, &row, err)) != BASE_OK || !row.pkey.len)
+            break;
+        *hides_expiry |=
+            backupi_row_hides_expiry(row.row) || backupi_row_hides_expiry(row.static_row);
+    }
+    node_read_free(read);
+    return rc;
+}
+
+/* Reports a table or view of the snapshot that is skipped, or cannot be read completely. */
+static void review_table(struct review *r, const struct model_schema *schema,
+                         const struct model_table *table)
+{
+    const struct backup_copy_job *job = r->job;
+    const struct model_table *base =
+        table->view ? model_schema_table_by_id(schema, table->view->table_id) : table;
+    struct node_verdict v = {table->keyspace, base_slice_str(table->view ? "view" : "table"),
+                             table->name, table->name, .is_missing = true};
+    struct base_err why = {0};
+    bool hides_expiry = false;
+
+    if (backupi_copy_is_skipped(job, table->keyspace, table->name)) {
+        v.reason = "--skip excludes it and its indexes";
+    } else if (table->view && !backupi_copy_is_table_selected(job, base)) {
+        v.reason = "it is built from its base table, which is not copied";
+        v.has_rows = !backupi_copy_is_skipped(job, base->keyspace, base->name);
+    } else if (node_is_foreign(job->from.node) && backupi_copy_is_table_selected(job, table)) {
+        /* Other failures may be transient, and the copy reports those that are not. */
+        const int rc = sample_table(job, table, &hides_expiry, &why);
+        v.has_rows = rc == BASE_E_UNAUTHORIZED || rc == BASE_E_INVALID;
+        v.reason = v.has_rows ? why.text : NULL;
+    }
+
+    if (hides_expiry && !job->skips_unknown_ttls && !v.reason) {
+        v.has_rows = true;
+        v.reason = BACKUPI_UNKNOWN_TTL;
+    }
+    if (v.reason)
+        (void)report_verdict(r, &v, NULL);
+}
+
+/* Reports the source's triggers, which DESCRIBE does not always print. */
+static int review_triggers(struct review *r, struct base_arena *arena, struct base_err *err)
+{
+    struct node_rows rows;
+    BASE_TRY(node_fetch_rows(
+        r->job->from.session,
+        "SELECT keyspace_name, trigger_name, table_name FROM system_schema.triggers",
+        r->job->consistency, 3, arena, &rows, err));
+
+    for (const struct base_slice *row = rows.cells; rows.count--; row += 3) {
+        const struct node_verdict v = {
+            row[0], BASE_SLICE_LIT("trigger"), row[1],
+            row[2], .is_missing = true,        .reason = "it requires Java code"};
+        BASE_TRY(report_verdict(r, &v, err));
+    }
+    return BASE_OK;
+}
+
+/* Returns INVALID if the token ranges of the copy would not cover the rows of an open side. */
+static int check_partitioner(const struct backup_copy_side *side, struct base_err *err)
+{
+    static const char name[] = "Murmur3Partitioner";
+    struct base_buf found = {.len_max = 1024};
+    if (!side->node || !node_is_cql_only(side->node))
+        return BASE_OK;
+
+    int rc = node_cql(side->session, BASE_SLICE_LIT("SELECT partitioner FROM system.local"), &found,
+                      err);
+    if (rc == BASE_OK && !memmem(found.data, found.len, name, strlen(name)))
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "%s does not use %s, which a copy needs; transfer its tables as CSV",
+                          side->name, name);
+    base_buf_fini(&found);
+    return rc;
+}
+
+int backup_copy_review_source(const struct backup_copy_job *job, bool is_repeated,
+                              struct base_err *err)
+{
+    struct review r = {.job = job, .is_repeated = is_repeated};
+    BASE_TRY(check_partitioner(&job->from, err));
+    BASE_TRY(check_partitioner(&job->to, err));
+    BASE_TRY(node_list_verdicts(job->from.session, BASE_SLICE_LIT(""), report_verdict, &r, err));
+
+    struct model_schema *schema = backupi_copy_get_source_schema(job);
+    for (size_t i = 0; !is_repeated && i < schema->table_count; i++)
+        review_table(&r, schema, schema->tables_by_id[i]);
+    int rc = r.refusal_count ? BASE_OK : backupi_copy_check_names(job, schema, err);
+    model_schema_release(schema);
+    BASE_TRY(rc);
+
+    struct base_arena arena;
+    base_arena_init(&arena);
+    rc = node_is_cql_only(job->from.node) ? review_triggers(&r, &arena, err) : BASE_OK;
+    if (!is_repeated && !job->copies_roles)
+        backupi_copy_name_roles(job, &arena);
+    base_arena_fini(&arena);
+
+    if (rc != BASE_OK || !r.refusal_count)
+        return rc;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%u of the source's tables and views cannot be copied completely%s",
+                        r.refusal_count, is_repeated ? "" : "; nothing was copied");
+}
