@@ -591,7 +591,10 @@ void repli_hints_on_epoch(struct repl *repl)
     if (hints && !repli_is_coordinator_only(repl) &&
         hints->placement_epoch != repl->ring->placement_epoch) {
         hints->placement_epoch = repl->ring->placement_epoch;
-        hints->placement_changed_us = repli_take_sequence(repl);
+
+        /* A write that was planned before the change stores its hints only when it times out. */
+        hints->placement_changed_us =
+            repli_take_sequence(repl) + (int64_t)(2 * repl->config.write_timeout_ns / 1000);
     }
     if (hints && hints->scanned)
         repli_hint_dispatch_all(repl);

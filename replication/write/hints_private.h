@@ -42,7 +42,7 @@ struct repli_hints {
     /* hints being sent to another member for storage */
     LIST_HEAD(, repli_forwarded_hint) forwarded;
     bool scanned, paused; /* the startup count is complete; delivery is paused */
-    /* The last epoch that changed range ownership, and the time at which this node learned of it
+    /* The last epoch that changed range ownership, and a time shortly after this node learned of it
      * (or started). Older hints may have the wrong target, so they are sent to all current
      * replicas. */
     uint64_t placement_epoch;

@@ -4,4 +4,5 @@ tests/sim/cluster_sim --scene recover --seed 4 --runs 9 --quiet || exit
 for seed in 21 726 774 1713; do # an unreachable leader, and writers without a leader beside a sick node
     tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
 done
+tests/sim/cluster_sim --scene database --seed 1362 --runs 1 --quiet || exit # a join within a timeout
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet
