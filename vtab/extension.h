@@ -6,10 +6,6 @@
 struct sqlite3;
 struct sqlite3_api_routines;
 
-/* If a database is attached under this name, the extension seeks no unqualified name in those that
- * follow it. */
-#define VTAB_GUARD_SCHEMA "<this keyspace>"
-
 /* Registers the module, functions and tables in `db`, and the VFS "ringlet" in the process. Every
  * connection to a replicated database then loads the extension by itself. It may be called from any
  * thread, and a second call for the same connection changes nothing. Returns SQLITE_ERROR and sets

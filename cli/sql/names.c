@@ -1,7 +1,7 @@
 /* The resolution of table names in `ringlet sql` (docs/decisions/0154).
  *
  * KEYSPACE.TABLE needs an attached database for the keyspace, and SQLite seeks an unqualified name
- * in all attached databases, in the order of their attachment. The guard (VTAB_GUARD_SCHEMA) ends
+ * in all attached databases, in the order of their attachment. The guard (NODE_GUARD_SCHEMA) ends
  * that search. It has an unusable view for each table of another keyspace.
  *
  * Invariants:
@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "cli/sql/sql_private.h"
-#include "vtab/extension.h"
+#include "node/query/keyspace.h"
 
 /* Visits the strings of a buffer, each of which ends with a NUL. */
 #define FOREACH_STRING(s, buf)                                                                     \
@@ -66,7 +66,7 @@ static int guard_keyspace(struct cli_sql *sql, const char *keyspace, struct base
             rc = run(sql, err,
                      "CREATE VIEW IF NOT EXISTS \"%w\".\"%w\" AS SELECT * FROM "
                      "\"%w (use KEYSPACE.TABLE for another)\"",
-                     VTAB_GUARD_SCHEMA, table, table);
+                     NODE_GUARD_SCHEMA, table, table);
     base_buf_fini(&tables);
     return rc;
 }
@@ -76,7 +76,7 @@ int cli_sql_import(struct cli_sql *sql, const char *keyspace, struct base_err *e
     if (!is_own(sql, keyspace) && !sqlite3_db_filename(sql->db, keyspace)) {
         if (sql->own_keyspace) /* a later statement may create it */
             BASE_TRY(attach(sql, sql->own_keyspace, err));
-        BASE_TRY(attach(sql, VTAB_GUARD_SCHEMA, err));
+        BASE_TRY(attach(sql, NODE_GUARD_SCHEMA, err));
         if (!is_guarded(sql, keyspace) &&
             base_buf_put(&sql->guarded, keyspace, strlen(keyspace) + 1) != BASE_OK)
             return base_err_no_memory(err, NULL);
@@ -109,7 +109,7 @@ bool cli_sql_detach_others(struct cli_sql *sql)
             return false;
 
     base_buf_reset(&sql->guarded);
-    return run(sql, NULL, "DETACH %Q", VTAB_GUARD_SCHEMA) == BASE_OK;
+    return run(sql, NULL, "DETACH %Q", NODE_GUARD_SCHEMA) == BASE_OK;
 }
 
 int cli_sql_authorize(void *ctx, int action, const char *name, const char *argument,
@@ -132,6 +132,6 @@ int cli_sql_authorize(void *ctx, int action, const char *name, const char *argum
         sql->is_definition_refused = true;
         return SQLITE_DENY;
     }
-    return action == SQLITE_DROP_VIEW && strcmp(schema, VTAB_GUARD_SCHEMA) == 0 ? SQLITE_DENY
+    return action == SQLITE_DROP_VIEW && strcmp(schema, NODE_GUARD_SCHEMA) == 0 ? SQLITE_DENY
                                                                                 : SQLITE_OK;
 }
