@@ -592,11 +592,12 @@ void wl_stop_database(struct wl_mix *mix)
     wl_sick_node_stop(&state->sick);
     dbs_clients_join(state->clients);
 
-    /* The faults have ended, but not the movements of ranges, or the backoff that they caused. */
+    /* The faults have ended, but not the movements of ranges, or the backoff that they caused.
+     * Nor has a slow uptime, with which a leader holds each request eight times as long. */
     struct cluster_world *w = state->run->w;
     const uint64_t began_ns = w->now_ns;
     dbs_check_commits(state->clients, 1, 0);
-    if (w->now_ns - began_ns > RESUMPTION_MAX_NS)
+    if (w->now_ns - began_ns > RESUMPTION_MAX_NS * (w->options.has_slow_uptime ? 8 : 1))
         cluster_fail(w, "the first commit after the faults has taken %" PRIu64 " ms",
                      (w->now_ns - began_ns) / CLUSTER_MS);
 }
