@@ -312,19 +312,28 @@ static struct base_uuid uuid_of(const struct cql_value *cell)
 }
 
 /* Reads the server's schema version, and its serialized map from table IDs to their last TRUNCATE,
- * which is allocated in `arena`. */
+ * which is allocated in `arena`. Returns INVALID if the server has another partitioner, whose rows
+ * our token ranges would not cover. */
 static int read_version(struct driveri_client *f, const struct node_session *session,
                         struct base_arena *arena, struct base_uuid *version,
                         struct base_slice *truncations, struct base_err *err)
 {
     struct driver_reply reply;
-    struct cql_value cells[2] = {0};
+    struct cql_value cells[3] = {0};
     const struct cql_query query =
-        make_query("SELECT schema_version, truncated_at FROM system.local");
+        make_query("SELECT schema_version, truncated_at, partitioner FROM system.local");
     int rc = driveri_run_schema_check(f, &query, session, arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
-    if (rc == BASE_OK && !(reply.result.column_count == 2 && cql_next_row(&rows, cells, 2)))
+    const size_t count = reply.result.column_count;
+    if (rc == BASE_OK && !(count >= 2 && count <= 3 && cql_next_row(&rows, cells, count)))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");
+
+    const struct base_slice partitioner = cells[2].bytes;
+    if (partitioner.len && !memmem(partitioner.data, partitioner.len, "Murmur3", strlen("Murmur3")))
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "the cluster does not use Murmur3Partitioner, which SQL and copies need; "
+                          "transfer its tables with COPY in `ringlet shell`");
+
     *version = uuid_of(&cells[0]);
     *truncations = cells[1].bytes;
     return rc;

@@ -110,30 +110,10 @@ static int review_triggers(struct review *r, struct base_arena *arena, struct ba
     return BASE_OK;
 }
 
-/* Returns INVALID if the token ranges of the copy would not cover the rows of an open side. */
-static int check_partitioner(const struct backup_copy_side *side, struct base_err *err)
-{
-    static const char name[] = "Murmur3Partitioner";
-    struct base_buf found = {.len_max = 1024};
-    if (!side->node || !node_is_cql_only(side->node))
-        return BASE_OK;
-
-    int rc = node_cql(side->session, BASE_SLICE_LIT("SELECT partitioner FROM system.local"), &found,
-                      err);
-    if (rc == BASE_OK && !memmem(found.data, found.len, name, strlen(name)))
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "%s does not use %s, which a copy needs; transfer its tables as CSV",
-                          side->name, name);
-    base_buf_fini(&found);
-    return rc;
-}
-
 int backup_copy_review_source(const struct backup_copy_job *job, bool is_repeated,
                               struct base_err *err)
 {
     struct review r = {.job = job, .is_repeated = is_repeated};
-    BASE_TRY(check_partitioner(&job->from, err));
-    BASE_TRY(check_partitioner(&job->to, err));
     BASE_TRY(node_list_verdicts(job->from.session, BASE_SLICE_LIT(""), report_verdict, &r, err));
 
     struct model_schema *schema = backupi_copy_get_source_schema(job);
