@@ -37,6 +37,10 @@
 #include "lsm/catalog/catalog.h"
 #include "lsm/catalog/lmdb_file.h"
 
+#if MDB_VERSION_MAJOR != 0
+#error "Ringlet requires LMDB 0.9, because LMDB 1.0 has another file format"
+#endif
+
 enum { CHECKSUM_LEN = 8, FORMAT_VERSION = 1 };
 /* Initial map size. It reserves address space only; the file is as long as its contents. */
 #define MAP_SIZE ((size_t)16 << 20)
@@ -643,7 +647,15 @@ static int check_format(struct lmdb_catalog *c, struct base_err *err)
 int cati_open_lmdb(const char *dir, size_t map_size, size_t map_size_max, struct cat_catalog **out,
                    struct base_err *err)
 {
+    int major, minor, patch;
     *out = NULL;
+    mdb_version(&major, &minor, &patch);
+    if (major != MDB_VERSION_MAJOR)
+        return base_err_set(err, BASE_E_CONFIG,
+                            "this process has loaded LMDB %d.%d.%d, which has another file format; "
+                            "Ringlet requires LMDB 0.9",
+                            major, minor, patch);
+
     struct lmdb_catalog *c = calloc(1, sizeof *c + strlen(dir) + 1);
     if (!c)
         return base_err_set(err, BASE_E_NOMEM, "catalog %s: out of memory", dir);
