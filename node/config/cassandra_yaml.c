@@ -134,6 +134,17 @@ static const struct rule {
      "max_hints_size limits the hints for all hosts together"},
     {"min_free_space_per_drive", "0B 0KiB 0MiB 0GiB 0", "50MiB",
      "compaction does not reserve free disk space"},
+    {"server_encryption_options.enabled", "false", "true", "internode_encryption turns TLS on"},
+    /* Options that Cassandra 5.0 has removed, but which the stock files of 3.0 to 4.1 have. */
+    {"encryption_options.internode_encryption", "none", "", "use server_encryption_options"},
+    {"start_rpc", "false", "true", "there is no Thrift interface"},
+    {"request_scheduler", "NoScheduler", "*", "there is no Thrift interface"},
+    {.names = "encryption_options "
+              "commitlog_periodic_queue_size commitlog_sync_batch_window concurrent_replicates "
+              "index_interval native_transport_max_negotiable_protocol_version rpc_max_threads "
+              "rpc_min_threads rpc_port rpc_server_type streaming_socket_timeout "
+              "thrift_framed_transport_size thrift_max_message_length "
+              "thrift_prepared_statements_cache_size *.enable_legacy_ssl_storage_port"},
     /* Ignored options. Certificates are PEM files, and TLS does not start without them. */
     {.names =
          "*.algorithm *.certificate_validity_warn_threshold *.keystore *.keystore_password "
@@ -258,6 +269,42 @@ static const struct rule {
          "windows_timer_interval"},
 };
 
+/* The older names that Cassandra 5.0.9 accepts (its @Replaces annotations). Most are the present
+ * name with a unit, so the first entry that matches the end of a name applies. */
+static const struct older_name {
+    const char *old_end, *new_end, *unit;
+    int factor, offset; /* a number is multiplied by `factor`, if any, and reduced by `offset` */
+} older_names[] = {
+    {"cross_node_timeout", "internode_timeout", .unit = ""},
+    {"send_buff_size_in_bytes", "socket_send_buffer_size", .unit = "B"},
+    {"recv_buff_size_in_bytes", "socket_receive_buffer_size", .unit = "B"},
+    {"concurrent_requests_in_bytes", "request_data_in_flight", .unit = "B"},
+    {"concurrent_requests_in_bytes_per_ip", "request_data_in_flight_per_ip", .unit = "B"},
+    {"tracetype_query_ttl", "trace_type_query_ttl", .unit = "s"},
+    {"tracetype_repair_ttl", "trace_type_repair_ttl", .unit = "s"},
+    {"function_warn_timeout", "functions_warn_timeout", .unit = "ms"},
+    {"function_fail_timeout", "functions_fail_timeout", .unit = "ms"},
+    {"keyspace_count_warn_threshold", "keyspaces_warn_threshold", .unit = "", .offset = 5},
+    {"table_count_warn_threshold", "tables_warn_threshold", .unit = "", .offset = 48},
+    {"compaction_large_partition_warning_threshold_mb", "partition_size_warn_threshold",
+     .unit = "MiB"},
+    {"compaction_large_partition_warning_threshold", "partition_size_warn_threshold", .unit = ""},
+    {"compaction_tombstone_warning_threshold", "partition_tombstones_warn_threshold", .unit = ""},
+    {"_save_period", "_save_period", .unit = "s"},
+    {"_megabits_per_sec", "", .unit = "B/s", .factor = 125000},
+    {"_mb_per_sec", "", .unit = "MiB/s"},
+    {"_in_bytes", "", .unit = "B"},
+    {"_in_kb", "", .unit = "KiB"},
+    {"_in_mb", "", .unit = "MiB"},
+    {"_mb", "", .unit = "MiB"},
+    {"_in_ms", "", .unit = "ms"},
+    {"_ms", "", .unit = "ms"},
+    {"_in_sec", "", .unit = "s"},
+    {"_in_secs", "", .unit = "s"},
+    {"_seconds", "", .unit = "s"},
+    {"_in_minutes", "", .unit = "m"},
+};
+
 /* Cuts the next word off a list. Returns false at the end of the list. */
 static bool next_word(const char **list, struct base_slice *word)
 {
@@ -347,6 +394,39 @@ bool nodei_is_unimplemented_option(const char *name)
 {
     struct base_slice matched;
     return find_rule(name, &matched) != NULL;
+}
+
+void nodei_modernize_option(const char **name, const char **value,
+                            struct nodei_modern_option *storage)
+{
+    const size_t len = strlen(*name);
+    const struct older_name *o = older_names, *end = o + BASE_COUNT(older_names);
+    while (o < end &&
+           (strlen(o->old_end) > len || strcmp(*name + len - strlen(o->old_end), o->old_end) != 0))
+        o++;
+
+    if (o < end)
+        snprintf(storage->name, sizeof storage->name, "%.*s%s", (int)(len - strlen(o->old_end)),
+                 *name, o->new_end);
+    else if (strncmp(*name, "enable_", 7) == 0)
+        snprintf(storage->name, sizeof storage->name, "%s_enabled", *name + 7);
+    else
+        return;
+    if (!nodei_is_unimplemented_option(storage->name) &&
+        nodei_settings_check_name(storage->name, NULL) != BASE_OK)
+        return;
+    *name = storage->name;
+    if (o == end || !*value)
+        return;
+
+    /* Any other value is left to the option's parser. The offsets stand for the system keyspaces and tables, which the older thresholds count. */
+    char *rest;
+    long long n = strtoll(*value, &rest, 10);
+    if (rest == *value || *rest || n < -1 || n > INT64_C(1) << 44)
+        return;
+    snprintf(storage->value, sizeof storage->value, "%lld%s",
+             n * (o->factor ? o->factor : 1) - o->offset, o->unit);
+    *value = n == -1 ? NULL : storage->value;
 }
 
 int nodei_check_unimplemented_option(struct node_settings *settings, const char *name,

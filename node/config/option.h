@@ -51,6 +51,14 @@ extern const size_t nodei_safe_option_count;
 /* Returns the option that is stored in `field`, a member of `settings`. */
 const struct nodei_option *nodei_find_option_of(const struct node_settings *settings,
                                                 const void *field);
+/* Storage for the results of nodei_modernize_option(). */
+struct nodei_modern_option {
+    char name[192], value[64];
+};
+/* If *name or *value has a form of Cassandra 4.0 or earlier, points it to the present form in
+ * `storage`. A NULL value stands for the default, both as an argument and as a result. */
+void nodei_modernize_option(const char **name, const char **value,
+                            struct nodei_modern_option *storage);
 /* Returns true if `name` is the option's name or alias. */
 bool nodei_option_has_name(const struct nodei_option *o, const char *name);
 /* Writes the value as text in the form that sets it, but without the credentials of a URL. */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/json.h"
 #include "base/redact/redact.h"
 #include "base/scoped.h"
 #include "model/schema/guardrails.h"
@@ -148,7 +149,18 @@ static int set_text(struct node_settings *settings, const struct nodei_option *o
     if (len >= o->size)
         return base_err_set(err, BASE_E_CONFIG, "%s is longer than %zu bytes", o->name,
                             o->size - 1);
-    memcpy((char *)settings + o->offset, value, len + 1);
+
+    /* These names become part of the ring. */
+    char *field = (char *)settings + o->offset;
+    bool is_printable = base_utf8_valid(base_slice(value, len));
+    for (size_t i = 0; i < len; i++)
+        is_printable &= (uint8_t)value[i] >= ' ' && value[i] != 0x7f;
+    if (!is_printable && (field == settings->dc || field == settings->dc_suffix ||
+                          field == settings->rack || field == settings->cluster_name))
+        return base_err_set(err, BASE_E_CONFIG, "%s must be UTF-8 without control characters",
+                            o->name);
+
+    memcpy(field, value, len + 1);
     return BASE_OK;
 }
 
@@ -309,13 +321,15 @@ int node_settings_set(struct node_settings *settings, const char *name, const ch
         return BASE_OK;
     }
 
+    struct nodei_modern_option modern;
+    nodei_modernize_option(&name, &value, &modern);
     const struct nodei_option *o = find_option(name);
     if (!o)
         return report_unknown_option(name, err);
+    if (!value)
+        value = o->value;
 
-    char with_unit[64]; /* Cassandra's older names have the unit in the name */
-    if (strstr(name, "_in_mb") && snprintf(with_unit, sizeof with_unit, "%sMiB", value) > 0)
-        value = with_unit;
+    char with_unit[64];
     /* Cassandra gives the sizes of the audit log in bytes, without a unit. */
     if (o->kind == NODEI_KIND_SIZE && strstr(name, NODE_AUDIT_OPTION_PREFIX) && value[0] &&
         !value[strspn(value, "0123456789")] &&

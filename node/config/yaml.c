@@ -7,15 +7,18 @@
 #include <yaml.h>
 
 #include "base/scoped.h"
+#include "node/config/option.h"
 #include "node/config/settings.h"
 #include "node/os/os.h"
 
-enum { DEPTH_MAX = 8 };
+enum { DEPTH_MAX = 8, FULL_ERRORS_LEN_MAX = BASE_ERR_TEXT_SIZE - 200 };
 
 struct file {
     yaml_parser_t parser;
     yaml_event_t event;
     const char *path;
+    struct base_buf errors; /* see defer_error() */
+    bool is_abridged;
     struct node_settings *settings; /* a copy, to which the options are applied */
     /* node_settings_set or nodei_settings_set_untrusted */
     int (*set)(struct node_settings *settings, const char *name, const char *value,
@@ -54,18 +57,41 @@ static bool is_null(const struct file *f)
            (!text[0] || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
 }
 
+/* Records the error of an option, if `rc` is one, so that the rest of the file is checked too. The
+ * errors that do not fit into one message are reduced to their line numbers. */
+static int defer_error(struct file *f, size_t line, int rc, struct base_err *err)
+{
+    if (rc != BASE_E_CONFIG)
+        return rc;
+
+    if (!f->errors.len ||
+        (!f->is_abridged &&
+         strlen(f->path) + f->errors.len + strlen(base_err_text(err)) < FULL_ERRORS_LEN_MAX)) {
+        base_buf_addf(&f->errors, "%sline %zu: %s", f->errors.len ? "\n  " : "", line,
+                      base_err_text(err));
+    } else {
+        base_buf_addf(&f->errors, "%s %zu",
+                      f->is_abridged ? "," : "\n  other lines with errors:", line);
+        f->is_abridged = true;
+    }
+    return f->errors.len ? BASE_OK : rc;
+}
+
 static int read_scalar(struct file *f, const char *name, struct base_err *err)
 {
-    size_t line = f->event.start_mark.line + 1;
-    int rc;
     if (!scalar(f))
         return report_error(f, err, "value contains a NUL byte");
+
+    struct nodei_modern_option modern;
+    const char *value = is_null(f) ? NULL : scalar(f);
+    nodei_modernize_option(&name, &value, &modern);
+
+    int rc;
     if (nodei_is_unimplemented_option(name))
-        rc = nodei_check_unimplemented_option(f->settings, name, is_null(f) ? "" : scalar(f), err);
+        rc = nodei_check_unimplemented_option(f->settings, name, value ? value : "", err);
     else
-        rc = is_null(f) ? nodei_settings_check_name(name, err)
-                        : f->set(f->settings, name, scalar(f), err);
-    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
+        rc = value ? f->set(f->settings, name, value, err) : nodei_settings_check_name(name, err);
+    return defer_error(f, f->event.start_mark.line + 1, rc, err);
 }
 
 /* Reads the sequence of an option that takes a list. */
@@ -81,8 +107,7 @@ static int read_list(struct file *f, const char *name, struct base_err *err)
             return report_error(f, err, "expected a short list of plain values");
     }
     BASE_TRY(rc);
-    rc = f->set(f->settings, name, list, err);
-    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
+    return defer_error(f, line, f->set(f->settings, name, list, err), err);
 }
 
 static int read_mapping(struct file *f, const char *prefix, int depth, struct base_err *err);
@@ -110,9 +135,12 @@ static int read_value(struct file *f, const char *name, int depth, struct base_e
             if (f->event.type == YAML_SEQUENCE_END_EVENT)
                 return BASE_OK;
             if (f->event.type == YAML_SCALAR_EVENT && !is_unimplemented) {
-                char text[256];
-                snprintf(text, sizeof text, "option \"%s\" requires a single plain value", name);
-                return report_error(f, err, text);
+                int rc = nodei_settings_check_name(name, err);
+                if (rc == BASE_OK)
+                    rc = base_err_set(err, BASE_E_CONFIG,
+                                      "option \"%s\" requires a single plain value", name);
+                BASE_TRY(defer_error(f, f->event.start_mark.line + 1, rc, err));
+                continue;
             }
             BASE_TRY(read_value(f, name, depth + 1, err));
         }
@@ -160,6 +188,7 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct node_set
     BASE_AUTO_FREE struct node_settings *copy = malloc(sizeof *copy);
     struct file f = {.path = path,
                      .settings = copy,
+                     .errors.len_max = 2 * BASE_ERR_TEXT_SIZE,
                      .set = untrusted ? nodei_settings_set_untrusted : node_settings_set};
 
     int rc;
@@ -169,6 +198,10 @@ static int read_file(FILE *in, const char *path, bool untrusted, struct node_set
         *copy = *settings;
         yaml_parser_set_input_file(&f.parser, in);
         rc = read_document(&f, err);
+        if (f.errors.len)
+            rc = base_err_set(err, BASE_E_CONFIG, "%s %.*s%s%s", path, BASE_SLICE_ARG(f.errors),
+                              rc ? "\n  " : "", rc ? base_err_text(err) : "");
+        base_buf_fini(&f.errors);
         if (rc == BASE_OK)
             *settings = *copy;
         yaml_event_delete(&f.event);

@@ -451,3 +451,41 @@ TEST(yaml_errors_name_the_line)
     /* A file with an error changes no setting, not even those on its valid lines. */
     ck_assert_mem_eq(&before, &settings, sizeof before);
 }
+
+TEST(older_names_are_converted)
+{
+    ck_assert_msg(load("max_hint_window_in_ms: 1000\n"
+                       "batch_size_warn_threshold_in_kb: 7\n"
+                       "counter_cache_save_period: 3\n"
+                       "key_cache_size_in_mb:\n"
+                       "stream_throughput_outbound_megabits_per_sec: 200\n"
+                       "native_transport_max_concurrent_requests_in_bytes: -1\n"
+                       "keyspace_count_warn_threshold: 40\n"
+                       "enable_materialized_views: false\n"
+                       "commitlog_sync_batch_window_in_ms: 1.0\n") == 0,
+                  "%s", err.text);
+    ck_assert_uint_eq(settings.max_hint_window_ns, 1000000000);
+    ck_assert_uint_eq(settings.batch_size_warn, 7 << 10);
+    ck_assert_uint_eq(settings.caches[LSM_CACHE_COUNTER].save_period_ns, 3000000000);
+    ck_assert_uint_eq(settings.stream_throughput, 25000000);
+    ck_assert_uint_eq(settings.native_transport_max_request_data, UINT64_MAX);
+    ck_assert_uint_eq(settings.guardrails.of[MODEL_GUARD_KEYSPACES].warn, 35);
+    ck_assert_str_eq(settings.unenforced, "materialized_views_enabled");
+
+    /* An older name does not evade the refusal of a missing protection. */
+    ck_assert_int_eq(load("max_value_size_in_mb: 1\n"), BASE_E_CONFIG);
+    ck_assert_int_eq(load("max_hint_window_in_mb: 1\n"), BASE_E_CONFIG);
+}
+
+TEST(all_errors_are_reported)
+{
+    char text[1024] = "num_tokens: many\nnum_tokens: 8\nincremental_backups: true\nrack: [a]\n";
+    for (int i = 0; i < 30; i++)
+        strcat(text, "nonsense: 1\n");
+
+    ck_assert_int_eq(load(text), BASE_E_CONFIG);
+    ck_assert_msg(strstr(err.text, "line 1: num_tokens") && !strstr(err.text, "line 2:") &&
+                      strstr(err.text, "line 3: incremental") && strstr(err.text, "line 4:") &&
+                      strstr(err.text, ", 33, 34"),
+                  "%s", err.text);
+}
