@@ -18,6 +18,8 @@ libbase_la_SOURCES = \
 	base/digits.h \
 	base/err.c \
 	base/err.h \
+	base/quote.c \
+	base/quote.h \
 	base/executor.h \
 	base/fs.h \
 	base/hex.c \

@@ -45,6 +45,7 @@ ringlet_SOURCES = \
 	cli/aliases.c \
 	cli/nodetool.c \
 	cli/nodetool_arguments.c \
+	cli/cluster_url.c \
 	cli/push/push.c \
 	cli/recover.c \
 	cli/run.c \

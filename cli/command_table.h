@@ -38,6 +38,13 @@ int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***a
 /* Parses a port from 1 to 65535. Returns CLI_OK, or prints an error and returns CLI_USAGE. */
 int cli_parse_port(const char *text, unsigned short *port);
 
+/* Applies a cluster's URL that is an operand or the value of --host. For a command that addresses
+ * one node, it removes the operand and sets the host, port and role in `options`. For one that
+ * requires the URL of one protocol, it translates the operand. It may contact the cluster, and may
+ * be called once. Returns CLI_OK, or prints an error and returns the exit code. */
+int cli_apply_url(struct cli_options *options, const struct cli_command *command, int *argc,
+                  char **argv);
+
 enum { CLI_NODETOOL_WORDS_MAX = 256 };
 /* The arguments of a nodetool command, divided between this program and the node. The strings point
  * into the command line. */

@@ -228,7 +228,7 @@ static const struct {
       .examples = "ringlet version"},
      cli_version},
     {{.name = "shell",
-      .arguments = "[OPTIONS] [HOST [PORT]]",
+      .arguments = "[OPTIONS] [URL | HOST [PORT]]",
       .group = NODE_GROUP_QUERY,
       .summary = "Run a CQL shell that works like cqlsh",
       .description =
@@ -659,7 +659,8 @@ static const struct {
       .group = NODE_GROUP_QUERY,
       .summary = "Generate load and measure throughput and latency",
       .description =
-          "Runs a load test with the arguments and the default table of cassandra-stress. It "
+          "Runs a load test on the default table of cassandra-stress. It takes only a cluster's "
+          "URL and the arguments below, some of which differ from that tool's. It "
           "uses the native protocol, so it also works with Apache Cassandra and ScyllaDB. From "
           "protocol version 4, each request is routed to a replica of its partition. For TLS, "
           "use --ssl or --cacert FILE.\n"

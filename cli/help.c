@@ -24,7 +24,7 @@ static const char *const group_titles[NODE_GROUP_COUNT] = {
 
 /* The options that may precede or follow any command. main.c parses them. */
 static const struct node_command_flag global_flags[] = {
-    {"-h, --host HOST", "Contact the node at this address (default 127.0.0.1)"},
+    {"-h, --host HOST", "Contact this address or cluster URL (default 127.0.0.1)"},
     {"-p, --port PORT", "Contact the node on this HTTP port (default 7000)"},
     {"--json", "Print results as JSON instead of tables"},
     {"--timeout SECONDS", "Give up if the command has not finished after this long"},
@@ -130,8 +130,8 @@ void cli_print_help(const struct cli_command *command)
         line += len + (line[len] != 0);
     }
     if (command->run == cli_nodetool)
-        puts("\nUse --host HOST and --port PORT to choose the node, and --timeout SECONDS to limit "
-             "the wait.");
+        puts("\nUse a URL, or --host HOST and --port PORT, to choose the node,\nand --timeout "
+             "SECONDS to limit the wait.");
 }
 
 static void print_overview(void)

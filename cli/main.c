@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/quote.h"
 #include "cli/command_table.h"
 #include "features/admin/admin.h"
 
@@ -95,7 +96,7 @@ static int report_unknown_command(const char *name)
 
     if (!nearest.found.len && access(name, F_OK) == 0)
         return cli_usage(NULL, "unknown command \"%s\"; to open a database, run: ringlet sql %s",
-                         name, name);
+                         name, base_quote_for_shell(name).text);
     return cli_usage(NULL, "unknown command \"%s\"%s%.*s%s", name,
                      nearest.found.len ? "; did you mean " : "", BASE_SLICE_ARG(nearest.found),
                      nearest.found.len ? "?" : "");
@@ -261,6 +262,8 @@ static int check_role_options(struct cli_options *options, const struct cli_comm
     if (options->has_secret_file_argument)
         return cli_usage(NULL, "--username cannot be used with --secret-file; use --password-file");
     options->secret_file = NULL;
+    if (options->url && (command->run == cli_shell || command->run == cli_stress))
+        return CLI_OK;
     const char *reason = explain_refusal_of_role(command);
     return reason ? cli_usage(NULL, "%s does not accept --username here: %s", command->name, reason)
                   : CLI_OK;
@@ -301,6 +304,7 @@ static int run_command(struct cli_options *options, int argc, char **argv)
         return cli_usage(NULL, "--key requires --cert");
     if (options->timeout_s && !accepts_timeout(command))
         return cli_usage(command, "%s does not accept --timeout", command->name);
+    BASE_TRY(cli_apply_url(options, command, &argc, argv));
     BASE_TRY(check_role_options(options, command));
 
     return command->run(options, command, argc, argv);

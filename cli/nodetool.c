@@ -228,6 +228,8 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
     struct base_buf json = {0};
     struct cli_nodetool_arguments arguments;
     BASE_TRY(cli_parse_nodetool_arguments(command, argc, argv, &arguments));
+    if (arguments.dir && options->url)
+        return cli_usage(command, "--data cannot be used with a URL");
     if (arguments.dir && options->username)
         return cli_usage(command, CLI_NO_ROLE_IN_DIRECTORY);
 

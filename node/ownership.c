@@ -23,6 +23,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
+#include "base/quote.h"
 #include "base/scoped.h"
 #include "base/timestamp/trusted_time.h"
 #include "lsm/fence.h"
@@ -342,8 +343,8 @@ static int check_no_untrusted_options(const struct node *node, struct base_err *
     return base_err_set(
         err, BASE_E_CONFIG,
         "ringlet.yaml sets %s, which requires a trusted directory; remove the option, or reconnect "
-        "and run SELECT ringlet_open('%s') before the first query",
-        node->settings.rejected_option, node->dir);
+        "and run SELECT ringlet_open(%s) before the first query",
+        node->settings.rejected_option, base_quote(base_slice_str(node->dir)).text);
 }
 
 static int open_executor(struct node *node, struct base_err *err)

@@ -4,6 +4,7 @@ libring_la_LIBADD =
 libring_la_SOURCES = \
 	ring/allocate.c \
 	ring/change.c \
+	ring/dc_name.h \
 	ring/members.h \
 	ring/moves.c \
 	ring/placement.c \

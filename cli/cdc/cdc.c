@@ -15,6 +15,7 @@
 #include "cli/core/wait.h"
 #include "features/cdc/cdc.h"
 #include "node/client.h"
+#include "node/query/keyspace.h"
 
 enum { POLL_INTERVAL_MS = 100, RETRY_INTERVAL_MS = 500 };
 #define LINE_LEN_MAX ((size_t)1 << 30)
@@ -41,6 +42,7 @@ static int open_directory(struct job *job, struct base_err *err)
 static int open_cluster(struct job *job, struct base_err *err)
 {
     struct node_location location;
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
     struct node_config config = {
         .location = &location,
         .credentials = {.secret_file = cli_get_client_secret_file(job->options),
@@ -51,11 +53,17 @@ static int open_cluster(struct job *job, struct base_err *err)
     if (rc != BASE_OK)
         base_err_explain(err, rc, "build the node's URL");
     else
-        rc = node_location_parse(base_buf_view(&url), &location, err);
+        rc = node_location_parse_with_keyspace(base_buf_view(&url), &location, keyspace, err);
     base_buf_fini(&url);
-    return rc == BASE_OK
-               ? cli_open_session(job->options, &config, cli_is_interrupted, &job->session, err)
-               : rc;
+    BASE_TRY(rc);
+
+    /* $RINGLET_SECRET_FILE holds a cluster secret, which must not be sent as a password. */
+    if (location.protocol == NODE_PROTOCOL_NATIVE && !job->options->has_secret_file_argument)
+        config.credentials.secret_file = job->options->password_file;
+    BASE_TRY(cli_open_session(job->options, &config, cli_is_interrupted, &job->session, err));
+    if (keyspace[0])
+        node_session_use_keyspace(job->session, job->options->keyspace);
+    return BASE_OK;
 }
 
 /* Following. */
@@ -209,6 +217,8 @@ static int parse_arguments(struct job *job, const struct cli_command *command, b
 
     if (job->dir && !job->dir[0])
         return cli_usage(command, "option --data requires a value");
+    if (job->dir && job->options->url)
+        return cli_usage(command, "--data cannot be used with a URL");
     if (job->dir && job->options->username)
         return cli_usage(command, CLI_NO_ROLE_IN_DIRECTORY);
     if (argc - optind > operand_count)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/quote.h"
 #include "cli/cluster/cluster_private.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
@@ -260,7 +261,7 @@ static void print_next_steps(const struct job *job)
         print_progress(job,
                        "}');\n"
                        "to stop: ringlet cluster stop --dir %s\n",
-                       cluster->dir);
+                       base_quote_for_shell(cluster->dir).text);
 }
 
 /* Returns EXISTS if the existing cluster differs from the requested one in its port, settings, node

@@ -332,7 +332,7 @@ static int make_configuration(const struct cli_cluster *cluster,
     base_buf_record(&text, base_json_put_string(&text, base_slice_str(cluster->name)));
     base_buf_addf(&text,
                   "\nlisten_address: %s\nstorage_port: %u\nrpc_address: "
-                  "%s\nnative_transport_port: %u\ndc: %s\nrack: %s\n"
+                  "%s\nnative_transport_port: %u\ndc: '%s'\nrack: %s\n"
                   "num_tokens: 16\n",
                   node->address, cluster->port, node->address, cli_cluster_cql_port(cluster),
                   node->dc, node->rack);

@@ -33,6 +33,9 @@ struct cli_options {
     /* PEM files for TLS. A NULL `cacert` selects the system's CAs, and a NULL `cert` means no
      * client certificate. */
     const char *cacert, *cert, *key;
+    /* The URL by which the user has named the cluster, its keyspace and data centre, and the
+     * password of its role. Each may be NULL. cli_apply_url() sets them. */
+    const char *url, *keyspace, *dc, *password;
 };
 
 /* Runs a command and returns the process's exit code. If it has subcommands, argv[0] names one. */
@@ -108,7 +111,7 @@ void cli_hide_argument(char *argument, size_t from);
 BASE_MUST int cli_put_url(const struct cli_options *options, struct base_buf *url);
 /* Appends the URL at which a client reads and writes tables. With --username, this is the native
  * protocol's, "cassandra://ROLE@HOST:PORT", whose default port is 9042. Otherwise it is that of
- * cli_put_url(). */
+ * cli_put_url(). A URL that the user has given takes precedence. */
 BASE_MUST int cli_put_client_url(const struct cli_options *options, struct base_buf *url);
 /* Returns the file with the password or the secret for that URL, or NULL. */
 const char *cli_get_client_secret_file(const struct cli_options *options);

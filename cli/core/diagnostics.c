@@ -36,6 +36,8 @@ int cli_put_url(const struct cli_options *options, struct base_buf *url)
 
 int cli_put_client_url(const struct cli_options *options, struct base_buf *url)
 {
+    if (options->url)
+        return base_buf_put_str(url, options->url);
     if (!options->username)
         return cli_put_url(options, url);
     bool v6 = strchr(options->host, ':') != NULL;

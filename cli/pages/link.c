@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/quote.h"
 #include "cli/core/wait.h"
 #include "cli/pages/pages_private.h"
 #include "node/allow_list.h"
@@ -88,7 +89,7 @@ void cli_pages_explain_backups(const char *path)
 {
     printf("Copying a link backs up nothing, even if an application's own backup command reports "
            "success. Back up with `ringlet db export %s COPY` or `ringlet backup create`.\n",
-           path);
+           base_quote_for_shell(path).text);
 }
 
 /* Returns EXISTS if a link at `path` would hide data. A move leaves a file in place of a store. */

@@ -360,8 +360,7 @@ static bool is_url(const char *text)
 static int refuse_url(const struct cli_command *command)
 {
     return cli_usage(
-        command,
-        "the shell requires a host and a port, not a URL; log in with -u and --password-file");
+        command, "expected HOST [PORT], or one URL such as cassandra://ROLE@HOST as an argument");
 }
 
 static int set_port(const struct cli_command *command, const char *text, struct cli_shell *shell)
@@ -588,7 +587,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
               char **argv)
 {
     struct cli_shell shell = {.config = {.host = options->host,
-                                         .port = 9042,
+                                         .port = options->url ? options->port : 9042,
                                          .connect_timeout_ms = 5000,
                                          .request_timeout_ms = 10000,
                                          .interrupted = cli_is_interrupted,
@@ -607,10 +606,13 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
 
     const char *host = getenv("CQLSH_HOST"), *port = getenv("CQLSH_PORT");
     int rc = CLI_OK;
-    if (host && *host && strcmp(options->host, "127.0.0.1") == 0)
+    if (!options->url && host && *host && strcmp(options->host, "127.0.0.1") == 0)
         shell.config.host = host;
-    if (port && *port)
+    if (!options->url && port && *port)
         rc = set_port(command, port, &shell);
+    shell.keyspace = options->keyspace ? strdup(options->keyspace) : NULL;
+    shell.user = options->username ? strdup(options->username) : NULL;
+    shell.password = options->password ? strdup(options->password) : NULL;
 
     if (rc == CLI_OK)
         rc = parse_arguments(&shell, &a, command, argc, argv);

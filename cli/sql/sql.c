@@ -86,6 +86,18 @@ static const char *get_ordinary_advice(const struct cli_sql *sql)
                : "; for an ordinary table, run `ringlet sql FILE` and use its plain name";
 }
 
+/* SQLite refuses to alter or index a virtual table without asking its module, and has no code for
+ * that. Its message therefore decides, but only whether advice is added. */
+static bool needs_ringlet_alter(const struct cli_sql *sql, const char *message)
+{
+    static const char missing[] = "no such table: main."; /* CREATE INDEX seeks only there */
+    if (strncmp(message, missing, strlen(missing)) == 0)
+        return sqlite3_table_column_metadata(sql->db, "partitioned", message + strlen(missing),
+                                             NULL, NULL, NULL, NULL, NULL, NULL) == SQLITE_OK;
+    return sqlite3_strglob("virtual tables may not be *", message) == 0 ||
+           sqlite3_strglob("cannot * virtual table \"*", message) == 0;
+}
+
 /* Compiles the first statement of `text` and sets `*rest` to the text after it. */
 static int compile(struct cli_sql *sql, const char *text, sqlite3_stmt **out, const char **rest,
                    struct base_err *err)
@@ -111,6 +123,11 @@ static int compile(struct cli_sql *sql, const char *text, sqlite3_stmt **out, co
                  may_be_ordinary ? get_ordinary_advice(sql) : "");
     if (!no_table)
         base_redact_error(err, base_slice_str(text));
+    if (needs_ringlet_alter(sql, base_err_text(err)))
+        base_err_set(
+            err, BASE_E_INVALID,
+            "%s; to alter or index a partitioned table, run SELECT ringlet_alter('STATEMENT')",
+            base_err_text(err));
     return BASE_E_INVALID;
 }
 

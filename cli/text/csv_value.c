@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <time.h>
 
+#include "base/quote.h"
 #include "cli/text/csv.h"
 #include "cli/text/format.h"
 #include "model/type/type.h"
@@ -191,9 +192,13 @@ static int parse_fields(const struct cli_format *f, const struct model_type *typ
         if (is_udt) {
             if (!next_item(&item, ':', &name))
                 continue;
+            const struct base_slice quoted = name;
             if (name.len >= 2 && (name.data[0] == '\'' || name.data[0] == '"'))
                 name = base_slice(name.data + 1, name.len - 2);
-            for (at = 0; at < type->param_count && !base_slice_equal(type->field_names[at], name);
+            for (at = 0; at < type->param_count && !base_slice_equal(type->field_names[at], name) &&
+                         (name.len == quoted.len ||
+                          !base_slice_equal(base_slice_str(base_quote(type->field_names[at]).text),
+                                            quoted));
                  at++)
                 ;
             item = trim(item);

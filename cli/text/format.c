@@ -378,7 +378,14 @@ static int put_collection(const struct cli_format *f, const struct model_type *t
         if (i)
             BASE_TRY(put_str(out, CLI_BLUE, ", "));
         if (kind == MODEL_TYPE_UDT) {
-            BASE_TRY(put_escaped(out, CLI_YELLOW, type->field_names[i], false));
+            /* COPY FROM must be able to find the end of the name. */
+            const struct base_slice name = type->field_names[i];
+            bool needs_quotes = false;
+            for (size_t k = 0; f->raw_text && k < name.len; k++)
+                needs_quotes |= name.data[k] <= ' ' || strchr("'\",:()[]{}", name.data[k]);
+            BASE_TRY(needs_quotes  ? put_quoted(out, name)
+                     : f->raw_text ? put_text(out, CLI_YELLOW, name)
+                                   : put_escaped(out, CLI_YELLOW, name, false));
             BASE_TRY(put_str(out, CLI_BLUE, ": "));
         }
         BASE_TRY(put_next_element(f, type->params[has_fields ? i : 0], &it, out));

@@ -251,6 +251,7 @@ int admini_info(struct admini_call *call)
     admini_put_u64(call, "memtable_bytes", s.memtable_bytes);
 
     admini_put_bool(call, "gossip_active", node_is_clustered(node));
+    admini_put_u64(call, "native_port", node->settings.native_transport_port);
     admini_put_str(call, "data_center", node_snitch_dc(&node->settings));
     admini_put_str(call, "rack", node_snitch_rack(&node->settings));
 

@@ -2,6 +2,7 @@
  * docs/decisions/0072 has the design. */
 #include <stdlib.h>
 
+#include "base/quote.h"
 #include "cql/auth/requirements.h"
 #include "features/auth/auth_private.h"
 #include "node/query/statements.h"
@@ -211,10 +212,10 @@ static int authorize(const struct auth_principal *principal, enum cql_permission
     if (permission == CQL_PERMISSION_BACKUP)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "User %s has no BACKUP permission; a superuser must %srun GRANT BACKUP "
-                            "ON ALL KEYSPACES TO '%s'",
+                            "ON ALL KEYSPACES TO %s",
                             principal->role,
                             principal->needs_grants ? "" : "enable CassandraAuthorizer and ",
-                            principal->role);
+                            base_quote(base_slice_str(principal->role)).text);
     if (requirement && requirement->denial)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%s", requirement->denial);
     if (requirement && requirement->is_about_roles)

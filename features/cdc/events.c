@@ -76,8 +76,7 @@ static uint64_t get_wall_ns(struct cdci_feed_port *port)
 }
 
 /* Returns an error unless the table, which is NULL if it was dropped, has a feed. */
-static int check_table(const struct cdc_events *feed, const struct model_table *table,
-                       struct base_err *err)
+static int check_table(const struct model_table *table, struct base_err *err)
 {
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
@@ -87,7 +86,8 @@ static int check_table(const struct cdc_events *feed, const struct model_table *
     if (!table->options.cdc)
         return base_err_set(
             err, BASE_E_INVALID,
-            "the table does not capture changes; run ALTER TABLE %s WITH cdc = true", feed->name);
+            "the table does not capture changes; run ALTER TABLE \"%.*s\".\"%.*s\" WITH cdc = true",
+            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     return BASE_OK;
 }
 
@@ -98,7 +98,7 @@ static int explain_failure(const struct cdc_events *feed, const char *operation,
 {
     if (rc == BASE_E_UNAVAILABLE) {
         const int cause =
-            check_table(feed, model_schema_table_by_id(feed->latest_schema, feed->table->id), err);
+            check_table(model_schema_table_by_id(feed->latest_schema, feed->table->id), err);
         rc = cause == BASE_OK ? rc : cause;
     }
     return rc == BASE_OK
@@ -210,7 +210,7 @@ int cdc_events_open(struct node_session *session, struct base_slice table, struc
 {
     BASE_TRY(new_feed(session, table, out, err));
     struct cdc_events *feed = *out;
-    int rc = check_table(feed, feed->table, err);
+    int rc = check_table(feed->table, err);
     if (rc == BASE_OK)
         rc = cdci_merge_open(&feed->port, feed->table->id, cursor, &feed->merge, err);
     rc = explain_failure(feed, "read", rc, err);
@@ -361,7 +361,7 @@ int cdc_events_trim(struct node_session *session, struct base_slice table, struc
                             BASE_SLICE_ARG(table));
     BASE_TRY(node_prepare_write(session, err));
     BASE_TRY(new_feed(session, table, &feed, err));
-    int rc = check_table(feed, feed->table, err);
+    int rc = check_table(feed->table, err);
     if (rc == BASE_OK)
         rc = cdci_trim_logs(&feed->port, feed->table->id, cursor, err);
     rc = explain_failure(feed, "trim", rc, err);

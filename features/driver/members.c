@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
+#include "base/quote.h"
 #include "features/driver/driver_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
@@ -185,7 +186,7 @@ static int check_settings(struct node_session *session, struct base_err *err)
     return base_err_set(
         err, BASE_E_CONFIG,
         "cannot read commitlog_sync (%s); GRANT SELECT ON system_views.settings TO %s",
-        base_err_text(err), user[0] ? user : "the role");
+        base_err_text(err), user[0] ? base_quote(base_slice_str(user)).text : "the role");
 }
 
 int driveri_check_durability(struct node_session *session, struct base_err *err)

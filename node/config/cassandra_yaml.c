@@ -419,7 +419,8 @@ void nodei_modernize_option(const char **name, const char **value,
     if (o == end || !*value)
         return;
 
-    /* Any other value is left to the option's parser. The offsets stand for the system keyspaces and tables, which the older thresholds count. */
+    /* Any other value is left to the option's parser. The offsets stand for the system keyspaces
+     * and tables, which the older thresholds count. */
     char *rest;
     long long n = strtoll(*value, &rest, 10);
     if (rest == *value || *rest || n < -1 || n > INT64_C(1) << 44)

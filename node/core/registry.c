@@ -16,6 +16,7 @@
 
 #include "base/checksum.h"
 #include "base/fs.h"
+#include "base/quote.h"
 #include "base/scoped.h"
 #include "net/fork.h"
 #include "node/client.h"
@@ -154,8 +155,8 @@ static int identify_directory(const struct node_config *config, char dir[NODE_PA
         return config->untrusted
                    ? base_err_set(err, BASE_E_CONFIG,
                                   "data directory %s is a symbolic link; if you trust it, run "
-                                  "SELECT ringlet_open('%s') before the first query",
-                                  dir, dir)
+                                  "SELECT ringlet_open(%s) before the first query",
+                                  dir, base_quote(base_slice_str(dir)).text)
                    : base_err_set(err, BASE_E_NOTFOUND,
                                   "data directory %s is a symbolic link that cannot be resolved; "
                                   "create its target, or remove it",

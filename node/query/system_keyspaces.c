@@ -13,6 +13,7 @@
  *  3. The work runs in the background. A statement that fails, for example without a majority, is
  *     retried with exponential backoff for as long as the node runs. */
 #include "base/log.h"
+#include "base/quote.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"
@@ -20,6 +21,7 @@
 #include "node/core/parts.h"
 #include "node/query/query.h"
 #include "replication/replication.h"
+#include "ring/dc_name.h"
 #include "ring/members.h"
 
 #include <stdio.h>
@@ -193,6 +195,9 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
     for (size_t i = 1; i < ring->member_count; i++)
         by_dc |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc) ||
                  !base_slice_equal(ring->members[i].rack, ring->members[0].rack);
+    /* An earlier release may have admitted a data centre that a replication map cannot name. */
+    for (size_t i = 0; i < ring->member_count; i++)
+        by_dc &= was_by_dc || !ring_dc_is_reserved(ring->members[i].dc);
 
     int len = snprintf(text, size, "ALTER KEYSPACE \"%.*s\" WITH replication = {'class': '%s'",
                        BASE_SLICE_ARG(keyspace->name),
@@ -200,13 +205,14 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
 
     size_t dcs = 0;
     for (size_t i = 0; by_dc && i < ring->member_count && len > 0 && (size_t)len < size; i++) {
-        if (!is_first_of_dc(ring, i))
+        if (!is_first_of_dc(ring, i) ||
+            base_slice_equal(ring->members[i].dc, BASE_SLICE_LIT("class")))
             continue;
         struct base_slice dc = ring->members[i].dc;
         unsigned n = count_replicas(ring, &dc);
         differs |= !has_replication_factor(keyspace, dc, n);
         dcs++;
-        len += snprintf(text + len, size - (size_t)len, ", '%.*s': %u", BASE_SLICE_ARG(dc), n);
+        len += snprintf(text + len, size - (size_t)len, ", %s: %u", base_quote(dc).text, n);
     }
 
     if (!by_dc && len > 0) {
@@ -246,7 +252,6 @@ static bool start_statement(struct nodei_system_keyspaces *k)
         &k->arena,
         base_slice_str(k->next < BASE_COUNT(statements) ? statements[k->next] : k->alter_text),
         &statement, &k->admin.err);
-    BASE_ASSERT(k->admin.rc == BASE_OK || k->admin.rc == BASE_E_NOMEM);
     if (k->admin.rc != BASE_OK)
         return true;
     k->admin.statement = statement;

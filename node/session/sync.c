@@ -127,7 +127,7 @@ int node_check_durability(struct node_session *session, const char *keyspace, st
     int rc = BASE_OK;
     if (found && !found->durable_writes)
         rc = base_err_set(err, BASE_E_CONFIG,
-                          "commits would bypass the commit log; ALTER KEYSPACE %s WITH "
+                          "commits would bypass the commit log; ALTER KEYSPACE \"%s\" WITH "
                           "durable_writes = true",
                           keyspace);
     else if (session->node->backend->check_durability)

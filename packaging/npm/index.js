@@ -39,6 +39,23 @@ function acceptsUris(db) {
     }
 }
 
+// SQLite refuses to alter or index a virtual table without asking its module, so the remedy is added here.
+function explainRefusals(db) {
+    for (const name of ['exec', 'prepare']) {
+        const method = db[name];
+        db[name] = function (...values) {
+            try {
+                return method.apply(this, values);
+            } catch (error) {
+                if (/^(virtual tables may not be |cannot [a-z ]+ virtual table "|no such table: main\.)/.test(error?.message))
+                    error.message += "; to alter or index a partitioned table, run SELECT ringlet_alter('STATEMENT')";
+                throw error;
+            }
+        };
+    }
+    return db;
+}
+
 function open(Database, path, options = {}) {
     const isUrl = /^(https?|cassandra):\/\//.test(path);
     if (isUrl)
@@ -55,7 +72,7 @@ function open(Database, path, options = {}) {
     }
 
     const name = isUrl ? `file:${path}${path.includes('?') ? '&' : '?'}vfs=ringlet` : path;
-    return load(new Database(name, { ...options, allowExtension: true }));
+    return explainRefusals(load(new Database(name, { ...options, allowExtension: true })));
 }
 
 module.exports = { Cluster, extension, load, open, program };

@@ -26,6 +26,7 @@
 #include "replication/core/addresses.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
+#include "ring/dc_name.h"
 
 #include <stdio.h>
 
@@ -292,6 +293,14 @@ static void propose_own_change(struct repl *repl, enum ring_change_kind kind)
     struct repli_join *j = repl->join;
     struct ring_change change = describe_self(repl, kind);
     struct base_err err = {0};
+
+    const int self = repli_self_index(repl);
+    if (ring_dc_is_reserved(change.dc) &&
+        (self < 0 || !base_slice_equal(repl->ring->members[self].dc, change.dc))) {
+        repli_join_refuse(repl, "the data centre name \"%.*s\" is reserved; choose another dc",
+                          BASE_SLICE_ARG(change.dc));
+        return;
+    }
 
     if (kind == RING_CHANGE_FORM) {
         repl->ports.random->ops->fill(repl->ports.random, change.cluster_id.bytes,

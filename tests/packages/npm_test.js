@@ -17,6 +17,7 @@ const runs = (processId) => {
 function urls(Database, cluster) {
     const writer = ringlet.open(Database, `${cluster.url}/both`);
     writer.exec('CREATE TABLE o AS SELECT 7 AS a; CREATE VIRTUAL TABLE p USING ringlet(b INT PRIMARY KEY); INSERT INTO p VALUES (8)');
+    assert.throws(() => writer.exec('ALTER TABLE p ADD c INT'), /ringlet_alter/);
     writer.close();
 
     const reader = ringlet.open(Database, `${cluster.url}/both?admin=0`);

@@ -7,6 +7,8 @@ script_tests += \
 	tests/proc/database_test \
 	tests/proc/upgrade_test \
 	tests/proc/cql_spellings_test \
+	tests/proc/awkward_names_test \
+	tests/proc/cluster_url_test \
 	tests/proc/monitor_test \
 	tests/proc/move_test \
 	tests/proc/caches_test \

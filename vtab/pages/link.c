@@ -94,10 +94,11 @@ int vtab_link_refuse(const char *path, struct base_err *err)
         vtab_link_read(path, &link, NULL) != BASE_OK)
         return vtab_link_refuse_marked(path, err);
 
+    struct vtab_link_options split;
+    vtab_link_split(&link, &split);
     return base_err_set(err, BASE_E_INVALID,
-                        "%s is a link to %s, and has no data directory; name that cluster and "
-                        "keyspace instead",
-                        path, link.url);
+                        "%s is a link to %s, and has no data directory; use that URL instead", path,
+                        split.url);
 }
 
 void vtab_link_split(const struct vtab_link_file *link, struct vtab_link_options *out)

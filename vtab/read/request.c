@@ -642,15 +642,15 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
             err, BASE_E_INVALID,
             "%s: the server's index %.*s cannot answer this query (a range "
             "requires an index USING 'sai' on a number or a time; SASI is never used), and the "
-            "partition key is missing: %s. To scan the whole table instead, add: "
-            "AND %.*s = 1, or run SELECT ringlet_allow_filtering(1)",
+            "partition key is missing: %s. To scan the whole table instead, put "
+            "%.*s = 1 in the WHERE clause, or run SELECT ringlet_allow_filtering(1)",
             table->name, BASE_SLICE_ARG(index->name), names,
             BASE_SLICE_ARG(table->allow_filtering_name));
 
     return base_err_set(
         err, BASE_E_INVALID,
         "%s: a query requires = or IN on the whole partition key; missing: %s. To "
-        "scan the whole table instead, add: AND %.*s = 1, or run SELECT "
+        "scan the whole table instead, put %.*s = 1 in the WHERE clause, or run SELECT "
         "ringlet_allow_filtering(1). A simple query with a LIMIT may scan %u rows%s",
         table->name, names, BASE_SLICE_ARG(table->allow_filtering_name), VTABI_SCAN_ROWS_MAX,
         has_filtered_outer_join(table)

@@ -100,12 +100,25 @@ def _explain(error: Any) -> None:
             error.args = (f"{error}: {cause}",)
 
 
+def _suggest_alter(error: Any, source: Any) -> None:
+    """Add the remedy if SQLite has refused to alter or index a virtual table. `source` is the connection or cursor."""
+    applies = re.fullmatch(r'virtual tables may not be \w+|cannot [a-z ]+ virtual table ".*"', str(error))
+    missing = re.fullmatch(r"no such table: main\.(.*)", str(error))  # CREATE INDEX seeks only there
+    if missing:
+        with contextlib.suppress(dbapi.Error):
+            query = "SELECT 1 FROM partitioned.sqlite_schema WHERE name = ? COLLATE NOCASE"
+            applies = dbapi.Cursor(getattr(source, "connection", source)).execute(query, missing.groups()).fetchone()
+    if applies:
+        error.args = (f"{error}; to alter or index a partitioned table, run SELECT ringlet_alter('STATEMENT')",)
+
+
 def _explained(method: Any) -> Any:
     def call(*arguments: Any, **options: Any) -> Any:
         try:
             return method(*arguments, **options)
         except dbapi.DatabaseError as error:
             _explain(error)
+            _suggest_alter(error, arguments[0])
             raise
 
     return call
