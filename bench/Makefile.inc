@@ -13,6 +13,7 @@ EXTRA_DIST += \
 	bench/instructions \
 	bench/joinbench \
 	bench/joins \
+	bench/live_migration \
 	bench/local_cluster.py \
 	bench/memory \
 	bench/neighbourbench \

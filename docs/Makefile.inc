@@ -31,6 +31,7 @@ dist_doc_DATA = \
 	docs/guarantees.md \
 	docs/isolation.md \
 	docs/joins.md \
+	docs/live-migration.md \
 	docs/maintenance.md \
 	docs/migrations.md \
 	docs/operations.md \

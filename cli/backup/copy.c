@@ -175,8 +175,9 @@ static void print_table_result(const struct backup_copy_job *job,
         printf("%s: %llu row%s in %.1f s, %llu written, %llu deleted\n", copy->name, rows,
                rows == 1 ? "" : "s", seconds, changed, deleted);
     else if (!job->follows && request->options->json)
-        printf("{\"table\": \"%s\", \"rows\": %llu, \"seconds\": %.3f, \"different\": %u}\n",
-               copy->name, rows, seconds, copy->different);
+        printf("{\"table\": \"%s\", \"rows\": %llu, \"seconds\": %.3f, \"written\": %llu, "
+               "\"different\": %u}\n",
+               copy->name, rows, seconds, changed, copy->different);
     else if (!job->follows)
         printf("%s: %llu row%s in %.1f s, %s\n", copy->name, rows, rows == 1 ? "" : "s", seconds,
                state);
@@ -261,6 +262,9 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         {"consistency", required_argument, NULL, 'c'},
         {"from-secret", required_argument, NULL, 'f'},
         {"to-secret", required_argument, NULL, 't'},
+        {"rate", required_argument, NULL, 'r'},
+        {"retry-for", required_argument, NULL, 'w'},
+        {"schema-only", no_argument, NULL, 'S'},
         {"follow", no_argument, NULL, 'F'},
         {"delete", no_argument, NULL, 'd'},
         {"dry-run", no_argument, NULL, 'D'},
@@ -289,6 +293,15 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
             job->consistency = base_consistency_parse(base_slice_str(optarg));
             if (job->consistency < 0)
                 return cli_usage(command, "unknown consistency level %s", optarg);
+            break;
+        case 'r':
+            BASE_TRY(cli_parse_number(command, "--rate", optarg, 1, 1000000000, &job->rows_per_s));
+            break;
+        case 'w':
+            BASE_TRY(cli_parse_number(command, "--retry-for", optarg, 0, 86400, &job->retry_s));
+            break;
+        case 'S':
+            job->is_schema_only = true;
             break;
         case 'f':
             request->from_secret = optarg;
@@ -334,9 +347,11 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         }
     }
 
-    if (job->skips_check && (job->follows || job->is_dry_run))
-        return cli_usage(command, "--no-check cannot be used with --follow, --delete or --dry-run, "
-                                  "which require the comparison");
+    if ((job->skips_check || job->is_schema_only) && (job->follows || job->is_dry_run))
+        return cli_usage(command,
+                         "%s cannot be used with --follow, --delete or --dry-run, "
+                         "which require the comparison",
+                         job->skips_check ? "--no-check" : "--schema-only");
     job->follows &= !job->is_dry_run;
     if (argc + 1 - optind < 2)
         return cli_usage(command, "FROM and TO are required");
@@ -383,6 +398,7 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
     struct base_err err = {0};
     struct request request = {.options = options};
     struct backup_copy_job job = cli_make_copy_job(&request);
+    job.retry_s = 180;
     job.confirm = confirm;
     job.on_table_done = print_table_result;
     job.on_follow_done = print_follow_result;

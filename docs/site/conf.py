@@ -54,6 +54,7 @@ PARTS = {
         "docs/operations",
         "docs/cluster",
         "docs/upgrade",
+        "docs/live-migration",
         "docs/maintenance",
         "docs/backup",
         "docs/restore",

@@ -36,6 +36,7 @@ librepository_la_SOURCES = \
 	features/backup/copy/passes.c \
 	features/backup/copy/roles.c \
 	features/backup/copy/row.c \
+	features/backup/copy/scan.c \
 	features/backup/copy/schema.c \
 	features/backup/copy/written.c \
 	features/backup/objects/directory.c \

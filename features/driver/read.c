@@ -11,6 +11,7 @@
 #include "model/type/key.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
+#include "node/session/sync.h"
 
 #define PAGE_ROWS 5000
 
@@ -387,6 +388,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
+    const unsigned page_rows = node_session_policy(session)->page_rows;
+    if (page_rows && page_rows < (unsigned)p->options.page_size)
+        p->options.page_size = (int32_t)page_rows;
 
     BASE_TRY(driveri_find_candidates(p->foreign, table, &p->cmd, p->options, &p->arena, err));
     p->select_position = (struct driveri_select_position){

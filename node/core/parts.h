@@ -97,6 +97,7 @@ struct node_request_policy {
      * cassandra:// it selects only the coordinator, and only if that is up. A schema change then
      * goes to the first live node of the ring, on which all clients agree. */
     unsigned replica;
+    unsigned page_rows; /* the most rows in a page of a read that is translated into CQL */
 };
 
 /* A session's cached reference to a table in the store. It is valid for one schema epoch. */

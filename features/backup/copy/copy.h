@@ -57,9 +57,10 @@ struct backup_table_copy {
     /* These identify the tables on any connection, unlike the ids of a cassandra:// client, which
      * derive from the names. */
     struct base_uuid source_id, target_id;
-    int64_t now_us;        /* when work on this table started */
-    bool is_check;         /* only compare, and write nothing */
-    _Atomic uint64_t rows; /* source rows read */
+    int64_t now_us;         /* when work on this table started */
+    bool is_check;          /* only compare, and write nothing */
+    _Atomic uint64_t rows;  /* source rows read */
+    _Atomic int64_t due_ns; /* the uptime at which the throttle admits the next row */
     /* The numbers of parts that are complete, and of parts in which a row differed. */
     atomic_uint parts_done, different;
     _Atomic uint64_t caveats[BACKUP_CAVEAT_COUNT]; /* affected rows in the latest scan */
@@ -101,8 +102,11 @@ struct backup_copy_job {
     /* If not NULL, this replaces the schema of a source that is a standalone store. Its tables keep
      * their IDs and columns, but may have another keyspace and other options. */
     struct model_schema *schema;
-    bool is_synced; /* each write waits until its replicas have synced it */
-    unsigned jobs;  /* number of worker threads */
+    bool is_synced;      /* each write waits until its replicas have synced it */
+    unsigned jobs;       /* number of worker threads */
+    unsigned rows_per_s; /* --rate, up to 10^9; 0 means no limit */
+    unsigned retry_s;    /* --retry-for; with 0, the first failed read ends the run */
+    bool is_schema_only; /* --schema-only */
     int consistency;
     bool skips_check, follows; /* The options --no-check and --follow. */
     bool accepts_future;       /* --keep-timestamps */
@@ -110,7 +114,7 @@ struct backup_copy_job {
     bool skips_databases;      /* --partitioned-only */
     bool is_dry_run;           /* --dry-run */
     backup_topology_fn *get_topology;
-    bool (*is_interrupted)(void *ctx); /* the only callback that worker threads call */
+    bool (*is_interrupted)(void *ctx); /* worker threads call only this and `notify` */
     /* Receives a piece of a message for the user. A newline ends the message. */
     void (*notify)(const char *fmt, ...) BASE_PRINTF(1, 2);
     /* Asks for consent to the losses that have been reported. An error ends the run. */

@@ -8,9 +8,9 @@
 #define FEATURES_BACKUP_COPY_COPY_PRIVATE_H
 
 #include "features/backup/copy/copy.h"
+#include "model/row/read.h"
 #include "model/row/row.h"
 
-struct model_read;
 struct node_read;
 
 /* Schema (schema.c).
@@ -214,6 +214,41 @@ BASE_MUST int backupi_written_record(const struct backupi_row_overwrite *overwri
 BASE_MUST int backupi_written_add_attempt(struct backupi_written *attempts, uint64_t key,
                                           bool *repeated, struct base_err *err);
 
+/* Scans (scan.c). */
+
+/* Returns true, after a short wait and with `err` cleared, if a request to the source that ended
+ * with `rc` should be repeated. *since_us must be 0 before the first attempt. */
+bool backupi_copy_should_retry(const struct backup_copy_job *job, int rc, int64_t *since_us,
+                               struct base_err *err);
+
+/* One thread's scans of one side of a table. The owner sets the members up to `is_source`, zeroes
+ * the others, and finally frees `read`. */
+struct backupi_scan {
+    struct backup_table_copy *copy;
+    struct node_session *session;
+    struct backupi_scan *other; /* the scan of the other side */
+    bool is_source;
+
+    struct node_read *read;
+    struct model_read cmd;
+    int consistency;
+    int64_t token_after, token_upto; /* the remaining range */
+    struct base_buf pkey, ckey;      /* the key of the last row returned */
+    bool is_open;                    /* `read` can continue */
+    bool is_repeating;               /* `read` has not passed that key yet */
+
+    unsigned level, page_rows; /* Each level divides the size of a request by four. */
+    uint64_t served_rows;      /* since the level changed; the end of a read counts as a page */
+    bool has_grown;            /* that change lowered the level */
+    unsigned setbacks;         /* how often a lower level has failed recently */
+};
+/* Starts to scan the tokens in (after, upto], which must lie within one part. */
+void backupi_scan_begin(struct backupi_scan *s, int64_t after, int64_t upto, int consistency);
+/* Works like node_read_next(). It returns each key once and in order, even if it repeats a read. */
+BASE_MUST int backupi_scan_next(struct backupi_scan *s, struct model_live_row *row,
+                                struct base_err *err);
+void backupi_scan_end(struct backupi_scan *s);
+
 /* Parallel copy of one table, split into token ranges called parts (parts.c). */
 /* Copies or checks every part, using the job's threads, and waits
  * for them. Returns the first error of any thread, or INTERRUPTED if the job is interrupted. */
@@ -223,7 +258,7 @@ BASE_MUST int backupi_copy_parts(struct backup_table_copy *copy, struct base_err
 struct backupi_copy_worker {
     struct backup_table_copy *copy;
     struct node_session *from, *to;
-    struct node_read *read_from, *read_to;
+    struct backupi_scan source, target;
     struct backupi_row_copy row;
     struct base_buf mutations, scratch;
     struct base_buf condition; /* of the only buffered mutation, or empty */
@@ -236,9 +271,9 @@ struct backupi_copy_worker {
  * that later writes would have no effect. */
 BASE_MUST int backupi_copy_count_mutation(struct backupi_copy_worker *w, struct base_err *err);
 
-/* Compares the token range that the reads `from` and `to` select, and queues mutations for the
- * differences. A check only counts them (difference.c). */
-BASE_MUST int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_read *from,
-                                       const struct model_read *to, struct base_err *err);
+/* Compares the tokens in (after, upto], and queues mutations for the differences. A check only
+ * counts them (difference.c). */
+BASE_MUST int backupi_copy_differences(struct backupi_copy_worker *w, int64_t after, int64_t upto,
+                                       struct base_err *err);
 
 #endif

@@ -3,6 +3,8 @@
  *
  * A cell's "floor" is the latest write time at which it yields to the source. It is just before the
  * start of the copy, unless the copy has since written the cell (README.md). */
+#include <unistd.h>
+
 #include "base/consistency.h"
 #include "features/backup/copy/copy_private.h"
 #include "model/row/condition.h"
@@ -21,6 +23,15 @@ struct deletion_run {
     struct base_buf first, last; /* clustering keys of the first and last row */
 };
 
+enum { SUSPECTS_MAX = 1024, RECHECKS_MAX = 4, RECHECK_PAUSE_US = 50000 };
+
+/* A row that a check has found different. */
+struct suspect {
+    int64_t token;
+    uint64_t key;   /* see backupi_written_get_key() */
+    unsigned round; /* The row has differed in all rounds up to this one. */
+};
+
 struct comparison {
     struct backupi_copy_worker *worker;
     struct base_slice pkey;    /* the current partition; points into w->scratch */
@@ -29,6 +40,10 @@ struct comparison {
     struct deletion_run deletion_run;
     struct base_buf values; /* scratch space for checksums */
     struct base_err *err;
+
+    unsigned round; /* 0 in the first scan, and n in the n-th recheck of a token */
+    uint64_t mismatch_count, time_mismatch_count; /* of the first scan */
+    struct suspect suspects[SUSPECTS_MAX];        /* the first mismatches, in ring order */
 };
 
 static int compare_keys(const struct model_live_row *a, const struct model_live_row *b)
@@ -56,15 +71,22 @@ static int count_mismatch(struct comparison *c, struct base_slice ckey, struct b
                           struct base_slice target_row)
 {
     struct backup_table_copy *copy = c->worker->copy;
+    const struct suspect found = {.token = model_token_get(c->pkey.data),
+                                  .key = backupi_written_get_key(copy->target, c->pkey, ckey)};
+    if (c->round) {
+        for (struct suspect *s = c->suspects; s < c->suspects + c->mismatch_count; s++)
+            s->round += s->token == found.token && s->key == found.key && s->round + 1 == c->round;
+        return BASE_OK;
+    }
+
     uint64_t source, target;
     BASE_TRY(backupi_row_checksum(copy->source, c->pkey, ckey, row, &c->values, &source, c->err));
     BASE_TRY(
         backupi_row_checksum(copy->target, c->pkey, ckey, target_row, &c->values, &target, c->err));
-    if (row.len && target_row.len && source == target)
-        copy->time_mismatches++;
-    else
-        copy->value_mismatches++;
-    c->worker->different++;
+    c->time_mismatch_count += row.len && target_row.len && source == target;
+    if (c->mismatch_count < SUSPECTS_MAX)
+        c->suspects[c->mismatch_count] = found;
+    c->mismatch_count++;
     return BASE_OK;
 }
 
@@ -351,8 +373,8 @@ static int compare_all(struct comparison *c)
 {
     struct backupi_copy_worker *w = c->worker;
     struct model_live_row from = {0}, to = {0}; /* the next rows; pkey is empty at the end */
-    BASE_TRY(node_read_next(w->read_from, &from, c->err));
-    BASE_TRY(node_read_next(w->read_to, &to, c->err));
+    BASE_TRY(backupi_scan_next(&w->source, &from, c->err));
+    BASE_TRY(backupi_scan_next(&w->target, &to, c->err));
     if (to.pkey.len)
         w->copy->has_target_rows = true;
 
@@ -364,13 +386,13 @@ static int compare_all(struct comparison *c)
             if (from.ckey.len)
                 BASE_TRY(append_difference(c, from.ckey, from.row,
                                            order == 0 ? to.row : (struct base_slice){0}));
-            w->copy->rows++;
-            BASE_TRY(node_read_next(w->read_from, &from, c->err));
+            w->copy->rows += c->round == 0;
+            BASE_TRY(backupi_scan_next(&w->source, &from, c->err));
         } else if (to.ckey.len) {
             BASE_TRY(delete_row(c, &to));
         }
         if (order >= 0)
-            BASE_TRY(node_read_next(w->read_to, &to, c->err));
+            BASE_TRY(backupi_scan_next(&w->target, &to, c->err));
     }
     return end_deletion_run(c);
 }
@@ -385,32 +407,80 @@ static bool can_delete_ranges(const struct model_table *table)
     return same;
 }
 
-int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_read *from,
-                             const struct model_read *to, struct base_err *err)
+static int compare_range(struct comparison *c, int64_t after, int64_t upto)
 {
+    struct backupi_copy_worker *w = c->worker;
     const struct backup_table_copy *copy = w->copy;
-    struct comparison c = {
-        .worker = w, .deletion_run.is_possible = can_delete_ranges(copy->target), .err = err};
-    int rc =
-        node_read_open(w->from, copy->source, from, copy->job->consistency, &w->read_from, err);
-    base_buf_init(&c.values, SIZE_MAX / 2);
-    base_buf_init(&c.deletion_run.first, SIZE_MAX / 2);
-    base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
 
     /* CQL can only add to a counter. An increment of a failed run may be on a single replica, and
      * would be added again if the comparison missed it. */
     const bool needs_all = !copy->is_check && node_is_foreign(copy->job->to.node) &&
                            model_table_has_counters(copy->target);
-    if (rc == BASE_OK)
-        rc = node_read_open(w->to, copy->target, to,
-                            needs_all ? BASE_CL_ALL : copy->job->consistency, &w->read_to, err);
-    if (rc == BASE_OK)
-        rc = compare_all(&c);
-    if (rc != BASE_OK && needs_all)
-        base_err_wrap(err, rc, "copy counters, which needs every replica over cassandra://");
+    backupi_scan_begin(&w->source, after, upto, copy->job->consistency);
+    backupi_scan_begin(&w->target, after, upto, needs_all ? BASE_CL_ALL : copy->job->consistency);
+    c->pkey = (struct base_slice){0};
 
-    node_read_close(w->read_from);
-    node_read_close(w->read_to);
+    const int rc = compare_all(c);
+    if (rc != BASE_OK && needs_all)
+        base_err_wrap(c->err, rc, "copy counters, which needs every replica over cassandra://");
+    backupi_scan_end(&w->source);
+    backupi_scan_end(&w->target);
+    return rc;
+}
+
+/* Compares the partitions of the suspects again, and sets *is_equal if each suspect was equal at
+ * least once. An application that writes to both sides makes rows differ briefly. */
+static int recheck_suspects(struct comparison *c, bool *is_equal)
+{
+    for (size_t i = 0; i < c->mismatch_count; i++) {
+        const struct suspect *suspect = &c->suspects[i];
+        if (i == 0 || suspect->token != suspect[-1].token)
+            c->round = 0;
+
+        while (suspect->round == c->round) {
+            if (c->round == RECHECKS_MAX || c->worker->copy->different ||
+                suspect->token == INT64_MIN)
+                return BASE_OK;
+            usleep(RECHECK_PAUSE_US * c->round * c->round);
+            c->round++;
+            BASE_TRY(compare_range(c, suspect->token - 1, suspect->token));
+        }
+    }
+    *is_equal = true;
+    return BASE_OK;
+}
+
+int backupi_copy_differences(struct backupi_copy_worker *w, int64_t after, int64_t upto,
+                             struct base_err *err)
+{
+    struct backup_table_copy *copy = w->copy;
+    struct comparison c = {
+        .worker = w, .deletion_run.is_possible = can_delete_ranges(copy->target), .err = err};
+    uint64_t before[BACKUP_CAVEAT_LACKING + 1], scanned[BACKUP_CAVEAT_COUNT];
+    base_buf_init(&c.values, SIZE_MAX / 2);
+    base_buf_init(&c.deletion_run.first, SIZE_MAX / 2);
+    base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
+
+    memcpy(before, w->row.caveats, sizeof before);
+    int rc = compare_range(&c, after, upto);
+    memcpy(scanned, w->row.caveats, sizeof scanned);
+
+    bool is_equal = false;
+    if (rc == BASE_OK && c.mismatch_count && c.mismatch_count <= SUSPECTS_MAX &&
+        node_is_url(base_slice_str(copy->job->from.name)) &&
+        node_is_url(base_slice_str(copy->job->to.name)))
+        rc = recheck_suspects(&c, &is_equal);
+
+    /* Only the first scan counts, and its differences do so only if one of them has lasted. */
+    memcpy(w->row.caveats, scanned, sizeof scanned);
+    if (is_equal) {
+        memcpy(w->row.caveats, before, sizeof before);
+    } else {
+        copy->time_mismatches += c.time_mismatch_count;
+        copy->value_mismatches += c.mismatch_count - c.time_mismatch_count;
+        w->different += c.mismatch_count;
+    }
+
     base_buf_fini(&c.values);
     base_buf_fini(&c.deletion_run.first);
     base_buf_fini(&c.deletion_run.last);

@@ -27,7 +27,13 @@ static int identify(const struct backup_copy_side *side, const struct model_tabl
 
 int backupi_copy_identify(struct backup_table_copy *copy, struct base_err *err)
 {
-    BASE_TRY(identify(&copy->job->from, copy->source, &copy->source_id, err));
+    int rc;
+    int64_t since_us = 0;
+    do
+        rc = identify(&copy->job->from, copy->source, &copy->source_id, err);
+    while (backupi_copy_should_retry(copy->job, rc, &since_us, err));
+    BASE_TRY(rc);
+
     return identify(&copy->job->to, copy->target, &copy->target_id, err);
 }
 

@@ -27,16 +27,6 @@ struct pool { /* state shared by the workers; `next` is the next part to take */
     struct base_err *err;
 };
 
-static struct model_read make_part_read(const struct model_table *table, unsigned part)
-{
-    struct model_read cmd = MODEL_READ_INIT;
-    cmd.table_id = table->id;
-    cmd.slices = model_slices_all;
-    cmd.times = true;
-    model_token_get_subrange(part, BACKUP_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
-    return cmd;
-}
-
 /* Copying. */
 
 struct target_write {
@@ -120,11 +110,10 @@ int backupi_copy_count_mutation(struct backupi_copy_worker *w, struct base_err *
 
 static int copy_differences(struct backupi_copy_worker *w, unsigned part, struct base_err *err)
 {
-    struct model_read from = make_part_read(w->copy->source, part);
-    from.now_s = node_now_s(w->copy->job->from.node); /* rows expire during a long pass too */
-    const struct model_read to = make_part_read(w->copy->target, part);
+    int64_t after, upto;
+    model_token_get_subrange(part, BACKUP_COPY_PARTS, &after, &upto);
     const uint64_t before = w->different;
-    int rc = backupi_copy_differences(w, &from, &to, err);
+    int rc = backupi_copy_differences(w, after, upto, err);
     w->copy->different += rc == BASE_OK && w->different != before;
     return rc == BASE_OK ? flush(w, err) : rc;
 }
@@ -148,6 +137,8 @@ static int open_worker(struct pool *pool, struct backupi_copy_worker *w, struct 
     BASE_TRY(
         node_check_not_dropping(copy->job->to.node, copy->target, (struct base_slice){0}, err));
     BASE_TRY(node_session_new(copy->job->to.node, &w->to, err));
+    w->source = (struct backupi_scan){w->copy, w->from, &w->target, .is_source = true};
+    w->target = (struct backupi_scan){w->copy, w->to, &w->source, .is_source = false};
     node_session_set_synced(w->to, copy->job->is_synced);
     BASE_TRY(backupi_row_copy_init(&w->row, copy, err));
     node_session_on_interrupt(w->from, copy->job->is_interrupted, copy->job->ctx);
@@ -159,8 +150,8 @@ static void close_worker(struct backupi_copy_worker *w)
 {
     for (int i = 0; i < BACKUP_CAVEAT_COUNT; i++)
         w->copy->caveats[i] += w->row.caveats[i];
-    node_read_free(w->read_from);
-    node_read_free(w->read_to);
+    node_read_free(w->source.read);
+    node_read_free(w->target.read);
     node_session_free(w->from);
     node_session_free(w->to);
     backupi_row_copy_fini(&w->row);

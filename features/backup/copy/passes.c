@@ -204,12 +204,16 @@ static int run_pass(struct backup_copy_job *job, struct backup_copy_pass *pass,
         if (node_is_cql_only(job->to.node) &&
             backupi_copy_is_table_selected(job, schema->tables_by_id[i]))
             backupi_copy_indexes(job, schema->tables_by_id[i]);
-    if (rc == BASE_OK && job->copies_roles && pass->number == 1)
-        rc = backupi_copy_roles(job, err);
+    if (rc == BASE_OK && job->copies_roles && pass->number == 1) {
+        int64_t since_us = 0;
+        do
+            rc = backupi_copy_roles(job, err);
+        while (backupi_copy_should_retry(job, rc, &since_us, err));
+    }
 
     job->different = 0;
     base_buf_reset(&job->caveats);
-    for (size_t k = 0; rc == BASE_OK && k < schema->keyspace_count; k++) {
+    for (size_t k = 0; rc == BASE_OK && !job->is_schema_only && k < schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
             if (backupi_copy_is_table_selected(job, keyspace->tables[i]))
@@ -223,6 +227,16 @@ static int run_pass(struct backup_copy_job *job, struct backup_copy_pass *pass,
 }
 
 /* The review before the first change. */
+
+static int review_source(const struct backup_copy_job *job, bool is_repeated, struct base_err *err)
+{
+    int rc;
+    int64_t since_us = 0;
+    do
+        rc = backup_copy_review_source(job, is_repeated, err);
+    while (backupi_copy_should_retry(job, rc, &since_us, err));
+    return rc;
+}
 
 /* Adds a line to `losses` if a merge could undo deletions at a target that ignores tombstones. The
  * first copy into an empty table cannot, and its resumption is only reported. */
@@ -349,7 +363,7 @@ static int follow_source(struct backup_copy_job *job, struct base_err *err)
     while ((rc = run_pass(job, &pass, err)) == BASE_OK) {
         const bool done = !pass.changed && !pass.deleted;
         if (done || (last.number > 1 && !last.first_attempts && pass.sum == last.sum)) {
-            BASE_TRY(backup_copy_review_source(job, true, err)); /* It may have new tables. */
+            BASE_TRY(review_source(job, true, err)); /* It may have new tables. */
             report_caveats(job);
             job->on_follow_done(job, &pass, done);
             job->different = !done || pass.kept || pass.skipped;
@@ -375,13 +389,13 @@ int backup_copy_run(struct backup_copy_job *job, struct base_err *err)
     base_buf_init(&job->caveats, 64u << 20);
 
     if (rc == BASE_OK)
-        rc = backup_copy_review_source(job, false, err);
+        rc = review_source(job, false, err);
     if (rc == BASE_OK)
         rc = review_tables(job, err);
     if (rc == BASE_OK && !job->is_dry_run)
         rc = job->follows ? follow_source(job, err)
                           : run_pass(job, &(struct backup_copy_pass){.number = 1}, err);
-    if (rc == BASE_OK && !job->is_dry_run)
+    if (rc == BASE_OK && !job->is_dry_run && !job->is_schema_only)
         backupi_copy_constraints(job);
 
     model_schema_release(job->found);

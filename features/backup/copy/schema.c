@@ -217,7 +217,11 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
     struct base_arena arena;
     base_arena_init(&arena);
 
-    int rc = job->get_topology(job->from.session, &arena, &origin, err);
+    int rc;
+    int64_t since_us = 0;
+    do
+        rc = job->get_topology(job->from.session, &arena, &origin, err);
+    while (backupi_copy_should_retry(job, rc, &since_us, err));
     if (rc == BASE_OK)
         rc = job->get_topology(job->to.session, &arena, &topology, err);
 
