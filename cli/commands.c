@@ -417,7 +417,8 @@ static const struct {
           "of the backup. A cluster requires --secret-file or the --username of a "
           "role with the permission BACKUP, unless all its nodes run on "
           "this machine as this user. Nodes that are down are left out with a warning, "
-          "provided that the others have every write that was acknowledged at QUORUM.\n"
+          "provided that the others have every write that was acknowledged at QUORUM. "
+          "If that holds for only some keyspaces, those are saved, and the exit status is 1.\n"
           "It then checks the replicated databases in the backup, for which it needs space below "
           "$TMPDIR or /var/tmp. If one is incomplete, the backup is kept but the exit status is 1. "
           "An encrypted backup gets this check from `backup verify --identity`.",
@@ -470,7 +471,9 @@ static const struct {
       .description =
           "Reads every file of one backup or of all, and compares its size and checksum with the "
           "manifest. It names each file that is missing or damaged and each incomplete database, "
-          "and the exit status is then 1. Encrypted backups need one of the two keys, and their "
+          "and says whether other replicas make up for the damage. The exit status is then 1, as "
+          "it is if the newest backup or point lacks a keyspace. "
+          "Encrypted backups need one of the two keys, and their "
           "databases are checked only with --identity.",
       .flags = NODE_COMMAND_FLAGS(SIGNER_FLAG, IDENTITY_FLAG, THROTTLE_FLAG, JSON_FLAG),
       .examples = "ringlet backup verify /var/backups/app"},

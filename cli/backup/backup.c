@@ -41,6 +41,8 @@ static void put_summary(struct base_json_writer *json, const struct backup_summa
     base_json_u64(json, "nodes", b->node_count);
     base_json_u64(json, "members", b->member_count);
     base_json_u64(json, "total_bytes", b->size_bytes);
+    if (b->lacking)
+        base_json_bool(json, "partial", true);
     if (b->is_encrypted)
         base_json_bool(json, "encrypted", true);
 
@@ -100,7 +102,7 @@ static void print_creation(const struct backup_source *source)
     char total[16], sent[16], reused[16];
     cli_progress_end();
 
-    printf("created backup %s of ", b.id);
+    printf("created %sbackup %s of ", b.lacking ? "partial " : "", b.id);
     if (b.member_count > 1)
         printf("%zu of the %zu nodes of ", b.node_count, b.member_count);
     printf("%s: %s, of which %s were sent and %s reused\n", b.source,
@@ -155,6 +157,11 @@ static int save_source(struct request *r, struct backup_source *source, bool is_
     report_creation(job, source);
 
     const struct backup_set *backup = source->backup;
+    if (backup->complete_id && backup_check_coverage(backup, NULL, NULL, err) != BASE_OK)
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "%s; make these nodes available and repeat it. The partial backup %s "
+                            "has the keyspaces whose nodes suffice",
+                            base_err_text(err), backup->id);
     if (!backup->incomplete && source->check)
         return base_err_set(
             err, BASE_E_IO,
@@ -265,6 +272,8 @@ static void print_table(const struct backup_summary *all, size_t count)
                    cli_backup_format_size(b->size_bytes, size), b->source);
         if (b->incomplete && b->incomplete[0])
             printf("%-24s  incomplete database: %s\n", "", b->incomplete);
+        if (b->lacking)
+            printf("  it is partial; `ringlet backup verify` shows what it lacks\n");
         if (b->point_count > 0)
             printf("  and %zu point%s up to %s (%s)\n", b->point_count,
                    b->point_count == 1 ? "" : "s",
@@ -323,6 +332,7 @@ static int verify_backups(struct request *r, struct base_err *err)
     char size[16];
     struct backup_verify verify = {
         .report = report_problem,
+        .assess = backup_restore_assess,
         .check = r->job.dest->keys && !r->keys.identity ? NULL : pages_check_backup,
         .ctx = r,
         .meter = &cli_progress_meter};
@@ -340,11 +350,18 @@ static int verify_backups(struct request *r, struct base_err *err)
 
     base_json_u64(json, "backups", verify.backup_count);
     base_json_u64(json, "damaged", verify.bad_count);
+    base_json_u64(json, "unrestorable", verify.unrestorable_count);
     base_json_u64(json, "partial", verify.partial_count);
     base_json_u64(json, "read_bytes", verify.read_bytes);
     if (verify.partial_count > 0)
         cli_backup_print_notice("warning: partial backups: %zu of %zu, such as %s",
                                 verify.partial_count, verify.backup_count, verify.partial.text);
+    if (verify.unrestorable_count > 0)
+        cli_backup_print_notice("unrestorable backups: %zu of %zu, such as %s",
+                                verify.unrestorable_count, verify.backup_count,
+                                verify.unrestorable.text);
+    else if (verify.bad_count > 0)
+        cli_backup_print_notice("the damaged backups can still be restored from other replicas");
 
     if (verify.bad_count > 0)
         return base_err_set(err, BASE_E_CORRUPT,
@@ -358,6 +375,11 @@ static int verify_backups(struct request *r, struct base_err *err)
             "backups with an incomplete database: %zu of %zu; such a database needs "
             "`ringlet db salvage` at the source, and after a restore",
             verify.incomplete_count, verify.backup_count);
+    if (verify.is_newest_partial)
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the %s backup or point is partial; make the missing nodes available, "
+                            "and back up again",
+                            r->prune.id_count ? "given" : "newest");
 
     if (!r->job.options->json)
         printf("verified %zu backup%s (%s)\n", verify.backup_count,
@@ -502,7 +524,7 @@ static int parse_arguments(const struct cli_command *command, const struct subco
 
     if (out->keys.signing_key && !out->keys.recipient)
         return cli_usage(command, "--signing-key requires --recipient");
-    if (out->interval_s > 600 || out->base_interval_s > DAY_S)
+    if (out->interval_s > BACKUP_INTERVAL_MAX_S || out->base_interval_s > DAY_S)
         return cli_usage(command, "--interval may be 10m at most, and --base-interval 1d");
 
     if (subcommand->operand_count_min == 2)

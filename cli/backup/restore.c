@@ -151,8 +151,7 @@ static int parse_arguments(const struct cli_command *command, int argc, char **a
     };
 
     struct backup_target_request *out = &r->request;
-    const char *temporary = getenv("TMPDIR");
-    out->work_dir = temporary && temporary[0] ? temporary : "/var/tmp";
+    out->work_dir = backup_get_default_work_dir();
 
     optind = 0;
     for (int code; (code = getopt_long(argc, argv, "", long_options, NULL)) != -1;) {

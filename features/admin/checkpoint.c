@@ -22,12 +22,17 @@ static int64_t parse_seconds(const char *text, size_t digits_max)
  * the follower has failed to store its first point. */
 static int record_backup(struct admini_call *call, const char *seconds, const char *interval)
 {
-    const int64_t time_s = parse_seconds(seconds, 18),
-                  interval_s = interval ? parse_seconds(interval, 9) : 0;
+    int64_t time_s = parse_seconds(seconds, 18),
+            interval_s = interval ? parse_seconds(interval, 9) : 0;
     if (time_s < 0 || interval_s < 0)
         return base_err_set(
             call->err, BASE_E_SYNTAX,
             "record requires seconds since 1970, and optionally an interval in seconds");
+
+    /* Neither number may postpone the alerts. */
+    const int64_t now_s = node_now_s(call->node);
+    time_s = time_s < now_s ? time_s : now_s;
+    interval_s = interval_s < BACKUP_INTERVAL_MAX_S ? interval_s : BACKUP_INTERVAL_MAX_S;
 
     /* An interval below a second may have been rounded down. */
     if (interval)
@@ -76,6 +81,9 @@ int admini_checkpoint(struct admini_call *call)
     admini_put_str(call, "checkpoint", id);
     if (begins)
         admini_put_u64(call, "epoch", epoch);
+    const uint64_t delay_ms = backup_get_hold_delay_ns(call->node) / 1000000;
+    if (delay_ms > 0)
+        admini_put_u64(call, "hold_delay_ms", delay_ms);
     base_json_close_object(&call->json);
     return BASE_OK;
 }

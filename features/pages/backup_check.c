@@ -115,7 +115,6 @@ int pages_check_backup(struct backup_objects *store, struct backup_set *backup,
     const struct model_schema *schema = backup->schema;
     const struct model_table **tables =
         base_arena_alloc(&backup->arena, (schema->keyspace_count + 1) * 2 * sizeof *tables);
-    const char *temporary = getenv("TMPDIR");
     char purpose[BACKUP_ID_SIZE + 32];
     snprintf(purpose, sizeof purpose, "%s-%ld", backup->id, (long)getpid());
     struct backup_restore_input input = {.store = store,
@@ -123,15 +122,14 @@ int pages_check_backup(struct backup_objects *store, struct backup_set *backup,
                                          .tables = tables,
                                          .meter = meter,
                                          .target = purpose,
-                                         .work_dir =
-                                             temporary && *temporary ? temporary : "/var/tmp"};
+                                         .work_dir = backup_get_default_work_dir()};
     if (!tables)
         return base_err_no_memory(err, NULL);
 
     for (size_t i = 0; i < schema->keyspace_count; i++) {
         struct pages_tables found;
         if (pages_tables_look_up(schema, schema->keyspaces[i].name, &found, NULL) == BASE_OK &&
-            found.head) {
+            found.head && !backup_lacks_keyspace(backup, &schema->keyspaces[i])) {
             tables[input.table_count++] = found.head;
             tables[input.table_count++] = found.objects;
         }

@@ -34,6 +34,9 @@ struct repl_offline {
     /* Unless it is NULL, receives after all calls of `apply` the `count` mutations of an internal
      * table that remove the accepted Paxos values. */
     int (*discard)(void *ctx, struct base_slice mutations, size_t count, struct base_err *err);
+    /* Unless it is NULL, receives the table of each missing part because of which a transaction is
+     * not applied. That verdict is uncertain if the nodes lack a quorum of the table. */
+    void (*report_missing_part)(void *ctx, const struct model_table *table);
     void *ctx;
 };
 

@@ -145,7 +145,7 @@ static int classify(struct completion *c, struct accepted *a)
     return BASE_OK;
 }
 
-/* Returns the open part of the transaction in the partition, or NULL. */
+/* Returns the open part of the transaction in the partition, or reports it and returns NULL. */
 static const struct accepted *find_open_part(const struct completion *c,
                                              const struct model_transaction_partition *p,
                                              struct base_uuid transaction_id)
@@ -164,6 +164,10 @@ static const struct accepted *find_open_part(const struct completion *c,
         if (a->is_open && a->value.transaction.len && !a->value.aborted &&
             base_uuid_equal(a->value.id, transaction_id))
             return a;
+
+    const struct model_table *table = model_schema_table_by_id(c->cluster->schema, p->table_id);
+    if (table && c->cluster->report_missing_part)
+        c->cluster->report_missing_part(c->cluster->ctx, table);
     return NULL;
 }
 

@@ -25,6 +25,11 @@
 #include "ring/members.h"
 
 #define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
+/* A leaky bucket limits the holds to one part in HOLD_SHARE of the time. The burst lets a backup
+ * find out that a node hangs. Backups stay below it by a margin, so that two can run at once. */
+#define HOLD_SHARE 10
+#define HOLD_BURST_NS (3 * HOLD_NS)
+#define HOLD_MARGIN_NS (HOLD_NS / 4)
 #define PENDING_NS UINT64_C(60000000000)
 #define SHIPPING_LEASE_NS UINT64_C(3600000000000)
 
@@ -81,6 +86,13 @@ static struct backup_checkpoint **find_pending(struct node *node, const char *id
 static bool resume_writes(struct node *node, struct backup_checkpoint *c)
 {
     const bool was_held = c->holds_writes && lsm_resume_writes(node->store);
+    if (c->holds_writes) {
+        _Atomic uint64_t *repaid_ns = &BACKUPI_LOCAL(node)->holds_repaid_ns;
+        const uint64_t began_ns = c->expires_ns - PENDING_NS,
+                       held_ns = was_held ? base_clock_mono(node->clock).ns - began_ns : HOLD_NS;
+        *repaid_ns = (*repaid_ns > began_ns ? *repaid_ns : began_ns) + HOLD_SHARE * held_ns;
+    }
+
     c->holds_writes = false;
     return was_held;
 }
@@ -209,6 +221,14 @@ static int check_member(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
+uint64_t backup_get_hold_delay_ns(struct node *node)
+{
+    const uint64_t repaid_ns = BACKUPI_LOCAL(node)->holds_repaid_ns,
+                   limit_ns = base_clock_mono(node->clock).ns +
+                              HOLD_SHARE * (HOLD_BURST_NS - HOLD_MARGIN_NS);
+    return repaid_ns > limit_ns ? repaid_ns - limit_ns : 0;
+}
+
 /* Checks that the checkpoint may be added, given the number of those that are written. */
 static int admit(struct node *node, const struct backup_checkpoint *c, bool holds_writes,
                  size_t count, struct base_err *err)
@@ -223,6 +243,11 @@ static int admit(struct node *node, const struct backup_checkpoint *c, bool hold
         if (holds_writes && other->holds_writes)
             return base_err_set(err, BASE_E_BUSY, "another backup is beginning; try again");
     }
+
+    if (holds_writes && backup_get_hold_delay_ns(node) > HOLD_SHARE * HOLD_MARGIN_NS)
+        return base_err_set(
+            err, BASE_E_BUSY,
+            "backups may hold writes for only a tenth of the time; try again in ten seconds");
     if (count >= BACKUPI_CHECKPOINTS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
                             "%zu backups are running, or were killed in the last %d minutes; wait, "

@@ -19,6 +19,7 @@ enum {
     BACKUPI_CHECKPOINT_ID_LEN_MAX = 64,
     BACKUPI_CHECKPOINTS_MAX = 16,
     BACKUPI_CHECKPOINT_LEASE_S = 600,
+    BACKUP_INTERVAL_MAX_S = 600, /* between the points of a continuous backup */
 };
 
 enum backup_checkpoint_kind {
@@ -35,6 +36,9 @@ enum backup_checkpoint_kind {
 BASE_MUST int backup_checkpoint_begin(struct node *node, const char *id,
                                       enum backup_checkpoint_kind kind, bool holds_writes,
                                       uint64_t *epoch, struct base_err *err);
+/* Returns how long a backup should wait before it asks for a hold. Apart from a burst of four
+ * seconds, a node holds its writes for at most a tenth of the time. */
+uint64_t backup_get_hold_delay_ns(struct node *node);
 /* Lets writes continue. Returns TIMEOUT if they already have. */
 BASE_MUST int backup_checkpoint_resume(struct node *node, const char *id, struct base_err *err);
 /* Creates the directory of a checkpoint that began within the last minute, and writes its

@@ -288,6 +288,21 @@ int backup_load_encode_row(struct model_row head, struct model_cell *cells, size
     return BASE_OK;
 }
 
+bool backup_row_has_expired(struct base_slice encoded, int64_t saved_us)
+{
+    struct model_row row;
+    struct model_cell cell;
+    if (!encoded.len || !model_row_decode(encoded, &row) ||
+        !(row.flags & (MODEL_ROW_LIVENESS_TTL | MODEL_ROW_MORTAL)))
+        return false;
+
+    const int64_t saved_s = saved_us / 1000000, now_s = base_clock_wall_s(node_real_clock());
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
+        if (cell.flags & MODEL_CELL_EXPIRING && cell.local_s > saved_s && cell.local_s <= now_s)
+            return true;
+    return row.flags & MODEL_ROW_LIVENESS_TTL && row.expires_s > saved_s && row.expires_s <= now_s;
+}
+
 /* Sets *out to a copy of the row in l->arena with the target's column ids, or to an empty slice if
  * nothing remains of it. A row that needs no change is not encoded again. */
 static int convert_row(struct loader *l, struct base_slice encoded, struct base_slice *out)
@@ -299,6 +314,8 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
     bool is_changed = false, has_lowered_cell = false;
     if (!model_row_check(encoded) || !model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
+    if (l->load->saved_us)
+        l->load->notes->expired_count += backup_row_has_expired(encoded, l->load->saved_us);
 
     struct model_row head = row; /* the cells are decoded against the original row_ts */
     is_changed |= row.flags & MODEL_ROW_LIVENESS && lower_timestamp(l, &head.row_ts, false);

@@ -19,6 +19,7 @@ struct node_session;
 struct backup_load_notes {
     bool has_missed_replica; /* see BACKUP_LOAD_MISSED_REPLICA_TEXT */
     bool has_lowered_timestamps;
+    uint64_t expired_count; /* of the rows for which backup_row_has_expired() is true */
 };
 
 struct backup_load {
@@ -29,12 +30,17 @@ struct backup_load {
      * and hold all rows that the table is to have, because only the order of data and the
      * deletions that cover it is preserved. */
     int64_t latest_us;
+    int64_t saved_us; /* when the rows were saved; if it is 0, expired rows are not counted */
     struct backup_load_notes *notes;
     /* Called with the load's totals after every mebibyte or so and at the end; may be NULL. If it
      * returns false before the end, the load fails with INTERRUPTED. */
     bool (*progress)(void *ctx, uint64_t rows, uint64_t bytes);
     void *ctx;
 };
+
+/* Returns whether an encoded row, which may be empty, has a value or a primary key liveness whose
+ * TTL has ended between `saved_us` (microseconds since 1970) and now. */
+bool backup_row_has_expired(struct base_slice encoded, int64_t saved_us);
 
 /* Sorts cells that have received another table's column IDs, and replaces the contents of `out` by
  * a row with them and the header `head`. Fails with NOMEM or LIMIT. */

@@ -41,7 +41,7 @@ void backupi_schedule_sweep(struct node *node)
 
 int backup_local_open(struct node *node, struct base_err *err)
 {
-    struct node_backups *b = node->backups = malloc(sizeof *b);
+    struct node_backups *b = node->backups = calloc(1, sizeof(struct backupi_local));
     if (!b)
         return base_err_no_memory(err, "open the node");
 

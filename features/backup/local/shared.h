@@ -10,6 +10,15 @@
 /* The catalog's key for the time of the last backup, in seconds since 1970. */
 #define BACKUPI_LAST_BACKUP_KEY "last_backup_s"
 
+/* node->backups points to `shared`. The other members are private to this directory. */
+struct backupi_local {
+    struct node_backups shared;
+    /* The monotonic time from which the past holds of writes are within their share of the time. It
+     * is changed under shared.mutex. */
+    _Atomic uint64_t holds_repaid_ns;
+};
+#define BACKUPI_LOCAL(node) BASE_CONTAINER((node)->backups, struct backupi_local, shared)
+
 /* Starts the periodic sweep. Call it after creating something that can expire. */
 void backupi_schedule_sweep(struct node *node);
 

@@ -77,17 +77,21 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
     return false;
 }
 
-int backup_check_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace,
-                          void (*warn)(void *ctx, const char *text), void *ctx,
-                          struct base_err *err)
+int backup_check_survivors(const struct backup_set *backup, const bool *is_lost,
+                           const struct model_keyspace *keyspace,
+                           void (*warn)(void *ctx, const char *text), void *ctx,
+                           struct base_err *err)
 {
     bool is_present[RING_MEMBERS_MAX] = {false};
     if (backup->member_count == 1)
-        return BASE_OK;
+        return is_lost && is_lost[0]
+                   ? base_err_set(err, BASE_E_UNAVAILABLE, "the backup has no other replica")
+                   : BASE_OK;
+
     for (size_t i = 0; i < backup->node_count; i++) {
         const int member = ring_member_find(backup->ring, backup->nodes[i].host_id);
         if (member >= 0)
-            is_present[member] = true;
+            is_present[member] = !is_lost || !is_lost[i];
     }
 
     char names[512], text[BASE_ERR_TEXT_SIZE];
@@ -114,6 +118,19 @@ int backup_check_keyspace(const struct backup_set *backup, const struct model_ke
 
     ring_placement_release(placement);
     return rc;
+}
+
+int backup_check_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace,
+                          void (*warn)(void *ctx, const char *text), void *ctx,
+                          struct base_err *err)
+{
+    return backup_check_survivors(backup, NULL, keyspace, warn, ctx, err);
+}
+
+bool backup_lacks_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace)
+{
+    return backup->complete_id &&
+           backup_check_keyspace(backup, keyspace, NULL, NULL, NULL) == BASE_E_UNAVAILABLE;
 }
 
 int backup_check_coverage(const struct backup_set *backup,

@@ -311,9 +311,14 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
     return rc;
 }
 
-/* Adds the remedy to an error of backup_check_coverage(). A follower retries by itself. */
-static int check_coverage(const struct backup_set *backup, struct base_err *err)
+/* Checks that the nodes suffice to store the backup. The error has no remedy for a follower, which
+ * retries by itself. */
+static int check_coverage(const struct backup_set *backup, const struct backup_copy *copy,
+                          struct base_err *err)
 {
+    if (copy->complete_id && backup_covers_any_keyspace(backup))
+        return BASE_OK;
+
     const int rc = backup_check_coverage(backup, NULL, NULL, err);
     if (rc != BASE_E_UNAVAILABLE || backup->node_count == 0 || backup->is_followed)
         return rc;
@@ -335,7 +340,7 @@ static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
     for (size_t i = 0; i < c->backup->node_count; i++)
         if (!c->nodes[i].is_dropped)
             c->remaining.nodes[c->remaining.node_count++] = c->backup->nodes[i];
-    const int rc = check_coverage(&c->remaining, &coverage);
+    const int rc = check_coverage(&c->remaining, c->copy, &coverage);
     if (rc != BASE_OK)
         base_err_set(cause, rc, "%s; %s", base_err_text(cause), coverage.text);
     return rc == BASE_OK;
@@ -460,6 +465,25 @@ static int copy_files(struct copier *c, struct base_err *err)
     return BASE_OK;
 }
 
+/* Sets b->complete_id if the backup is partial. `id` is that of struct backup_copy. */
+static int mark_if_partial(struct backup_objects *store, struct backup_set *b, const char *id,
+                           struct base_err *err)
+{
+    struct backup_summary *all = NULL;
+    size_t count = 0;
+    if (!id || backup_check_coverage(b, NULL, NULL, NULL) == BASE_OK)
+        return BASE_OK;
+
+    if (!id[0])
+        BASE_TRY(backup_list(store, &b->arena, &all, &count, err));
+    for (size_t i = 0; i < count; i++)
+        if (all[i].source_id == b->source_id && !all[i].lacking)
+            id = all[i].id;
+
+    b->complete_id = base_arena_strdup(&b->arena, base_slice_str(id));
+    return b->complete_id ? BASE_OK : base_err_no_memory(err, "describe the backup");
+}
+
 static int write_manifest(struct backup_objects *store, struct backup_lock *lock,
                           const struct backup_set *backup, struct base_err *err)
 {
@@ -479,10 +503,12 @@ int backup_write(struct backup_objects *store, struct backup_lock *lock, struct 
                  struct backup_copy *copy, struct base_err *err)
 {
     struct copier c = {.store = store, .backup = backup, .copy = copy};
-    BASE_TRY(check_coverage(backup, err));
+    BASE_TRY(check_coverage(backup, copy, err));
     pthread_mutex_init(&c.mutex, NULL);
     backupi_init_monotonic_cond(&c.finished);
     int rc = copy_files(&c, err);
+    if (rc == BASE_OK)
+        rc = mark_if_partial(store, backup, copy->complete_id, err);
     if (rc == BASE_OK && copy->check)
         rc = copy->check(copy->ctx, store, err);
     if (rc == BASE_OK)

@@ -232,7 +232,7 @@ static void decode_backup(struct decoder *d, struct base_slice object)
     decode_metadata(d, object);
     if (has_member(object, "incomplete"))
         b->incomplete = get_text(d, object, "incomplete");
-    if (b->base && has_member(object, "complete_id"))
+    if (has_member(object, "complete_id"))
         b->complete_id = get_text(d, object, "complete_id");
     if (b->base && has_member(object, "absent"))
         b->absent_count = get_number(d, object, "absent", RING_MEMBERS_MAX);

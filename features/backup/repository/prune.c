@@ -12,16 +12,18 @@ struct pruner {
     struct backup_lock *lock; /* NULL in a dry run */
     struct backup_summary *backups;
     size_t backup_count;
-    bool *is_removed;             /* for each backup */
+    bool *is_removed; /* for each backup */
+    bool *is_overdue; /* for each backup: its points stay only as the last state of a keyspace */
     struct backupi_listing files; /* with the logs and points */
     bool *is_used;                /* for each entry of `files` */
 };
 
-/* Returns true if `other` has the same source, and databases that are no less complete. One that
- * is still unchecked precedes a complete one, and so may count as complete. */
+/* Returns true if `other` has the same source, and keyspaces and databases that are no less
+ * complete. One that is still unchecked precedes a complete one, and so may count as complete. */
 static bool can_replace(const struct backup_summary *other, const struct backup_summary *backup)
 {
-    if (other->error || other->source_id != backup->source_id)
+    if (other->error || other->source_id != backup->source_id ||
+        (other->lacking && other->lacking != backup->lacking))
         return false;
     return !other->incomplete || !other->incomplete[0] ||
            (backup->incomplete && strcmp(other->incomplete, backup->incomplete) == 0);
@@ -144,7 +146,10 @@ static void select_by_policy(struct pruner *p)
 }
 
 /* A backup that stays without its points gets a point_count of 0. Ages count from the earlier of
- * the newest backup's time and the store's clock, so that one wrong clock removes nothing. */
+ * the newest backup's time and the store's clock, so that one wrong clock removes nothing.
+ *
+ * A partial backup never displaces one that has other keyspaces. The last state of an unavailable
+ * keyspace therefore stays for as long as the outage lasts. */
 static void select_by_retention(struct pruner *p)
 {
     enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };
@@ -152,15 +157,21 @@ static void select_by_retention(struct pruner *p)
     const int64_t taken_s = p->prune->newest->taken_us / 1000000,
                   stored_s = backupi_lock_get_time_s(p->lock),
                   now_s = taken_s < stored_s ? taken_s : stored_s;
-    int64_t previous_s = 0;
+    const char *complete_id = p->prune->newest->complete_id;
+    int64_t last_s = 0, last_complete_s = 0;
 
     for (size_t i = 0; i < p->backup_count; i++) {
         struct backup_summary *b = &p->backups[i];
-        const int64_t time_s = b->taken_us / 1000000;
+        const int64_t time_s = b->taken_us / 1000000,
+                      previous_s = b->lacking ? last_s : last_complete_s;
         if (!b->is_followed || b->source_id != p->prune->newest->source_id)
             continue;
 
-        if (!is_in_use(p, b) && now_s - get_last_time_s(b) > keep->points_s) {
+        const bool is_due = !is_in_use(p, b) && now_s - get_last_time_s(b) > keep->points_s;
+        p->is_overdue[i] =
+            is_due && (count_kept(p, b, i + 1) == 0 ||
+                       (complete_id && strncmp(complete_id, b->id, strlen(b->id)) == 0));
+        if (is_due && !p->is_overdue[i]) {
             const bool is_hourly = time_s / HOUR_S != previous_s / HOUR_S &&
                                    now_s - time_s <= keep->hourly_s,
                        is_daily =
@@ -168,7 +179,9 @@ static void select_by_retention(struct pruner *p)
             b->point_count = 0;
             p->is_removed[i] = !is_hourly && !is_daily;
         }
-        previous_s = time_s;
+
+        last_s = time_s;
+        last_complete_s = b->lacking ? last_complete_s : time_s;
     }
 }
 
@@ -178,27 +191,37 @@ static void mark_object(struct pruner *p, const struct backup_object_info *objec
         p->is_used[object - p->files.objects] = true;
 }
 
-/* Marks the objects below `prefix`, except for the logs that end at or before `position`. */
-static void mark_below(struct pruner *p, const char *prefix, uint64_t position)
+/* Marks the objects below `prefix`, except for the logs that end outside (after, upto]. */
+static void mark_below(struct pruner *p, const char *prefix, uint64_t after, uint64_t upto)
 {
     for (const struct backup_object_info *o = backupi_listing_find_prefix(&p->files, prefix);
          o && o < p->files.objects + p->files.count && strncmp(o->key, prefix, strlen(prefix)) == 0;
          o++)
-        if (position == 0 || backup_get_log_end(o->key) > position)
+        if ((after == 0 || backup_get_log_end(o->key) > after) &&
+            backup_get_log_end(o->key) <= upto)
             mark_object(p, o);
 }
 
-/* Marks the points of a backup, and all later logs of its nodes. */
-static void mark_points(struct pruner *p, const struct backup_set *base)
+/* Marks the points of a backup, and the later logs of its nodes. An overdue backup needs none
+ * beyond its last point, and would otherwise keep all logs of an outage. */
+static void mark_points(struct pruner *p, const struct backup_set *base,
+                        const struct backup_summary *summary)
 {
     char prefix[BACKUPI_KEY_SIZE];
     snprintf(prefix, sizeof prefix, BACKUPI_POINTS_PREFIX "%s/", base->id);
-    mark_below(p, prefix, 0);
+    mark_below(p, prefix, 0, UINT64_MAX);
+
+    struct backup_set *last = NULL;
+    if (p->is_overdue[summary - p->backups])
+        (void)!backup_load(p->store, summary->last_point.id, &last, NULL);
 
     for (size_t i = 0; i < base->node_count; i++) {
         backupi_get_log_key(base->nodes[i].host_id, BACKUP_LOGS_PREFIX, prefix);
-        mark_below(p, prefix, base->nodes[i].log_position);
+        const struct backup_node *end =
+            last ? backup_find_node(last, base->nodes[i].host_id) : NULL;
+        mark_below(p, prefix, base->nodes[i].log_position, end ? end->log_position : UINT64_MAX);
     }
+    backup_free(last);
 }
 
 static bool is_point(const struct backup_object_info *object)
@@ -228,7 +251,7 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
         }
     }
     if (rc == BASE_OK && (summary->point_count > 0 || is_in_use(p, summary)))
-        mark_points(p, b);
+        mark_points(p, b, summary);
 
     backup_free(b);
     return rc;
@@ -240,7 +263,8 @@ static int plan_removals(struct pruner *p, struct base_err *err)
     BASE_TRY(backup_list(p->store, &p->files.arena, &p->backups, &p->backup_count, err));
     p->is_removed = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
     p->is_used = base_arena_zalloc(&p->files.arena, p->files.count + 1);
-    if (!p->is_removed || !p->is_used)
+    p->is_overdue = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
+    if (!p->is_removed || !p->is_overdue || !p->is_used)
         return base_err_no_memory(err, "prune the backups");
 
     backupi_count_points(&p->files, p->backups, p->backup_count);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/checksum.h"
 #include "features/backup/repository/backup_private.h"
 #include "model/schema/schema.h"
 #include "node/os/host.h"
@@ -310,8 +311,15 @@ struct backup_summary backup_summarize(const struct backup_set *backup)
                                      .member_count = backup->member_count,
                                      .node_count = backup->node_count,
                                      .is_followed = backup->is_followed,
+                                     .lacking = backup->complete_id != NULL,
                                      .is_encrypted = backup->key_id != NULL};
     memcpy(summary.id, backup->id, sizeof summary.id);
+
+    for (size_t i = 0; i < backup->schema->keyspace_count; i++) {
+        const struct model_keyspace *k = &backup->schema->keyspaces[i];
+        if (backup_lacks_keyspace(backup, k))
+            summary.lacking = base_checksum_seeded(k->name.data, k->name.len, summary.lacking) | 1;
+    }
     return summary;
 }
 

@@ -31,7 +31,8 @@ struct backup_file {
     const char *tag; /* the checkpoint's tag, or NULL if the file belongs to this backup alone */
     uint64_t size_bytes;
     uint64_t
-        checksum; /* 64-bit XXH3; 0 in an encrypted backup, where it would betray the contents */
+        checksum;    /* 64-bit XXH3; 0 in an encrypted backup, where it would betray the contents */
+    bool is_damaged; /* set only by backup_verify(), in the backups that it has loaded */
 };
 
 /* One node's checkpoint. Its files form a data directory, in which "LOCK" is created last. */
@@ -63,8 +64,8 @@ struct backup_set {
     size_t node_count;
     /* In a point, so many more entries of `nodes` only record where the logs of other nodes end. */
     size_t absent_count;
-    /* If a point lacks the nodes for some keyspaces, the last backup or point that has all; else
-     * NULL. */
+    /* This is NULL unless the backup or point is partial, which means that it lacks the nodes for
+     * some keyspaces. It then names the last one that has all, and is empty if there is none. */
     const char *complete_id;
     /* The keyspaces whose replicated databases lack pages, separated by ", ". It is empty if all
      * are complete, and NULL if they have not been checked. */
@@ -120,6 +121,7 @@ struct backup_summary {
     int64_t stored_s; /* from backup_list(): the manifest's time by the store's clock */
     size_t member_count, node_count;
     bool is_followed, is_encrypted;
+    uint64_t lacking;   /* a hash of the keyspaces that a partial backup lacks; otherwise 0 */
     size_t point_count; /* these three are from backup_count_points() */
     struct backup_time last_point;
     bool is_last_point_partial; /* it lacks the nodes for some keyspaces */
@@ -171,6 +173,14 @@ BASE_MUST int backup_check_keyspace(const struct backup_set *backup,
                                     const struct model_keyspace *keyspace,
                                     void (*warn)(void *ctx, const char *text), void *ctx,
                                     struct base_err *err);
+/* Makes that check as if the backup lacked each backup->nodes[i] for which is_lost[i] is set.
+ * `is_lost` may be NULL. */
+BASE_MUST int backup_check_survivors(const struct backup_set *backup, const bool *is_lost,
+                                     const struct model_keyspace *keyspace,
+                                     void (*warn)(void *ctx, const char *text), void *ctx,
+                                     struct base_err *err);
+/* Returns whether the backup is partial, and cannot restore this keyspace of its schema. */
+bool backup_lacks_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace);
 /* Returns whether some keyspace with tables, other than a system keyspace, passes that check. */
 bool backup_covers_any_keyspace(const struct backup_set *backup);
 
@@ -225,12 +235,16 @@ struct backup_copy {
     struct backup_meter *meter;
     bool is_full;   /* also replace the files that the repository already has */
     bool is_urgent; /* the workers keep the normal priority */
+    /* If not NULL, the backup may be partial, and then gets this `complete_id`. The empty string
+     * stands for the source's last complete backup in the repository. */
+    const char *complete_id;
 
     uint64_t sent_bytes, reused_bytes; /* results; their sum is the size of the backup */
 };
 /* Stores the files of the backup that the repository lacks, sets their checksums, and then stores
  * the manifest. A node whose files cannot be read or are corrupt is removed from `backup`,
- * provided that backup_check_coverage() accepts the others. */
+ * provided that backup_check_coverage() accepts the others, or that they suffice for a permitted
+ * partial backup. */
 BASE_MUST int backup_write(struct backup_objects *store, struct backup_lock *lock,
                            struct backup_set *backup, struct backup_copy *copy,
                            struct base_err *err);
@@ -263,13 +277,19 @@ struct backup_verify {
     /* If not NULL, this sets backup->incomplete for an intact backup that has not been checked. */
     int (*check)(struct backup_objects *store, struct backup_set *backup,
                  struct backup_meter *meter, struct base_err *err);
+    /* This is backup_restore_assess(). If it is NULL, any damage makes a backup unrestorable. */
+    int (*assess)(struct backup_objects *store, const struct backup_set *backup,
+                  struct backup_meter *meter, struct base_err *err);
     void *ctx;
     struct backup_meter *meter;
 
     size_t backup_count, bad_count; /* results: the backups checked, and those with a problem */
     size_t incomplete_count;        /* the other backups that have an incomplete database */
-    size_t partial_count;    /* the intact backups and points that fail backup_check_coverage() */
-    struct base_err partial; /* names the last of them, and what it lacks */
+    size_t unrestorable_count;    /* those with a problem that other replicas do not make up for */
+    struct base_err unrestorable; /* names the last of them, and the reason */
+    size_t partial_count;         /* the backups and points that fail backup_check_coverage() */
+    struct base_err partial;      /* names the last of them, and what it lacks */
+    bool is_newest_partial;       /* the newest of those that were checked is one of them */
     uint64_t read_bytes;
 };
 /* Reads all files of the backup `id`, or of all backups if it is NULL. An intact file that several
@@ -293,7 +313,7 @@ struct backup_prune {
     const struct backup_set *newest;
     /* If either of the next two is not 0, a backup is removed unless it is among the `keep` newest
      * of its source, is younger than `older_than_s`, or is the newest of its source, by its ID
-     * or by the time at which it was stored. A backup with an incomplete database
+     * or by the time at which it was stored. A partial backup, or one with an incomplete database,
      * counts against only those with the same fault. */
     unsigned keep;
     int64_t older_than_s;

@@ -8,12 +8,14 @@ struct verifier {
     struct {
         bool is_known;
         uint64_t checksum;
-    } * read; /* for each entry of `files`, what reading it has shown */
+    } * read;          /* for each entry of `files`, what reading it has shown */
+    int64_t newest_us; /* the time of the newest backup or point so far */
 };
 
+/* With `was_read`, a file that has not proved intact is CORRUPT without another attempt. */
 static int verify_file(struct verifier *v, const struct backup_set *backup,
                        const struct backup_node *node, const struct backup_file *file,
-                       struct base_err *err)
+                       bool was_read, struct base_err *err)
 {
     char key[BACKUPI_KEY_SIZE];
     backupi_get_file_key(backup, node, file, key);
@@ -21,6 +23,9 @@ static int verify_file(struct verifier *v, const struct backup_set *backup,
     const size_t index = object ? (size_t)(object - v->files.objects) : 0;
     if (object && v->read[index].is_known && v->read[index].checksum == file->checksum)
         return BASE_OK;
+    if (was_read)
+        return BASE_E_CORRUPT;
+
     const int rc = backup_fetch(v->store, backup, node, file, NULL, v->verify->meter, err);
     if (rc == BASE_OK && object) {
         v->read[index].is_known = true;
@@ -44,17 +49,37 @@ static bool has_been_pruned(struct backup_objects *store, const char *id)
     return rc == BASE_E_NOTFOUND;
 }
 
-/* A follower marks its partial points. Release 0.6.0 could make a partial backup without a mark. */
-static void count_if_partial(struct backup_verify *verify, const struct backup_set *backup)
+/* Release 0.6.0 could make a partial backup without marking it as such. */
+static void count_if_partial(struct verifier *v, const struct backup_set *backup)
 {
     struct base_err lack = {0};
-    if ((backup->is_followed && !backup->complete_id) ||
-        backup_check_coverage(backup, NULL, NULL, &lack) != BASE_E_UNAVAILABLE)
-        return;
+    const char *id = backup->complete_id;
+    const bool is_partial = (id || !backup->is_followed) &&
+                            backup_check_coverage(backup, NULL, NULL, &lack) == BASE_E_UNAVAILABLE;
+    if (backup->taken_us >= v->newest_us) {
+        v->newest_us = backup->taken_us;
+        v->verify->is_newest_partial = is_partial;
+    }
 
-    verify->partial_count++;
-    base_err_set(&verify->partial, lack.code, "%s: %s; restore that keyspace from %s", backup->id,
-                 lack.text, backup->complete_id ? backup->complete_id : "a backup with more nodes");
+    v->verify->partial_count += is_partial;
+    if (is_partial)
+        base_err_set(&v->verify->partial, lack.code, "%s: %s; restore that keyspace from %s",
+                     backup->id, lack.text, id && id[0] ? id : "a backup with more nodes");
+}
+
+/* Counts a damaged backup if it is unrestorable. `backup` is NULL if its manifest is unusable. */
+static int assess_damage(struct verifier *v, const char *id, const struct backup_set *backup,
+                         struct base_err *err)
+{
+    struct backup_verify *verify = v->verify;
+    const int rc = backup && verify->assess ? verify->assess(v->store, backup, verify->meter, err)
+                                            : BASE_E_CORRUPT;
+    if (!is_problem(rc))
+        return rc;
+
+    verify->unrestorable_count++;
+    base_err_set(&verify->unrestorable, rc, "%s: %s", id, base_err_text(err));
+    return BASE_OK;
 }
 
 /* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. Of a follower's
@@ -75,14 +100,15 @@ static int verify_backup(struct verifier *v, const char *id, bool is_chosen, str
     for (size_t i = 0; backup && i < backup->node_count; i++) {
         const struct backup_node *node = &backup->nodes[i];
         const size_t first = backup->base && !is_chosen ? node->file_count - node->log_count : 0;
-        for (size_t k = first; rc == BASE_OK && k < node->file_count; k++) {
-            if (!is_problem(rc = verify_file(v, backup, node, &node->files[k], &cause)))
+        for (size_t k = 0; rc == BASE_OK && k < node->file_count; k++) {
+            if (!is_problem(rc = verify_file(v, backup, node, &node->files[k], k < first, &cause)))
                 continue;
             if (!is_bad && has_been_pruned(v->store, id)) {
                 rc = base_err_set(&cause, BASE_E_NOTFOUND, "backup %s has been pruned", id);
             } else {
-                verify->report(verify->ctx, id, cause.text);
-                is_bad = true;
+                if (k >= first)
+                    verify->report(verify->ctx, id, cause.text);
+                is_bad = node->files[k].is_damaged = true;
                 rc = BASE_OK;
             }
         }
@@ -96,8 +122,10 @@ static int verify_backup(struct verifier *v, const char *id, bool is_chosen, str
         verify->report(verify->ctx, id, cause.text);
         verify->incomplete_count++;
     }
-    if (rc == BASE_OK && !is_bad)
-        count_if_partial(verify, backup);
+    if (rc == BASE_OK && backup)
+        count_if_partial(v, backup);
+    if (rc == BASE_OK && is_bad)
+        rc = assess_damage(v, id, backup, &cause);
 
     backup_free(backup);
     if (rc != BASE_OK)

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/fs.h"
+#include "features/backup/local/load.h"
 #include "features/backup/restore/restore_private.h"
 #include "lsm/core/shipping.h"
 #include "lsm/lsm.h"
@@ -29,6 +30,11 @@ const struct backupi_internal_table backupi_internal_tables[] = {
 };
 
 /* Owned ranges. */
+
+static bool is_lost(const struct backup_restore *r, size_t node, const struct model_table *table)
+{
+    return r->nodes[node].is_lost || backupi_restore_find_table(r, table->id)->is_lost[node];
+}
 
 static const struct backupi_ranges *get_owned(const struct backup_restore *r, size_t node,
                                               const struct model_table *table)
@@ -139,7 +145,8 @@ static int apply_logs(const struct backup_restore *r, size_t index, struct base_
     return lsm_flush(r->nodes[index].store, NULL, NULL, err);
 }
 
-/* Opens the store of a node. A copy has its rows already, so it reads only the internal tables. */
+/* Opens the store of a node. A copy has its rows already, so it reads only the internal tables,
+ * and those whose expired rows it counts. */
 static int open_node(struct backup_restore *r, size_t index, struct base_err *err)
 {
     struct backupi_staged_node *node = &r->nodes[index];
@@ -150,8 +157,12 @@ static int open_node(struct backup_restore *r, size_t index, struct base_err *er
     for (size_t i = 0; i < BASE_COUNT(backupi_internal_tables); i++)
         BASE_TRY(open_table(node->store, *backupi_internal_tables[i].id,
                             backupi_internal_tables[i].name, err));
-    for (size_t i = 0; !r->target[0] && i < r->input.table_count; i++)
-        BASE_TRY(open_user_table(node->store, r->input.tables[i], err));
+    for (size_t i = 0; i < r->input.table_count; i++) {
+        const struct model_table *table = r->input.tables[i];
+        if (r->target[0] ? backupi_restore_find_table(r, table->id)->may_have_expired
+                         : !is_lost(r, index, table))
+            BASE_TRY(open_user_table(node->store, table, err));
+    }
     BASE_TRY(lsm_replay(node->store, err));
 
     if (has_logs)
@@ -182,19 +193,21 @@ void backupi_restore_close_stores(struct backup_restore *r)
     r->executor = NULL;
 }
 
-/* Recovery. These three functions implement struct repl_offline. */
+/* Recovery. These four functions implement struct repl_offline. */
 
 static int read_internal(void *restore, size_t node, const struct model_read *cmd,
                          struct model_source **out, struct base_err *err)
 {
     const struct backup_restore *r = restore;
+    if (r->nodes[node].is_lost)
+        return model_merge_open(NULL, 0, &(struct model_merge_options){0}, out, err);
     return lsm_read(lsm_table_find(r->nodes[node].store, cmd->table_id), cmd, false, NULL, 0, NULL,
                     out, err);
 }
 
 static bool is_replica(void *restore, size_t node, const struct model_table *table, int64_t token)
 {
-    return contains_token(get_owned(restore, node, table), token);
+    return !is_lost(restore, node, table) && contains_token(get_owned(restore, node, table), token);
 }
 
 static int store_mutation(void *restore, const struct model_table *table,
@@ -214,6 +227,32 @@ static int store_mutation(void *restore, const struct model_table *table,
         rc = lsm_write(r->recovered, mutation, 1, LSM_DURABLE_MEMORY, WRITE_TIMEOUT_NS, err);
     r->recovered_count += rc == BASE_OK;
     return rc;
+}
+
+/* A transaction is acknowledged before its rows are written, and may include a table that is not
+ * being restored because too few of its replicas remain. */
+static void report_missing_part(void *restore, const struct model_table *table)
+{
+    const struct backup_restore *r = restore;
+    const struct backup_set *b = r->input.backup;
+    struct backupi_staged_table *staged = backupi_restore_find_table(r, table->id);
+    struct base_err lack = {0};
+    if (staged->has_missing_part || !r->input.warn)
+        return;
+
+    staged->has_missing_part = true;
+    for (size_t i = 0; i < b->node_count; i++)
+        staged->is_lost[i] |= r->nodes[i].is_lost;
+    if (backup_check_survivors(b, staged->is_lost,
+                               model_schema_keyspace(b->schema, table->keyspace), NULL, NULL,
+                               &lack) == BASE_OK)
+        return;
+
+    base_err_wrap(&lack, lack.code,
+                  "an unfinished transaction with table %.*s.%.*s may be missing from its other "
+                  "tables, wholly or in part; choose another backup to avoid that",
+                  BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    r->input.warn(r->input.ctx, lack.text);
 }
 
 /* Fills the arrays that struct repl_offline refers to. */
@@ -249,6 +288,7 @@ static int recover_mutations(struct backup_restore *r, struct base_err *err)
                                          .read = read_internal,
                                          .is_replica = is_replica,
                                          .apply = store_mutation,
+                                         .report_missing_part = report_missing_part,
                                          .ctx = r};
 
     int rc = repaired_s && dcs ? describe_ring(backup, repaired_s, dcs, err)
@@ -269,7 +309,7 @@ int backup_restore_recover(struct backup_restore *r, uint64_t *count, struct bas
     BASE_ASSERT(!r->executor);
     int rc = node_executor_open(&r->executor, err);
     for (size_t i = 0; rc == BASE_OK && i < r->input.backup->node_count; i++)
-        if ((rc = open_node(r, i, err)) != BASE_OK)
+        if (!r->nodes[i].is_lost && (rc = open_node(r, i, err)) != BASE_OK)
             base_err_wrap(err, rc, "backup %s: node %s", r->input.backup->id,
                           r->input.backup->nodes[i].name);
     if (rc == BASE_OK && r->input.backup->ring)
@@ -326,7 +366,7 @@ static void close_source(struct model_source *source)
 
 static uint64_t get_disk_size(struct lsm_store *store, struct base_uuid table_id)
 {
-    struct lsm_table *table = lsm_table_find(store, table_id);
+    struct lsm_table *table = store ? lsm_table_find(store, table_id) : NULL;
     struct lsm_table_stats stats = {0};
     if (table)
         lsm_table_get_stats(table, &stats);
@@ -378,7 +418,6 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
 {
     const struct backup_set *backup = r->input.backup;
     const size_t node_count = rows == BACKUP_RESTORE_RECOVERED ? 0 : backup->node_count;
-    BASE_ASSERT(node_count == 0 || !r->target[0]);
     *out = NULL;
     if (!backupi_restore_is_selected(r, table->id))
         return base_err_set(err, BASE_E_NOTFOUND,
@@ -389,6 +428,8 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
     size_t count = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read the backup");
     for (size_t i = 0; rc == BASE_OK && i < node_count; i++) {
+        if (is_lost(r, i, table))
+            continue;
         rc = open_source(r, r->nodes[i].store, table->id, get_owned(r, i, table), part,
                          &sources[count], err);
         count += rc == BASE_OK;
@@ -411,5 +452,28 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
             close_source(sources[--count]);
 
     free(sources);
+    return rc;
+}
+
+int backup_restore_count_expired(struct backup_restore *r, const struct model_table *table,
+                                 uint64_t *count, struct base_err *err)
+{
+    struct model_source *rows;
+    struct model_partition partition;
+    struct model_item item;
+    *count = 0;
+    if (!backupi_restore_find_table(r, table->id)->may_have_expired)
+        return BASE_OK;
+    BASE_TRY(backup_restore_read(r, table, BACKUP_RESTORE_ALL, NULL, &rows, err));
+
+    const int64_t saved_us = r->input.backup->taken_us;
+    int rc = BASE_OK;
+    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        *count += backup_row_has_expired(partition.static_row, saved_us);
+        while ((rc = rows->ops->next(rows, &item, err)) == BASE_OK && item.kind != MODEL_ITEM_END)
+            *count += item.kind == MODEL_ITEM_ROW && backup_row_has_expired(item.row, saved_us);
+    }
+    rows->ops->close(rows);
     return rc;
 }

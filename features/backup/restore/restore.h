@@ -24,7 +24,19 @@ struct backup_restore_input {
     struct backup_meter *meter;
     const char *target;   /* a data directory, or a cluster's URL */
     const char *work_dir; /* NULL makes the restore a copy */
+    /* If this is set, a load does without a damaged replica where the others intersect every
+     * quorum, and reports that here. Workers call it, one at a time. */
+    void (*warn)(void *ctx, const char *text);
+    void *ctx;
 };
+
+/* Returns $TMPDIR, or /var/tmp if that is not set. */
+const char *backup_get_default_work_dir(void);
+/* Returns CORRUPT, with the reason, if the files that have `is_damaged` prevent the restore of a
+ * table. It fetches only the stores' manifests. If it cannot decrypt them, it assumes that a
+ * damaged SSTable affects all tables of its node. */
+BASE_MUST int backup_restore_assess(struct backup_objects *store, const struct backup_set *backup,
+                                    struct backup_meter *meter, struct base_err *err);
 
 /* Returns whether a copy accepts `dir`: it is missing, holds only a node's
  * configuration, or was left by an interrupted copy. */
@@ -42,7 +54,8 @@ BASE_MUST int backup_restore_open(const struct backup_restore_input *input,
  * be closed. Accepts NULL. */
 void backup_restore_close(struct backup_restore *restore);
 
-/* Fetches the files in parallel. Returns CORRUPT, naming a file that is missing or damaged. */
+/* Fetches the files in parallel. Returns CORRUPT, naming a file that is missing or damaged,
+ * unless other replicas make up for it. */
 BASE_MUST int backup_restore_fetch(struct backup_restore *restore, struct base_err *err);
 /* Applies the logs of a point. Then finds the mutations of the tables that were pending in batchlog
  * entries, hints and Paxos rounds (replication/core/offline.h), and sets *count to their number. */
@@ -71,6 +84,11 @@ const char *backup_restore_get_staged_dir(const struct backup_restore *restore);
  * to INT64_MIN if there are none. Call it before the staged directory is opened as a node. */
 BASE_MUST int backup_restore_find_newest_write(const struct backup_restore *restore, int64_t *out,
                                                struct base_err *err);
+/* Counts the rows of a copy's table for which backup_row_has_expired() is true. Call it after the
+ * recovery, and before the staged directory is opened as a node. */
+BASE_MUST int backup_restore_count_expired(struct backup_restore *restore,
+                                           const struct model_table *table, uint64_t *count,
+                                           struct base_err *err);
 /* Durably turns the directory of a copy into a data directory. */
 BASE_MUST int backup_restore_publish(struct backup_restore *restore, struct base_err *err);
 

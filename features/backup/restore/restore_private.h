@@ -7,6 +7,7 @@
 
 #include "features/backup/local/shared.h"
 #include "features/backup/restore/restore.h"
+#include "ring/members.h"
 
 struct lsm_store;
 
@@ -20,14 +21,22 @@ struct backupi_staged_node {
     char dir[NODE_PATH_LEN_MAX];
     struct lsm_store *store;      /* NULL until the recovery */
     struct backupi_ranges *owned; /* for each keyspace of the backup's schema */
+    bool is_lost; /* a file that all tables need is damaged, so `store` stays NULL */
+};
+
+struct backupi_staged_table {
+    bool is_selected;
+    bool has_missing_part;          /* of a transaction that was in progress */
+    _Atomic bool may_have_expired;  /* in a copy, an SSTable's metadata does not rule that out */
+    bool is_lost[RING_MEMBERS_MAX]; /* for each node: its replica is damaged, and is not used */
 };
 
 struct backup_restore {
     struct backup_restore_input input;
-    bool *is_selected;                 /* for each entry of tables_by_id in the backup's schema */
-    char staging[NODE_PATH_LEN_MAX];   /* its length leaves space for all names below it */
-    int staging_fd;                    /* holds a lock on `staging`, or is -1 */
-    struct backupi_staged_node *nodes; /* of input.backup->nodes */
+    struct backupi_staged_table *tables; /* for each entry of tables_by_id in the backup's schema */
+    char staging[NODE_PATH_LEN_MAX];     /* its length leaves space for all names below it */
+    int staging_fd;                      /* holds a lock on `staging`, or is -1 */
+    struct backupi_staged_node *nodes;   /* of input.backup->nodes */
 
     /* For a copy only; otherwise `target` is empty. */
     char target[NODE_PATH_LEN_MAX];
@@ -39,6 +48,9 @@ struct backup_restore {
     uint64_t recovered_count;
 };
 
+/* Returns the state of a table, or NULL if the backup's schema does not have it. */
+struct backupi_staged_table *backupi_restore_find_table(const struct backup_restore *restore,
+                                                        struct base_uuid table_id);
 /* Returns whether the table with this ID is one of input.tables. */
 bool backupi_restore_is_selected(const struct backup_restore *restore, struct base_uuid table_id);
 

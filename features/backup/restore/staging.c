@@ -29,21 +29,21 @@ static int compare_id_with_table(const void *id, const void *table)
     return memcmp(id, &(*(const struct model_table *const *)table)->id, sizeof(struct base_uuid));
 }
 
-/* Returns the flag of the table, or NULL if the schema does not have it. */
-static bool *find_selection(const struct backup_restore *r, struct base_uuid table_id)
+struct backupi_staged_table *backupi_restore_find_table(const struct backup_restore *r,
+                                                        struct base_uuid table_id)
 {
     const struct model_schema *schema = r->input.backup->schema;
     const struct model_table *const *found =
         schema->table_count ? bsearch(&table_id, schema->tables_by_id, schema->table_count,
                                       sizeof *schema->tables_by_id, compare_id_with_table)
                             : NULL;
-    return found ? &r->is_selected[found - schema->tables_by_id] : NULL;
+    return found ? &r->tables[found - schema->tables_by_id] : NULL;
 }
 
 bool backupi_restore_is_selected(const struct backup_restore *r, struct base_uuid table_id)
 {
-    const bool *is_selected = find_selection(r, table_id);
-    return is_selected && *is_selected;
+    const struct backupi_staged_table *table = backupi_restore_find_table(r, table_id);
+    return table && table->is_selected;
 }
 
 /* Examining a target. */
@@ -76,6 +76,12 @@ bool backup_restore_can_copy_to(const char *dir)
 }
 
 /* Opening and closing. */
+
+const char *backup_get_default_work_dir(void)
+{
+    const char *dir = getenv("TMPDIR");
+    return dir && dir[0] ? dir : "/var/tmp";
+}
 
 static int resolve_directory(const char *dir, char out[NODE_PATH_LEN_MAX], struct base_err *err)
 {
@@ -206,14 +212,11 @@ static int acquire_target(struct backup_restore *r, struct base_err *err)
 static int set_up_restore(struct backup_restore *r, struct base_err *err)
 {
     r->nodes = calloc(r->input.backup->node_count, sizeof *r->nodes);
-    r->is_selected = calloc(r->input.backup->schema->table_count + 1, sizeof *r->is_selected);
-    if (!r->nodes || !r->is_selected)
+    r->tables = calloc(r->input.backup->schema->table_count + 1, sizeof *r->tables);
+    if (!r->nodes || !r->tables)
         return base_err_no_memory(err, "begin the restore");
-    for (size_t i = 0; i < r->input.table_count; i++) {
-        bool *is_selected = find_selection(r, r->input.tables[i]->id);
-        BASE_ASSERT(is_selected);
-        *is_selected = true;
-    }
+    for (size_t i = 0; i < r->input.table_count; i++)
+        backupi_restore_find_table(r, r->input.tables[i]->id)->is_selected = true;
     BASE_TRY(r->input.work_dir ? acquire_work_dir(r, err) : acquire_target(r, err));
     BASE_TRY(create_node_directories(r, err));
 
@@ -252,7 +255,7 @@ void backup_restore_close(struct backup_restore *r)
     if (is_failed_copy && r->has_created_target)
         (void)rmdir(r->target);
     free(r->nodes);
-    free(r->is_selected);
+    free(r->tables);
     free(r);
 }
 

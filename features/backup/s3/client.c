@@ -1,5 +1,8 @@
 /* Opens and closes an S3 client, whose settings are its URL and the AWS environment variables. */
+#include <errno.h>
+#include <limits.h>
 #include <stdio.h>
+#include <strings.h>
 
 #include "base/json.h"
 #include "features/backup/s3/s3_private.h"
@@ -84,28 +87,69 @@ static int parse_url(struct backup_s3 *s3, const char *url, struct base_err *err
     return BASE_OK;
 }
 
-/* Copies a variable that becomes part of a request. *out stays NULL if it is not set. */
-static int read_credential(const char *name, char **out, struct base_err *err)
+static const char *const credential_names[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
+                                               "AWS_SESSION_TOKEN"};
+
+/* Sets the credential with this name in any case. It ignores other names, and a NULL value. */
+static int set_credential(struct backupi_s3_credentials *c, const char *name, const char *value,
+                          struct base_err *err)
 {
-    const char *value = get_variable(name);
-    if (!value)
-        return BASE_OK;
-    if (!backupi_s3_is_printable(value) || strchr(value, ' ') || strlen(value) > VARIABLE_LEN_MAX)
-        return base_err_set(err, BASE_E_CONFIG,
-                            "%s is invalid: it must be printable ASCII without spaces or line ends",
-                            name);
-    return (*out = strdup(value)) ? BASE_OK : base_err_no_memory(err, name);
+    char *const fields[] = {c->access_key, c->secret_key, c->session_token};
+    const size_t sizes[] = {sizeof c->access_key, sizeof c->secret_key, sizeof c->session_token};
+
+    for (size_t i = 0; value && i < BASE_COUNT(fields); i++) {
+        if (strcasecmp(name, credential_names[i]) != 0)
+            continue;
+        if (!backupi_s3_is_printable(value) || strchr(value, ' ') || strlen(value) >= sizes[i])
+            return base_err_set(
+                err, BASE_E_CONFIG,
+                "%s is invalid: it must be printable ASCII without spaces or line ends", name);
+        strncpy(fields[i], value, sizes[i] - 1);
+    }
+    return BASE_OK;
 }
 
-static int read_credentials(struct backup_s3 *s3, struct base_err *err)
+/* The file has a line "[PROFILE]" before the lines "NAME = VALUE" of each profile. */
+static int read_credentials_file(struct backupi_s3_credentials *out, struct base_err *err)
 {
-    BASE_TRY(read_credential("AWS_ACCESS_KEY_ID", &s3->access_key, err));
-    BASE_TRY(read_credential("AWS_SECRET_ACCESS_KEY", &s3->secret_key, err));
-    BASE_TRY(read_credential("AWS_SESSION_TOKEN", &s3->session_token, err));
-    if (!s3->access_key || !s3->secret_key)
-        return base_err_set(err, BASE_E_CONFIG,
-                            "no credentials for S3: set AWS_ACCESS_KEY_ID and "
-                            "AWS_SECRET_ACCESS_KEY (profiles and instance roles are not read)");
+    const char *path = get_variable("AWS_SHARED_CREDENTIALS_FILE"), *home = get_variable("HOME"),
+               *profile = get_variable("AWS_PROFILE");
+    char default_path[PATH_MAX], line[2 * VARIABLE_LEN_MAX], name[256], *rest;
+    snprintf(default_path, sizeof default_path, "%s/.aws/credentials", home ? home : "");
+    FILE *file = fopen(path ? path : default_path, "re");
+    if (!file)
+        return path ? base_err_set(err, BASE_E_CONFIG,
+                                   "cannot read AWS_SHARED_CREDENTIALS_FILE %s: %s", path,
+                                   strerror(errno))
+                    : BASE_OK;
+
+    int rc = BASE_OK;
+    for (bool is_chosen = false; rc == BASE_OK && fgets(line, sizeof line, file);) {
+        char *equals = strchr(line, '=');
+        if (sscanf(line, " [%255[^]]", name) == 1)
+            is_chosen = strcmp(name, profile ? profile : "default") == 0;
+        else if (is_chosen && equals && sscanf(line, " %255[^= \t]", name) == 1)
+            rc = set_credential(out, name, strtok_r(equals + 1, " \t\r\n", &rest), err);
+    }
+    fclose(file);
+    return rc;
+}
+
+int backupi_s3_read_credentials(struct backupi_s3_credentials *out, struct base_err *err)
+{
+    const bool uses_file = !get_variable("AWS_ACCESS_KEY_ID");
+    memset(out, 0, sizeof *out);
+    if (uses_file)
+        BASE_TRY(read_credentials_file(out, err));
+    for (size_t i = 0; !uses_file && i < BASE_COUNT(credential_names); i++)
+        BASE_TRY(set_credential(out, credential_names[i], getenv(credential_names[i]), err));
+
+    if (!out->access_key[0] || !out->secret_key[0])
+        return base_err_set(
+            err, BASE_E_CONFIG,
+            "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them "
+            "under AWS_PROFILE in AWS_SHARED_CREDENTIALS_FILE (by default, [default] in "
+            "~/.aws/credentials)");
     return BASE_OK;
 }
 
@@ -169,7 +213,7 @@ static int read_settings(struct backup_s3 *s3, const char *url, struct base_err 
 {
     const char *ca_file = get_variable("AWS_CA_BUNDLE");
     BASE_TRY(parse_url(s3, url, err));
-    BASE_TRY(read_credentials(s3, err));
+    BASE_TRY(backupi_s3_read_credentials(&(struct backupi_s3_credentials){0}, err));
     BASE_TRY(read_region(s3, err));
     BASE_TRY(read_endpoint(s3, err));
     if (ca_file && !(s3->tls.ca = s3->ca_file = strdup(ca_file)))
@@ -187,9 +231,6 @@ static void close_store(struct backup_objects *store)
     free(s3->prefix);
     free(s3->bucket_url);
     free(s3->region);
-    free(s3->access_key);
-    free(s3->secret_key);
-    free(s3->session_token);
     free(s3->ca_file);
     free(s3);
 }

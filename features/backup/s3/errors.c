@@ -8,7 +8,8 @@
 enum { CLOCK_SKEW_MAX_S = 15 * 60 }; /* S3's tolerance */
 
 #define CHECK_ENDPOINT "check AWS_ENDPOINT_URL and AWS_REGION"
-#define RENEW_TOKEN "renew the credentials, including AWS_SESSION_TOKEN"
+#define RENEW_TOKEN                                                                                \
+    "renew the credentials; only those in AWS_SHARED_CREDENTIALS_FILE are read again"
 
 /* The meaning of an error code of S3 or, for all other codes, of an HTTP status. */
 static const struct cause {
@@ -57,10 +58,10 @@ static struct cause find_cause(const char *code, long status)
 }
 
 /* Empties text from the server that is unsafe to print. */
-static void censor(const struct backup_s3 *s3, char *text)
+static void censor(const struct backupi_s3_credentials *credentials, char *text)
 {
-    if (!backupi_s3_is_printable(text) || strstr(text, s3->secret_key) ||
-        (s3->session_token && strstr(text, s3->session_token)))
+    if (!backupi_s3_is_printable(text) || strstr(text, credentials->secret_key) ||
+        (credentials->session_token[0] && strstr(text, credentials->session_token)))
         text[0] = 0;
 }
 
@@ -74,8 +75,9 @@ static int64_t measure_clock_skew(CURL *easy)
     return server_s < 0 ? 0 : (int64_t)time(NULL) - server_s;
 }
 
-int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy, struct base_slice body,
-                              bool *is_temporary, struct base_err *err)
+int backupi_s3_check_response(const struct backup_s3 *s3,
+                              const struct backupi_s3_credentials *credentials, CURL *easy,
+                              struct base_slice body, bool *is_temporary, struct base_err *err)
 {
     char code[BACKUPI_S3_CODE_SIZE], message[2048], region[BACKUPI_S3_CODE_SIZE], remedy[200];
     const struct backupi_s3_field fields[] = {{"Code", code, sizeof code},
@@ -94,7 +96,7 @@ int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy, struct bas
     if (!region[0])
         backupi_s3_copy_header(easy, "x-amz-bucket-region", region, sizeof region);
     for (size_t i = 0; i < BASE_COUNT(fields); i++)
-        censor(s3, fields[i].value);
+        censor(credentials, fields[i].value);
 
     /* A wrong region or clock explains the failure better than the server's error code does. */
     struct cause cause = find_cause(code, status);

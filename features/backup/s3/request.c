@@ -43,6 +43,7 @@ struct exchange {
     char delivered_etag[BACKUPI_S3_ETAG_SIZE]; /* the version of the object that they are from */
 
     /* The current attempt. */
+    struct backupi_s3_credentials credentials;
     size_t sent_bytes;
     bool is_delivering;     /* the response has been accepted for request->write */
     curl_off_t moved_bytes; /* in both directions, at `moved_ms` */
@@ -167,7 +168,8 @@ static bool build_headers(const struct exchange *x, struct curl_slist **headers)
     snprintf(range, sizeof range, "bytes=%" PRIu64 "-", x->delivered_bytes);
     return add_header(headers, "x-amz-content-sha256", x->payload_sha256) &&
            add_header(headers, "Content-MD5", x->payload_md5[0] ? x->payload_md5 : NULL) &&
-           add_header(headers, "x-amz-security-token", x->s3->session_token) &&
+           add_header(headers, "x-amz-security-token",
+                      x->credentials.session_token[0] ? x->credentials.session_token : NULL) &&
            add_header(headers, MARK_HEADER, x->request->mark) &&
            (!x->delivered_bytes || (add_header(headers, "Range", range) &&
                                     add_header(headers, "If-Match", x->delivered_etag)));
@@ -300,8 +302,8 @@ static CURLcode set_request_options(struct exchange *x)
     } options[] = {{CURLOPT_URL, (const char *)x->url.data},
                    {CURLOPT_CUSTOMREQUEST, x->request->method},
                    {CURLOPT_USERAGENT, "ringlet/" PACKAGE_VERSION},
-                   {CURLOPT_USERNAME, s3->access_key},
-                   {CURLOPT_PASSWORD, s3->secret_key},
+                   {CURLOPT_USERNAME, x->credentials.access_key},
+                   {CURLOPT_PASSWORD, x->credentials.secret_key},
                    {CURLOPT_AWS_SIGV4, scope}};
 
     CURLcode code = CURLE_OK;
@@ -310,6 +312,13 @@ static CURLcode set_request_options(struct exchange *x)
     if (code == CURLE_OK && neti_transfer_configure_tls(x->easy, s3->bucket_url, &s3->tls))
         code = CURLE_OUT_OF_MEMORY;
     return code;
+}
+
+static bool has_outdated_credentials(const struct exchange *x)
+{
+    struct backupi_s3_credentials now;
+    return backupi_s3_read_credentials(&now, NULL) != BASE_OK ||
+           memcmp(&now, &x->credentials, sizeof now) != 0;
 }
 
 static int run_attempt(struct exchange *x, bool *is_temporary)
@@ -322,6 +331,10 @@ static int run_attempt(struct exchange *x, bool *is_temporary)
     x->moved_bytes = 0;
     x->moved_ms = read_monotonic_ms();
     base_buf_reset(&x->response_body);
+
+    /* The credentials were valid at the start, so their file is probably being rewritten. */
+    if ((*is_temporary = backupi_s3_read_credentials(&x->credentials, x->err) != BASE_OK))
+        return BASE_E_CONFIG;
 
     set_transfer_options(x);
     CURLcode code = build_headers(x, &headers) ? set_request_options(x) : CURLE_OUT_OF_MEMORY;
@@ -338,8 +351,10 @@ static int run_attempt(struct exchange *x, bool *is_temporary)
     if (rc == BASE_OK && code != CURLE_OK)
         rc = backupi_s3_explain_transfer(x->s3, code, detail, is_temporary, x->err);
     if (rc == BASE_OK)
-        rc = backupi_s3_check_response(x->s3, x->easy, base_buf_view(&x->response_body),
-                                       is_temporary, x->err);
+        rc = backupi_s3_check_response(x->s3, &x->credentials, x->easy,
+                                       base_buf_view(&x->response_body), is_temporary, x->err);
+    if (rc == BASE_E_UNAUTHORIZED && x->callback_rc == BASE_OK)
+        *is_temporary = has_outdated_credentials(x);
     if (rc == BASE_OK && x->delivered_bytes && !x->is_delivering)
         rc = base_err_set(x->err, BASE_E_IO, "the server did not send the rest of the object");
     if (rc == BASE_OK && response) {

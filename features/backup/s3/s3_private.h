@@ -35,9 +35,7 @@ struct backup_s3 {
     char *prefix;     /* empty, or ends in a slash */
     char *bucket_url; /* without a final slash */
     char *region;
-    char *access_key, *secret_key;
-    char *session_token; /* may be NULL */
-    char *ca_file;       /* NULL for the system's CAs */
+    char *ca_file; /* NULL for the system's CAs */
     struct net_tls_config tls;
     unsigned attempts_max;
     int (*check_cancelled)(struct base_err *err);
@@ -48,6 +46,16 @@ struct backup_s3 {
 };
 
 #define BACKUPI_S3(store) BASE_CONTAINER(store, struct backup_s3, base)
+
+/* Credentials (client.c). */
+
+/* The strings are padded with zeros, and `session_token` may be empty. */
+struct backupi_s3_credentials {
+    char access_key[1024], secret_key[1024], session_token[16385];
+};
+/* Reads the credentials from the environment or, if that has no key, from AWS's shared credentials
+ * file. Returns CONFIG if they are missing or invalid. */
+BASE_MUST int backupi_s3_read_credentials(struct backupi_s3_credentials *out, struct base_err *err);
 
 /* The members of struct backup_objects_ops (upload.c, objects.c). */
 
@@ -114,8 +122,9 @@ bool backupi_s3_is_printable(const char *text);
 /* Errors (errors.c). Both functions set *is_temporary to whether a retry may succeed. */
 
 /* Returns OK if the HTTP response reports success. Otherwise it explains the failure. */
-BASE_MUST int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy,
-                                        struct base_slice body, bool *is_temporary,
+BASE_MUST int backupi_s3_check_response(const struct backup_s3 *s3,
+                                        const struct backupi_s3_credentials *credentials,
+                                        CURL *easy, struct base_slice body, bool *is_temporary,
                                         struct base_err *err);
 /* Explains a failure of libcurl. `detail` is its error buffer. */
 BASE_MUST int backupi_s3_explain_transfer(const struct backup_s3 *s3, CURLcode code,

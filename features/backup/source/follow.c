@@ -26,7 +26,7 @@ struct follower {
     struct backupi_streams streams;
     struct backup_set *base;     /* of the points; NULL until there is one */
     int64_t last_us;             /* the time of the last point */
-    struct backup_time complete; /* the last point with all keyspaces */
+    struct backup_time complete; /* the last point or base with all keyspaces */
     bool has_resumed;
     uint64_t checked_ns;            /* when the base was last found in the destination */
     uint64_t reported, reported_ns; /* a hash of the last state that was reported, and when */
@@ -44,6 +44,13 @@ struct follower {
 static uint64_t get_now_ns(void)
 {
     return base_clock_mono(node_real_clock()).ns;
+}
+
+static void note_complete(struct follower *f, const struct backup_set *point)
+{
+    snprintf(f->complete.id, sizeof f->complete.id, "%s",
+             point->complete_id ? point->complete_id : point->id);
+    f->complete.taken_us = point->taken_us;
 }
 
 /* Base backups. */
@@ -111,6 +118,7 @@ static void begin_base(struct follower *f, bool is_urgent)
         f->streams.items[i].before_next = f->streams.items[i].mark;
 
     const int rc = backupi_source_clone(f->source, &f->saver, &err);
+    memcpy(f->saver.complete_id, f->complete.id, BACKUP_ID_SIZE);
     f->saver.is_urgent = is_urgent;
     f->is_saving = true;
     f->has_thread = rc == BASE_OK && node_thread_start(&f->thread, "ringlet-backup", STACK_SIZE,
@@ -154,6 +162,8 @@ static void update_base(struct follower *f)
     if (saved) {
         backup_free(f->base);
         f->base = saved;
+        if (saved->complete_id ? !f->complete.id[0] : saved->taken_us >= f->complete.taken_us)
+            note_complete(f, saved);
         if (f->last_us > saved->taken_us + BACKUP_SKEW_MAX_S * INT64_C(1000000))
             f->last_us = 0;
         if (backupi_streams_adopt(&f->streams, saved))
@@ -170,13 +180,6 @@ static void update_base(struct follower *f)
 }
 
 /* Points. */
-
-static void note_complete(struct follower *f, const struct backup_set *point)
-{
-    snprintf(f->complete.id, sizeof f->complete.id, "%s",
-             point->complete_id ? point->complete_id : point->id);
-    f->complete.taken_us = point->taken_us;
-}
 
 /* Continues from the newest point of the source, if it has a usable one. A new base follows soon,
  * so that a restart ends the dependence on a corrupt log. */
@@ -218,8 +221,7 @@ static int write_point(struct follower *f, struct backup_set *point, struct base
     if (backup_check_coverage(point, NULL, NULL, &lack) != BASE_OK) {
         if (!is_lasting || !backup_covers_any_keyspace(point))
             return base_err_set(err, lack.code, "%s", lack.text);
-        point->complete_id =
-            f->complete.taken_us > f->base->taken_us ? f->complete.id : f->base->id;
+        point->complete_id = f->complete.id;
     }
 
     /* The points keep their order if the clocks are set back. */
@@ -295,11 +297,16 @@ static int run_rounds(struct follower *f, struct base_err *err)
 
         f->source->has_point = rc == BASE_OK;
         report_round(f, rc, err);
-        if (is_base_due(f, rc == BASE_OK))
+
+        /* If several bases have not made the points complete, more are no longer urgent. */
+        const bool is_partial = rc == BASE_E_CONDITION;
+        if (is_base_due(f,
+                        rc == BASE_OK || (is_partial && f->attempt_count > URGENT_DOUBLINGS_MAX)))
             begin_base(f, rc != BASE_OK);
 
         /* The nodes expect points from the first one on, or once the start has met a failure. */
-        if (rc == BASE_OK || (!f->base && f->attempt_count != 1 && f->source->members))
+        if (rc == BASE_OK || is_partial ||
+            (!f->base && f->attempt_count != 1 && f->source->members))
             backupi_source_record(f->source, rc == BASE_OK ? f->last_us : 0,
                                   (unsigned)((interval_ns + SECOND_NS - 1) / SECOND_NS));
 

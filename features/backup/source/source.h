@@ -44,6 +44,7 @@ struct backup_source {
     size_t member_count;
     struct backup_set *backup; /* these two are the results of backup_source_save() */
     struct backup_copy copy;
+    char complete_id[BACKUP_ID_SIZE]; /* a follower's last complete point or base, or empty */
     bool takes_marks;    /* its checkpoints are marks in the commit logs, and have no files */
     bool is_urgent;      /* a follower stores no points until this backup is complete */
     uint64_t renewed_ns; /* when the checkpoints' leases last began */
@@ -55,8 +56,9 @@ struct backup_source {
 BASE_MUST int backup_source_open(struct backup_source *source, struct base_err *err);
 void backup_source_close(struct backup_source *source); /* also accepts an unopened source */
 /* Writes a backup to `dest`, which `lock` has locked for creating. With `is_full`, it also replaces
- * the files that `dest` has. A member that fails is left out with a warning, and the result is
- * UNAVAILABLE if the others do not suffice. */
+ * the files that `dest` has. A member that fails is left out with a warning. If the others suffice
+ * for only some keyspaces, the backup is partial. The result is UNAVAILABLE if they suffice for
+ * none, or if a partial base would interrupt a follower's complete points. */
 BASE_MUST int backup_source_save(struct backup_source *source, struct backup_objects *dest,
                                  struct backup_lock *lock, bool is_full, struct base_err *err);
 

@@ -19,6 +19,7 @@ enum {
     BACKOFF_MAX_MS = 4000,
     HOLD_TIMEOUT_MS = 900, /* less than the time for which the other nodes hold their writes */
     HOLD_TIMEOUTS_MAX = 3, /* a node that is too slow this often is left out */
+    HOLD_DELAY_MAX_MS = 15000,
     PROBE_TIMEOUT_MS = 5000,
     FLUSH_TIMEOUT_MS = 60 * 1000,
     WRITE_TIMEOUT_MS = 300 * 1000, /* half of a checkpoint's lease */
@@ -68,7 +69,8 @@ static int probe_members(struct backup_source *s, struct base_err *err)
                                  HOLD_TIMEOUT_MS, HOLD_TIMEOUTS_MAX);
         else if (m->rc == BASE_OK && s->is_followed && m->busy_count >= BUSY_COUNT_MAX)
             m->rc = base_err_set(&m->err, BASE_E_BUSY,
-                                 "it has not yet applied a change of the schema or the members");
+                                 "it has not yet applied a change of the schema or the members, or "
+                                 "other backups keep holding its writes");
         m->is_left_out = m->rc != BASE_OK;
     }
     return BASE_OK;
@@ -93,13 +95,26 @@ static int check_step(struct backup_source *s, bool retries_timeouts, struct bas
     return rc;
 }
 
-static uint64_t get_epoch(const struct backup_member *m)
+/* Returns a number in the member's last response, or 0. */
+static uint64_t get_number(const struct backup_member *m, const char *key)
 {
-    const struct base_slice digits = base_json_member(base_buf_view(&m->response), "epoch");
-    uint64_t epoch = 0;
+    const struct base_slice digits = base_json_member(base_buf_view(&m->response), key);
+    uint64_t number = 0;
     for (size_t i = 0; !m->is_left_out && i < digits.len; i++)
-        epoch = 10 * epoch + (digits.data[i] & 0xfu);
-    return epoch;
+        number = 10 * number + (digits.data[i] & 0xfu);
+    return number;
+}
+
+/* Waits until all probed members accept a hold. Trying earlier would use up the allowance of those
+ * that accept it. */
+static int wait_for_allowance(struct backup_source *s, struct base_err *err)
+{
+    uint64_t delay_ms = 0;
+    for (size_t i = 0; i < s->member_count; i++) {
+        const uint64_t ms = get_number(&s->members[i], "hold_delay_ms");
+        delay_ms = ms > delay_ms && ms <= HOLD_DELAY_MAX_MS ? ms : delay_ms;
+    }
+    return backup_sleep(delay_ms * MILLISECOND_NS, s->check_cancelled, err);
 }
 
 /* Sets the outcome of the members whose checkpoints lack a change of the metadata to BUSY. */
@@ -107,10 +122,11 @@ static void compare_epochs(struct backup_source *s)
 {
     const struct backup_member *newest = s->members;
     for (const struct backup_member *m = s->members; m < s->members + s->member_count; m++)
-        newest = get_epoch(m) > get_epoch(newest) ? m : newest;
+        newest = get_number(m, "epoch") > get_number(newest, "epoch") ? m : newest;
 
     for (struct backup_member *m = s->members; m < s->members + s->member_count; m++)
-        if (!m->is_left_out && m->rc == BASE_OK && get_epoch(m) < get_epoch(newest))
+        if (!m->is_left_out && m->rc == BASE_OK &&
+            get_number(m, "epoch") < get_number(newest, "epoch"))
             m->rc = base_err_set(&m->err, BASE_E_BUSY, "it and %s have different metadata epochs",
                                  newest->name);
 }
@@ -119,6 +135,9 @@ static void compare_epochs(struct backup_source *s)
 static int try_checkpoints(struct backup_source *s, struct base_err *err)
 {
     const bool holds = count_present(s) > 1;
+    if (holds)
+        BASE_TRY(wait_for_allowance(s, err));
+
     const uint64_t began_ns = base_clock_mono(node_real_clock()).ns;
     int rc = run_step(s, s->takes_marks ? "mark" : "begin", holds ? "--hold" : NULL,
                       holds ? HOLD_TIMEOUT_MS : WRITE_TIMEOUT_MS, err);
@@ -241,7 +260,7 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
                                             .is_for_left_out = true};
 
     char text[2 * BASE_ERR_TEXT_SIZE];
-    if (is_backed_up)
+    if (is_backed_up && !s->backup->complete_id)
         backupi_source_record(s, s->backup->taken_us, 0);
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)
@@ -303,6 +322,7 @@ int backup_source_save(struct backup_source *s, struct backup_objects *dest,
                                    .check = s->check ? check_backup : NULL,
                                    .ctx = s,
                                    .meter = s->meter,
+                                   .complete_id = s->has_point ? NULL : s->complete_id,
                                    .is_full = is_full,
                                    .is_urgent = s->is_urgent};
 

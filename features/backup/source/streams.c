@@ -294,7 +294,8 @@ static int describe_stream(const struct backupi_stream *stream, const char *name
 
     for (size_t i = 0; i < stream->log_count; i++) {
         const struct backup_log *log = &stream->logs[i];
-        out->files[i] = (struct backup_file){log->path, NULL, log->size_bytes, log->checksum};
+        out->files[i] =
+            (struct backup_file){log->path, NULL, log->size_bytes, log->checksum, false};
     }
     return BASE_OK;
 }

@@ -41,6 +41,8 @@ static int fetch_files(struct restore *r, struct base_err *err)
                                          .tables = tables,
                                          .meter = r->target->meter,
                                          .target = r->target->name,
+                                         .warn = r->target->warn,
+                                         .ctx = r->target->ctx,
                                          .work_dir = r->is_copy ? NULL : r->request.work_dir};
     if (!tables)
         return base_err_no_memory(err, "select the tables");
@@ -76,6 +78,17 @@ static bool count_rows(void *restore, uint64_t rows, uint64_t bytes)
     return r->target->check_cancelled(NULL) == BASE_OK;
 }
 
+static void warn_of_expiry(const struct restore *r, const struct backup_target_table *t,
+                           uint64_t count)
+{
+    if (count > 0 && !model_is_database_table(t->name))
+        backupi_warn(
+            &r->selection,
+            "%" PRIu64 " %s of " BACKUP_NAME_FMT
+            " expired wholly or in part after the backup was taken; a restore does not extend TTLs",
+            count, count == 1 ? "row" : "rows", BACKUP_NAME_ARG(t));
+}
+
 static int load_table(struct restore *r, struct backup_target_table *t, struct base_err *err)
 {
     struct model_schema *schema = node_schema(node_session_node(r->session));
@@ -86,6 +99,7 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
         .from = t->from,
         .to = to,
         .latest_us = lowers_timestamps ? backupi_get_start_us(r->session, to) : 0,
+        .saved_us = r->is_copy ? 0 : r->request.backup->taken_us,
         .notes = &r->notes,
         .progress = count_rows,
         .ctx = r};
@@ -104,9 +118,11 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
         t->loaded_id = load.to->id;
         t->loaded_truncated_us = load.to->truncated_us;
         r->notes.has_lowered_timestamps = false;
+        r->notes.expired_count = 0;
         rc = backup_load_source(r->session, &load, source, err);
         source->ops->close(source);
         t->row_count = r->row_count;
+        warn_of_expiry(r, t, r->notes.expired_count);
         node_pause_point("restore-loaded");
     }
 
@@ -209,6 +225,12 @@ static int complete_copy(struct restore *r, struct base_err *err)
 static int restore_by_copy(struct restore *r, struct base_err *err)
 {
     BASE_TRY(fetch_files(r, err));
+    for (size_t i = 0; i < r->selection.table_count; i++) {
+        uint64_t count;
+        BASE_TRY(backup_restore_count_expired(r->files, r->selection.tables[i].from, &count, err));
+        warn_of_expiry(r, &r->selection.tables[i], count);
+    }
+
     if (!r->request.keeps_timestamps)
         BASE_TRY(check_copied_timestamps(r, err));
     if (r->recovered_count > 0)
@@ -333,7 +355,7 @@ static int restore_by_load(struct restore *r, struct base_err *err)
     return BASE_OK;
 }
 
-/* A point that lacks the nodes of some keyspaces can still restore the others. */
+/* A backup that lacks the nodes of some keyspaces can still restore the others. */
 static int check_coverage(const struct restore *r, struct base_err *err)
 {
     const struct backup_set *b = r->request.backup;
@@ -354,8 +376,8 @@ static int check_coverage(const struct restore *r, struct base_err *err)
                                              r->target->warn, r->target->ctx, err);
         if (rc != BASE_OK)
             return base_err_set(
-                err, rc, "%s; name only the other keyspaces, and restore this one with --backup %s",
-                base_err_text(err), b->complete_id);
+                err, rc, "%s; name only the other keyspaces%s%s", base_err_text(err),
+                b->complete_id[0] ? ", and restore this one with --backup " : "", b->complete_id);
     }
     return BASE_OK;
 }

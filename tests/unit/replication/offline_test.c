@@ -25,6 +25,7 @@ static struct {
     bool is_former_replica[NODE_COUNT];
     int64_t repaired_s;
     char applied[32];
+    int missing_count;
     struct base_err err;
 } t;
 
@@ -182,6 +183,12 @@ static int note_mutation(void *ctx, const struct model_table *table, struct base
     return BASE_OK;
 }
 
+static void count_missing_part(void *ctx, const struct model_table *table)
+{
+    (void)ctx, (void)table;
+    t.missing_count++;
+}
+
 static int compare_names(const void *a, const void *b)
 {
     return memcmp(a, b, 1);
@@ -191,8 +198,9 @@ static int compare_names(const void *a, const void *b)
 static const char *recover(void)
 {
     struct model_schema *schema = make_schema_of(&t.arena, t.table);
-    const struct repl_offline cluster = {schema,     NOW_S,      &t.repaired_s, t.dcs, NODE_COUNT,
-                                         read_store, is_replica, note_mutation, NULL,  NULL};
+    const struct repl_offline cluster = {
+        schema,        NOW_S, &t.repaired_s,      t.dcs, NODE_COUNT, read_store, is_replica,
+        note_mutation, NULL,  count_missing_part, NULL};
     memset(t.applied, 0, sizeof t.applied);
     int rc = repl_offline_replay_deferred(&cluster, &t.err);
     if (rc == BASE_OK)
@@ -218,6 +226,18 @@ TEST(the_highest_value_that_is_not_done_is_applied_once)
     EXPECT("B");
     record_done(0, 'a', NOW_US + 3);
     EXPECT("");
+}
+
+TEST(a_missing_part_is_reported)
+{
+    accept_part(0, 'a', NOW_US + 1, 'A', "ab");
+    accept_part(1, 'b', NOW_US + 1, 'B', "ab");
+    EXPECT("AB");
+    ck_assert_int_eq(t.missing_count, 0);
+
+    t.is_former_replica[1] = true;
+    EXPECT("");
+    ck_assert_int_eq(t.missing_count, 1);
 }
 
 TEST(a_former_replica_has_no_say)
