@@ -167,6 +167,11 @@ const char *vtab_describe_error(sqlite3 *db)
     return vtabi_describe_error(db);
 }
 
+void vtab_imply_keyspace(sqlite3 *db, const char *keyspace)
+{
+    vtabi_host_find(db)->implied_keyspace = keyspace;
+}
+
 int vtab_confine(sqlite3 *db)
 {
     struct vtabi_host *host = vtabi_host_find(db);

@@ -17,6 +17,10 @@ sqlite3_ringlet_init(struct sqlite3 *db, char **message, const struct sqlite3_ap
 /* Works like sqlite3_errmsg(), but knows the cause of a failure in a replicated database. */
 const char *vtab_describe_error(struct sqlite3 *db);
 
+/* Sets the keyspace of the table definitions that name none and are not stored in a file. The name
+ * must outlive the connection, which must have the extension. */
+void vtab_imply_keyspace(struct sqlite3 *db, const char *keyspace);
+
 /* Confines a connection to the data directory or cluster that ringlet_open or ringlet_connect has
  * opened. From then on, a table definition cannot use node=, and the extension's functions that
  * read files, switch to another directory or cluster, or administer the node do not exist. This

@@ -334,6 +334,22 @@ static bool is_self_contained(const struct vtabi_table *table)
            !table->host->default_link && (file || strcmp(table->schema, "main") == 0);
 }
 
+/* Sets the keyspace of a definition that names none. One in a file means the same table on every
+ * connection, and a temporary table is private to its connection. */
+static void choose_keyspace(const struct vtabi_table *table, struct sql_definition *definition)
+{
+    const char *implied = table->host->implied_keyspace;
+    const bool is_private =
+        strcmp(table->schema, "temp") == 0 && !definition->names_table && !definition->attach;
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    if (!implied || is_private || definition->node_spec.len || (file && file[0])) {
+        definition->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+    } else {
+        definition->keyspace = base_slice_str(implied);
+        definition->omits_keyspace = false;
+    }
+}
+
 /* Does the work of xCreate, if `create` is set, or of xConnect: parses the definition, finds the
  * columns and declares them to SQLite. */
 static int table_setup(struct vtabi_table *table, int argc, const char *const *argv, bool create,
@@ -364,7 +380,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         BASE_TRY(vtabi_partitioned_check_name(table, table->name, err));
 
     if (!definition.keyspace.len)
-        definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+        choose_keyspace(table, &definition);
 
     table->keyspace = definition.keyspace;
     table->cql_name = definition.table;

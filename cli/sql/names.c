@@ -13,6 +13,7 @@
 
 #include "cli/sql/sql_private.h"
 #include "node/query/keyspace.h"
+#include "vtab/extension.h"
 
 /* Visits the strings of a buffer, each of which ends with a NUL. */
 #define FOREACH_STRING(s, buf)                                                                     \
@@ -57,6 +58,10 @@ static int guard_keyspace(struct cli_sql *sql, const char *keyspace, struct base
 {
     struct base_buf tables = {.len_max = 1 << 20};
     char query[256];
+    if (!is_guarded(sql, keyspace) &&
+        base_buf_put(&sql->guarded, keyspace, strlen(keyspace) + 1) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+
     sqlite3_snprintf(sizeof query, query,
                      "SELECT name FROM \"%w\".sqlite_schema WHERE NOT rootpage", keyspace);
 
@@ -71,19 +76,44 @@ static int guard_keyspace(struct cli_sql *sql, const char *keyspace, struct base
     return rc;
 }
 
-int cli_sql_import(struct cli_sql *sql, const char *keyspace, struct base_err *err)
+int cli_sql_attach_guard(struct cli_sql *sql, struct base_err *err)
 {
-    if (!is_own(sql, keyspace) && !sqlite3_db_filename(sql->db, keyspace)) {
-        if (sql->own_keyspace) /* a later statement may create it */
-            BASE_TRY(attach(sql, sql->own_keyspace, err));
-        BASE_TRY(attach(sql, NODE_GUARD_SCHEMA, err));
-        if (!is_guarded(sql, keyspace) &&
-            base_buf_put(&sql->guarded, keyspace, strlen(keyspace) + 1) != BASE_OK)
-            return base_err_no_memory(err, NULL);
-    }
+    if (sql->own_keyspace) /* a later statement may create it */
+        BASE_TRY(attach(sql, sql->own_keyspace, err));
+    return attach(sql, NODE_GUARD_SCHEMA, err);
+}
+
+int cli_sql_guard_imports(struct cli_sql *sql, struct base_err *err)
+{
+    struct base_buf names = {.len_max = 1 << 20};
+    int rc = cli_sql_query(sql,
+                           "SELECT name FROM pragma_database_list WHERE file = '' AND seq > 1 AND "
+                           "name IN (SELECT keyspace FROM ringlet_tables)",
+                           NULL, 0, &names, err);
+
+    FOREACH_STRING (name, names)
+        if (rc == BASE_OK && !is_own(sql, name))
+            rc = guard_keyspace(sql, name, err);
+    base_buf_fini(&names);
+    return rc;
+}
+
+static int import_keyspace(struct cli_sql *sql, const char *keyspace, struct base_err *err)
+{
+    const bool needs_guard = is_guarded(sql, keyspace) ||
+                             (!is_own(sql, keyspace) && !sqlite3_db_filename(sql->db, keyspace));
+    if (needs_guard)
+        BASE_TRY(cli_sql_attach_guard(sql, err));
 
     BASE_TRY(run(sql, err, "SELECT ringlet_import(%Q)", keyspace));
-    return is_guarded(sql, keyspace) ? guard_keyspace(sql, keyspace, err) : BASE_OK;
+    return needs_guard ? guard_keyspace(sql, keyspace, err) : BASE_OK;
+}
+
+int cli_sql_use_keyspace(struct cli_sql *sql, struct base_err *err)
+{
+    vtab_imply_keyspace(sql->db, sql->keyspace);
+    BASE_TRY(import_keyspace(sql, sql->keyspace, err));
+    return run(sql, err, "SELECT ringlet_cql('USE \"%q\"')", sql->keyspace);
 }
 
 int cli_sql_import_referenced(struct cli_sql *sql, const char *text, struct base_err *err)
@@ -97,7 +127,7 @@ int cli_sql_import_referenced(struct cli_sql *sql, const char *text, struct base
 
     FOREACH_STRING (name, names)
         if (rc == BASE_OK)
-            rc = cli_sql_import(sql, name, err);
+            rc = import_keyspace(sql, name, err);
     base_buf_fini(&names);
     return rc;
 }
@@ -123,6 +153,7 @@ int cli_sql_authorize(void *ctx, int action, const char *name, const char *argum
     if (!sql->is_preparing)
         return SQLITE_OK;
     sql->has_action = true;
+    sql->has_import |= action == SQLITE_FUNCTION && strcmp(argument, "ringlet_import") == 0;
 
     /* These would change only the definition in memory, and leave the table as it is. */
     if (action == SQLITE_ALTER_TABLE)

@@ -69,7 +69,7 @@ static int import_keyspaces(struct cli_sql *sql, const char *text, struct base_e
 {
     char store[PATH_MAX];
     const int rc = cli_sql_import_referenced(sql, text, err);
-    return sql->database_file && !sql->guarded.len &&
+    return sql->database_file && !sqlite3_db_filename(sql->db, NODE_GUARD_SCHEMA) &&
                    !find_store(sqlite3_db_filename(sql->db, "main"), store)
                ? BASE_OK
                : rc;
@@ -103,7 +103,7 @@ static int compile(struct cli_sql *sql, const char *text, sqlite3_stmt **out, co
                    struct base_err *err)
 {
     sql->is_preparing = true;
-    sql->has_action = false;
+    sql->has_action = sql->has_import = false;
     const int code = sqlite3_prepare_v2(sql->db, text, -1, out, rest);
     sql->is_preparing = false;
     if (code == SQLITE_OK)
@@ -166,6 +166,8 @@ static int prepare_table_list(struct cli_sql *sql, sqlite3_stmt **out, struct ba
         : sql->database_file ? LIST_OF("main") " ORDER BY 1"
                              : "SELECT keyspace || '.' || name AS name, 'partitioned' AS kind "
                                "FROM ringlet_tables ORDER BY 1";
+    if (sql->is_cluster && !sql->is_replicated)
+        fputs("ringlet: to list ordinary tables too, open URL/KEYSPACE\n", stderr);
     return compile(sql, query, out, NULL, err);
 }
 
@@ -215,12 +217,19 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
         rest += command_len;
         rc = command_len ? prepare_table_list(sql, &statement, err)
                          : prepare_statement(sql, rest, &statement, &rest, err);
+
+        const bool guards = sql->has_import && (sql->is_replicated || sql->keyspace);
+        if (rc == BASE_OK && guards)
+            rc = cli_sql_attach_guard(sql, err);
         if (rc == BASE_OK && statement) {
             cli_sql_progress_begin(sql);
             rc = cli_sql_run_and_print(sql, statement, err);
             cli_sql_progress_end();
             fflush(stdout); /* --timeout may end the process during the next statement */
         }
+        if (rc == BASE_OK && guards)
+            rc = cli_sql_guard_imports(sql, err);
+
         if (rc == BASE_OK && statement && !sqlite3_stmt_readonly(statement) &&
             sqlite3_strlike("%create%table%", sqlite3_sql(statement), 0) == 0)
             rc = refuse_transient_tables(sql, err);
@@ -498,7 +507,7 @@ static int choose_keyspace(struct cli_sql *sql, struct base_err *err)
     if (!sql->is_replicated)
         sql->own_keyspace = sql->keyspace ? sql->keyspace : NODE_DEFAULT_KEYSPACE;
     sqlite3_set_authorizer(sql->db, cli_sql_authorize, sql);
-    return sql->keyspace ? cli_sql_import(sql, sql->keyspace, err) : BASE_OK;
+    return sql->keyspace ? cli_sql_use_keyspace(sql, err) : BASE_OK;
 }
 
 int cli_sql(const struct cli_options *options, const struct cli_command *command, int argc,

@@ -22,6 +22,7 @@ struct cli_sql {
     struct base_buf guarded;    /* the other imported keyspaces, each followed by a NUL */
     bool is_preparing;          /* SQLite is compiling a user's statement */
     bool has_action;            /* the authorizer was called for that statement */
+    bool has_import;            /* that statement calls ringlet_import() */
     bool is_definition_refused; /* that statement would drop or rename an imported table */
     bool safe;                  /* --safe: the statements are untrusted */
     bool is_console;            /* --console: the statements come from the dashboard */
@@ -54,9 +55,12 @@ void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err);
 
 /* names.c: the resolution of table names. No statement may run after an import has failed. */
 
-/* Attaches or refreshes the tables of a keyspace. Those of another keyspace than the connection's
- * own are available only as KEYSPACE.TABLE. */
-BASE_MUST int cli_sql_import(struct cli_sql *sql, const char *keyspace, struct base_err *err);
+/* Makes the keyspace of -k that of unqualified names in SQL, in CQL and in table definitions. */
+BASE_MUST int cli_sql_use_keyspace(struct cli_sql *sql, struct base_err *err);
+/* These two enclose a statement that calls ringlet_import(), and make the tables of other keyspaces
+ * available only as KEYSPACE.TABLE. */
+BASE_MUST int cli_sql_attach_guard(struct cli_sql *sql, struct base_err *err);
+BASE_MUST int cli_sql_guard_imports(struct cli_sql *sql, struct base_err *err);
 /* Imports the connection's keyspace, and every keyspace whose name precedes a dot in `text`. */
 BASE_MUST int cli_sql_import_referenced(struct cli_sql *sql, const char *text,
                                         struct base_err *err);

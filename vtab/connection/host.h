@@ -129,6 +129,8 @@ struct vtabi_host {
     struct vtabi_link *default_link; /* set by ringlet_open or ringlet_connect, or NULL */
     /* The keyspace of the main database if that is replicated, or else empty. */
     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
+    /* The keyspace of definitions in memory that name none, or NULL for the default keyspace. */
+    const char *implied_keyspace;
     struct vtabi_partitioned *partitioned; /* NULL unless the main database is replicated */
     bool is_in_vfs;          /* a method of a file is running, so the connection must run no SQL */
     bool confined;           /* by vtab_confine: SQL can reach only the default link */

@@ -146,6 +146,7 @@ static int resolve_main(const struct vtabi_file_request *request, struct pages_s
     BASE_TRY(rc);
 
     memcpy(host->keyspace, out->keyspace, sizeof host->keyspace);
+    host->implied_keyspace = host->keyspace;
     node_session_use_keyspace(host->default_link->session, host->keyspace);
     out->node = node_acquire(host->default_link->node);
     keep_client(out->node);
