@@ -49,19 +49,27 @@ int node_fetch_rows(struct node_session *session, const char *text, int consiste
     return rc;
 }
 
+/* Cassandra's DESCRIBE quotes the names in its first columns wherever CQL would need that. */
+static struct base_slice strip_quotes(struct base_slice name)
+{
+    const bool is_quoted = name.len > 2 && name.data[0] == '"' && name.data[name.len - 1] == '"';
+    return is_quoted ? base_slice(name.data + 1, name.len - 2) : name;
+}
+
 /* Reports the verdicts on one row of DESCRIBE, which may hold a table and then its indexes. */
 static int check_row(const struct model_schema *schema, const struct base_slice *row,
                      struct base_arena *arena, node_verdict_fn *each, void *ctx,
                      struct base_err *err)
 {
-    const struct cql_context context = {.schema = schema, .keyspace = row[0]};
+    const struct cql_context context = {.schema = schema, .keyspace = strip_quotes(row[0])};
     struct base_slice rest = cql_unwrap_compact_table(row[3]), kind = row[1];
     bool has_rows = base_slice_equal(row[1], BASE_SLICE_LIT("table")) ||
                     base_slice_equal(row[1], BASE_SLICE_LIT("materialized_view")) ||
                     base_slice_equal(row[1], BASE_SLICE_LIT("view"));
     do {
         const size_t len = cql_split(rest);
-        struct node_verdict v = {row[0], kind, row[2], .has_rows = has_rows, .is_missing = true};
+        struct node_verdict v = {context.keyspace, kind, strip_quotes(row[2]), .has_rows = has_rows,
+                                 .is_missing = true};
         struct base_err why = {.text = "its definition cannot be applied, or has just changed"};
         struct cql_removed_options removed = {0};
         struct cql_statement *s;

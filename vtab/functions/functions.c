@@ -727,9 +727,13 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
                                      name, link->dir);
     rc = vtabi_suggest_connect(link, rc, err);
 
-    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-        if (!model_is_database_table(keyspace->tables[i]->name))
+    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
+        struct node_verdict verdict;
+        if (vtabi_is_ambiguous(keyspace, keyspace->tables[i], &verdict))
+            rc = import_verdict(&(struct import){host->db, names}, &verdict, err);
+        else if (!model_is_database_table(keyspace->tables[i]->name))
             rc = import_table(host, name, keyspace->tables[i], err);
+    }
     if (rc == BASE_OK)
         rc = drop_obsolete_tables(host->db, name, keyspace, schema, err);
     if (rc == BASE_E_READONLY)

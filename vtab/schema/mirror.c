@@ -49,7 +49,7 @@ static struct base_slice get_sql_name(const struct model_table *table)
 }
 
 /* Returns the table that SQL calls `name`, or NULL. Of several tables whose names differ only in
- * case, SQL has the one in lower case, or else the first. */
+ * case, it returns the one in lower case, or else the first (but see vtabi_is_ambiguous()). */
 static const struct model_table *find_table(const struct model_schema *schema,
                                             struct base_slice keyspace, const char *name)
 {
@@ -232,6 +232,19 @@ static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
     return rc;
 }
 
+bool vtabi_is_ambiguous(const struct model_keyspace *keyspace, const struct model_table *table,
+                        struct node_verdict *out)
+{
+    *out = (struct node_verdict){table->keyspace, .name = table->name, .is_missing = true,
+                                 .has_rows = true,
+                                 .reason = "another table's name differs only in case"};
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        if (keyspace->tables[i] != table &&
+            base_slice_equal_nocase(keyspace->tables[i]->name, table->name))
+            return true;
+    return false;
+}
+
 /* Inserts the view for a table that SQL cannot serve, unless its name is taken or reserved. */
 static int insert_unserved(void *db, const struct node_verdict *v, struct base_err *err)
 {
@@ -260,8 +273,12 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
     int rc = vtabi_prepare(db, &insert, err,
                            "INSERT INTO main.sqlite_schema VALUES ('table', ?1, ?1, 0, ?2)");
-    for (size_t i = 0; rc == BASE_OK && keyspace && i < keyspace->table_count; i++)
-        rc = insert_row(insert, schema, keyspace->tables[i], definitions, err);
+    for (size_t i = 0; rc == BASE_OK && keyspace && i < keyspace->table_count; i++) {
+        struct node_verdict verdict;
+        rc = vtabi_is_ambiguous(keyspace, keyspace->tables[i], &verdict)
+                 ? insert_unserved(db, &verdict, err)
+                 : insert_row(insert, schema, keyspace->tables[i], definitions, err);
+    }
 
     /* These views only improve an error, so the mirror is usable without them. */
     if (rc == BASE_OK && keyspace)
@@ -281,11 +298,13 @@ static uint64_t mix(uint64_t hash, struct base_slice bytes)
 
 uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
 {
-    uint64_t hash = 0;
     struct model_schema *schema = node_schema(host->default_link->node);
     const struct model_keyspace *keyspace =
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
 
+    /* A keyspace of Cassandra that seems empty may have tables that SQL cannot serve. */
+    uint64_t hash =
+        keyspace && !keyspace->table_count && node_is_cql_only(host->default_link->node);
     for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
         const struct model_table *table = keyspace->tables[t];
         const struct base_slice name = get_sql_name(table);

@@ -7,13 +7,20 @@
 #include "node/query/owned_tables.h"
 #include "vtab/schema/table.h"
 
+struct node_verdict;
+
+#define VTABI_UNSERVED "SQL cannot serve it"
 /* The query of an unusable view that stands for a table which SQL cannot serve, so that errors
  * include the reason. This format of sqlite3_mprintf() takes the table's name and the reason. */
 #define VTABI_UNSERVED_QUERY                                                                       \
-    "SELECT * FROM \"%.*w (SQL cannot serve it: %w; read it with ringlet_query())\""
+    "SELECT * FROM \"%.*w (" VTABI_UNSERVED ": %w; read it with ringlet_query())\""
+
+/* Returns true and sets *out if SQL cannot tell the table's name from another in its keyspace. */
+bool vtabi_is_ambiguous(const struct model_keyspace *keyspace, const struct model_table *table,
+                        struct node_verdict *out);
 
 /* Returns a hash of all that decides the rows of the mirror and the declarations of its tables. It
- * is 0 if the keyspace has no tables. */
+ * is 0 if the mirror is empty. */
 uint64_t vtabi_mirror_hash(const struct vtabi_host *host);
 /* Inserts a row for each table into the empty, writable main.sqlite_schema of `db`, which is not
  * the host's connection. A table without a stored definition gets the one that

@@ -157,11 +157,11 @@ static int control_mirror(sqlite3_file *file, int op, void *arg)
     if (op != SQLITE_FCNTL_SYNC || read_field(file, VTAB_HEADER_COOKIE_AT) == p->built_cookie)
         return p->original->xFileControl(file, op, arg);
 
-    const int rc =
-        vtabi_peek_names(file,
-                         "tbl_name NOT GLOB 'sqlite_*' AND tbl_name <> 'ringlet_owned_tables' AND "
-                         "sql NOT LIKE 'CREATE VIRTUAL%ringlet%'",
-                         &names, NULL);
+    const int rc = vtabi_peek_names(
+        file,
+        "tbl_name NOT GLOB 'sqlite_*' AND tbl_name <> 'ringlet_owned_tables' AND "
+        "sql NOT LIKE 'CREATE VIRTUAL%ringlet%' AND sql NOT LIKE '%" VTABI_UNSERVED "%'",
+        &names, NULL);
     const bool is_refused = rc == BASE_OK && names.len;
     base_buf_fini(&names);
     return is_refused ? SQLITE_AUTH : SQLITE_OK;

@@ -1,4 +1,5 @@
 /* Names all that a copy leaves out, before its first change (README.md, Omissions). */
+#include "base/scoped.h"
 #include "features/backup/copy/copy_private.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
@@ -10,7 +11,34 @@ struct review {
     const struct backup_copy_job *job;
     bool is_repeated;       /* the warnings have been reported before */
     unsigned refusal_count; /* omissions that no option allows */
+    bool *is_skip_known;    /* for each name of --skip: the source has it */
 };
+
+/* Notes that the source has a table, or a keyspace if `table` is "/". */
+static void note_object(struct review *r, struct base_slice keyspace, struct base_slice table)
+{
+    for (size_t i = 0; i < r->job->skipped.count; i++) {
+        const struct backup_copy_names one = {.items = r->job->skipped.items + i, .count = 1};
+        r->is_skip_known[i] |= backupi_copy_is_named(&one, keyspace, table);
+    }
+}
+
+/* Returns NOTFOUND for a misspelt --skip, which would not protect the table that was meant. */
+static int check_skips(struct review *r, const struct model_schema *schema, struct base_err *err)
+{
+    for (size_t i = 0; i < schema->keyspace_count; i++)
+        note_object(r, schema->keyspaces[i].name, BASE_SLICE_LIT("/"));
+    for (size_t i = 0; i < schema->table_count; i++)
+        note_object(r, schema->tables_by_id[i]->keyspace, schema->tables_by_id[i]->name);
+
+    for (size_t i = 0; !r->is_repeated && i < r->job->skipped.count; i++)
+        if (!r->is_skip_known[i])
+            return base_err_set(err, BASE_E_NOTFOUND,
+                                "--skip %s names nothing at the source; write KEYSPACE.TABLE in "
+                                "its exact case and without quotes, or omit the option",
+                                r->job->skipped.items[i]);
+    return BASE_OK;
+}
 
 static int report_verdict(void *ctx, const struct node_verdict *v, struct base_err *err)
 {
@@ -20,6 +48,8 @@ static int report_verdict(void *ctx, const struct node_verdict *v, struct base_e
                             !backupi_copy_is_skipped(job, v->keyspace, v->name) &&
                             !backupi_copy_is_skipped(job, v->keyspace, v->table);
     (void)err;
+    if (v->has_rows)
+        note_object(r, v->keyspace, v->name);
     if (!backupi_copy_is_named(&job->names, v->keyspace, v->table) ||
         (r->is_repeated && !is_refused))
         return BASE_OK;
@@ -113,13 +143,17 @@ static int review_triggers(struct review *r, struct base_arena *arena, struct ba
 int backup_copy_review_source(const struct backup_copy_job *job, bool is_repeated,
                               struct base_err *err)
 {
-    struct review r = {.job = job, .is_repeated = is_repeated};
+    BASE_SCOPED(bool, is_skip_known, job->skipped.count + 1, err);
+    memset(is_skip_known, 0, job->skipped.count * sizeof *is_skip_known);
+    struct review r = {.job = job, .is_repeated = is_repeated, .is_skip_known = is_skip_known};
     BASE_TRY(node_list_verdicts(job->from.session, BASE_SLICE_LIT(""), report_verdict, &r, err));
 
     struct model_schema *schema = backupi_copy_get_source_schema(job);
     for (size_t i = 0; !is_repeated && i < schema->table_count; i++)
         review_table(&r, schema, schema->tables_by_id[i]);
-    int rc = r.refusal_count ? BASE_OK : backupi_copy_check_names(job, schema, err);
+    int rc = check_skips(&r, schema, err);
+    if (rc == BASE_OK && !r.refusal_count)
+        rc = backupi_copy_check_names(job, schema, err);
     model_schema_release(schema);
     BASE_TRY(rc);
 

@@ -121,6 +121,9 @@ static int create_role(struct role_copy *c, struct base_slice *role)
         return omit_role(c, role, "the target has it with another password hash or other options");
     }
 
+    if (base_slice_equal(role[NAME], BASE_SLICE_LIT("cassandra"))) /* It exists without a row. */
+        return omit_role(c, role, "the target has its own default superuser");
+
     put_name(c, "CREATE ROLE ", role[NAME]);
     base_buf_addf(&c->text, " WITH LOGIN = %s AND SUPERUSER = %s",
                   is_true(role[LOGIN]) ? "true" : "false",

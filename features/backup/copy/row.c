@@ -258,10 +258,11 @@ static int put_counter(struct backupi_row_copy *copy, const struct backupi_colum
                        struct model_row_builder *out)
 {
     const bool is_new = copy->spans[pair->from].count && !copy->target_spans[pair->to].count;
+    const bool is_gone = !copy->spans[pair->from].count && copy->target_spans[pair->to].count;
     uint64_t source, target;
     BASE_TRY(read_counter(copy, row, pair->from, pair->type, &source));
     BASE_TRY(read_counter(copy, overwrite->row, pair->to, pair->type, &target));
-    if (source == target && !is_new)
+    if (source == target && !is_new && !is_gone)
         return BASE_OK;
 
     if (!overwrite->deletes && !is_new) {
@@ -271,6 +272,12 @@ static int put_counter(struct backupi_row_copy *copy, const struct backupi_colum
             overwrite->kept = true;
         return BASE_OK;
     }
+
+    if (is_gone) /* A total of zero is not a null, and would keep its row alive. */
+        return model_row_put_cell(out, &(struct model_cell){.column = pair->to,
+                                                            .ts = overwrite->floor,
+                                                            .local_s = overwrite->now_s,
+                                                            .flags = MODEL_CELL_DEAD});
 
     struct model_cell cell = {
         .column = pair->to, .ts = copy->spans[pair->from].newest, .flags = MODEL_CELL_COUNTER};
