@@ -332,6 +332,7 @@ static int verify_backups(struct request *r, struct base_err *err)
     char size[16];
     struct backup_verify verify = {
         .report = report_problem,
+        .warn = cli_backup_print_notice,
         .assess = backup_restore_assess,
         .check = r->job.dest->keys && !r->keys.identity ? NULL : pages_check_backup,
         .ctx = r,
@@ -354,8 +355,8 @@ static int verify_backups(struct request *r, struct base_err *err)
     base_json_u64(json, "partial", verify.partial_count);
     base_json_u64(json, "read_bytes", verify.read_bytes);
     if (verify.partial_count > 0)
-        cli_backup_print_notice("warning: partial backups: %zu of %zu, such as %s",
-                                verify.partial_count, verify.backup_count, verify.partial.text);
+        cli_backup_print_notice("warning: partial backups: %zu of %zu", verify.partial_count,
+                                verify.backup_count);
     if (verify.unrestorable_count > 0)
         cli_backup_print_notice("unrestorable backups: %zu of %zu, such as %s",
                                 verify.unrestorable_count, verify.backup_count,

@@ -21,6 +21,8 @@ enum {
 
 /* Returns whether `text` consists of 1 to 47 letters, digits and hyphens, as IDs and tags do. */
 bool backupi_is_valid_id(const char *text);
+/* Returns the time in an ID in milliseconds since 1970, or 0 if it has none (create.c). */
+int64_t backupi_get_id_time_ms(const char *id);
 /* Returns NOTFOUND, saying that the backup does not exist. */
 int backupi_report_missing(const char *id, struct base_err *err);
 /* Returns whether `key` is that of a manifest, and if so sets `id`. */
@@ -55,9 +57,12 @@ const struct backup_object_info *backupi_listing_find_prefix(const struct backup
 /* Initializes `listing` as backupi_listing_read() does, with all files, logs and points. */
 BASE_MUST int backupi_listing_read_contents(struct backupi_listing *listing,
                                             struct backup_objects *store, struct base_err *err);
-/* Sets `point_count` and `last_point` from a listing that has the points (points.c). */
-void backupi_count_points(const struct backupi_listing *points, struct backup_summary *all,
-                          size_t count);
+/* Acts as backup_list(), but also lists each base of which `points` has a point and whose manifest
+ * is missing. The `stored_s` of such a base is 0. It counts the points, and allocates the result in
+ * the listing's arena (points.c). */
+BASE_MUST int backupi_list_with_points(struct backup_objects *store, struct backupi_listing *points,
+                                       struct backup_summary **out, size_t *count,
+                                       struct base_err *err);
 /* Returns the checksum sidecar of the file with this key and sets *checksum, or returns NULL. */
 const struct backup_object_info *backupi_listing_find_sidecar(const struct backupi_listing *listing,
                                                               const char *key, uint64_t *checksum);

@@ -27,20 +27,22 @@ enum { WORKER_NICENESS = 10, READ_SIZE_MAX = 1 << 20 };
 
 /* Describing the backup. */
 
+int64_t backupi_get_id_time_ms(const char *id)
+{
+    struct tm tm = {0};
+    unsigned ms;
+    const char *rest = strptime(id, ID_TIME_FORMAT, &tm);
+    const bool has_time = rest && isdigit((unsigned char)*rest) && sscanf(rest, "%3u", &ms) == 1;
+    return has_time ? (int64_t)timegm(&tm) * 1000 + ms : 0;
+}
+
 /* Raises the milliseconds at `ctx` above the time in the ID of a manifest. */
 static int follow_manifest(void *ctx, const struct backup_object_info *info)
 {
     int64_t *id_ms = ctx;
     char id[BACKUP_ID_SIZE];
-    struct tm tm = {0};
-    unsigned ms;
-    if (!backupi_parse_manifest_key(info->key, id))
-        return BASE_OK;
-    const char *rest = strptime(id, ID_TIME_FORMAT, &tm);
-    if (rest && isdigit((unsigned char)*rest) && sscanf(rest, "%3u", &ms) == 1) {
-        const int64_t next_ms = (int64_t)timegm(&tm) * 1000 + ms + 1;
-        *id_ms = next_ms > *id_ms ? next_ms : *id_ms;
-    }
+    if (backupi_parse_manifest_key(info->key, id) && backupi_get_id_time_ms(id) >= *id_ms)
+        *id_ms = backupi_get_id_time_ms(id) + 1;
     return BASE_OK;
 }
 

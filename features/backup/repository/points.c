@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "features/backup/repository/backup_private.h"
+#include "model/schema/schema.h"
 #include "node/os/host.h"
 
 #define OFFSET_MAX_MS INT64_C(9999999999)
@@ -86,8 +87,8 @@ static bool parse_point(const char *key, const struct backup_summary *base, stru
     return true;
 }
 
-void backupi_count_points(const struct backupi_listing *points, struct backup_summary *all,
-                          size_t count)
+static void count_points(const struct backupi_listing *points, struct backup_summary *all,
+                         size_t count)
 {
     char prefix[BACKUPI_KEY_SIZE];
     struct backup_time point;
@@ -104,13 +105,43 @@ void backupi_count_points(const struct backupi_listing *points, struct backup_su
     }
 }
 
+int backupi_list_with_points(struct backup_objects *store, struct backupi_listing *points,
+                             struct backup_summary **out, size_t *count, struct base_err *err)
+{
+    struct backup_summary lost = {.is_lost = true,
+                                  .error = "read the manifest of a base: it is missing"};
+    char id[BACKUP_ID_SIZE];
+    BASE_TRY(backup_list(store, &points->arena, out, count, err));
+
+    for (size_t i = 0; i < points->count; i++) {
+        size_t at = *count;
+        if (!backupi_parse_point_key(points->objects[i].key, id, lost.id))
+            continue;
+        while (at > 0 && strcmp((*out)[at - 1].id, lost.id) > 0)
+            at--;
+        if (at > 0 && strcmp((*out)[at - 1].id, lost.id) == 0)
+            continue;
+
+        struct backup_summary *all = base_arena_alloc(&points->arena, (*count + 1) * sizeof *all);
+        if (!all)
+            return base_err_no_memory(err, "list the backups");
+        for (size_t k = 0; k <= *count; k++)
+            all[k] = k == at ? lost : (*out)[k - (k > at)];
+        *out = all;
+        ++*count;
+    }
+
+    count_points(points, *out, *count);
+    return BASE_OK;
+}
+
 int backup_count_points(struct backup_objects *store, struct backup_summary *all, size_t count,
                         struct base_err *err)
 {
     struct backupi_listing points;
     const int rc = backupi_listing_read(&points, store, BACKUPI_POINTS_PREFIX, err);
     if (rc == BASE_OK)
-        backupi_count_points(&points, all, count);
+        count_points(&points, all, count);
     backupi_listing_fini(&points);
 
     for (struct backup_summary *b = all; b < all + count; b++) {
@@ -126,9 +157,11 @@ int backup_count_points(struct backup_objects *store, struct backup_summary *all
 
 struct search {
     int64_t at_us;
-    const struct backup_summary *last; /* in a search for the newest, the last backup */
-    struct backup_summary *base;       /* whose points are being listed */
-    struct backup_time before, after;  /* the nearest ones so far; their IDs may be empty */
+    struct backupi_listing points;
+    const struct backup_summary *unusable; /* a backup that may hide a better result, or NULL */
+    const struct backup_summary *last;     /* in a search for the newest, the last backup */
+    struct backup_summary *base;           /* whose points are being listed */
+    struct backup_time before, after;      /* the nearest ones so far; their IDs may be empty */
 };
 
 static void offer(struct search *s, const struct backup_time *t)
@@ -151,45 +184,42 @@ static bool is_ahead(int64_t taken_us, int64_t stored_s)
     return taken_us / 1000000 > stored_s + BACKUP_SKEW_MAX_S;
 }
 
-static int offer_point(void *search, const struct backup_object_info *info)
+/* Returns whether the object is a point of s->base that takes part in the search. */
+static bool offer_point(struct search *s, const struct backup_object_info *info)
 {
-    struct search *s = search;
     struct backup_time point;
     if (!parse_point(info->key, s->base, &point))
-        return BASE_OK;
+        return false;
 
     /* A point that a wrong clock has dated ahead must not displace a backup made after its
      * repair. */
     if (s->last && s->last != s->base && is_ahead(point.taken_us, info->modified_s) &&
         !is_ahead(s->last->taken_us, s->last->stored_s) &&
         info->modified_s <= s->last->stored_s + BACKUP_SKEW_MAX_S)
-        return BASE_OK;
-    s->base->point_count++;
+        return false;
     offer(s, &point);
-    return BASE_OK;
+    return true;
 }
 
 /* Offers the points of a source around s->at_us. The points of a base continue until the next base
- * is complete, so those of the last two bases that have any suffice. A base with an unusable
- * manifest is an error if it may have the newest point. */
-static int search_points(struct backup_objects *store, struct backup_summary *all, size_t count,
-                         uint64_t source_id, struct search *s, struct base_err *err)
+ * is complete, so those of the last two bases that have any suffice. Of a base with an unusable
+ * manifest, only the ID tells when it began. */
+static void search_points(struct backup_summary *all, size_t count, uint64_t source_id,
+                          struct search *s)
 {
-    char prefix[BACKUPI_KEY_SIZE];
     for (size_t found = 0; found < 2 && count-- > 0;) {
         const struct backup_summary *b = s->base = &all[count];
-        if (b->error ? s->at_us != BACKUP_NEWEST || found > 0
-                     : !b->is_followed || b->source_id != source_id || b->taken_us > s->at_us)
+        if (b->error && b->point_count > 0 && found == 0 &&
+            backupi_get_id_time_ms(b->id) <= s->at_us / 1000)
+            s->unusable = b;
+        if (b->error || b->point_count == 0 || b->source_id != source_id || b->taken_us > s->at_us)
             continue;
 
-        snprintf(prefix, sizeof prefix, BACKUPI_POINTS_PREFIX "%s/", b->id);
-        BASE_TRY(store->ops->list(store, prefix, offer_point, s, err));
-        if (b->error && b->point_count > 0)
-            return base_err_set(err, BASE_E_CORRUPT, "%s; choose another backup with --backup ID",
-                                b->error);
-        found += b->point_count > 0;
+        bool has_point = false;
+        for (size_t i = 0; i < s->points.count; i++)
+            has_point |= offer_point(s, &s->points.objects[i]);
+        found += has_point;
     }
-    return BASE_OK;
 }
 
 /* Returns whether `last` sorts after `other` only because the clock that named it was ahead.
@@ -210,13 +240,16 @@ static int fail_ambiguous(const struct backup_summary *a, const struct backup_su
 }
 
 /* The last backup is not chosen if it is uncertain which one the user wants. */
-static int find_newest(struct backup_objects *store, struct backup_summary *all, size_t count,
-                       struct search *s, struct base_err *err)
+static int find_newest(struct backup_summary *all, size_t count, struct search *s,
+                       struct base_err *err)
 {
-    const struct backup_summary *last = s->last = &all[count - 1];
-    offer_backup(s, last);
+    const struct backup_summary *last = &all[count - 1];
+    s->unusable = last->error ? last : NULL;
+    while (last > all && last->error)
+        last--;
     if (last->error)
-        return BASE_OK; /* loading it reports the error */
+        return BASE_OK;
+    offer_backup(s, s->last = last);
 
     for (const struct backup_summary *b = all; b < last; b++) {
         if (!b->error && b->source_id != last->source_id)
@@ -227,7 +260,8 @@ static int find_newest(struct backup_objects *store, struct backup_summary *all,
                                 "later; choose one of `ringlet backup list` with --backup ID",
                                 last->id, b->id);
     }
-    return search_points(store, all, count, last->source_id, s, err);
+    search_points(all, count, last->source_id, s);
+    return BASE_OK;
 }
 
 /* The times are rounded up, so that --at selects the backups that they stand for. */
@@ -247,8 +281,8 @@ static int fail_imprecise(const struct search *s, const char *unusable, struct b
         unusable ? "; cannot " : "", unusable ? unusable : "");
 }
 
-static int find_at(struct backup_objects *store, struct backup_summary *all, size_t count,
-                   const struct backup_set *of, struct search *s, struct base_err *err)
+static int find_at(struct backup_summary *all, size_t count, const struct backup_set *of,
+                   struct search *s, struct base_err *err)
 {
     const struct backup_summary *source = NULL;
     const char *unusable = NULL;
@@ -265,19 +299,20 @@ static int find_at(struct backup_objects *store, struct backup_summary *all, siz
         return base_err_set(err, BASE_E_CORRUPT, "%s", unusable);
 
     if (source)
-        BASE_TRY(search_points(store, all, count, source->source_id, s, err));
-    return s->before.id[0] && s->at_us - s->before.taken_us <= BACKUP_PRECISION_S * 1000000
+        search_points(all, count, source->source_id, s);
+    return s->unusable || (s->before.id[0] &&
+                           s->at_us - s->before.taken_us <= BACKUP_PRECISION_S * 1000000)
                ? BASE_OK
                : fail_imprecise(s, unusable, err);
 }
 
 /* Finds the newest point of the last backup that a follower of the source has made. */
-static int find_followed(struct backup_objects *store, struct backup_summary *all, size_t count,
-                         uint64_t source_id, struct search *s, struct base_err *err)
+static int find_followed(struct backup_summary *all, size_t count, uint64_t source_id,
+                         struct search *s, struct base_err *err)
 {
     while (!s->before.id[0] && count-- > 0)
         if (!all[count].error)
-            BASE_TRY(search_points(store, &all[count], 1, source_id, s, err));
+            search_points(&all[count], 1, source_id, s);
     return s->before.id[0] ? BASE_OK
                            : base_err_set(err, BASE_E_NOTFOUND, "the source has no point");
 }
@@ -286,22 +321,76 @@ int backup_load_at(struct backup_objects *store, int64_t at_us, const struct bac
                    struct backup_set **out, struct base_err *err)
 {
     struct search s = {.at_us = at_us};
-    struct base_arena arena;
     struct backup_summary *all;
     size_t count;
     *out = NULL;
 
-    base_arena_init(&arena);
-    int rc = backup_list(store, &arena, &all, &count, err);
+    int rc = backupi_listing_read(&s.points, store, BACKUPI_POINTS_PREFIX, err);
+    if (rc == BASE_OK)
+        rc = backupi_list_with_points(store, &s.points, &all, &count, err);
     if (rc == BASE_OK)
         rc = count == 0
                  ? base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup")
-             : at_us != BACKUP_NEWEST ? find_at(store, all, count, of, &s, err)
-             : of                     ? find_followed(store, all, count, of->source_id, &s, err)
-                                      : find_newest(store, all, count, &s, err);
-    base_arena_fini(&arena);
+             : at_us != BACKUP_NEWEST ? find_at(all, count, of, &s, err)
+             : of                     ? find_followed(all, count, of->source_id, &s, err)
+                                      : find_newest(all, count, &s, err);
+    if (rc == BASE_OK && s.unusable)
+        rc = base_err_set(
+            err, BASE_E_CORRUPT, "backup %s is unusable: %s%s%s", s.unusable->id, s.unusable->error,
+            s.before.id[0] ? "; for a state that may be older, give --backup " : "", s.before.id);
+    backupi_listing_fini(&s.points);
 
     return rc == BASE_OK ? backup_load(store, s.before.id, out, err) : rc;
+}
+
+/* Offers the backup or point if it can restore the keyspace. Returns UNAVAILABLE if it lacks the
+ * nodes for that, or has no usable manifest. */
+static int offer_keyspace(struct backup_objects *store, const char *id, struct base_slice name,
+                          struct search *s, struct base_err *err)
+{
+    struct backup_set *b;
+    int rc = backup_load(store, id, &b, err);
+    if (rc != BASE_OK)
+        return rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND ? BASE_E_UNAVAILABLE : rc;
+
+    const struct model_keyspace *keyspace = model_schema_keyspace(b->schema, name);
+    const struct backup_summary summary = backup_summarize(b);
+    if (keyspace && (rc = backup_check_keyspace(b, keyspace, NULL, NULL, err)) == BASE_OK)
+        offer_backup(s, &summary);
+    backup_free(b);
+    return rc;
+}
+
+/* A point has no more nodes than its base, so the search skips most points of a long outage. */
+int backup_find_keyspace(struct backup_objects *store, const struct backup_set *partial,
+                         struct base_slice keyspace, char id[BACKUP_ID_SIZE], struct base_err *err)
+{
+    struct search s = {.at_us = partial->taken_us};
+    struct backup_summary *all;
+    struct backup_time point;
+    size_t count;
+    int rc = backupi_listing_read(&s.points, store, BACKUPI_POINTS_PREFIX, err);
+    if (rc == BASE_OK)
+        rc = backupi_list_with_points(store, &s.points, &all, &count, err);
+
+    while (rc == BASE_OK && count-- > 0) {
+        const struct backup_summary *b = &all[count];
+        if (b->error || b->source_id != partial->source_id || b->taken_us > s.at_us ||
+            (b->point_count > 0 ? b->last_point.taken_us : b->taken_us) <= s.before.taken_us)
+            continue;
+
+        rc = offer_keyspace(store, b->id, keyspace, &s, err);
+        for (size_t i = s.points.count; rc == BASE_OK && i-- > 0;)
+            if (parse_point(s.points.objects[i].key, b, &point) && point.taken_us <= s.at_us &&
+                point.taken_us > s.before.taken_us &&
+                (rc = offer_keyspace(store, point.id, keyspace, &s, err)) == BASE_E_UNAVAILABLE)
+                rc = BASE_OK;
+        rc = rc == BASE_E_UNAVAILABLE ? BASE_OK : rc;
+    }
+
+    memcpy(id, s.before.id, BACKUP_ID_SIZE);
+    backupi_listing_fini(&s.points);
+    return rc;
 }
 
 const char *backup_format_instant(int64_t time_us, char text[32])

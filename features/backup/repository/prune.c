@@ -185,6 +185,34 @@ static void select_by_retention(struct pruner *p)
     }
 }
 
+/* Returns whether the points of a base with a lost manifest may go without being named. Until then,
+ * the user can bring the manifest back, for example from the bucket's versions.
+ *
+ * The key of a file without a tag names its host and its backup. If neither such a file nor
+ * a manifest exists, a follower added the points after a forced prune. Otherwise only the host's
+ * follower removes them, once a complete successor is older than its retention of points. */
+static bool is_abandoned(const struct pruner *p, const struct backup_summary *lost)
+{
+    const struct backup_set *newest = p->prune->newest;
+    bool has_file = false, is_own = false;
+    struct base_uuid host_id;
+    for (size_t i = 0; i < p->files.count; i++) {
+        const char *key = p->files.objects[i].key, *host = strchr(key, '/') + 1;
+        if (strstr(key, lost->id) &&
+            base_uuid_parse(base_slice(host, strcspn(host, "/")), &host_id)) {
+            has_file = true;
+            is_own |= p->prune->retention && p->lock && backup_find_node(newest, host_id);
+        }
+    }
+
+    for (const struct backup_summary *b = lost; is_own && b < p->backups + p->backup_count; b++)
+        if (can_replace(b, &(struct backup_summary){.source_id = newest->source_id}) &&
+            b->is_followed &&
+            backupi_lock_get_time_s(p->lock) - b->stored_s > p->prune->retention->points_s)
+            return true;
+    return !has_file && lost->stored_s == 0;
+}
+
 static void mark_object(struct pruner *p, const struct backup_object_info *object)
 {
     if (object)
@@ -260,14 +288,13 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
 static int plan_removals(struct pruner *p, struct base_err *err)
 {
     BASE_TRY(backupi_listing_read_contents(&p->files, p->store, err));
-    BASE_TRY(backup_list(p->store, &p->files.arena, &p->backups, &p->backup_count, err));
+    BASE_TRY(backupi_list_with_points(p->store, &p->files, &p->backups, &p->backup_count, err));
     p->is_removed = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
     p->is_used = base_arena_zalloc(&p->files.arena, p->files.count + 1);
     p->is_overdue = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
     if (!p->is_removed || !p->is_overdue || !p->is_used)
         return base_err_no_memory(err, "prune the backups");
 
-    backupi_count_points(&p->files, p->backups, p->backup_count);
     BASE_TRY(check_newest(p, err));
     BASE_TRY(select_by_id(p, err));
     select_by_policy(p);
@@ -275,6 +302,8 @@ static int plan_removals(struct pruner *p, struct base_err *err)
         select_by_retention(p);
 
     for (size_t i = 0; i < p->backup_count; i++) {
+        if (p->backups[i].is_lost && p->backups[i].point_count > 0)
+            p->is_removed[i] |= is_abandoned(p, &p->backups[i]);
         if (!p->is_removed[i]) {
             BASE_TRY(mark_files(p, &p->backups[i], err));
             p->prune->kept_count++;

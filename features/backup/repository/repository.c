@@ -331,6 +331,7 @@ static int summarize(struct backup_objects *store, struct base_arena *arena,
     struct base_err cause = {0};
     const int rc = backup_load(store, s->id, &b, &cause);
     if (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION || rc == BASE_E_CONDITION) {
+        s->is_lost = rc == BASE_E_CORRUPT;
         s->error = base_arena_strdup(arena, base_slice_str(cause.text));
         return s->error ? BASE_OK : base_err_no_memory(err, "list the backups");
     }

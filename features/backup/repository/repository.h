@@ -92,11 +92,18 @@ BASE_MUST int backup_load(struct backup_objects *store, const char *id, struct b
  * INVALID if there are several sources to choose from.
  *
  * BACKUP_NEWEST selects the newest of any age, or with `of` the newest point. If a wrong clock
- * leaves the order in doubt, the result is INVALID. If the newest manifest is unusable, the
- * function returns that error and does not fall back to an older backup. */
+ * leaves the order in doubt, the result is INVALID. 
+ *
+ * The function never falls back to an older state. If a lost or unusable manifest may hide a better
+ * one, it returns CORRUPT and names the ID that the user can request instead. */
 BASE_MUST int backup_load_at(struct backup_objects *store, int64_t at_us,
                              const struct backup_set *of, struct backup_set **out,
                              struct base_err *err);
+/* Sets `id` to the last backup or point of the same source that precedes `partial` and has enough
+ * nodes for the keyspace, or to "" if there is none. It skips unusable manifests. */
+BASE_MUST int backup_find_keyspace(struct backup_objects *store, const struct backup_set *partial,
+                                   struct base_slice keyspace, char id[BACKUP_ID_SIZE],
+                                   struct base_err *err);
 void backup_free(struct backup_set *backup); /* accepts NULL */
 /* Returns the node with this host ID, or NULL. */
 const struct backup_node *backup_find_node(const struct backup_set *backup,
@@ -113,6 +120,7 @@ struct backup_time {
 };
 struct backup_summary {
     char id[BACKUP_ID_SIZE];
+    bool is_lost; /* the manifest is missing or corrupt, rather than of another release or key */
     /* NULL, or why the manifest is unusable. In that case the members below are zero. */
     const char *error;
     const char *source, *cluster_name, *incomplete;
@@ -274,6 +282,8 @@ BASE_MUST int backup_write_point(struct backup_objects *store, const struct back
 struct backup_verify {
     /* Receives each unusable manifest, and each missing, corrupt or unreadable file of a backup. */
     void (*report)(void *ctx, const char *id, const char *text);
+    /* Receives a message for each keyspace that some backup or point lacks. */
+    void (*warn)(const char *fmt, ...) BASE_PRINTF(1, 2);
     /* If not NULL, this sets backup->incomplete for an intact backup that has not been checked. */
     int (*check)(struct backup_objects *store, struct backup_set *backup,
                  struct backup_meter *meter, struct base_err *err);
@@ -288,7 +298,6 @@ struct backup_verify {
     size_t unrestorable_count;    /* those with a problem that other replicas do not make up for */
     struct base_err unrestorable; /* names the last of them, and the reason */
     size_t partial_count;         /* the backups and points that fail backup_check_coverage() */
-    struct base_err partial;      /* names the last of them, and what it lacks */
     bool is_newest_partial;       /* the newest of those that were checked is one of them */
     uint64_t read_bytes;
 };
@@ -337,7 +346,7 @@ struct backup_prune {
 /* Locks the repository, and removes the selected backups with their points, and all files that no
  * other backup uses. Returns BUSY if it is locked, NOTFOUND for an unknown ID or a store that is
  * not a repository, INVALID if `is_forced` is needed, and CORRUPT if a backup that would stay has
- * an unusable manifest. Nothing is removed in those cases. */
+ * an unusable manifest, or has points but no manifest. Nothing is removed in those cases. */
 BASE_MUST int backup_prune(struct backup_objects *store, struct backup_prune *prune,
                            struct base_err *err);
 

@@ -1,5 +1,14 @@
 /* Verifying backups (repository.h). */
 #include "features/backup/repository/backup_private.h"
+#include "model/schema/schema.h"
+
+/* A keyspace, and the newest backup or point that lacks it. */
+struct lack {
+    struct lack *next;
+    const char *keyspace;
+    struct backup_set backup; /* has only its source ID and time */
+    struct base_err cause;
+};
 
 struct verifier {
     struct backup_objects *store;
@@ -8,8 +17,9 @@ struct verifier {
     struct {
         bool is_known;
         uint64_t checksum;
-    } * read;          /* for each entry of `files`, what reading it has shown */
-    int64_t newest_us; /* the time of the newest backup or point so far */
+    } * read;           /* for each entry of `files`, what reading it has shown */
+    struct lack *lacks; /* in the arena of `files` */
+    int64_t newest_us;  /* the time of the newest backup or point so far */
 };
 
 /* With `was_read`, a file that has not proved intact is CORRUPT without another attempt. */
@@ -49,22 +59,45 @@ static bool has_been_pruned(struct backup_objects *store, const char *id)
     return rc == BASE_E_NOTFOUND;
 }
 
-/* Release 0.6.0 could make a partial backup without marking it as such. */
-static void count_if_partial(struct verifier *v, const struct backup_set *backup)
+static int note_lack(struct verifier *v, const struct backup_set *backup,
+                     const struct model_keyspace *k, struct base_err *err)
 {
-    struct base_err lack = {0};
-    const char *id = backup->complete_id;
-    const bool is_partial = (id || !backup->is_followed) &&
-                            backup_check_coverage(backup, NULL, NULL, &lack) == BASE_E_UNAVAILABLE;
+    struct base_err cause = {0};
+    if (k->table_count == 0 || model_keyspace_is_diagnostic(k->name) ||
+        backup_check_keyspace(backup, k, NULL, NULL, &cause) == BASE_OK)
+        return BASE_OK;
+
+    struct lack **l = &v->lacks;
+    while (*l && ((*l)->backup.source_id != backup->source_id ||
+                  !base_slice_equal(base_slice_str((*l)->keyspace), k->name)))
+        l = &(*l)->next;
+    if (!*l && (!(*l = base_arena_zalloc(&v->files.arena, sizeof **l)) ||
+                !((*l)->keyspace = base_arena_strdup(&v->files.arena, k->name))))
+        return base_err_no_memory(err, "verify the backups");
+
+    if (backup->taken_us >= (*l)->backup.taken_us) {
+        (*l)->backup =
+            (struct backup_set){.source_id = backup->source_id, .taken_us = backup->taken_us};
+        base_err_set(&(*l)->cause, cause.code, "%s: %s", backup->id, cause.text);
+    }
+    return BASE_OK;
+}
+
+/* Release 0.6.0 could make a partial backup without marking it as such. */
+static int count_if_partial(struct verifier *v, const struct backup_set *backup,
+                            struct base_err *err)
+{
+    const bool is_partial = (backup->complete_id || !backup->is_followed) &&
+                            backup_check_coverage(backup, NULL, NULL, NULL) == BASE_E_UNAVAILABLE;
     if (backup->taken_us >= v->newest_us) {
         v->newest_us = backup->taken_us;
         v->verify->is_newest_partial = is_partial;
     }
 
     v->verify->partial_count += is_partial;
-    if (is_partial)
-        base_err_set(&v->verify->partial, lack.code, "%s: %s; restore that keyspace from %s",
-                     backup->id, lack.text, id && id[0] ? id : "a backup with more nodes");
+    for (size_t i = 0; is_partial && i < backup->schema->keyspace_count; i++)
+        BASE_TRY(note_lack(v, backup, &backup->schema->keyspaces[i], err));
+    return BASE_OK;
 }
 
 /* Counts a damaged backup if it is unrestorable. `backup` is NULL if its manifest is unusable. */
@@ -123,7 +156,7 @@ static int verify_backup(struct verifier *v, const char *id, bool is_chosen, str
         verify->incomplete_count++;
     }
     if (rc == BASE_OK && backup)
-        count_if_partial(v, backup);
+        rc = count_if_partial(v, backup, &cause);
     if (rc == BASE_OK && is_bad)
         rc = assess_damage(v, id, backup, &cause);
 
@@ -185,6 +218,16 @@ int backup_verify(struct backup_objects *store, const char *id, struct backup_ve
     int rc = backupi_listing_read_contents(&v.files, store, err);
     if (rc == BASE_OK)
         rc = verify_backups(&v, id, err);
+
+    char last[BACKUP_ID_SIZE];
+    for (const struct lack *l = v.lacks; rc == BASE_OK && l; l = l->next) {
+        rc = backup_find_keyspace(store, &l->backup, base_slice_str(l->keyspace), last, err);
+        if (rc == BASE_OK)
+            verify->warn("warning: partial backup %s; %s%s", l->cause.text,
+                         last[0] ? "the last earlier one with that keyspace is "
+                                 : "no earlier one has that keyspace",
+                         last);
+    }
 
     free(v.read);
     backupi_listing_fini(&v.files);

@@ -374,10 +374,16 @@ static int check_coverage(const struct restore *r, struct base_err *err)
         const struct model_table *table = i < s->table_count ? s->tables[i].from : s->roles;
         const int rc = backup_check_keyspace(b, model_schema_keyspace(b->schema, table->keyspace),
                                              r->target->warn, r->target->ctx, err);
-        if (rc != BASE_OK)
-            return base_err_set(
-                err, rc, "%s; name only the other keyspaces%s%s", base_err_text(err),
-                b->complete_id[0] ? ", and restore this one with --backup " : "", b->complete_id);
+        if (rc == BASE_OK)
+            continue;
+
+        char id[BACKUP_ID_SIZE];
+        const bool has_other =
+            backup_find_keyspace(r->request.repository, b, table->keyspace, id, NULL) == BASE_OK &&
+            id[0];
+        return base_err_set(err, rc, "%s; name only the other keyspaces%s%s", base_err_text(err),
+                            has_other ? ", and restore this one with --backup " : "",
+                            has_other ? id : "");
     }
     return BASE_OK;
 }

@@ -551,6 +551,61 @@ TEST(a_time_selects_the_last_state_up_to_it)
     backup_free(of);
 }
 
+/* Stores a base with a file and points, and then removes or damages its manifest. */
+static void lose_base(int time_s, bool is_removed, char id[BACKUP_ID_SIZE])
+{
+    char key[BACKUPI_KEY_SIZE];
+    follow("/a", time_s, 2);
+    strcpy(id, last_id);
+    snprintf(key, sizeof key, "files/" HOST "/LOCK.0.%s", id);
+    put(key, "");
+
+    backupi_get_manifest_key(id, key);
+    put(key, "{");
+    if (is_removed)
+        OK(real->ops->remove(real, key, &err));
+}
+
+TEST_LOOP(a_lost_base_is_neither_skipped_nor_pruned, 0, 2)
+{
+    char id[BACKUP_ID_SIZE], advice[128];
+    struct backup_set *backup;
+    follow("/a", 100, 1);
+    snprintf(advice, sizeof advice, "--backup %s-p0000010000", last_id);
+    lose_base(200, _i, id);
+
+    EXPECT(BASE_E_CORRUPT, backup_load_at(real, BACKUP_NEWEST, NULL, &backup, &err));
+    SAYS(advice);
+    EXPECT(BASE_E_CORRUPT, backup_load_at(real, get_time_us(20000 * DAY), NULL, &backup, &err));
+    SAYS(advice);
+    check_choice(get_time_us(110), NULL, 110);
+
+    EXPECT(BASE_E_CORRUPT, keep_one());
+    SAYS(id);
+    ck_assert_uint_eq(count_objects("points/"), 3);
+    OK(PRUNE(.ids = &(const char *){id}, .id_count = 1));
+    check_choice(BACKUP_NEWEST, NULL, 110);
+}
+
+TEST_LOOP(a_follower_removes_a_lost_base_after_its_retention, 0, 2)
+{
+    char id[BACKUP_ID_SIZE], path[512];
+    put("backups/20990101-000000-00000000.json", ""); /* These two fix the order of the IDs. */
+    lose_base(100, _i, id);
+    put("backups/20990102-000000-00000000.json", "");
+    follow("/a", 200, 1);
+    OK(real->ops->remove(real, "backups/20990101-000000-00000000.json", &err));
+    OK(real->ops->remove(real, "backups/20990102-000000-00000000.json", &err));
+    check_choice(BACKUP_NEWEST, NULL, 210);
+    EXPECT(BASE_E_CORRUPT, apply_retention());
+
+    snprintf(path, sizeof path, "%s/backups/%s.json", dir, last_id);
+    ck_assert_int_eq(utimensat(AT_FDCWD, path, (struct timespec[2]){{1, 0}, {1, 0}}, 0), 0);
+    OK(apply_retention());
+    ck_assert_uint_eq(check_points(), 1);
+    ck_assert_uint_eq(count_objects("files/"), 0);
+}
+
 /* Encryption. */
 
 static int append_bytes(void *buf, struct base_slice bytes, struct base_err *e)
