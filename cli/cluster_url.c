@@ -156,6 +156,8 @@ int cli_apply_url(struct cli_options *o, const struct cli_command *command, int 
            !node_is_url(base_slice_str(argv[at])))
         at++;
     if (at < *argc && node_is_url(base_slice_str(argv[at]))) {
+        if (!has_operand && o->has_host_argument)
+            return cli_usage(command, "--host and the URL both name a node; omit one of them");
         o->url = argv[at];
         if (!has_operand)
             memmove(argv + at, argv + at + 1, (size_t)((*argc)-- - at) * sizeof *argv);

@@ -113,6 +113,7 @@ static int apply_global_option(struct cli_options *options, int code, const char
     switch (code) {
     case 'h':
         options->host = value;
+        options->has_host_argument = true;
         break;
     case 'p':
         options->has_port_argument = true;

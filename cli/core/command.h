@@ -20,6 +20,7 @@ enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2 }; /* exit codes; BASE_TRY serv
 struct cli_options {
     const char *host;
     unsigned short port;
+    bool has_host_argument; /* `host` came from --host */
     bool has_port_argument; /* `port` came from --port */
     /* --username and --password-file, or NULL. With a role, no token or cluster secret is used, and
      * `secret_file` is NULL. */

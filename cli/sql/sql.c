@@ -156,7 +156,8 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
 static int prepare_table_list(struct cli_sql *sql, sqlite3_stmt **out, struct base_err *err)
 {
 #define LIST_OF(schema)                                                                            \
-    "SELECT name, CASE WHEN type = 'view' THEN type WHEN NOT rootpage AND sql LIKE "               \
+    "SELECT name, CASE WHEN sql LIKE '%SQL cannot serve it%' THEN 'unavailable' "                  \
+    "WHEN type = 'view' THEN type WHEN NOT rootpage AND sql LIKE "                                 \
     "'%USING ringlet%' THEN 'partitioned' ELSE 'ordinary' END AS kind FROM " schema                \
     ".sqlite_schema WHERE type IN ('table', 'view') AND name NOT GLOB 'sqlite_*' AND "             \
     "name <> 'ringlet_owned_tables'"

@@ -1,5 +1,6 @@
 /* Names all that a copy leaves out, before its first change (README.md, Omissions). */
 #include "base/scoped.h"
+#include "cql/ddl/describe.h"
 #include "features/backup/copy/copy_private.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
@@ -90,6 +91,51 @@ static int sample_table(const struct backup_copy_job *job, const struct model_ta
     return rc;
 }
 
+/* Returns true if the target, which may be NULL, has a table or another view under a view's name.
+ * Their options may differ. */
+static bool is_view_name_taken(const struct model_schema *target, const struct model_table *view,
+                               const struct model_table *base)
+{
+    const struct model_table *other =
+        target ? model_schema_table(target, view->keyspace, view->name) : NULL;
+    if (!other || !other->view)
+        return other != NULL;
+
+    struct model_table existing = *other;
+    struct base_buf wanted = {.len_max = 1u << 20}, found = {.len_max = 1u << 20};
+    existing.options = view->options;
+    const bool is_same = cql_describe_portable_view(view, base, &wanted) == BASE_OK &&
+                         cql_describe_portable_view(
+                             &existing, model_schema_table_by_id(target, other->view->table_id),
+                             &found) == BASE_OK &&
+                         base_slice_equal(base_buf_view(&wanted), base_buf_view(&found));
+
+    base_buf_fini(&wanted);
+    base_buf_fini(&found);
+    return !is_same;
+}
+
+/* Returns true if the target, which may be NULL, uses an index's name for other values. */
+static bool is_index_name_taken(const struct model_schema *target, const struct model_table *table,
+                                const struct model_index *index)
+{
+    const struct model_keyspace *keyspace =
+        target ? model_schema_keyspace(target, table->keyspace) : NULL;
+    for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
+        const struct model_table *other = keyspace->tables[t];
+        for (size_t i = 0; i < other->index_count; i++) {
+            const struct model_index *found = &other->indexes[i];
+            if (base_slice_equal(found->name, index->name))
+                return !base_slice_equal(other->name, table->name) ||
+                       found->target != index->target || found->analysis != index->analysis ||
+                       found->metric != index->metric ||
+                       !base_slice_equal(model_table_column_by_id(other, found->column)->name,
+                                         model_table_column_by_id(table, index->column)->name);
+        }
+    }
+    return false;
+}
+
 /* Reports a table or view of the snapshot that is skipped, or cannot be read completely. */
 static void review_table(struct review *r, const struct model_schema *schema,
                          const struct model_table *table)
@@ -107,6 +153,10 @@ static void review_table(struct review *r, const struct model_schema *schema,
     } else if (table->view && !backupi_copy_is_table_selected(job, base)) {
         v.reason = "it is built from its base table, which is not copied";
         v.has_rows = !backupi_copy_is_skipped(job, base->keyspace, base->name);
+    } else if (table->view && is_view_name_taken(job->found, table, base)) {
+        v.reason = "the target has a table or another view of that name";
+        v.table = base->name;
+        v.has_rows = true;
     } else if (node_is_foreign(job->from.node) && backupi_copy_is_table_selected(job, table)) {
         /* Other failures may be transient, and the copy reports those that are not. */
         const int rc = sample_table(job, table, &hides_expiry, &why);
@@ -120,6 +170,15 @@ static void review_table(struct review *r, const struct model_schema *schema,
     }
     if (v.reason)
         (void)report_verdict(r, &v, NULL);
+
+    for (size_t i = 0; !v.reason && i < table->index_count; i++) {
+        const struct node_verdict index = {
+            table->keyspace,        BASE_SLICE_LIT("index"),
+            table->indexes[i].name, table->name,
+            .is_missing = true,     .reason = "the target has another index of that name"};
+        if (is_index_name_taken(job->found, table, &table->indexes[i]))
+            (void)report_verdict(r, &index, NULL);
+    }
 }
 
 /* Reports the source's triggers, which DESCRIBE does not always print. */
