@@ -76,6 +76,23 @@ static int guard_keyspace(struct cli_sql *sql, const char *keyspace, struct base
     return rc;
 }
 
+/* Returns INVALID if SQLite, which ignores case, would take another keyspace for this one. */
+static int refuse_namesake(struct cli_sql *sql, const char *keyspace, struct base_err *err)
+{
+    struct base_buf other = {.len_max = 1 << 20};
+    int rc = cli_sql_query(sql,
+                           "SELECT keyspace FROM ringlet_tables WHERE keyspace = ?1 COLLATE NOCASE "
+                           "AND keyspace <> ?1 LIMIT 1",
+                           &keyspace, 1, &other, err);
+    if (rc == BASE_OK && other.len)
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "the name of keyspace %s differs only in case from %s; open one as "
+                          "URL/KEYSPACE and use plain table names",
+                          keyspace, (const char *)other.data);
+    base_buf_fini(&other);
+    return rc;
+}
+
 int cli_sql_attach_guard(struct cli_sql *sql, struct base_err *err)
 {
     if (sql->own_keyspace) /* a later statement may create it */
@@ -92,7 +109,8 @@ int cli_sql_guard_imports(struct cli_sql *sql, struct base_err *err)
                            NULL, 0, &names, err);
 
     FOREACH_STRING (name, names)
-        if (rc == BASE_OK && !is_own(sql, name))
+        if (rc == BASE_OK && (rc = refuse_namesake(sql, name, err)) == BASE_OK &&
+            !is_own(sql, name))
             rc = guard_keyspace(sql, name, err);
     base_buf_fini(&names);
     return rc;
@@ -106,6 +124,7 @@ static int import_keyspace(struct cli_sql *sql, const char *keyspace, struct bas
         BASE_TRY(cli_sql_attach_guard(sql, err));
 
     BASE_TRY(run(sql, err, "SELECT ringlet_import(%Q)", keyspace));
+    BASE_TRY(refuse_namesake(sql, keyspace, err));
     return needs_guard ? guard_keyspace(sql, keyspace, err) : BASE_OK;
 }
 

@@ -102,6 +102,7 @@ static int rebuild(const struct vtabi_partitioned *p, sqlite3_file *file, enum c
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_PRIVATECACHE;
     sqlite3 *db = NULL;
 
+    p->host->is_in_vfs = true; /* vtabi_mirror_fill() may wait for the server */
     const bool is_built =
         sqlite3_open_v2("image", &db, flags, "memdb") == SQLITE_OK &&
         sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL) == SQLITE_OK &&
@@ -113,6 +114,7 @@ static int rebuild(const struct vtabi_partitioned *p, sqlite3_file *file, enum c
             encodings[p->encoding % BASE_COUNT(encodings)], contents == ENLIST_TABLE) == BASE_OK &&
         (contents != KEYSPACE_TABLES ||
          vtabi_mirror_fill(db, p->host, base_buf_view(&p->definitions), NULL) == BASE_OK);
+    p->host->is_in_vfs = false;
 
     const int code = is_built ? copy_image(db, file) : SQLITE_IOERR_NOMEM;
     sqlite3_close(db);

@@ -199,9 +199,10 @@ static int run_pass(struct backup_copy_job *job, struct backup_copy_pass *pass,
     if (rc == BASE_OK)
         rc = backupi_copy_schema(job, err);
 
-    /* Only an attempt shows which indexes and views another kind of server refuses. */
+    /* Only an attempt shows which indexes and views another kind of server refuses. Grants need
+     * their views. Otherwise, building them after the rows is faster. */
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++)
-        if (node_is_cql_only(job->to.node) &&
+        if ((node_is_cql_only(job->to.node) || job->copies_roles || job->is_schema_only) &&
             backupi_copy_is_table_selected(job, schema->tables_by_id[i]))
             backupi_copy_indexes(job, schema->tables_by_id[i]);
     if (rc == BASE_OK && job->copies_roles && pass->number == 1) {
