@@ -136,6 +136,25 @@ static bool is_index_name_taken(const struct model_schema *target, const struct 
     return false;
 }
 
+/* Names the views and indexes that a dry run finds missing from a table of the target. */
+static void report_absent_parts(const struct backup_copy_job *job, const struct model_table *table)
+{
+    const struct model_table *target =
+        job->found ? model_schema_table(job->found, table->keyspace, table->name) : NULL;
+    for (size_t i = 0; target && i < table->view_count + table->index_count; i++) {
+        const bool is_view = i < table->view_count;
+        const struct base_slice name =
+            is_view ? table->views[i]->name : table->indexes[i - table->view_count].name;
+
+        bool exists = is_view && model_schema_table(job->found, table->keyspace, name);
+        for (size_t k = 0; !is_view && k < target->index_count; k++)
+            exists |= base_slice_equal(target->indexes[k].name, name);
+        if (!exists)
+            job->notify("warning: the target lacks the %s %.*s.%.*s\n", is_view ? "view" : "index",
+                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(name));
+    }
+}
+
 /* Reports a table or view of the snapshot that is skipped, or cannot be read completely. */
 static void review_table(struct review *r, const struct model_schema *schema,
                          const struct model_table *table)
@@ -170,6 +189,8 @@ static void review_table(struct review *r, const struct model_schema *schema,
     }
     if (v.reason)
         (void)report_verdict(r, &v, NULL);
+    else if (job->is_dry_run && backupi_copy_is_table_selected(job, table))
+        report_absent_parts(job, table);
 
     for (size_t i = 0; !v.reason && i < table->index_count; i++) {
         const struct node_verdict index = {

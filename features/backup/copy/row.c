@@ -183,6 +183,11 @@ static int put_row_marker(struct backupi_row_copy *copy, const struct both_rows 
     *differs = false;
     if (rc == BASE_OK && has_row_marker(copy, &rows->source)) {
         *differs = backupi_cell_needs_write(&source, at_target ? &target : NULL, overwrite);
+
+        /* Rows that an UPDATE has created on both sides are equal, although a marker is assumed. */
+        if (overwrite->table->is_check && source.ts == MODEL_TS_UNKNOWN && !at_target &&
+            rows->source_times.has_cells && rows->target_times.has_cells)
+            *differs = false;
         if (!*differs && source.ts != MODEL_TS_UNKNOWN && target.ts != MODEL_TS_UNKNOWN)
             return BASE_OK;
         /* An expiry that is only inferred must not end the life of the target's row. */
