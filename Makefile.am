@@ -71,8 +71,9 @@ endif
 # `./runtests` runs the scripts that start real processes beside the other tests.
 process_tests = $(filter tests/authorization/% tests/proc/% tests/preload/% tests/transactions/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
 unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
-long_process_tests = $(filter tests/proc/%,$(extended_tests))
-simulation_tests = $(filter-out $(long_process_tests),$(extended_tests))
+# Only `./runtests soak` runs overload_test, which takes six minutes of CPU time.
+long_process_tests = $(filter-out %/overload_test,$(filter tests/proc/%,$(extended_tests)))
+simulation_tests = $(filter-out tests/proc/%,$(extended_tests))
 # `./runtests extended` repeats the unit tests under ASan and UBSan, and the threaded ones under TSan. It leaves
 # slow_sanitized_tests to `./runtests soak`, because they take about a minute each and other tests reach the same code.
 sanitized_tests = $(filter-out $(slow_sanitized_tests), \
@@ -80,6 +81,7 @@ sanitized_tests = $(filter-out $(slow_sanitized_tests), \
 slow_sanitized_tests = \
 	tests/proc/foreign_test \
 	tests/proc/shell_test \
+	tests/sim/cluster_sim \
 	tests/unit/lsm/index/index_build_test \
 	tests/unit/lsm/index/nearest_test \
 	tests/unit/replication/counter/counters_test \
