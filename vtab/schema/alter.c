@@ -3,7 +3,7 @@
  * A statement on a partitioned table has three steps:
  *  1. It derives the schema change, and rewrites sqlite_schema in a transaction of its own.
  *  2. It makes that one change in the store or the cluster. This is the commit point.
- *  3. It declares the table again, and commits the database file.
+ *  3. It reloads the schema, and commits the database file.
  * An altered table obeys its stored definition, so it is complete even if step 3 is lost. */
 #include "vtab/schema/alter.h"
 
@@ -529,11 +529,15 @@ static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *na
     return node_alter_table(a->table->link->session, &a->change, a->err);
 }
 
-/* Implements step 3. */
+/* Implements step 3. Another client may already have altered the table again, so this step must not
+ * depend on a binding. Only a shadow table needs the new declaration now. */
 static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
-    BASE_TRY(reopen(a, name));
-    BASE_TRY(vtabi_shadow_create(a->table, a->err));
+    BASE_TRY(reload(a));
+    if (a->table->attached && !a->table->is_mirrored) {
+        BASE_TRY(vtabi_alter_open(a, name));
+        BASE_TRY(a->table ? vtabi_shadow_create(a->table, a->err) : BASE_E_CONFLICT);
+    }
     return vtabi_exec(a->host->db, a->err, "RELEASE ringlet_alter");
 }
 

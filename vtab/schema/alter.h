@@ -31,8 +31,9 @@ struct vtabi_alter {
 
 /* alter.c. */
 
-/* Executes one statement of ringlet_alter. After a failure it has no effect. Returns CONDITION if
- * the rows violate a new UNIQUE index. */
+/* Executes one statement of ringlet_alter. After a failure it has no effect, unless the result is
+ * UNKNOWN or comes from the wait for a new index. Returns CONDITION if the rows violate a new
+ * UNIQUE index. */
 BASE_MUST int vtabi_run_alter(struct vtabi_host *host, const char *text, struct base_err *err);
 /* Lists the tables and views that have this schema and name. NULL matches any. */
 BASE_MUST int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const char *name,
