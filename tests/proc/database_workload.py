@@ -150,7 +150,13 @@ def record(**event):
 
 
 def record_error(id, url, db, error, **fields):
+    """VACUUM can reduce a code to SQLITE_IOERR, and an integrity check replaces it with SQLITE_INTERRUPT."""
     code = error.sqlite_errorcode if db else UNAVAILABLE
+    with contextlib.suppress(sqlite3.OperationalError), contextlib.closing(connect(":memory:")) as other:
+        [(original,)] = rows(other, "SELECT ringlet_errcode()")  # This fails in release 0.6.0.
+        if original and code in (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_INTERRUPT):
+            code = original
+
     record(id=id, outcome="unknown" if code == UNKNOWN else "refused", code=code, **fields,
            error=f"{url.split(':')[0]}: {error}: {db and rows(db, 'PRAGMA ringlet_error')}")
 
@@ -240,6 +246,7 @@ class Workload:
         self.names = (f"{seed}.{n}" for n in itertools.count())
         self.clients, self.readers, self.logs = {}, {}, []
         self.events = collections.defaultdict(dict)
+        self.earlier_errors = {}  # for each code of allow_from_now, the IDs of the operations that had failed before
 
     def __enter__(self):
         for index in range(len(self.urls)):
@@ -315,8 +322,15 @@ class Workload:
         for reader in self.readers.values():
             wait_until(f"a read of reader {reader.name}", lambda: has_read(reader))
 
+    def allow_from_now(self, code):
+        """Makes `finish` accept later errors with this code. Their transactions must still have had no effect."""
+        self.earlier_errors.setdefault(code, {event["id"] for event in self.get_events() if "code" in event})
+
     def finish(self, allowed_codes=()):
         """Stops the clients, checks their history, and returns the number of operations with each outcome."""
+        def is_allowed(id, code=None, **_):
+            return code in (None, *allowed_codes) or code in self.earlier_errors and id not in self.earlier_errors[code]
+
         for client in self.get_processes():
             client.stdin.close()
         for client in self.get_processes():
@@ -324,7 +338,7 @@ class Workload:
 
         events = self.get_events()
         problems = list(find_anomalies(events, read_commits(self.urls[0])))
-        problems += [f"unexpected error: {event}" for event in events if event.get("code") not in (None, *allowed_codes)]
+        problems += [f"unexpected error: {event}" for event in events if not is_allowed(**event)]
         assert not problems, "\n".join([f"{len(problems)} problems", *problems[:10]])
         return collections.Counter(event["outcome"] for event in events)
 
