@@ -14,6 +14,7 @@
 #define BASE_EXECUTOR_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum base_step {
@@ -41,6 +42,7 @@ enum base_lane {
     BASE_LANE_FLUSH,   /* memtable flushes */
     BASE_LANE_COMPACT, /* compaction, index builds */
     BASE_LANE_AUTH,    /* password hashing, which deliberately takes tens of milliseconds */
+    BASE_LANE_READ,    /* the calls of `run_parallel` */
     BASE_LANE_COUNT,
 };
 
@@ -60,6 +62,11 @@ struct base_executor_ops {
     /* Takes back a job that is waiting for its delay, and returns true; neither of its callbacks
      * runs. Returns false if the job is not posted, or if its next step is running or about to. */
     bool (*withdraw)(struct base_executor *executor, struct base_job *job);
+    /* Calls `run` once for each i below `count`, in any order, and returns when all calls have
+     * returned. They may wait for the disk. The caller shares them with the free threads of
+     * BASE_LANE_READ, so it never waits for the work of another caller, and cannot fail. */
+    void (*run_parallel)(struct base_executor *executor, void (*run)(void *ctx, size_t i),
+                         void *ctx, size_t count);
 };
 static inline void base_executor_post(struct base_executor *e, struct base_job *job)
 {

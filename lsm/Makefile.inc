@@ -123,6 +123,7 @@ liblsm_la_SOURCES = \
 	lsm/output/output.h \
 	lsm/read/large_rows.c \
 	lsm/read/log_copy.h \
+	lsm/read/lookahead.c \
 	lsm/read/read.c \
 	lsm/read/read_by_index.c \
 	lsm/read/read_by_rank.c \
@@ -151,6 +152,8 @@ liblsm_la_SOURCES = \
 	lsm/sstable/merge.h \
 	lsm/sstable/outline.c \
 	lsm/sstable/outline.h \
+	lsm/sstable/prefetch.c \
+	lsm/sstable/prefetch.h \
 	lsm/sstable/reader.c \
 	lsm/sstable/runs.h \
 	lsm/sstable/salvage.c \

@@ -60,10 +60,13 @@ struct lsm_options {
     uint64_t commitlog_segment_size; /* default 32 MiB; a larger group gets a larger segment */
     /* Makes the first write preallocate 16 KiB instead of 5 MiB, which suits short runs. */
     bool commitlog_starts_small;
-    /* Log size above which the oldest memtables are flushed. Default 256 MiB. */
+    /* Log size above which the oldest memtables are flushed. Default 256 MiB. If `commitlog_grows`
+     * is set, the log may also reach twice the current size of the memtables. */
     uint64_t commitlog_total_size;
-    /* Limit for all memtables together, including those being flushed. Default 64 MiB. At about
-     * half of it the largest memtable is flushed, and at the limit writers wait. */
+    bool commitlog_grows;
+    /* Limit for all memtables together, including those being flushed. Default 64 MiB. A memtable
+     * is flushed at about an eighth of it, or at 32 MiB if that is more, but at half at the latest.
+     * The largest is also flushed when less than that is free, and at the limit writers wait. */
     uint64_t memtable_size_max;
     uint64_t cache_size_max;          /* blocks, indexes, filters; default 64 MiB */
     uint64_t compaction_rate_bytes_s; /* for all tables; 0 means unlimited; default 64 MiB/s */
@@ -226,6 +229,9 @@ BASE_MUST int lsm_index_estimate_rows(struct lsm_table *table, const struct mode
  * row has. The result is a hint for event loops. Never blocks. [loop] */
 #define LSM_READ_INLINE_KEY_MAX 4096 /* reads with longer keys count as blocking */
 bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd);
+/* Returns whether queries have waited for the disk within the last second, so that more of them
+ * should run at once than there are CPUs. The result is a hint. Never blocks. [loop] */
+bool lsm_is_disk_slow(struct lsm_store *store);
 /* Estimates the size in bytes of the largest row that `cmd` may meet, from its table id and its
  * partition key or tokens. Returns 0 if the table does not exist or no such row exceeds 64 KiB. The
  * estimate may be that of another partition. Never blocks. [loop] */

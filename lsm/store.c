@@ -4,6 +4,7 @@
  * and scans the log's segments. The caller then opens its tables, and lsm_replay applies the log
  * and removes the data that belongs to none of them. */
 #include "base/scoped.h"
+#include "lsm/sstable/prefetch.h"
 #include "lsm/store_private.h"
 
 #include <stdio.h>
@@ -303,6 +304,8 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     }
 
     store->options.dir = store->dir;
+    lsmi_cache_get_disk(store->cache)->clock = options->clock;
+    lsmi_cache_get_disk(store->cache)->executor = options->executor;
     lsmi_cache_limit_filters(store->cache, options->filter_size_max);
     return store;
 }

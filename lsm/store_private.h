@@ -57,6 +57,12 @@ enum { LSMI_PATH_MAX = LSMI_OUTPUT_PATH_MAX, LSMI_STEP_BYTES = 1 << 20 };
 #define LSMI_NEVER_NS UINT64_MAX
 #define LSMI_SECOND_NS UINT64_C(1000000000)
 
+/* An SSTable of a sorted run. Its bounds are copied, so that a search touches few cache lines. */
+struct lsmi_run_file {
+    int64_t token_min, token_max;
+    struct lsm_sstable *sst;
+};
+
 /* A version, as in LevelDB: the memtables and SSTables of a table at one moment. Immutable and
  * reference-counted. */
 struct lsmi_version {
@@ -64,7 +70,31 @@ struct lsmi_version {
     size_t memtable_count, sstable_count;
     struct lsmi_memtable **memtables; /* newest first; [0] receives the writes */
     struct lsm_sstable **sstables;    /* not necessarily sorted by id */
+    struct lsm_sstable **by_token;    /* the same SSTables, ascending by their least token */
+    /* The same again, as the fewest sorted runs. The SSTables of a run ascend and share no token,
+     * so a read needs only one of them at a time. Run i is [runs[i], runs[i + 1]), and is not
+     * empty. Runs serve only reads, and are unrelated to the levels of a compaction strategy. */
+    size_t run_count;
+    struct lsmi_run_file **runs;
 };
+
+/* Returns the first file of a run that does not end before `token`, or else the last file. */
+static inline const struct lsmi_run_file *lsmi_version_seek(const struct lsmi_version *version,
+                                                            size_t run, int64_t token)
+{
+    const struct lsmi_run_file *at = version->runs[run];
+    for (size_t count = (size_t)(version->runs[run + 1] - at); count > 1; count -= count / 2)
+        at = at[count / 2 - 1].token_max < token ? at + count / 2 : at;
+    return at;
+}
+
+/* Returns the SSTable of a run whose bounds include `token`, or NULL. */
+static inline struct lsm_sstable *lsmi_version_find(const struct lsmi_version *version, size_t run,
+                                                    int64_t token)
+{
+    const struct lsmi_run_file *at = lsmi_version_seek(version, run, token);
+    return at->token_min <= token && token <= at->token_max ? at->sst : NULL;
+}
 
 /* An immutable, reference-counted copy of a table's description. */
 struct lsmi_desc {
@@ -357,7 +387,8 @@ struct lsm_store {
     _Atomic uint64_t expired_sstables, expired_bytes;
     pthread_mutex_t choose_lock; /* lets one thread at a time choose memtables to flush */
     _Atomic uint64_t
-        flush_threshold; /* memtable bytes that trigger a flush (lsmi_flush_randomize_threshold) */
+        flush_threshold; /* bytes of active memtables at which lsmi_flush_for_space() is due */
+    _Atomic uint64_t flush_size; /* bytes at which one memtable is flushed */
     /* disk_full.c: `last_rejection_ns` is 1 + the time at which a write was last rejected for a
      * full disk, or 0 if a write has succeeded since. `refused` counts the rejected writes.
      * `disk_full_logged` is set once the full disk has been logged. */
@@ -749,8 +780,9 @@ BASE_MUST int lsmi_table_switch_memtable(struct lsm_table *table, bool force, bo
 void lsmi_flush_init(struct lsm_table *table);
 /* Starts flushes if the memtables or the commit log exceed their thresholds. */
 void lsmi_flush_for_space(struct lsm_store *store);
-/* Picks a new random value for store->flush_threshold, the memtable usage at which the largest
- * memtable is flushed. */
+/* Returns whether the commit log has exceeded its limit (lsm_options.commitlog_total_size). */
+bool lsmi_is_log_too_large(struct lsm_store *store);
+/* Picks a new random value for store->flush_size, and resets store->flush_threshold to it. */
 void lsmi_flush_randomize_threshold(struct lsm_store *store);
 /* Returns the lowest commit log position that an unflushed memtable needs, ignoring the memtable
  * `except` and the table `gone` (both may be NULL). The caller holds manifest_lock, and

@@ -27,16 +27,68 @@ int lsmi_compare_sstable_ids(const void *a, const void *b)
     return base_compare_u64(&(*x)->info.id, &(*y)->info.id);
 }
 
+static int compare_least_tokens(const void *a, const void *b)
+{
+    const struct lsm_sstable *const *x = a, *const *y = b;
+    const int64_t first = (*x)->info.token_min, second = (*y)->info.token_min;
+    return first == second ? lsmi_compare_sstable_ids(a, b) : first < second ? -1 : 1;
+}
+
+/* A version is one allocation: the struct, the files of its runs, `memtables`, `sstables`,
+ * `by_token`, `runs`, and the flags of build_runs(). A memtable or SSTable takes at most this. */
+#define SLOT_SIZE (sizeof(struct lsmi_run_file) + 3 * sizeof(void *) + sizeof(bool))
+
+/* Returns the first position from `at` on in v->by_token whose SSTable begins after `last`. */
+static size_t find_after(const struct lsmi_version *v, size_t at, int64_t last)
+{
+    for (size_t end = v->sstable_count; at < end;) {
+        const size_t middle = at + (end - at) / 2;
+        if (v->by_token[middle]->info.token_min > last)
+            end = middle;
+        else
+            at = middle + 1;
+    }
+    return at;
+}
+
+/* Sets `by_token` and `runs`. Each run takes the first unused SSTable that fits, which yields
+ * as many runs as SSTables overlap at any one token. */
+static void build_runs(struct lsmi_version *v)
+{
+    const size_t count = v->sstable_count;
+    struct lsmi_run_file *end = (void *)(v + 1);
+    v->by_token = memcpy(v->sstables + count, v->sstables, count * sizeof *v->sstables);
+    v->runs = (void *)(v->by_token + count);
+    bool *is_used = memset(v->runs + count + 1, 0, count * sizeof *is_used);
+    qsort(v->by_token, count, sizeof *v->by_token, compare_least_tokens);
+
+    v->runs[0] = end;
+    for (size_t first = 0; first < count; first++) {
+        if (is_used[first])
+            continue;
+        for (size_t at = first; at < count;) {
+            struct lsm_sstable *sst = v->by_token[at];
+            const int64_t min = sst->info.token_min, max = sst->info.token_max;
+            *end = (struct lsmi_run_file){min, max < min ? min : max, sst}; /* it may be empty */
+            is_used[at] = true;
+            for (at = find_after(v, at, end++->token_max); at < count && is_used[at];)
+                at++;
+        }
+        v->runs[++v->run_count] = end;
+    }
+}
+
 struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
                                       struct lsmi_version_change change)
 {
     static const struct lsmi_version empty;
     from = from ? from : &empty;
     const size_t slots = 1 + from->memtable_count + from->sstable_count + change.added_count;
-    struct lsmi_version *next = malloc(sizeof *next + slots * sizeof(void *));
+    struct lsmi_version *next = malloc(sizeof *next + slots * SLOT_SIZE);
     if (!next)
         return NULL;
-    *next = (struct lsmi_version){.refs = 1, .memtables = (void *)(next + 1)};
+    *next = (struct lsmi_version){
+        .refs = 1, .memtables = (void *)((struct lsmi_run_file *)(next + 1) + slots)};
     if (change.active)
         next->memtables[next->memtable_count++] = lsmi_memtable_acquire(change.active);
     for (size_t i = 0; i < from->memtable_count; i++)
@@ -52,6 +104,8 @@ struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
     BASE_ASSERT(next->sstable_count + change.removed_count == from->sstable_count);
     for (size_t i = 0; i < change.added_count; i++)
         next->sstables[next->sstable_count++] = lsmi_sst_acquire(change.added[i]);
+
+    build_runs(next);
     return next;
 }
 

@@ -667,7 +667,7 @@ static inline int finish_write(struct lsm_store *store, const struct write *w, s
     const uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed) -
                           atomic_load_explicit(&store->flushing_bytes, memory_order_relaxed);
     if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_threshold, memory_order_relaxed) ||
-                      lsmi_log_size(store->log) > store->options.commitlog_total_size))
+                      lsmi_is_log_too_large(store)))
         lsmi_flush_for_space(store);
     return rc;
 }

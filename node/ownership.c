@@ -133,7 +133,8 @@ static int open_store(struct node *node, struct base_err *err)
     if (node->temporary) /* no commit log is written, so avoid allocating a full segment */
         options.commitlog_segment_size = 1u << 20;
     options.commitlog_starts_small = !s->is_cluster_member;
-    options.commitlog_total_size = s->commitlog_total_space;
+    if (!(options.commitlog_grows = s->commitlog_total_space == UINT64_MAX))
+        options.commitlog_total_size = s->commitlog_total_space;
     options.memtable_size_max = s->memtable_space;
     options.compactions_max = nodei_settings_get_pool_sizes(s, node_count_cpus()).compactions;
     if (options.index_build_size_max > s->background_memory / INDEX_BUILD_DIVISOR)

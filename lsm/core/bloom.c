@@ -10,6 +10,9 @@
 
 #define TOKENS_MAX ((size_t)1 << 20)  /* at most 8 MiB of buffered tokens */
 #define LINES_MAX ((uint64_t)1 << 26) /* 4 GiB of filter */
+/* A new filter has at most 1 GiB, because a frame holds less than 2 GiB. More keys only raise its
+ * rate of false positives. */
+#define NEW_LINES_MAX (LINES_MAX / 4)
 #define MIX 0x9e3779b97f4a7c15u
 #define LINE_BITS 512
 /* The line count of a filter that is sized from a hint is a multiple of this number, so that
@@ -115,7 +118,7 @@ static uint64_t count_lines_needed(const struct lsmi_bloom_builder *b, uint64_t 
     double wanted = ceil(bits_per_key(b->fp_chance) * (double)count / LINE_BITS / (double)multiple);
     if (b->size_max)
         wanted = fmin(wanted, (double)(b->size_max / LSMI_BLOOM_LINE / multiple));
-    return multiple * (uint64_t)fmax(1, fmin(wanted, (double)(LINES_MAX / multiple)));
+    return multiple * (uint64_t)fmax(1, fmin(wanted, (double)(NEW_LINES_MAX / multiple)));
 }
 
 /* Shrinks a filter whose hint was several times too large, as it is when a compaction divides its

@@ -1,9 +1,10 @@
 /* One index lookup: a k-way merge of the sorted row keys from all memtables and SSTables of
  * a table (lsm/index/index.h).
  *
- * A component is the index file of one SSTable. The set of components is fixed when the iterator is
- * opened. A component that is detached later, because it is corrupt or its index was dropped,
- * remains readable by this iterator.
+ * A component is the index file of one SSTable. An SSTable becomes an input only when the merge
+ * reaches its least token, and takes the place of one that has ended. The cost of a key and the
+ * memory thus depend on how many SSTables overlap. A component that is detached while it is an
+ * input, because it is corrupt or its index was dropped, remains readable.
  *
  * A memtable's shards are in token order and thus in row key order, so they are read in sequence as
  * one input. A component is read as an ordinary SSTable in which the term is a partition and its
@@ -14,6 +15,8 @@
 #include "lsm/index/index.h"
 
 #include "lsm/core/index_key.h"
+#include "lsm/sstable/format.h"
+#include "lsm/sstable/prefetch.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
 
@@ -30,7 +33,7 @@ struct input {
     /* index keys fetched from the tree; they point into the memtable */
     struct base_slice page[PAGE_KEYS];
     size_t page_at, page_count, page_max;
-    /* Used if the input is a component. */
+    /* Used if the input is an SSTable. */
     struct lsm_sstable *sst, *component;
     struct lsmi_sst_source source;
     struct lsmi_range_reader *reader; /* set if the lookup is not for a single term */
@@ -52,6 +55,7 @@ struct term_lookup {
     struct base_buf last;     /* the last row key returned */
     struct input *inputs;
     size_t count;
+    size_t opened, prefetched; /* the next positions in config.sstables */
 };
 
 static bool has_prefix(struct base_slice bytes, struct base_slice prefix)
@@ -181,8 +185,7 @@ static int reader_next(struct term_lookup *c, struct input *in, struct base_err 
 /* Makes `in` a reader of several terms or, for an estimate, only adds their entries to it. */
 static int reader_open(struct term_lookup *c, struct input *in, struct base_err *err)
 {
-    const size_t share =
-        c->config.memory_max / (c->config.memtable_count + c->config.sstable_count);
+    const size_t share = c->config.memory_max / (c->config.memtable_count + c->config.run_count);
     const struct lsmi_range_config config = {
         .memtable = in->mt,
         .index = in->index,
@@ -301,18 +304,98 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
     return scan_open(c, &c->inputs[c->count++], mt, seq, NULL, err);
 }
 
-/* Adds an SSTable as an input: its component if it has one, and otherwise a scan. */
-static int add_sstable(struct term_lookup *c, struct lsm_sstable *sst, struct base_err *err)
+bool lsmi_lookup_covers(const struct model_read *cmd, const struct lsm_sstable *sst)
 {
-    uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
-    struct lsm_sstable *component = lsmi_component_find(sst, id);
-    if (!component)
-        return c->is_estimate ? BASE_OK
-                              : scan_open(c, &c->inputs[c->count++], NULL, NULL, sst, err);
-    struct input *in = &c->inputs[c->count++];
+    const struct base_slice start = cmd->pkey.len ? cmd->pkey : cmd->start_pkey;
+    if (start.len >= 8 && sst->info.token_max < model_token_get(start.data))
+        return false;
+    return cmd->pkey.len
+               ? sst->info.token_min <= model_token_get(start.data)
+               : sst->info.token_min <= cmd->token_upto && sst->info.token_max > cmd->token_after;
+}
+
+size_t lsmi_lookup_prefetch(const struct lsmi_lookup_config *config, uint32_t index_id, size_t at,
+                            struct base_slice key, size_t term_len)
+{
+    struct lsmi_cache *cache = config->sstables[at]->cache;
+    if (!cache || !key.len || !lsmi_disk_is_slow(lsmi_cache_get_disk(cache)))
+        return at + 1;
+
+    struct lsmi_prefetch batch = {0};
+    for (const size_t end = at + LSMI_PREFETCH_MAX; at < end && at < config->sstable_count; at++) {
+        struct lsm_sstable *component = lsmi_component_find(config->sstables[at], index_id);
+        if (component && lsmi_lookup_covers(config->cmd, config->sstables[at]))
+            lsmi_prefetch_add(&batch, (struct lsmi_sst_target){component, key, term_len, NULL});
+        lsmi_sst_release(component);
+    }
+    lsmi_prefetch_run(&batch);
+    return at;
+}
+
+/* Ends an input, but keeps the cursor of its source for the next one. */
+static void close_input(struct input *in)
+{
+    if (in->source.sst)
+        in->source.source.ops->close(&in->source.source);
+    lsmi_range_reader_close(in->reader);
+    lsmi_sst_release(in->component);
+    lsmi_index_scan_close(in->scan);
+    in->reader = NULL;
+    in->scan = NULL;
+    in->row_key.len = 0;
+}
+
+/* Adds the SSTable at position `at` as an input: its component if it has one, and otherwise a scan.
+ * All row keys before its least token have been returned. */
+static int add_sstable(struct term_lookup *c, size_t at, struct base_err *err)
+{
+    const uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
+    struct lsm_sstable *sst = c->config.sstables[at];
+
+    /* The estimate of a range seeks to both of its ends. */
+    if (at >= c->prefetched && c->terms.count) {
+        const struct model_range terms = c->terms.ranges[0];
+        if (c->is_estimate && !c->term.len)
+            lsmi_lookup_prefetch(&c->config, id, at, terms.hi, 0);
+        c->prefetched = lsmi_lookup_prefetch(
+            &c->config, id, at, c->term.len ? base_buf_view(&c->start) : terms.lo, c->term.len);
+    }
+
+    /* Only the SSTables that overlap this one keep their places, whatever their components hold. */
+    struct input *in = c->inputs;
+    while (in < c->inputs + c->count &&
+           (!in->sst || (in->row_key.len && in->sst->info.token_max >= sst->info.token_min)))
+        in++;
+    c->count += in == c->inputs + c->count;
+    BASE_ASSERT(c->count <= c->config.memtable_count + c->config.run_count);
+
+    close_input(in);
     in->sst = sst;
-    in->component = component;
+    if (!(in->component = lsmi_component_find(sst, id)))
+        return c->is_estimate ? BASE_OK : scan_open(c, in, NULL, NULL, sst, err);
     return c->term.len ? component_open(c, in, err) : reader_open(c, in, err);
+}
+
+/* Sets *out to the input with the least row key, or to NULL at the end. Adds the SSTables that may
+ * have an earlier key. */
+static int find_least(struct term_lookup *c, struct input **out, struct base_err *err)
+{
+    for (;; c->opened++) {
+        struct input *least = NULL;
+        for (size_t i = 0; i < c->count; i++)
+            if (c->inputs[i].row_key.len &&
+                (!least || base_slice_compare(c->inputs[i].row_key, least->row_key) < 0))
+                least = &c->inputs[i];
+        *out = least;
+        if (c->opened == c->config.sstable_count)
+            return BASE_OK;
+
+        const struct lsm_sstable *sst = c->config.sstables[c->opened];
+        if (least && model_token_get(least->row_key.data) < sst->info.token_min)
+            return BASE_OK;
+        if (lsmi_lookup_covers(c->config.cmd, sst))
+            BASE_TRY(add_sstable(c, c->opened, err));
+    }
 }
 
 /* Returns the smallest row key of all inputs, skipping duplicates. */
@@ -324,11 +407,8 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
     *out = (struct lsm_row_key){0};
 
     for (;;) {
-        struct input *least = NULL;
-        for (size_t i = 0; i < c->count; i++)
-            if (c->inputs[i].row_key.len &&
-                (!least || base_slice_compare(c->inputs[i].row_key, least->row_key) < 0))
-                least = &c->inputs[i];
+        struct input *least;
+        BASE_TRY(find_least(c, &least, err));
         if (!least) {
             *end = true;
             return BASE_OK;
@@ -354,11 +434,8 @@ static void close_row_keys(struct lsmi_row_keys *row_keys)
 {
     struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
     for (size_t i = 0; i < c->count; i++) {
-        struct input *in = &c->inputs[i];
-        lsmi_sst_source_fini(&in->source);
-        lsmi_range_reader_close(in->reader);
-        lsmi_sst_release(in->component);
-        lsmi_index_scan_close(in->scan);
+        close_input(&c->inputs[i]);
+        lsmi_sst_source_fini(&c->inputs[i].source);
     }
     free(c->inputs);
     base_arena_fini(&c->arena);
@@ -383,7 +460,7 @@ static int open_lookup(const struct lsmi_lookup_config *config,
     base_buf_init_in_arena(&c->start, &c->arena, (size_t)1 << 20);
     base_buf_init(&c->last, (size_t)1 << 20);
 
-    c->inputs = calloc(config->memtable_count + config->sstable_count + 1, sizeof *c->inputs);
+    c->inputs = calloc(config->memtable_count + config->run_count + 1, sizeof *c->inputs);
     if (!c->inputs || set_terms(c) != BASE_OK || set_bounds(c) != BASE_OK) {
         close_row_keys(&c->row_keys);
         return base_err_no_memory(err, "read by index");
@@ -397,8 +474,8 @@ static int open_lookup(const struct lsmi_lookup_config *config,
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < config->memtable_count; i++)
         rc = add_memtable(c, config->memtables[i], config->seq ? config->seq[i] : NULL, err);
-    for (size_t i = 0; rc == BASE_OK && i < config->sstable_count; i++)
-        rc = add_sstable(c, config->sstables[i], err);
+    if (rc == BASE_OK)
+        rc = find_least(c, &(struct input *){NULL}, err);
 
     if (rc == BASE_OK)
         *out = &c->row_keys;
@@ -428,7 +505,11 @@ int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
 {
     struct lsmi_row_keys *row_keys;
     *count = 0;
-    BASE_TRY(open_lookup(config, lookup, true, &row_keys, err));
+    struct lsmi_lookup_config scope = *config;
+    const struct model_read all_tokens = MODEL_READ_INIT;
+    if (!model_index_lookup_is_single(lookup))
+        scope.cmd = &all_tokens;
+    BASE_TRY(open_lookup(&scope, lookup, true, &row_keys, err));
     *count = BASE_CONTAINER(row_keys, struct term_lookup, row_keys)->estimate;
 
     /* Only a single term has keys to count. */

@@ -23,6 +23,7 @@ struct input {
 
 struct lsmi_entries {
     const struct lsmi_lookup_config *config;
+    uint32_t index_id;
     bool descending;
     struct base_slice end;
     struct base_buf last, item;
@@ -125,14 +126,15 @@ int lsmi_entries_open(const struct lsmi_lookup_config *config, uint32_t index_id
     struct lsmi_entries *e = *out = malloc(sizeof *e + count * sizeof *e->inputs);
     if (!e)
         return BASE_E_NOMEM;
-    *e = (struct lsmi_entries){.config = config, .descending = descending};
+    *e = (struct lsmi_entries){.config = config, .index_id = index_id, .descending = descending};
     base_buf_init(&e->last, KEY_BYTES_MAX);
     base_buf_init(&e->item, KEY_BYTES_MAX);
     *lists_all_nulls = true;
     for (size_t i = 0; i < config->memtable_count; i++)
         BASE_TRY(add_memtable(e, config->memtables[i], index_id, lists_all_nulls));
     for (size_t i = 0; i < config->sstable_count; i++)
-        BASE_TRY(add_sstable(e, config->sstables[i], index_id, lists_all_nulls));
+        if (lsmi_lookup_covers(config->cmd, config->sstables[i]))
+            BASE_TRY(add_sstable(e, config->sstables[i], index_id, lists_all_nulls));
     return BASE_OK;
 }
 
@@ -142,8 +144,15 @@ int lsmi_entries_seek(struct lsmi_entries *e, struct model_range terms, struct b
         terms.hi = BASE_SLICE_LIT("\xff\xff\xff\xff\xff\xff\xff\xff");
     e->end = e->descending ? terms.lo : terms.hi;
     base_buf_reset(&e->last);
-    for (size_t i = 0; i < e->count; i++)
-        BASE_TRY(move_input(e, &e->inputs[i], e->descending ? terms.hi : terms.lo, err));
+
+    const struct base_slice start = e->descending ? terms.hi : terms.lo;
+    for (size_t i = 0, at = 0, prefetched = 0; i < e->count; i++) {
+        while (e->inputs[i].sst && e->inputs[i].sst != e->config->sstables[at])
+            at++;
+        if (e->inputs[i].sst && at >= prefetched)
+            prefetched = lsmi_lookup_prefetch(e->config, e->index_id, at, start, 0);
+        BASE_TRY(move_input(e, &e->inputs[i], start, err));
+    }
     return BASE_OK;
 }
 

@@ -123,8 +123,9 @@ struct lsmi_lookup_config {
     struct lsmi_memtable *const *memtables;
     const uint64_t (*seq)[LSMI_SHARDS_MAX]; /* snapshot of each memtable; NULL for estimates */
     size_t memtable_count;
-    struct lsm_sstable *const *sstables;
+    struct lsm_sstable *const *sstables; /* ascending by their least token */
     size_t sstable_count;
+    size_t run_count; /* no token is within the bounds of more SSTables than this */
     struct model_indexer *indexer;
     /* Restricts the row keys to the command's partition, or to its token range, which must not be
      * empty, and `start_pkey`. */
@@ -134,6 +135,13 @@ struct lsmi_lookup_config {
     void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, const struct lsm_sstable *component);
     void *ctx;
 };
+/* Returns whether the SSTable's tokens overlap those of the command (by_term.c). */
+bool lsmi_lookup_covers(const struct model_read *cmd, const struct lsm_sstable *sst);
+/* If the disk is slow, loads the blocks at `key` of the components of a batch of SSTables, which
+ * begins at position `at`. `term_len` is the length of the only term of interest, with which `key`
+ * begins, or 0. Returns the position at which to call it again (by_term.c). */
+size_t lsmi_lookup_prefetch(const struct lsmi_lookup_config *config, uint32_t index_id, size_t at,
+                            struct base_slice key, size_t term_len);
 /* Chooses indexes for the command's filters and opens an iterator over the rows that they find
  * (plan.c). Sets *out to NULL if a scan is cheaper. The arena must outlive the iterator, and the
  * caller must close *out even after a failure. */
@@ -183,8 +191,9 @@ BASE_MUST int lsmi_index_get_key_range(const struct model_term_range *terms,
  * CORRUPT means that a component is corrupt and has been reported. */
 
 struct lsmi_entries;
-/* Opens an iterator over an index for all tokens, and sets *lists_all_nulls to whether every row
- * that may be null has an entry. Fails with NOMEM, or NOTFOUND if the index is not fully built.
+/* Opens an iterator over an index for at least the command's tokens, and sets *lists_all_nulls to
+ * whether every such row that may be null has an entry.
+ * Fails with NOMEM, or NOTFOUND if the index is not fully built.
  * `config` must outlive *out, which the caller must close even after a failure. */
 BASE_MUST int lsmi_entries_open(const struct lsmi_lookup_config *config, uint32_t index_id,
                                 bool descending, struct lsmi_entries **out, bool *lists_all_nulls);

@@ -54,6 +54,7 @@ static int try_switch_memtable(struct lsm_table *table, bool force, bool *switch
             if (!empty) {
                 table->memtable->log_upto = lsmi_store_position(store);
                 atomic_fetch_add(&store->flushing_bytes, lsmi_memtable_size(table->memtable));
+                store->flush_threshold = store->flush_size;
                 table->flush.job.requested++;
                 *switched = true;
                 post = lsmi_table_job_request(&table->flush.job);
@@ -119,18 +120,19 @@ uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
 
 /* Returns a reference to the table with the largest active memtable or, with `for_log`, to the one
  * whose active memtable has the oldest log record. Returns NULL if everything that would free space
- * is already being flushed. */
-static struct lsm_table *choose_table(struct lsm_store *store, bool for_log)
+ * is already being flushed. Sets *best to the size of the chosen memtable in bytes. */
+static struct lsm_table *choose_table(struct lsm_store *store, bool for_log, uint64_t *best)
 {
     struct lsm_table *chosen = NULL;
-    uint64_t best = 0, oldest = lsmi_store_position(store) >> 32 << 32;
+    uint64_t oldest = lsmi_store_position(store) >> 32 << 32;
+    *best = 0;
     pthread_rwlock_rdlock(&store->switch_lock);
     BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
         uint64_t size = lsmi_memtable_size(table->memtable),
                  from = atomic_load(&table->memtable->log_from);
-        if (for_log ? from < oldest : size > best) {
+        if (for_log ? from < oldest : size > *best) {
             chosen = table;
-            best = size;
+            *best = size;
             oldest = from;
         }
     }
@@ -140,14 +142,48 @@ static struct lsm_table *choose_table(struct lsm_store *store, bool for_log)
     return chosen;
 }
 
-/* The threshold is half of memtable_size_max, varied by up to an eighth in either direction.
- * Replicas receive the same rows and would otherwise flush at the same moment. The jitter keeps a
- * quorum of them from flushing at once. */
+/* Returns the mean size in bytes at which a memtable is flushed. As much must stay free for the
+ * writes that arrive during the flush. */
+static uint64_t get_mean_flush_size(const struct lsm_store *store)
+{
+    const uint64_t limit = store->options.memtable_size_max, usual = 32u << 20;
+    return limit < 2 * usual ? limit / 2 : limit < 8 * usual ? usual : limit / 8;
+}
+
+/* The size varies by up to an eighth in either direction. Replicas receive the same rows and would
+ * otherwise flush at the same moment. The jitter keeps a quorum of them from flushing at once. */
 void lsmi_flush_randomize_threshold(struct lsm_store *store)
 {
-    uint64_t half = store->options.memtable_size_max / 2, spread = half / 4;
-    uint64_t above = base_random_u64(store->options.random) % (spread + 1);
-    atomic_store(&store->flush_threshold, half - spread / 2 + above);
+    const uint64_t mean = get_mean_flush_size(store), spread = mean / 4;
+    const uint64_t above = base_random_u64(store->options.random) % (spread + 1);
+    store->flush_threshold = store->flush_size = mean - spread / 2 + above;
+}
+
+/* Returns a reference to the table that must be flushed to free memory, or NULL. If the memtables
+ * are small and have room, the next check follows after a sixteenth of a flush's size. */
+static struct lsm_table *choose_table_for_memory(struct lsm_store *store)
+{
+    const uint64_t used = store->memtable_bytes, flushing = store->flushing_bytes;
+    if (used <= flushing + store->flush_threshold)
+        return NULL;
+
+    uint64_t largest;
+    const uint64_t size = store->flush_size,
+                   spare = store->options.memtable_size_max - 2 * get_mean_flush_size(store);
+    struct lsm_table *table = choose_table(store, false, &largest);
+    if (!table || largest > size || used - flushing > size + spare)
+        return table;
+
+    store->flush_threshold = used - flushing + size / 16;
+    lsmi_table_release(table);
+    return NULL;
+}
+
+bool lsmi_is_log_too_large(struct lsm_store *store)
+{
+    const uint64_t size = lsmi_log_size(store->log);
+    return size > store->options.commitlog_total_size &&
+           (!store->options.commitlog_grows || size > 2 * store->memtable_bytes);
 }
 
 void lsmi_flush_for_space(struct lsm_store *store)
@@ -156,15 +192,9 @@ void lsmi_flush_for_space(struct lsm_store *store)
         return; /* another thread is already choosing */
 
     for (int i = 0; i < 64; i++) { /* only a safety bound: every iteration makes progress */
-        uint64_t used = atomic_load(&store->memtable_bytes),
-                 flushing = atomic_load(&store->flushing_bytes);
-        bool memory = used > flushing && used - flushing > atomic_load(&store->flush_threshold);
-        bool log =
-            store->replayed && lsmi_log_size(store->log) > store->options.commitlog_total_size;
-
-        struct lsm_table *table = memory ? choose_table(store, false)
-                                  : log  ? choose_table(store, true)
-                                         : NULL;
+        struct lsm_table *table = choose_table_for_memory(store);
+        if (!table && store->replayed && lsmi_is_log_too_large(store))
+            table = choose_table(store, true, &(uint64_t){0});
         if (!table)
             break;
 

@@ -199,6 +199,7 @@ static void read_close(struct model_source *base)
     free(s->memtables);
     free(s->sstables);
     free(s->sources);
+    free(s->files);
     free(s);
 }
 
@@ -271,6 +272,58 @@ bool lsmi_read_may_match_sstable(struct lsm_sstable *sst, const struct model_rea
     return !cmd->start_pkey.len || base_slice_compare(sst->pkey_max, cmd->start_pkey) >= 0;
 }
 
+/* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
+static void get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last)
+{
+    if (cmd->pkey.len) {
+        *first = *last = model_token_get(cmd->pkey.data);
+        return;
+    }
+    bool is_empty = cmd->token_after >= cmd->token_upto;
+    *first = is_empty ? INT64_MAX : cmd->token_after + 1;
+    *last = is_empty ? INT64_MIN : cmd->token_upto;
+    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > *first)
+        *first = model_token_get(cmd->start_pkey.data);
+}
+
+static bool needs_sstable(const struct lsmi_read *s, struct lsm_sstable *sst,
+                          const struct model_read *cmd)
+{
+    return lsmi_read_may_match_sstable(sst, cmd) &&
+           !(BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, sst, cmd));
+}
+
+/* Opens one source for each run that may hold data for a read of a token range. */
+static int open_runs(struct lsmi_read *s, const struct model_read *cmd, struct base_err *err)
+{
+    const struct lsmi_version *version = s->version;
+    size_t used = 0, listed = 0;
+    int64_t first, last;
+    get_token_bounds(cmd, &first, &last);
+    if (base_array_reserve((void **)&s->files, &s->file_cap,
+                           version->sstable_count + version->run_count, sizeof *s->files))
+        return base_err_no_memory(err, "read");
+
+    for (size_t i = 0; i < version->run_count; i++) {
+        struct lsm_sstable **files = &s->files[listed];
+        for (const struct lsmi_run_file *at = lsmi_version_seek(version, i, first);
+             at < version->runs[i + 1] && at->token_min <= last; at++)
+            if (needs_sstable(s, at->sst, cmd))
+                s->files[listed++] = at->sst;
+        s->files[listed++] = NULL;
+        if (!*files)
+            continue;
+
+        BASE_TRY(lsmi_sst_source_init(s->sstables[used], *files, cmd, err));
+        lsmi_sst_source_set_followers(s->sstables[used], files + 1);
+        s->sources[s->source_count++] = &s->sstables[used++]->source;
+    }
+
+    for (size_t i = 0; i < used; i++)
+        lsmi_sst_source_share_read_ahead(s->sstables[i], used);
+    return BASE_OK;
+}
+
 /* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
  * read the memtables as of s->seq, or holds a snapshot of each: the sequence numbers of its shards.
  * On failure, the sources already opened are left in s->sources. */
@@ -279,11 +332,14 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
                                  struct base_err *err)
 {
     struct lsmi_version *version = s->version;
+    const int64_t token = cmd->pkey.len ? model_token_get(cmd->pkey.data) : 0;
+    struct lsm_sstable *sst;
     size_t used = 0;
 
     /* The CPU cache misses of the Bloom filters overlap with each other and with the memtables'. */
-    for (size_t i = 0; cmd->pkey.len && i < version->sstable_count; i++)
-        lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
+    for (size_t i = 0; cmd->pkey.len && i < version->run_count; i++)
+        if ((sst = lsmi_version_find(version, i, token)))
+            lsmi_sst_prefetch_filter(sst, cmd->pkey);
 
     for (size_t i = 0; i < version->memtable_count; i++) {
         if (lsmi_memtable_size(version->memtables[i]) == 0)
@@ -301,18 +357,16 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
 
     if (BASE_UNLIKELY(s->cached_rows > 0) && lsmi_read_open_row_cache(s, cmd))
         return BASE_OK;
+    if (!cmd->pkey.len)
+        return open_runs(s, cmd, err);
 
     used = 0;
-    for (size_t i = 0; i < version->sstable_count; i++) {
-        if (!lsmi_read_may_match_sstable(version->sstables[i], cmd) ||
-            (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
+    for (size_t i = 0; i < version->run_count; i++) {
+        if (!(sst = lsmi_version_find(version, i, token)) || !needs_sstable(s, sst, cmd))
             continue;
-        BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], version->sstables[i], cmd, err));
+        BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], sst, cmd, err));
         s->sources[s->source_count++] = &s->sstables[used++]->source;
     }
-
-    for (size_t i = 0; !cmd->pkey.len && i < used; i++)
-        lsmi_sst_source_share_read_ahead(s->sstables[i], used);
     return BASE_OK;
 }
 
@@ -330,7 +384,7 @@ int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
     BASE_ASSERT(s->version && s->source_count == 0);
 
     int rc =
-        reserve_sources(s, s->version->memtable_count, s->version->sstable_count, extra_count, err);
+        reserve_sources(s, s->version->memtable_count, s->version->run_count, extra_count, err);
     if (rc == BASE_OK)
         rc = open_matching_sources(s, cmd, snapshot_seq, err);
     if (rc != BASE_OK) {
@@ -374,20 +428,6 @@ bool lsmi_read_apply_deferred_writes(struct lsm_store *store)
     const int rc = lsmi_apply_deferred_groups(store, NULL);
     pthread_rwlock_unlock(&store->switch_lock);
     return rc == BASE_OK;
-}
-
-/* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
-static void get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last)
-{
-    if (cmd->pkey.len) {
-        *first = *last = model_token_get(cmd->pkey.data);
-        return;
-    }
-    bool is_empty = cmd->token_after >= cmd->token_upto;
-    *first = is_empty ? INT64_MAX : cmd->token_after + 1;
-    *last = is_empty ? INT64_MIN : cmd->token_upto;
-    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > *first)
-        *first = model_token_get(cmd->start_pkey.data);
 }
 
 /* Replaces *cmd by the part of it that precedes s->fence. Returns CORRUPT if there is no such part.

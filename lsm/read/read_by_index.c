@@ -37,7 +37,8 @@ struct lsmi_index_read {
     struct model_indexer *indexer;    /* defines the chosen indexes */
     struct base_arena lookups;
     struct lsmi_row_keys *row_keys;
-    struct lsm_row_key next; /* the next row key, in next_buf */
+    struct lsmi_lookahead ahead; /* reads `row_keys` */
+    struct lsm_row_key next;     /* the next row key, in next_buf */
     struct base_buf next_buf;
     bool has_next, ended; /* `next` has not been consumed; the iterator has no more keys */
     /* The current partition. `partition_cmd` is the command with which the merge reads it. */
@@ -70,8 +71,9 @@ static struct lsmi_lookup_config make_lookup_config(struct lsm_table *table,
     return (struct lsmi_lookup_config){
         .memtables = version->memtables,
         .memtable_count = version->memtable_count,
-        .sstables = version->sstables,
+        .sstables = version->by_token,
         .sstable_count = version->sstable_count,
+        .run_count = version->run_count,
         .indexer = indexer,
         .cmd = cmd,
         .memory_max = memory < SORT_BYTES_MAX ? (size_t)memory : SORT_BYTES_MAX,
@@ -152,6 +154,13 @@ bool lsmi_index_read_is_empty(struct lsm_table *table, const struct model_read *
     return is_empty;
 }
 
+static int read_entry(struct lsmi_lookahead *a, struct lsmi_found_entry *out, struct base_err *err)
+{
+    struct lsmi_row_keys *row_keys = BASE_CONTAINER(a, struct lsmi_index_read, ahead)->row_keys;
+    out->term = (struct base_slice){0};
+    return row_keys->next(row_keys, &out->key, &out->is_end, err);
+}
+
 int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct lsmi_desc *desc,
                          const struct model_read *cmd, struct lsmi_index_read **out,
                          struct base_err *err)
@@ -166,6 +175,7 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
         return base_err_no_memory(err, "read by index");
 
     r->cmd = cmd;
+    r->ahead = (struct lsmi_lookahead){s, cmd, read_entry, .expected = cmd->row_limit};
     base_buf_init(&r->next_buf, (size_t)1 << 20);
     base_buf_init(&r->pkey, (size_t)1 << 20);
     base_buf_init(&r->static_row, (size_t)1 << 31);
@@ -217,6 +227,7 @@ void lsmi_index_read_close(struct lsmi_index_read *r)
         r->row_keys->close(r->row_keys);
     model_indexer_release(r->indexer);
     base_arena_fini(&r->lookups);
+    base_arena_fini(&r->ahead.arena);
     base_buf_fini(&r->next_buf);
     base_buf_fini(&r->pkey);
     base_buf_fini(&r->static_row);
@@ -235,11 +246,11 @@ static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
 {
     if (r->has_next || r->ended)
         return BASE_OK;
-    struct lsm_row_key row_key;
-    BASE_TRY(r->row_keys->next(r->row_keys, &row_key, &r->ended, err));
-    if (r->ended)
+    struct lsmi_found_entry entry;
+    BASE_TRY(lsmi_lookahead_next(&r->ahead, &entry, err));
+    if ((r->ended = entry.is_end))
         return BASE_OK;
-    if (lsmi_row_key_copy(&row_key, &r->next_buf, &r->next) != BASE_OK)
+    if (lsmi_row_key_copy(&entry.key, &r->next_buf, &r->next) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     r->has_next = true;
     return BASE_OK;

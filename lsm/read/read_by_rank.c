@@ -30,6 +30,7 @@ struct selection {
     const struct model_column *column;
     struct base_arena *arena;
     struct lsmi_entries *entries;
+    struct lsmi_lookahead ahead; /* reads `entries` */
     bool lists_all_nulls, keeps_tombstones;
     bool is_in_nulls; /* the entries of null are being read */
     int64_t budget;
@@ -147,6 +148,18 @@ bool lsmi_read_includes_key(const struct model_read *cmd, const struct lsm_row_k
            (!key->pkey.len || base_slice_compare(key->pkey, cmd->start_pkey) >= 0);
 }
 
+static int read_entry(struct lsmi_lookahead *a, struct lsmi_found_entry *out, struct base_err *err)
+{
+    struct base_slice entry;
+    BASE_TRY(lsmi_entries_next(BASE_CONTAINER(a, struct selection, ahead)->entries, &entry, err));
+    if ((out->is_end = !entry.len))
+        return BASE_OK;
+
+    out->term = base_slice(entry.data, model_pkey_len(entry));
+    entry = base_slice(entry.data + out->term.len, entry.len - out->term.len);
+    return lsm_index_get_row_key(entry, &out->key) ? BASE_OK : BASE_E_CORRUPT;
+}
+
 static int visit_terms(struct selection *s, const struct model_term_range *terms,
                        struct base_err *err)
 {
@@ -156,25 +169,21 @@ static int visit_terms(struct selection *s, const struct model_term_range *terms
 
     BASE_TRY(lsmi_index_get_key_range(terms, s->arena, &keys));
     BASE_TRY(lsmi_entries_seek(s->entries, keys, err));
+    s->ahead.at = s->ahead.count; /* discards the entries of the previous terms */
 
     for (;;) {
-        struct base_slice entry;
-        struct lsm_row_key key;
-        BASE_TRY(lsmi_entries_next(s->entries, &entry, err));
-        const struct base_slice term_key = {entry.data, entry.len ? model_pkey_len(entry) : 0};
-        if (!entry.len || !needs_term(s, term_key))
+        struct lsmi_found_entry entry;
+        BASE_TRY(lsmi_lookahead_next(&s->ahead, &entry, err));
+        if (entry.is_end || !needs_term(s, entry.term))
             return BASE_OK;
 
-        if (!lsm_index_get_row_key(base_slice(entry.data + term_key.len, entry.len - term_key.len),
-                                   &key))
-            return BASE_E_CORRUPT;
         /* A key that was too long for the index overlaps others, which would count rows twice. */
-        if (!key.pkey.len || (names_rows && !key.ckey.len))
+        if (!entry.key.pkey.len || (names_rows && !entry.key.ckey.len))
             return BASE_E_LIMIT;
 
         BASE_TRY(charge(s, ENTRY_COST));
-        if (lsmi_read_includes_key(s->config->cmd, &key))
-            BASE_TRY(visit_entry(s, term_key, &key, err));
+        if (lsmi_read_includes_key(s->config->cmd, &entry.key))
+            BASE_TRY(visit_entry(s, entry.term, &entry.key, err));
     }
 }
 
@@ -257,6 +266,7 @@ int lsmi_read_select_by_rank(struct lsmi_read *read, const struct lsmi_lookup_co
         .limit = limit,
         .column = model_table_column_by_id(limit->table, limit->order.column),
         .arena = arena,
+        .ahead = {read, config->cmd, read_entry, .expected = limit->count},
         .keeps_tombstones = options.keep_tombstones,
         .budget = compute_budget(config),
         .keys = {.count_max = UINT64_MAX, .bytes_max = KEYS_BYTES_MAX},
@@ -274,6 +284,7 @@ int lsmi_read_select_by_rank(struct lsmi_read *read, const struct lsmi_lookup_co
                                         : select_rows(&s, &row_keys, err);
     read->options = options;
     lsmi_entries_close(s.entries);
+    base_arena_fini(&s.ahead.arena);
     model_top_clear(&s.keys);
 
     *out = NULL;

@@ -4,9 +4,10 @@
 #include "lsm/cache/row_source.h"
 #include "lsm/cache/saved_keys.h"
 #include "lsm/read/read_private.h"
-#include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
+#include "lsm/sstable/prefetch.h"
 #include "lsm/store_private.h"
+#include "model/type/key.h"
 
 enum { KEYS_PER_STEP = 16 }; /* each may need a disk read, and lsm_close waits for the step */
 
@@ -68,9 +69,11 @@ static bool is_row_cached(struct lsm_store *store, const struct lsmi_version *ve
 {
     const struct lsmi_row_table table = {store->caches.rows, version->sstables,
                                          version->sstable_count, cached_rows};
-    for (size_t i = 0; i < version->sstable_count; i++)
-        if (!atomic_load_explicit(&version->sstables[i]->filter, memory_order_acquire))
+    for (size_t i = 0; i < version->run_count; i++) {
+        struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(cmd->pkey.data));
+        if (sst && !atomic_load_explicit(&sst->filter, memory_order_acquire))
             return false; /* loading the filter would block */
+    }
     return !cmd->unrepaired_s && lsmi_row_source_is_cached(&table, cmd);
 }
 
@@ -157,25 +160,9 @@ void lsmi_cache_job_schedule(struct lsm_store *store)
 /* Predicting whether a read may block on the disk. An event loop uses this to read a single row
  * inline when all of its data is in memory. */
 
-/* Returns whether the index nodes and the data block on the path to `target` are cached. The root
- * is always in memory. */
-static bool is_path_cached(struct lsm_sstable *sst, struct base_slice target)
+bool lsm_is_disk_slow(struct lsm_store *store)
 {
-    struct lsmi_block *held = NULL;
-    const struct lsmi_block *block = sst->root;
-    bool cached = true;
-    for (uint32_t level = sst->footer.levels; level >= 1 && cached; level--) {
-        uint64_t offset;
-        uint32_t len;
-        lsmi_index_child(block, lsmi_index_find(block, target), &offset, &len);
-        struct lsmi_cache *cache = lsmi_sst_get_cache(sst, level - 1);
-        struct lsmi_block *child = cache ? lsmi_cache_peek(cache, sst->file_no, offset) : NULL;
-        lsmi_block_unpin(held);
-        block = held = child;
-        cached = child != NULL && child->level == level - 1;
-    }
-    lsmi_block_unpin(held);
-    return cached;
+    return lsmi_disk_is_slow(lsmi_cache_get_disk(store->cache));
 }
 
 /* Returns whether reading one row from the SSTable may need the disk. `key` is the row's partition
@@ -187,7 +174,8 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
         return true;
     if (!lsmi_sst_may_contain(sst, pkey))
         return false;
-    return sst->root->keys.count == 0 || !is_path_cached(sst, pkey) || !is_path_cached(sst, key);
+    return !lsmi_sst_target_is_cached(&(struct lsmi_sst_target){sst, .key = pkey}) ||
+           !lsmi_sst_target_is_cached(&(struct lsmi_sst_target){sst, .key = key});
 }
 
 #define INLINE_ROWS_MAX 20
@@ -209,10 +197,11 @@ static bool slice_may_wait(struct lsm_table *table, const struct model_read *cmd
     const bool needs_blocks =
         !cached_rows || !is_row_cached(table->store, version, cached_rows, cmd);
     bool waits = false;
-    for (size_t i = 0; needs_blocks && i < version->sstable_count && !waits; i++)
-        waits = lsmi_bounds_may_match(&version->sstables[i]->bounds, cmd->slices) &&
-                sstable_may_wait(version->sstables[i], cmd->pkey,
-                                 base_slice(key, cmd->pkey.len + row->lo.len));
+    for (size_t i = 0; needs_blocks && i < version->run_count && !waits; i++) {
+        struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(key));
+        waits = sst && lsmi_bounds_may_match(&sst->bounds, cmd->slices) &&
+                sstable_may_wait(sst, cmd->pkey, base_slice(key, cmd->pkey.len + row->lo.len));
+    }
 
     lsmi_version_release(version);
     return waits;

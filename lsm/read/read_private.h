@@ -3,13 +3,13 @@
 #define LSM_READ_READ_PRIVATE_H
 
 #include "lsm/activity/activity.h"
+#include "lsm/core/index_key.h"
 #include "lsm/dead_ranges/tracker.h"
 #include "lsm/fence.h"
 #include "lsm/memtable/memtable.h"
 #include "model/row/read.h"
 
 struct lsm_read_snapshot;
-struct lsm_row_key;
 struct lsm_sstable;
 struct model_top;
 struct lsmi_desc;
@@ -73,6 +73,9 @@ struct lsmi_read {
     size_t memtable_cap, sstable_cap; /* numbers of allocated sources */
     struct model_source **sources;    /* the sources that this read uses */
     size_t source_count, source_cap;
+    /* In a read of a token range, the SSTables that it needs of each run, followed by NULL. */
+    struct lsm_sstable **files;
+    size_t file_cap;
     uint32_t cached_rows;               /* the table's caching.rows_per_partition */
     struct lsmi_row_source *row_source; /* storage for a source over the row cache, or NULL */
 };
@@ -94,6 +97,29 @@ BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_rea
                                      const uint64_t (*seq)[LSMI_SHARDS_MAX],
                                      struct model_source *const *extra, size_t extra_count,
                                      struct base_err *err);
+
+/* An entry that an index has found. */
+struct lsmi_found_entry {
+    struct base_slice term; /* the key of its term; empty if the reader does not need it */
+    struct lsm_row_key key;
+    bool is_end; /* there are no more entries, and the other members are not set */
+};
+/* A queue between an index and the reader of its rows (lookahead.c). The owner sets the first four
+ * members and zeroes the rest, and finally calls base_arena_fini() on `arena`. */
+struct lsmi_lookahead {
+    struct lsmi_read *read;
+    const struct model_read *cmd;
+    /* Returns the index's next entry, which is valid until the next call. */
+    int (*next)(struct lsmi_lookahead *a, struct lsmi_found_entry *out, struct base_err *err);
+    uint64_t expected; /* the number of entries that the reader will probably need */
+    struct base_arena arena;
+    struct lsmi_found_entry *entries; /* those in [at, count) are queued */
+    size_t at, count;
+};
+/* Returns the same entries as a->next. While the disk is slow, it takes them in batches and loads
+ * the blocks of their rows in parallel. Fails with NOMEM, or as a->next does. */
+BASE_MUST int lsmi_lookahead_next(struct lsmi_lookahead *a, struct lsmi_found_entry *out,
+                                  struct base_err *err);
 
 /* Returns whether `cmd` looks up a single term of an index, and the memtables and the loaded Bloom
  * filters show that no row has it. Never reads a file. */

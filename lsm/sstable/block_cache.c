@@ -22,6 +22,7 @@
  * the same memory, but a part that has reached its own capacity evicts its own blocks. */
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
+#include "lsm/sstable/prefetch.h"
 
 enum {
     SHARDS_MAX = 16,
@@ -33,6 +34,7 @@ enum {
      * blocks. */
     PART_SHIFT = 4,
     PART_MASK = 3 << PART_SHIFT,
+    FILE_SHIFT = 48, /* likewise, the top bits hold the low 16 bits of its file number */
     ALL_PARTS = LSMI_PART_COUNT
 };
 
@@ -66,12 +68,13 @@ struct lsmi_cache {
     _Atomic int64_t charged;    /* bytes of other memory, from lsmi_cache_charge() */
     _Atomic uint64_t next_file; /* next file number to assign */
     uint64_t charged_max;       /* lsmi_cache_limit_filters() */
+    struct lsmi_disk disk;
 };
 
 static uint64_t hash_of(uint64_t file, uint64_t offset)
 {
     uint64_t h = (file * 0x9e3779b97f4a7c15u ^ offset) * 0xd6e8feb86659fd93u;
-    return (h ^ h >> 32) & ~(uint64_t)PART_MASK;
+    return ((h ^ h >> 32) & ((UINT64_C(1) << FILE_SHIFT) - 1 - PART_MASK)) | file << FILE_SHIFT;
 }
 
 static struct shard *shard_of(struct lsmi_cache *cache, uint64_t hash)
@@ -124,6 +127,11 @@ struct lsmi_cache *lsmi_cache_new(size_t size_bytes_max)
         }
     }
     return cache;
+}
+
+struct lsmi_disk *lsmi_cache_get_disk(struct lsmi_cache *cache)
+{
+    return &cache->disk;
 }
 
 uint64_t lsmi_cache_new_file_number(struct lsmi_cache *cache)
@@ -324,8 +332,8 @@ static size_t shard_part_limit(const struct lsmi_cache *cache, enum lsmi_cache_p
     return lsmi_cache_get_part_capacity(cache, part) / cache->shard_count;
 }
 
-void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
-                      bool scan)
+static void offer_block(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
+                        bool scan, bool may_reject)
 {
     uint64_t hash = hash_of(b->file, b->offset);
     struct shard *s = shard_of(cache, hash);
@@ -338,7 +346,7 @@ void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struc
         evict_until_fits(s, ALL_PARTS, limit, 0); /* the limit has shrunk */
 
     bool full = s->size_bytes + cost > limit || own->size_bytes + cost > own_limit;
-    if (full && !scan && cost <= own_limit && !(b->level == 0 && should_reject_block(s, hash))) {
+    if (full && !scan && cost <= own_limit && !(may_reject && should_reject_block(s, hash))) {
         if (own_limit < limit)
             evict_until_fits(s, part, own_limit, cost);
         evict_until_fits(s, ALL_PARTS, limit, cost);
@@ -359,6 +367,17 @@ void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struc
         own->size_bytes += cost;
     }
     pthread_mutex_unlock(&s->lock);
+}
+
+void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
+                      bool scan)
+{
+    offer_block(cache, part, b, scan, b->level == 0);
+}
+
+void lsmi_cache_admit(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b)
+{
+    offer_block(cache, part, b, false, false);
 }
 
 void lsmi_cache_charge(struct lsmi_cache *cache, int64_t bytes)
@@ -392,7 +411,8 @@ void lsmi_cache_evict_file(struct lsmi_cache *cache, uint64_t file)
         struct shard *s = &cache->shards[i];
         pthread_mutex_lock(&s->lock);
         for (size_t at = 0; at < s->slot_count; at++) /* also check entries that shift into a gap */
-            while (s->slots[at].tagged && slot_block(&s->slots[at])->file == file)
+            while (s->slots[at].hash >> FILE_SHIFT == (uint16_t)file && s->slots[at].tagged &&
+                   slot_block(&s->slots[at])->file == file)
                 remove_slot(s, at);
         pthread_mutex_unlock(&s->lock);
     }

@@ -10,6 +10,7 @@
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
+#include "lsm/sstable/prefetch.h"
 #include "model/row/read.h"
 
 enum {
@@ -112,7 +113,8 @@ static int fill_window(struct lsmi_sst_cursor *c, const char *section, uint64_t 
         c->window = window;
         c->window_cap = cap;
     }
-    BASE_TRY(lsmi_sst_read(c->sst, section, offset, c->window, len, err));
+    BASE_TRY((c->scan ? lsmi_sst_read : lsmi_sst_read_timed)(c->sst, section, offset, c->window,
+                                                             len, err));
     c->window_at = offset;
     c->window_len = len;
     return BASE_OK;

@@ -47,6 +47,8 @@ struct lsmi_sst_cursor {
     /* Iterator state, managed by source.c: */
     const struct model_read *cmd; /* the read command; borrowed */
     int failed;                   /* the error that ended the source */
+    /* The SSTables that are still to be read (lsmi_sst_source_set_followers()), or NULL. */
+    struct lsm_sstable *const *followers;
     enum lsmi_sst_state state;
     uint32_t part;                    /* index of the current partition in `data` */
     struct lsmi_block_partition head; /* its record in `data` */

@@ -170,6 +170,8 @@ struct lsmi_block *lsmi_cache_peek(struct lsmi_cache *cache, uint64_t file, uint
  * only into free space, so that scans do not evict the blocks of point reads. */
 void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
                       bool scan);
+/* Like lsmi_cache_offer() without `scan`, but a full cache admits the block at its first offer. */
+void lsmi_cache_admit(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b);
 /* Counts a request of the key cache: a search of an index that led to the data block `found`. It is
  * a hit if no index block had to be read from the file. */
 void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *found, bool is_hit);
@@ -324,6 +326,11 @@ BASE_MUST int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_
 /* Limits the read-ahead of a source that is one of `count` inputs of a merge. The source must be
  * open and not deferred. */
 void lsmi_sst_source_share_read_ahead(struct lsmi_sst_source *src, size_t count);
+/* Makes an open source over a token range continue with other SSTables, each of which it opens when
+ * the previous one has ended. `followers` ends with NULL, and their tokens ascend without overlap.
+ * The source borrows the array and the SSTables until it is closed. */
+void lsmi_sst_source_set_followers(struct lsmi_sst_source *src,
+                                   struct lsm_sstable *const *followers);
 /* Returns the source's byte offset in the data section, for progress reporting. */
 uint64_t lsmi_sst_source_position(const struct lsmi_sst_source *src);
 

@@ -17,10 +17,7 @@
 #include "lsm/sstable/block_layout.h"
 #include "lsm/sstable/format.h"
 
-enum {
-    SCRATCH_SIZE = 8192,     /* stack buffer for a decompressed block of typical size */
-    WARM_FRAME_MAX = 1 << 20 /* largest block that lsmi_sst_warm_block() reads */
-};
+enum { SCRATCH_SIZE = 8192 }; /* stack buffer for a decompressed block of typical size */
 
 int lsmi_sst_fail_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
                           const char *what, struct base_err *err)
@@ -390,27 +387,6 @@ void lsmi_sst_mark_removed(struct lsm_sstable *sst)
 const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst)
 {
     return &sst->info;
-}
-
-/* Caching. */
-
-size_t lsmi_sst_warm_block(struct lsm_sstable *sst, uint64_t offset, uint32_t frame_len)
-{
-    const uint64_t upto = sst->footer.index_offset;
-    struct lsmi_cache *cache = lsmi_sst_get_cache(sst, 0);
-    if (!cache || lsmi_sst_get_cache_part(sst, 0) != LSMI_PART_COUNTER || offset > upto ||
-        frame_len > upto - offset || frame_len == 0 || frame_len > WARM_FRAME_MAX)
-        return 0;
-    struct lsmi_block *block;
-    uint8_t *frame = malloc(frame_len);
-    if (frame && lsmi_sst_read(sst, "block", offset, frame, frame_len, NULL) == BASE_OK &&
-        lsmi_sst_decode_block(sst, 0, offset, base_slice(frame, frame_len), NULL, &block, NULL) ==
-            BASE_OK) {
-        lsmi_cache_offer(cache, LSMI_PART_COUNTER, block, true);
-        lsmi_block_unpin(block);
-    }
-    free(frame);
-    return frame_len;
 }
 
 /* Filter. */

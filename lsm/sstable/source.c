@@ -547,9 +547,9 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
                              : BASE_OK;
 }
 
-/* Opens the next partition. At the end, out->pkey is empty. */
-static int source_partition(struct model_source *src, struct model_partition *out,
-                            struct base_err *err)
+/* Opens the next partition of the current SSTable. At its end, out->pkey is empty. */
+static inline int open_next_partition(struct model_source *src, struct model_partition *out,
+                                      struct base_err *err)
 {
     struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
     *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
@@ -568,6 +568,30 @@ static int source_partition(struct model_source *src, struct model_partition *ou
         return record_failure(c, rc);
     }
     return BASE_OK;
+}
+
+static int source_partition(struct model_source *src, struct model_partition *out,
+                            struct base_err *err)
+{
+    struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
+    for (;;) {
+        BASE_TRY(open_next_partition(src, out, err));
+        struct lsm_sstable *const *followers = c->followers;
+        if (out->pkey.len || !followers || !*followers)
+            return BASE_OK;
+
+        const size_t read_ahead_max = c->read_ahead_max;
+        lsmi_cursor_detach(c);
+        BASE_TRY(lsmi_sst_source_init(to_sst_source(src), *followers, c->cmd, err));
+        c->followers = followers + 1;
+        c->read_ahead_max = read_ahead_max;
+    }
+}
+
+void lsmi_sst_source_set_followers(struct lsmi_sst_source *src,
+                                   struct lsm_sstable *const *followers)
+{
+    src->cursor->followers = followers;
 }
 
 static void unpin_block(void *block)
@@ -638,6 +662,7 @@ static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
     if (sst->info.features & LSM_SSTABLE_OUTLINES)
         c->needed_columns = lsmi_outline_get_needed_columns(cmd);
     c->failed = 0;
+    c->followers = NULL;
     c->state = LSMI_SST_START;
     c->is_at_start_block = false;
     src->source.ops = &source_ops;

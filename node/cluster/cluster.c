@@ -335,6 +335,11 @@ static size_t estimate_row_size(void *ctx, const struct model_read *cmd)
     return (size_t)size;
 }
 
+bool nodei_is_disk_slow(struct node_cluster *cluster)
+{
+    return lsm_is_disk_slow(cluster->node->store);
+}
+
 bool nodei_avoids_large_rows(struct node_cluster *cluster, const struct model_read *cmd)
 {
     const struct model_read whole_table = {

@@ -82,6 +82,8 @@ void nodei_cluster_get_refusal(struct node *node, char *text, size_t size);
  * is valid until the next call. Call on the loop thread. */
 const struct nodei_row_sizes *nodei_row_sizes(struct node_cluster *cluster,
                                               struct base_uuid table_id);
+/* Returns lsm_is_disk_slow() for the local store. Call on the loop thread. */
+bool nodei_is_disk_slow(struct node_cluster *cluster);
 /* Returns true if the local table has large rows, but `cmd` cannot meet any of them. Call on the
  * loop thread. */
 bool nodei_avoids_large_rows(struct node_cluster *cluster, const struct model_read *cmd);

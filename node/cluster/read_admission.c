@@ -87,9 +87,11 @@ static bool has_budget(const struct nodei_read_admission *admission, struct node
                        size_t bytes)
 {
     size_t max = admission->bytes_max + (bytes <= SMALL_BYTES ? admission->bytes_max / 4 : 0);
+    const bool is_small = bytes <= admission->bytes_max / NODEI_SMALL_READS;
     const bool is_exempt = reader->held == 0 && bytes <= EXEMPT_BYTES;
     return (is_exempt || fits(admission->held, bytes, max)) &&
-           fits(reader->held, bytes, admission->bytes_max / 8) &&
+           (fits(reader->held, bytes, admission->bytes_max / 8) ||
+            (is_small && fits(admission->held, bytes, admission->bytes_max / 2))) &&
            (!reader->may_read || reader->may_read(reader, bytes));
 }
 

@@ -15,6 +15,10 @@
 
 #include "node/cluster/service.h"
 
+/* A read that takes at most this fraction of the budget may exceed its client's share while half of
+ * the budget is free. One connection can thus keep a slow disk busy. */
+enum { NODEI_SMALL_READS = 64 };
+
 /* The state of one read, owned by the caller. Zero it and set `reader` and `on_resume`. */
 struct nodei_read_ticket {
     struct node_reader *reader; /* NULL for internal reads, which never wait */

@@ -24,7 +24,11 @@
  *     without a timeout.
  *  6. While a stage has queued operations and could use another thread, one is waking up
  *     (`is_waking`). That thread summons the next if it leaves any operation queued. Reads that
- *     wait for the disk thus fill the pool, whereas a burst of cached reads costs few wakeups. */
+ *     wait for the disk thus fill the pool, whereas a burst of cached reads costs few wakeups.
+ *  7. One long read for each CPU may always run. More of them would take the CPUs from the loop, so
+ *     they run only while the disk is slow. One class of reads then takes at most three quarters of
+ *     the pool, and other classes overtake it. */
+#include "base/checksum.h"
 #include "base/health/degraded.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
@@ -45,6 +49,7 @@
 enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, LOOP_WRITE_BYTES_MAX = 16 << 10 };
 #define GROWTH_BYTES_MAX (4u << 20) /* of the large rows that one group copies */
 #define SMALL_PARTITION_BYTES (16u << 10)
+#define SCANS_MEMORY (320u << 20) /* the memory_limit from which scans may fill their pool */
 #define SLOW_WRITE_NS UINT64_C(2000000)
 #define SLOW_DISK_BACKOFF_NS UINT64_C(10000000000)
 #define STALLED_NS UINT64_C(5000000000)
@@ -527,6 +532,35 @@ static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, str
     return BASE_OK;
 }
 
+/* Sets *weight to the share of the pool that a long read takes, and returns the counter of its
+ * class. A class consists of the reads of a table's partitions, or those of its token ranges. */
+static unsigned *classify(struct nodei_long_reads *pool, const struct repl_store_op *op,
+                          unsigned *weight)
+{
+    const struct model_read *cmd = op->kind == REPL_STORE_READ ? op->cmd : NULL;
+    *weight = cmd && !cmd->pkey.len && !cmd->filter_count ? pool->scan_weight : 1;
+    const uint64_t hash =
+        cmd ? base_checksum(&cmd->table_id, sizeof cmd->table_id) + !cmd->pkey.len : 0;
+    return &pool->class_weights[hash % BASE_COUNT(pool->class_weights)];
+}
+
+/* Returns the link to the first queued store operation that may start (invariant 7), or NULL. The
+ * caller holds the mutex. */
+static struct repl_store_op **find_runnable(struct nodei_stages *work, enum nodei_stage_id lane)
+{
+    struct nodei_long_reads *pool = &work->long_reads;
+    struct repl_store_op **link = &work->stages[lane].store_head;
+    const unsigned max = work->stages[lane].threads_max;
+    if (!*link || lane != NODEI_STAGE_LONG_READS || pool->running < pool->cached_max)
+        return *link ? link : NULL;
+    if (pool->weight >= max || !lsm_is_disk_slow(work->node->store))
+        return NULL;
+
+    for (unsigned weight; *link && *classify(pool, *link, &weight) >= max - max / 4;)
+        link = &(*link)->next;
+    return *link ? link : NULL;
+}
+
 /* Chooses an idle thread or starts one for the stage's queue, unless one is waking up or the stage
  * is at its limit (invariant 6). The caller holds the mutex, and passes the result, which may be
  * NULL, to unlock_and_wake(). */
@@ -535,7 +569,7 @@ static struct nodei_worker *summon_worker(struct nodei_stages *work, enum nodei_
 {
     struct nodei_stage *stage = &work->stages[lane];
     struct nodei_worker *worker = stage->idle;
-    if (stage->is_waking)
+    if (stage->is_waking || (!stage->meta_head && !find_runnable(work, lane)))
         return NULL;
     if (worker)
         stage->idle = worker->next_idle;
@@ -557,30 +591,36 @@ static void unlock_and_wake(struct nodei_stages *work, struct nodei_worker *work
         pthread_cond_signal(&worker->wake);
 }
 
-/* Takes operations from the store queue, which is not empty, and executes them. A thread of a pool
+/* Takes operations from the store queue, beginning at `link`, and executes them. A pool's thread
  * takes one, so that the others do not wait for its disk read. A stage's only thread takes all, so
  * that it can group writes. The caller holds the mutex, which is released meanwhile. */
-static void serve_store_queue(struct nodei_worker *worker)
+static void serve_store_queue(struct nodei_worker *worker, struct repl_store_op **link)
 {
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
-    struct repl_store_op *op = stage->store_head;
-    struct nodei_worker *helper = NULL;
+    struct repl_store_op *op = *link;
 
-    stage->store_head = stage->threads_max > 1 ? op->next : NULL;
-    if (stage->store_head) {
+    *link = stage->threads_max > 1 ? op->next : NULL;
+    if (*link)
         op->next = NULL;
-        helper = summon_worker(work, worker->lane, worker->progress_ns);
-    } else {
-        stage->store_end = &stage->store_head;
-    }
+    else
+        stage->store_end = link;
 
+    struct nodei_long_reads *pool = &work->long_reads;
+    unsigned weight = 0;
+    unsigned *class_weight =
+        worker->lane == NODEI_STAGE_LONG_READS ? classify(pool, op, &weight) : pool->class_weights;
+    pool->running += weight > 0, pool->weight += weight, *class_weight += weight;
+
+    struct nodei_worker *helper = summon_worker(work, worker->lane, worker->progress_ns);
     for (struct repl_store_op *next; op; op = next, helper = NULL) {
         unlock_and_wake(work, helper);
         next = run_store_op(&worker->writer, op);
         pthread_mutex_lock(&work->mutex);
         queue_results(worker, op, next, NULL);
     }
+
+    pool->running -= weight > 0, pool->weight -= weight, *class_weight -= weight;
 }
 
 /* Executes all queued metadata operations. The caller holds the mutex, which is released
@@ -612,8 +652,8 @@ static void *worker_main(void *ctx)
     while (!work->stopping) {
         stage->is_waking = false;
         worker->is_running = true;
-        while (stage->store_head)
-            serve_store_queue(worker);
+        for (struct repl_store_op **link; (link = find_runnable(work, worker->lane));)
+            serve_store_queue(worker, link);
         while (stage->meta_head)
             serve_meta_queue(worker);
 
@@ -817,7 +857,9 @@ int nodei_stages_open(struct nodei_stages *work, struct node *node, struct net_l
         stage->threads_max = 1;
     }
     work->stages[NODEI_STAGE_READS].threads_max = sizes.reads;
-    work->stages[NODEI_STAGE_LONG_READS].threads_max = sizes.long_reads;
+    work->stages[NODEI_STAGE_LONG_READS].threads_max = sizes.reads;
+    work->long_reads.cached_max = sizes.long_reads;
+    work->long_reads.scan_weight = 1 + (unsigned)(SCANS_MEMORY / node->settings.memory_limit);
 
     nodei_space_note_write(work, 0);
     int rc = writer_init(&work->writer, node, err);

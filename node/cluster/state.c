@@ -16,6 +16,7 @@ void node_get_lane_stats(struct node *node, int lane, struct node_stage_stats *o
     static const char *const names[BASE_LANE_COUNT] = {[BASE_LANE_SYNC] = "CommitLogSync",
                                                        [BASE_LANE_FLUSH] = "MemtableFlushWriter",
                                                        [BASE_LANE_COMPACT] = "CompactionExecutor",
+                                                       [BASE_LANE_READ] = "ReadPrefetch",
                                                        [BASE_LANE_AUTH] =
                                                            "Native-Transport-Auth-Requests"};
     struct node_lane_stats s;

@@ -62,6 +62,12 @@ struct nodei_stage {
     bool is_waking; /* a thread has been woken or started, and has not looked at the queue yet */
     uint64_t unfinished, completed; /* `unfinished` counts queued and running operations */
 };
+/* The use of the pool of long reads (stages.c, invariant 7). nodei_stages.mutex protects it. */
+struct nodei_long_reads {
+    unsigned running, cached_max; /* the operations that run, and their limit if none waits */
+    unsigned scan_weight;         /* of a scan, which needs more memory; other operations weigh 1 */
+    unsigned weight, class_weights[256]; /* of the running operations, in all and by class */
+};
 /* The budget of disk space (space.h), in bytes and on the monotonic clock. */
 struct nodei_space {
     /* As of `measured_ns`: what ordinary writes may use, which is negative if the reserve is
@@ -91,6 +97,7 @@ struct nodei_stages {
     pthread_mutex_t mutex;
     bool stopping;
     struct nodei_stage stages[NODEI_STAGE_COUNT];
+    struct nodei_long_reads long_reads;
     /* completed operations whose callbacks have not run, oldest first */
     struct repl_store_op *store_done, **store_done_end;
     struct repl_meta_op *meta_done, **meta_done_end;

@@ -16,7 +16,11 @@
 /* A configuration is refused if it leaves the derived sizes less than their shares of this. */
 #define BUDGET_MIN (32 * MIB)
 #define DEFAULT_LIMIT_DIVISOR 4
+/* The default limit is a guess, and a process may share the machine. The memtables and the caches
+ * therefore grow beyond these sizes only within a limit that was set. */
 #define DEFAULT_CACHE_MAX (512 * MIB)
+#define DEFAULT_SIZE_MAX (64 * MIB) /* of the row cache, and of a standalone store's memtables */
+#define DEFAULT_MEMBER_MEMTABLES_MAX (256 * MIB)
 #define GRANULE (256 * KIB)
 
 /* The memory that is set aside for 16 bytes of a consumer's size. */
@@ -38,9 +42,9 @@ struct share {
 
 #define FIELD(name) offsetof(struct node_settings, name)
 static const struct share shares[] = {
-    {FIELD(memtable_space), {28, 25}, COST_PLAIN, 64 * MIB},
+    {FIELD(memtable_space), {28, 25}, COST_PLAIN, 16 * GIB},
     {FIELD(background_memory), {25, 17}, COST_PLAIN, 1 * GIB},
-    {FIELD(caches[LSM_CACHE_ROW].size_max), {3, 2}, COST_PLAIN, 64 * MIB},
+    {FIELD(caches[LSM_CACHE_ROW].size_max), {3, 2}, COST_PLAIN, AUTO},
     /* A cluster has one limit on transactions, which its clients rely on. */
     {FIELD(transaction_size_max), {16, 0}, COST_TRANSACTION, 64 * MIB},
     {FIELD(prepared_statements_size), {0, 1}, COST_PLAIN, 10 * MIB},
@@ -128,6 +132,10 @@ int nodei_settings_divide_memory(struct node_settings *settings, bool in_cluster
         if (*size != AUTO)
             continue;
         *size = weight ? fit_size(share, per_weight * weight) : share->size_max;
+        if (is_default && size == &settings->memtable_space)
+            *size = min_of(*size, in_cluster ? DEFAULT_MEMBER_MEMTABLES_MAX : DEFAULT_SIZE_MAX);
+        if (is_default && size == &settings->caches[LSM_CACHE_ROW].size_max)
+            *size = min_of(*size, DEFAULT_SIZE_MAX);
         left -= weight ? *size * share->cost / COST_PLAIN : 0;
     }
     /* Filters may outgrow the block cache into the memory that nothing else uses. */

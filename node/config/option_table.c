@@ -213,7 +213,9 @@ const struct nodei_option nodei_options[] = {
     {"commitlog_sync_period", NULL, NODEI_KIND_DURATION, FIELD(commitlog_sync_period_ns), 1 * MS,
      3600 * SECOND, "10ms", NULL, "Interval between commit log syncs in `periodic` mode."},
     {"commitlog_total_space", NULL, NODEI_KIND_SIZE, FIELD(commitlog_total_space), 8 * MIB, 1 * TIB,
-     "256MiB", NULL, "Commit log size above which the oldest memtables are flushed."},
+     "auto", auto_words,
+     "Commit log size above which the oldest memtables are flushed. `auto` is twice the current "
+     "size of the memtables, but at least 256 MiB."},
     {"compaction_throughput", NULL, NODEI_KIND_RATE, FIELD(compaction_throughput), 0, 1 * TIB,
      "64MiB/s", NULL, "Maximum rate of all compactions together. `0` disables the limit."},
     {"concurrent_compactors", NULL, NODEI_KIND_NUMBER, FIELD(concurrent_compactors), 0,
@@ -222,8 +224,8 @@ const struct nodei_option nodei_options[] = {
      "time. `0` selects half of the CPUs, from 2 to 8, as far as `memory_limit` allows."},
     {"concurrent_reads", NULL, NODEI_KIND_NUMBER, FIELD(concurrent_reads), 0, 4096, "0", NULL,
      "Maximum number of short reads that a cluster member runs at once. Scans and reads of large "
-     "partitions have a pool of their own, with at most one thread for each CPU. `0` selects 8 for "
-     "each CPU, from 32 to 128."},
+     "partitions have a second pool of this size, which runs one read for each CPU unless reads "
+     "wait for the disk. `0` selects 8 for each CPU, from 32 to 128."},
     {"counter_cache_save_period", NULL, NODEI_KIND_DURATION,
      FIELD(caches[LSM_CACHE_COUNTER].save_period_ns), 0, 365 * 86400 * SECOND, "2h", NULL,
      "How often the keys of the counter cache are saved; they are also saved at shutdown. `0` "
@@ -314,7 +316,9 @@ const struct nodei_option nodei_options[] = {
     {"memory_limit", NULL, NODEI_KIND_SIZE, FIELD(memory_limit), NODEI_MEMORY_LIMIT_MIN, 16 * TIB,
      "auto", auto_words,
      "Memory of the node or embedded store, at least 64 MiB. The sizes that are `auto` are derived "
-     "from it. `auto` selects a quarter of the machine's memory or of the cgroup's limit."},
+     "from it. `auto` selects a quarter of the machine's memory or of the cgroup's limit, but "
+     "limits the block cache to 512 MiB and the memtables to 256 MiB, or 64 MiB in a standalone "
+     "store."},
     {"memtable_flush_writers", NULL, NODEI_KIND_NUMBER, FIELD(memtable_flush_writers), 0,
      NODE_LANE_THREADS_MAX, "0", NULL,
      "Maximum number of tables that are flushed at once. `0` selects a quarter of the CPUs, from 2 "

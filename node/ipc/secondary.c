@@ -204,7 +204,7 @@ static int open_store(struct node *node, struct base_err *err)
     char path[NODE_PATH_LEN_MAX];
     struct lsm_options options;
     snprintf(path, sizeof path, "%s/store", node->dir);
-    BASE_TRY(node_executor_open(&node->executor, err)); /* it gets no job, so it starts no thread */
+    BASE_TRY(node_executor_open(&node->executor, err)); /* it starts threads only to prefetch */
     nodei_store_options_init(node, path, &options);
     options.read_only = true;
     /* Read the end of the commit log that the last clean stop recorded before lsm_open() lists the

@@ -14,7 +14,7 @@
  *     one queue or on one thread at a time, and is not accessed after it returns DONE, because its
  *     submitter may have freed it.
  *  5. The flush, compaction and auth (password hashing) threads have a higher nice value than the
- *     host, so that requests take priority. Only the sync thread keeps the host's. They still get a
+ *     host, so that requests take priority. The other threads keep the host's. All still get a
  *     share of a busy machine, so that writers do not stall on full memtables.
  *  6. `cancelled` is called only by node_executor_close(), after the threads have exited, so no
  *     step runs concurrently with it. */
@@ -28,6 +28,7 @@
 #include "base/err.h"
 #include "node/os/os.h"
 
+#define READ_THREADS 32 /* the default limit of BASE_LANE_READ */
 #define STACK_SIZE (1024u * 1024)
 /* Nice increments. RocksDB uses 19 and Cassandra none; bench/clusterbench measures the effect on
  * the p99 latency of replicated writes. Flushes have the higher priority, because writers stall on
@@ -153,8 +154,8 @@ static void *lane_main(void *arg);
 /* Adds a thread to the lane. The caller holds the lane's mutex. */
 static int lane_add_thread(struct lane *lane, struct base_err *err)
 {
-    static const char *const names[BASE_LANE_COUNT] = {"ringlet-sync", "ringlet-flush",
-                                                       "ringlet-compact", "ringlet-auth"};
+    static const char *const names[BASE_LANE_COUNT] = {
+        "ringlet-sync", "ringlet-flush", "ringlet-compact", "ringlet-auth", "ringlet-fetch"};
     const int rc =
         node_thread_start(&lane->threads[lane->stats.threads], names[lane - lane->executor->lanes],
                           STACK_SIZE, lane_main, lane, err);
@@ -217,7 +218,8 @@ static void *lane_main(void *arg)
     struct lane *lane = arg;
     if (lane == &lane->executor->lanes[BASE_LANE_COMPACT])
         node_thread_lower_priority(COMPACTION_NICE_INCREMENT);
-    else if (lane != &lane->executor->lanes[BASE_LANE_SYNC])
+    else if (lane != &lane->executor->lanes[BASE_LANE_SYNC] &&
+             lane != &lane->executor->lanes[BASE_LANE_READ])
         node_thread_lower_priority(DEFAULT_NICE_INCREMENT);
     pthread_mutex_lock(&lane->mutex);
     while (!lane->stopping) {
@@ -255,16 +257,22 @@ void node_executor_set_threads_max(struct base_executor *e, enum base_lane lane,
 
 /* Executor operations. */
 
+/* Queues a new job and finds a thread for it. The caller holds the lane's mutex. */
+static void enqueue_job(struct lane *lane, struct base_job *job)
+{
+    schedule_job(lane, job);
+    lane->stats.pending++;
+    pthread_cond_signal(&lane->work);
+    lane_grow(lane);
+}
+
 static void executor_post(struct base_executor *e, struct base_job *job)
 {
     BASE_ASSERT(job->lane >= 0 && job->lane < BASE_LANE_COUNT);
     BASE_ASSERT(job->step && job->cancelled);
     struct lane *lane = &executor_of(e)->lanes[job->lane];
     pthread_mutex_lock(&lane->mutex);
-    schedule_job(lane, job);
-    lane->stats.pending++;
-    pthread_cond_signal(&lane->work);
-    lane_grow(lane);
+    enqueue_job(lane, job);
     pthread_mutex_unlock(&lane->mutex);
 }
 
@@ -323,11 +331,73 @@ static void executor_wait(struct base_executor *e, uint64_t timeout_ns)
     pthread_mutex_unlock(&executor->done_mutex);
 }
 
+/* One call of run_parallel. Its job is an invitation to help, which each thread that joins passes
+ * on while calls remain. Unlike other jobs, it therefore runs on several threads at once. Calls
+ * that return quickly wake few threads. The lane's mutex protects `next` and `workers`. */
+struct parallel_run {
+    struct base_job job;
+    struct lane *lane;
+    void (*run)(void *ctx, size_t i);
+    void *ctx;
+    size_t count, next;
+    unsigned workers; /* the caller, and the invitations that are queued or being served */
+    pthread_cond_t worker_left;
+};
+
+static enum base_step join_parallel_run(struct base_job *job)
+{
+    struct parallel_run *p = BASE_CONTAINER(job, struct parallel_run, job);
+    struct lane *lane = p->lane;
+
+    pthread_mutex_lock(&lane->mutex);
+    if (p->next + 1 < p->count) {
+        p->workers++;
+        enqueue_job(lane, job);
+    }
+
+    while (p->next < p->count) {
+        const size_t i = p->next++;
+        pthread_mutex_unlock(&lane->mutex);
+        p->run(p->ctx, i);
+        pthread_mutex_lock(&lane->mutex);
+    }
+
+    p->workers--;
+    pthread_cond_signal(&p->worker_left);
+    pthread_mutex_unlock(&lane->mutex);
+    return BASE_STEP_DONE;
+}
+
+static void executor_run_parallel(struct base_executor *e, void (*run)(void *ctx, size_t i),
+                                  void *ctx, size_t count)
+{
+    struct lane *lane = &executor_of(e)->lanes[BASE_LANE_READ];
+    struct parallel_run p = {{.step = join_parallel_run}, lane, run, ctx, count, .workers = 1};
+    pthread_cond_init(&p.worker_left, NULL);
+    join_parallel_run(&p.job);
+
+    /* One rotation of the queue removes an invitation that no thread has accepted. */
+    pthread_mutex_lock(&lane->mutex);
+    for (uint64_t left = lane->ready_count; left > 0; left--) {
+        struct base_job *job = pop_ready(lane);
+        if (job != &p.job)
+            push_ready(lane, job);
+        p.workers -= job == &p.job;
+        lane->stats.pending -= job == &p.job;
+    }
+
+    while (p.workers)
+        pthread_cond_wait(&p.worker_left, &lane->mutex);
+    pthread_mutex_unlock(&lane->mutex);
+    pthread_cond_destroy(&p.worker_left);
+}
+
 static const struct base_executor_ops executor_ops = {
     .post = executor_post,
     .stopping = executor_stopping,
     .wait = executor_wait,
     .withdraw = executor_withdraw,
+    .run_parallel = executor_run_parallel,
 };
 
 void node_executor_get_stats(struct base_executor *e, enum base_lane lane,
@@ -359,7 +429,7 @@ int node_executor_open(struct base_executor **out, struct base_err *err)
         struct lane *lane = &executor->lanes[i];
         lane->executor = executor;
         lane->ready_end = &lane->ready_head;
-        lane->stats.threads_max = 1;
+        lane->stats.threads_max = i == BASE_LANE_READ ? READ_THREADS : 1;
         pthread_mutex_init(&lane->mutex, NULL);
         pthread_cond_init(&lane->work, &attr);
     }

@@ -54,6 +54,15 @@ struct nodei_loop_read {
     bool in_call, completed;
 };
 
+/* Returns whether the next page may have a size limit. A limit cannot shorten a single row or a
+ * ranked page. Unless tombstones are counted, the coordinator continues past a page without live
+ * rows, so was_split() would not see it. */
+static bool can_limit_page(const struct nodei_loop_read *r)
+{
+    return r->ticket.reader && r->read->may_restart && r->repl.page_rows_max > 1 && !r->cmd.rank &&
+           r->cmd.tombstones;
+}
+
 /* Estimates the size of the next page in bytes from the table's average row size. A read of one
  * partition is capped at twice the average partition size. Large rows distort these averages, so
  * a partition without any is assumed to be small. Invariant 5 covers a wrong estimate. */
@@ -70,6 +79,15 @@ static size_t estimate_page_size(struct nodei_loop_read *r)
         bytes = 2 * sizes->partition;
     if (bytes > PAGE_ESTIMATE_MAX)
         bytes = PAGE_ESTIMATE_MAX;
+
+    /* The averages say nothing about how many rows a filter or a slice selects. While reads wait
+     * for the disk, it is better to admit many of them and to shorten the pages that are full. */
+    const size_t small = r->client->node->cluster->read_admission.bytes_max / NODEI_SMALL_READS;
+    const bool is_sliced =
+        cmd->slices.count && (cmd->slices.ranges[0].lo.len || cmd->slices.ranges[0].hi.len);
+    if (bytes >= small && (cmd->filter_count || is_sliced) && can_limit_page(r) &&
+        nodei_is_disk_slow(r->client->node->cluster))
+        bytes = small - 1;
     if (bytes < sizes->row)
         bytes = sizes->row;
 
@@ -130,15 +148,6 @@ static uint64_t get_page_rows(const struct nodei_loop_read *r)
 {
     const bool had_blocks = r->is_started && r->repl.block_rows > r->repl.page_rows_max / 4 * 3;
     return had_blocks ? BLOCK_PAGE_ROWS : PAGE_ROWS;
-}
-
-/* Returns whether the next page may have a size limit. A limit cannot shorten a single row or a
- * ranked page. Unless tombstones are counted, the coordinator continues past a page without live
- * rows, so was_split() would not see it. */
-static bool can_limit_page(const struct nodei_loop_read *r)
-{
-    return r->ticket.reader && r->read->may_restart && r->repl.page_rows_max > 1 && !r->cmd.rank &&
-           r->cmd.tombstones;
 }
 
 /* Reserves memory for the next page of an admitted read, and sets the page's size limit. There is

@@ -139,11 +139,25 @@ static bool sim_executor_withdraw(struct base_executor *base, struct base_job *j
     return true;
 }
 
+/* Makes the calls in reverse order. Each starts at the same simulated time, and the longest one
+ * determines the time at the end. */
+static void sim_executor_run_parallel(struct base_executor *base, void (*run)(void *ctx, size_t i),
+                                      void *ctx, size_t count)
+{
+    struct sim_executor *executor = sim_executor_of(base);
+    const uint64_t began_ns = sim_now(executor);
+    uint64_t ended_ns = began_ns;
+    while (count-- > 0) {
+        executor->clock->mono_ns = began_ns;
+        run(ctx, count);
+        ended_ns = sim_now(executor) > ended_ns ? sim_now(executor) : ended_ns;
+    }
+    executor->clock->mono_ns = ended_ns;
+}
+
 static const struct base_executor_ops sim_executor_ops = {
-    sim_executor_post,
-    sim_executor_stopping,
-    sim_executor_wait,
-    sim_executor_withdraw,
+    sim_executor_post,     sim_executor_stopping,     sim_executor_wait,
+    sim_executor_withdraw, sim_executor_run_parallel,
 };
 
 void sim_executor_init(struct sim_executor *executor, struct sim_clock *clock, uint64_t seed)

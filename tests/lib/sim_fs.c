@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/fs.h"
+#include "tests/lib/sim_clock.h"
 
 #define SIM_FAULTS_MAX 8
 #define SIM_NAME_MAX 255
@@ -32,6 +33,8 @@ struct sim_fs {
     struct disk_node *root;
     struct sim_fault faults[SIM_FAULTS_MAX];
     size_t fault_count;
+    struct sim_clock *clock; /* see sim_fs_delay_reads() */
+    uint64_t read_delay_ns;
     uint64_t counts[16];
     uint64_t capacity, used;
     uint64_t life; /* incremented by a crash or kill, which invalidates older handles */
@@ -188,6 +191,12 @@ static int file_begin(struct sim_file *f, unsigned op, int flag, bool *cut, stru
     return rc;
 }
 
+void sim_fs_delay_reads(struct sim_fs *fs, struct sim_clock *clock, uint64_t delay_ns)
+{
+    fs->clock = clock;
+    fs->read_delay_ns = delay_ns;
+}
+
 static int sim_file_read(struct base_file *base, uint64_t offset, void *buf, size_t len,
                          size_t *got, struct base_err *err)
 {
@@ -201,6 +210,8 @@ static int sim_file_read(struct base_file *base, uint64_t offset, void *buf, siz
         if (*got)
             memcpy(buf, f->node->now.data + offset, *got);
     }
+    if (f->fs->read_delay_ns)
+        f->fs->clock->mono_ns += f->fs->read_delay_ns;
     return op_end(f->fs, SIM_FS_READ, f->path, cut, offset, len, base_slice(buf, *got), rc);
 }
 

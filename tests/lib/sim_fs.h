@@ -15,6 +15,7 @@
 #include "tests/lib/rng.h"
 #include "tests/lib/trace.h"
 
+struct sim_clock;
 struct trace;
 
 enum sim_fs_op {
@@ -59,6 +60,8 @@ void sim_fs_fail(struct sim_fs *fs, unsigned ops, uint64_t k, uint64_t times, in
 /* Cuts power at the k-th operation of the kinds in `ops`. That operation fails and may have a
  * partial effect. All later operations fail. */
 void sim_fs_cut_power(struct sim_fs *fs, unsigned ops, uint64_t k);
+/* Makes each later read advance `clock` by `delay_ns`. */
+void sim_fs_delay_reads(struct sim_fs *fs, struct sim_clock *clock, uint64_t delay_ns);
 /* Removes all faults. Returns the number of operations that they hit since they were set. */
 uint64_t sim_fs_clear_faults(struct sim_fs *fs);
 /* Sets the disk's capacity (UINT64_MAX means unlimited). Files occupy whole sectors. */

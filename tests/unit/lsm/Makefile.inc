@@ -14,6 +14,7 @@ c_tests += \
 	tests/unit/lsm/index/index_threads_test \
 	tests/unit/lsm/index/nearest_test \
 	tests/unit/lsm/index/range_test \
+	tests/unit/lsm/index/shards_test \
 	tests/unit/lsm/index/vector_file_test \
 	tests/unit/lsm/load_test \
 	tests/unit/lsm/manifest_test \

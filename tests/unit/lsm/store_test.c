@@ -487,3 +487,32 @@ TEST(test_may_wait)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
+
+/* Two memtables may exceed half of the limit together, and the log grows with them. */
+TEST(large_limits_postpone_flushes)
+{
+    static char value[60000];
+    struct store_tables w;
+    struct lsm_stats stats = {0};
+    uint64_t peak = 0;
+    memset(value, 'x', sizeof value - 1);
+    store_tables_init(&w, 1);
+    w.s.options.memtable_size_max = 90u << 20;
+    w.s.options.commitlog_segment_size = 1u << 20;
+    w.s.options.commitlog_total_size = 8u << 20;
+    w.s.options.commitlog_grows = true;
+    store_tables_open(&w);
+
+    for (uint64_t key = 0; stats.flushes == 0; key++) {
+        peak = stats.memtable_bytes;
+        ck_ok(store_write(&w, key % 2 ? STORE_T1 : STORE_T2, key, 1, value, LSM_DURABLE_LOG),
+              w.s.err);
+        sim_executor_run(&w.s.executor, 1000);
+        lsm_get_stats(w.s.store, &stats);
+    }
+
+    ck_assert_uint_gt(peak, 52u << 20);
+    ck_assert_uint_lt(peak, 66u << 20);
+    store_tables_close(&w, UINT64_MAX);
+    store_tables_fini(&w);
+}

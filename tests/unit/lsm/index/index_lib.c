@@ -58,6 +58,11 @@ struct lsm_table_desc ix_desc_of(struct ix_world *w, struct model_indexer **inde
     desc.gc_grace_s = 50;
     desc.compressor = BASE_COMPRESS_NONE;
     desc.indexer = *indexer;
+    if (w->shard_count) {
+        desc.compaction = model_compaction_get_defaults(MODEL_STRATEGY_UNIFIED);
+        desc.compaction.base_shard_count = w->shard_count;
+        desc.compaction.min_sstable_size = 0;
+    }
     return desc;
 }
 

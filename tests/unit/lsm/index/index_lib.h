@@ -34,6 +34,7 @@ struct ix_world {
     uint32_t index_mask;             /* the indexes that the table currently has */
     uint32_t generation[IX_INDEXES]; /* gives a recreated index a new id */
     uint8_t metric;                  /* of the index on V */
+    int64_t shard_count;             /* if not 0, flushes and compactions split their output */
     int64_t ts;
     uint64_t raw_indexed, raw_scanned, queries; /* rows returned by the store; queries run */
 };

@@ -135,6 +135,8 @@ TEST_LOOP(test_index_reads_what_a_scan_reads, 0, scale_divisor() > 1 ? 4 : 12)
 {
     struct ix_world w;
     ix_world_init(&w, 1000 + (uint64_t)_i);
+    w.shard_count = _i % 3 ? 0 : 4;
+    sim_fs_delay_reads(w.s.fs, &w.s.clock, _i % 4 < 2 ? 0 : 1000000); /* lookups then prefetch */
     w.index_mask = _i % 2 ? (1u << IX_INDEXES) - 1 : 0;
     ix_store_open(&w);
     for (int i = 0; i < 3000; i++)
@@ -164,6 +166,8 @@ TEST_LOOP(test_snapshot_reads_by_index, 0, 4)
     uint64_t raw = 0;
 
     ix_world_init(&w, 2000 + (uint64_t)_i);
+    w.shard_count = _i % 3 ? 0 : 4;
+    sim_fs_delay_reads(w.s.fs, &w.s.clock, _i % 4 < 2 ? 0 : 1000000); /* lookups then prefetch */
     w.index_mask = _i % 2 ? (1u << IX_INDEXES) - 1 : 0;
     ix_store_open(&w);
     ix_fill(&w, 200);

@@ -2,6 +2,8 @@
  * exceed its configured limits, or start threads that it does not need. */
 #include <stdatomic.h>
 
+#include "lsm/sstable/prefetch.h"
+#include "lsm/store_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -55,6 +57,25 @@ static void submit_reads(void *ctx, struct repl *repl)
     }
 }
 
+static int consume_nothing(struct repl_store_op *op, struct model_source *source,
+                           struct base_err *err)
+{
+    (void)op, (void)source, (void)err;
+    return BASE_OK;
+}
+
+static void submit_slice(void *ctx, struct repl *repl)
+{
+    static struct model_read slice;
+    static struct repl_store_op op = {
+        .kind = REPL_STORE_READ, .cmd = &slice, .consume = consume_nothing, .done = count_read};
+    struct repl_store *store = &daemons[0].node->cluster->work.store;
+    (void)ctx, (void)repl;
+    slice = cmd;
+    slice.pkey = BASE_SLICE_LIT("12345678four\0\1");
+    store->ops->submit(store, &op);
+}
+
 static void create_tables(int count)
 {
     daemon_cql(0, "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', "
@@ -100,6 +121,41 @@ TEST(reads_fill_their_pool)
         ck_assert_int_eq((int)stats.threads, limit);
     }
     base_buf_fini(&pkey);
+}
+
+/* Scans that wait for the disk exceed the number of CPUs, and leave threads for other reads. */
+TEST(slow_reads_leave_threads_for_others)
+{
+    daemon_open(0, "concurrent_reads", "8", "memory_limit", "1GiB", NULL);
+    create_tables(1);
+    struct node *node = daemons[0].node;
+    struct nodei_stages *work = &node->cluster->work;
+    struct model_schema *schema = node_schema(node);
+    cmd = MODEL_READ_INIT;
+    cmd.table_id = model_schema_table(schema, BASE_SLICE_LIT("k"), BASE_SLICE_LIT("t0"))->id;
+    cmd.slices = model_slices_all;
+    model_schema_release(schema);
+
+    /* The partition is so large that its slices are long reads. */
+    static char text[100000];
+    snprintf(text, sizeof text, "INSERT INTO k.t0 (id, v) VALUES (1, '%0*d')", 50000, 1);
+    daemon_cql(0, text);
+
+    pthread_mutex_lock(&work->mutex);
+    work->long_reads.cached_max = 1;
+    pthread_mutex_unlock(&work->mutex);
+    lsmi_cache_get_disk(node->store->cache)->slow_until_ns = UINT64_MAX;
+
+    close_gate();
+    OK(node_run_on_loop(node, submit_reads, NULL, &fixture.err));
+    UNTIL(at_gate >= 6, "%d scans are in flight", (int)at_gate);
+    OK(node_run_on_loop(node, submit_slice, NULL, &fixture.err));
+    UNTIL(finished == 1, "the slice waits for %d scans", (int)at_gate);
+
+    const int in_flight = at_gate;
+    is_gate_open = true;
+    UNTIL(finished == TASKS + 1, "%d reads have finished", (int)finished);
+    ck_assert_int_eq(in_flight, 6);
 }
 
 static enum base_step step_at_gate(struct base_job *job)

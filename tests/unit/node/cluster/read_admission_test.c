@@ -91,6 +91,23 @@ TEST(client_is_limited_to_its_share)
     tear_down(&f);
 }
 
+TEST(small_reads_of_one_client_may_take_half)
+{
+    struct fixture f;
+    struct node_reader a = {0};
+    struct read reads[NODEI_SMALL_READS / 2 + 1];
+    set_up(&f, NODEI_SMALL_READS * MIB);
+    for (size_t i = 0; i < BASE_COUNT(reads); i++) {
+        reads[i] = read_of(&f, &a, NULL);
+        ck_assert(nodei_read_try_reserve(&f.admission, &reads[i].place, MIB) ==
+                  (i < NODEI_SMALL_READS / 2));
+    }
+
+    for (size_t i = 0; i < BASE_COUNT(reads); i++)
+        nodei_read_release(&f.admission, &reads[i].place);
+    tear_down(&f);
+}
+
 TEST(clients_alternate_and_small_reads_bypass)
 {
     struct fixture f;

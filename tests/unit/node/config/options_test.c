@@ -376,6 +376,7 @@ TEST_LOOP(derived_sizes_are_valid_and_fit, 0, 2)
         const uint64_t sum = settings.file_cache_size + settings.memtable_space +
                              settings.background_memory + settings.caches[LSM_CACHE_ROW].size_max;
         ck_assert(sum < limit && sum > limit / 3);
+        ck_assert(settings.memtable_space > limit / 8 || settings.memtable_space == 16ull << 30);
         struct node_settings copy = settings;
         ck_assert_msg(node_settings_each(&settings, set_again, &copy) == BASE_OK, "%s", err.text);
     }

@@ -258,3 +258,29 @@ TEST(worker_threads_block_signals)
     ck_assert(!sigismember(&mask, SIGINT));
     node_executor_close(executor);
 }
+
+/* Each call waits until `meeting` calls have begun, which needs as many threads. */
+struct parallel_calls {
+    atomic_int begun;
+    int meeting, counts[64];
+};
+
+static void count_call(void *ctx, size_t i)
+{
+    struct parallel_calls *calls = ctx;
+    for (calls->begun++; calls->begun < calls->meeting;)
+        sleep_ms(1);
+    calls->counts[i]++;
+}
+
+TEST(parallel_calls_overlap_and_run_once)
+{
+    for (size_t round = 0; round < 300; round++) {
+        struct parallel_calls calls = {.meeting = round % 65 == 16 ? 16 : 0};
+        executor->ops->run_parallel(executor, count_call, &calls, round % 65);
+        for (size_t i = 0; i < BASE_COUNT(calls.counts); i++)
+            if (calls.counts[i] != (i < round % 65))
+                ck_abort_msg("call %zu of round %zu ran %d times", i, round, calls.counts[i]);
+    }
+    node_executor_close(executor);
+}
