@@ -62,7 +62,7 @@ class Faults:
     def add_node(self, *options):
         """Returns a new node, with the namespace and the disk that the faults need. It is not started."""
         node = self.cluster.add(*options)
-        node.kill_times = []  # from time.time()
+        node.kill_times = []  # time.time() before and after each kill
         if node.number not in HOSTS or any(other.host == node.host for other in self.cluster.nodes[:-1]):
             node.host = self.find_unused_host()
 
@@ -122,8 +122,9 @@ class Faults:
     def killed(self, *nodes):
         for node in nodes:
             assert node.process.poll() is None, f"{node.name} has exited with {node.process.returncode}"
-            node.kill_times.append(time.time())
+            began = time.time()
             node.kill()
+            node.kill_times.append((began, time.time()))
         yield
         for node in nodes:
             node.spawn()
@@ -388,6 +389,7 @@ class Churn:
     def __init__(self, node, rng, log):
         self.node, self.rng, self.log = node, rng, log
         self.decommission, self.options = None, []
+        self.log_offset = None  # the length of the node's log when it was first asked to leave
         self.left = self.replaced = 0
 
     def step(self):
@@ -416,11 +418,18 @@ class Churn:
             return any(member["code"] == "UN" and member["address"].startswith(self.node.host + ":")
                        for member in self.node.tool("status")["nodes"])
 
+    def has_departed(self):
+        """A node may complete its decommission even after the command has failed. If it then crashes just before its
+        exit, it refuses to start again."""
+        status = self.node.process and self.node.process.poll()
+        return status == 0 or status and self.log_offset is not None and "to rejoin, start it" in self.node.log()[self.log_offset:]
+
     def is_leaving(self):
-        """A node may complete its decommission, and exit, even after the command has timed out."""
-        return self.decommission or self.node.process and self.node.process.poll() == 0
+        return self.decommission or self.has_departed()
 
     def leave(self):
+        if self.log_offset is None:
+            self.log_offset = len(self.node.log())
         with open(self.node.log_path, "ab") as log:
             self.decommission = spawn([self.node.program, "--host", self.node.host, "decommission", "--force"], stdout=log, stderr=log)
 
@@ -429,7 +438,7 @@ class Churn:
         status = self.decommission.poll() if self.decommission else 0
         if status == 0:
             self.node.process.wait(TIMEOUT)
-            self.node.process, self.options, self.left = None, [], self.left + 1
+            self.node.process, self.log_offset, self.options, self.left = None, None, [], self.left + 1
             shutil.rmtree(self.node.data)
             self.log(f"  {self.node.name} has left")
         if status is not None:
@@ -440,7 +449,7 @@ class Churn:
             if self.is_leaving():
                 self.poll_decommission()
             elif self.node.process:
-                assert not self.node.process.poll(), f"{self.node.name} has exited with {self.node.process.returncode}"
+                assert not self.node.process.poll() or self.has_departed(), f"{self.node.name} has exited with {self.node.process.returncode}"
                 self.leave()
             return not self.node.process
 
