@@ -41,6 +41,7 @@ struct net_inbound {
     struct base_message message;
     int lane;             /* the connection type on which it arrived */
     uintptr_t connection; /* net_http_get_connection_id() */
+    unsigned version;     /* the greatest message version that both nodes support */
 };
 
 struct net_internode_config {
@@ -52,8 +53,8 @@ struct net_internode_config {
     /* Supported message versions. A peer with no version in common is rejected with an error that
      * names it. */
     struct base_versions versions;
-    /* Returns the cluster's message version, below which coordinator-only nodes are rejected. May
-     * be NULL. */
+    /* Returns the cluster's message version, below which peers (see `is_peer`) and
+     * coordinator-only nodes are rejected. May be NULL. */
     unsigned (*get_cluster_version)(void *ctx);
     /* Handshakes that name a different cluster are rejected. A coordinator-only node may use "" to
      * connect to any cluster. */

@@ -118,6 +118,10 @@ struct neti_sessions {
 void neti_sessions_init(struct neti_sessions *sessions);
 /* Ends all sessions. The table remains usable. */
 void neti_sessions_fini(struct neti_sessions *sessions);
+/* Returns true if a sender that supports messages up to `version` follows outdated rules. A node
+ * that is joining or was removed is exempt, because the metadata log must tell it to stop. */
+bool neti_is_outdated(const struct net_internode_config *config, struct base_uuid sender,
+                      bool is_coordinator_only, unsigned version);
 /* Verifies a handshake request, creates an unproven session and writes the response body to
  * `response_body`. `certified` is true if the client presented a verified certificate. */
 BASE_MUST int neti_hello_respond(struct neti_sessions *sessions,

@@ -403,6 +403,14 @@ static int find_credential(const struct net_internode_config *config, bool certi
                                       : "has none");
 }
 
+bool neti_is_outdated(const struct net_internode_config *config, struct base_uuid sender,
+                      bool is_coordinator_only, unsigned version)
+{
+    return version < config->versions.greatest && config->get_cluster_version &&
+           version < config->get_cluster_version(config->ctx) &&
+           (is_coordinator_only || !config->is_peer || config->is_peer(config->ctx, sender));
+}
+
 /* Checks a hello's format, MAC and cluster name, and stores the matching credential in
  * `credential`. `certified` is true if the client presented a trusted certificate. */
 static int check_hello(const struct net_internode_config *config, bool certified,
@@ -434,12 +442,14 @@ static int check_hello(const struct net_internode_config *config, bool certified
                             "handshake: a joining node requires the cluster secret; start it with "
                             "the same cluster_secret_file as the members");
 
-    /* Such a client would coordinate requests by outdated rules. */
-    if (!cluster.len && config->get_cluster_version &&
-        request.data[3] < config->get_cluster_version(config->ctx))
-        return base_err_set(err, BASE_E_VERSION,
-                            "handshake: this client is older than all nodes of the cluster; "
-                            "upgrade it, or use a cassandra:// URL");
+    struct base_uuid sender;
+    memcpy(sender.bytes, request.data + 8, sizeof sender.bytes);
+    if (neti_is_outdated(config, sender, !cluster.len, request.data[3]))
+        return base_err_set(err, BASE_E_VERSION, "handshake: %s",
+                            cluster.len ? "the connecting node was downgraded, but the cluster's "
+                                          "upgrade is complete; start the newer release again"
+                                        : "this client is older than all nodes of the cluster; "
+                                          "upgrade it, or use a cassandra:// URL");
 
     if (cluster.len && !base_slice_equal(cluster, base_slice_str(config->cluster_name))) {
         char shown[CLUSTER_NAME_LEN_MAX + 1];

@@ -296,6 +296,7 @@ static int decode_frames(struct neti_inbound_post *post, struct base_slice frame
         struct inbound *own = &post->inbound[post->count++];
         own->public.message = message;
         own->public.lane = post->lane;
+        own->public.version = post->session->version;
         own->post = post;
         own->one_way = (message.flags & BASE_MESSAGE_ONE_WAY) != 0;
     }
@@ -440,11 +441,11 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
         return;
     }
 
-    /* The end of an upgrade also ends the sessions of older clients. */
+    /* The end of an upgrade also ends the sessions of older programs. */
     struct neti_session *session =
         neti_sessions_find(&internode->sessions, body.session_id, now_ns);
-    if (!session || (session->is_coordinator_only && config->get_cluster_version &&
-                     session->version < config->get_cluster_version(config->ctx))) {
+    if (!session ||
+        neti_is_outdated(config, session->peer, session->is_coordinator_only, session->version)) {
         refuse(internode, request, 401, "no session\n"); /* the peer repeats the handshake */
         return;
     }

@@ -158,6 +158,7 @@ static void on_request(void *ctx, struct net_inbound *net_in)
     in->repl = (struct repl_inbound){
         .message = net_in->message,
         .connection = net_in->connection,
+        .version = net_in->version,
         .deadline_ns =
             net_loop_now(cluster->loop).ns + (uint64_t)net_in->message.timeout_ms * 1000000u,
     };

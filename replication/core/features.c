@@ -10,6 +10,10 @@
  *  3. The features up to BASE_VERSION_LEAST have no gate. A node neither joins nor serves a cluster
  *     with a member below that version (see also node/core/versions.c). It may still replay older
  *     entries of the metadata log, so the rules for applying entries keep their version tests.
+ *  4. A downgraded member is still recorded with the newer version until it has committed its own.
+ *     If an entry raises the cluster version meanwhile, that member must not obtain it, because it
+ *     would store a ring that follows the older rules. Such an entry is therefore neither announced
+ *     to it nor accepted from it, and the transport refuses its requests afterwards.
  *
  * To add a feature, add a name to enum repl_feature and a row below with the version that
  * introduces it. BASE_VERSION_GREATEST is incremented once per release that adds features. Call

@@ -48,6 +48,7 @@ struct repl_inbound {
     uint32_t skipped_tombstones; /* for the reply; see struct base_message */
     bool overlaps_repair;        /* likewise */
     uintptr_t connection;        /* for repl_on_disconnect() */
+    unsigned version;            /* the greatest message version of both nodes; 0 if unknown */
 };
 struct repl_transport {
     const struct repl_transport_ops *ops;

@@ -201,6 +201,16 @@ static bool is_already_granted(const struct repli_acceptor *a,
     return false;
 }
 
+/* Returns true if the sender is a member of `ring` whose program is too old for that ring
+ * (replication/core/features.c, invariant 4). `in` is NULL for a local request. */
+static bool is_downgraded(const struct repl *repl, const struct repl_inbound *in,
+                          const struct ring_state *ring)
+{
+    const int member = in && in->version ? ring_member_find(ring, in->message.sender) : -1;
+    return member >= 0 && !ring->members[member].gone &&
+           in->version < repl->config.versions.greatest && in->version < ring_cluster_version(ring);
+}
+
 /* Checks the value of an ACCEPT. Rejects a value that cannot be applied, so that it is never
  * chosen. Also rejects an ordinary entry while this node has accepted a quorum recovery that may
  * have been chosen (quorum_recovery.c). An entry is ordinary if it stays in the current group, the
@@ -214,7 +224,12 @@ static int check_value(struct repl *repl, const struct repli_acceptor_request *r
         repli_entry_apply(repl->schema, repl->ring, base_buf_view(&request->value), &applied, &err);
     if (rc == BASE_OK) {
         bool same_group = ring_group(applied.ring->epoch) == ring_group(repl_epoch(repl));
+        bool is_too_old = is_downgraded(repl, request->in, applied.ring);
         repli_applied_fini(&applied);
+
+        *text = "the entry needs a newer release than its proposer runs";
+        if (is_too_old)
+            return BASE_E_VERSION;
         *text = "this node has accepted a quorum recovery for the entry";
         return same_group && repli_quorum_recovery_in_doubt(repl) ? BASE_E_BUSY : BASE_OK;
     }

@@ -118,12 +118,13 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
                                   struct model_schema *schema, struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
-    bool is_decided_locally = proposer_of(repl)->is_decided_locally;
+    bool announces =
+        proposer_of(repl)->is_decided_locally && ring_cluster_version(ring) == repl->version;
 
     /* Detach the proposals first, because publishing may start new ones for the next entry. */
     struct repli_proposal *list = detach_proposals(repl);
     repli_publish_snapshots(repl, schema, ring);
-    if (is_decided_locally)
+    if (announces)
         repli_proposer_announce(repl, epoch, entry);
 
     for (struct repli_proposal *next; list; list = next) {

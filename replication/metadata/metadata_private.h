@@ -300,7 +300,8 @@ void repli_proposer_reset(struct repl *repl);
  * UNKNOWN if its value was sent in an ACCEPT, and otherwise UNAVAILABLE. */
 void repli_proposer_describe_failure(struct repl *repl, const struct repli_proposal *proposal,
                                      struct repl_outcome *outcome);
-/* Sends a chosen entry to all other members as a one-way META_LEARN. */
+/* Sends a chosen entry to all other members as a one-way META_LEARN. An entry that raises the
+ * cluster version must be fetched instead (replication/core/features.c, invariant 4). */
 void repli_proposer_announce(struct repl *repl, uint64_t epoch, struct base_slice entry);
 
 /* Metadata freshness (freshness.c): whether this node's schema and ring can be trusted to be as new

@@ -375,6 +375,20 @@ static void send_phase(struct repl *repl)
         send_phase_to_self(repl, self);
 }
 
+/* Returns false if the next entry certainly leaves the cluster version as it is. */
+static bool may_raise_version(const struct repl *repl, struct base_slice entry)
+{
+    struct repli_applied applied;
+    if (repl->version >= repl->config.versions.greatest)
+        return false;
+
+    const bool may_raise =
+        repli_entry_apply(repl->schema, repl->ring, entry, &applied, NULL) != BASE_OK ||
+        ring_cluster_version(applied.ring) > repl->version;
+    repli_applied_fini(&applied);
+    return may_raise;
+}
+
 /* Advances after a phase has reached its quorum: from PREPARE to ACCEPT, or from ACCEPT to
  * chosen. */
 static void advance_phase(struct repl *repl)
@@ -408,7 +422,8 @@ static void advance_phase(struct repl *repl)
     base_trace(repl->ports.log, "entry %llu: chosen in round %llu", (unsigned long long)epoch,
                (unsigned long long)p->ballot.round);
 
-    repli_proposer_announce(repl, epoch, value);
+    if (!may_raise_version(repl, value))
+        repli_proposer_announce(repl, epoch, value);
     repli_metadata_learn(repl, epoch, 0, value);
 }
 
