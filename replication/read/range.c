@@ -372,10 +372,15 @@ static void on_slot_fetched(struct repli_fetch *f)
     slot->state =
         f->rc == BASE_OK && repli_rank_accept_page(f, &slot->rank_count) ? SLOT_READY : SLOT_IDLE;
 
-    if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_uncombined) {
-        /* A replica is slow, or has lost data in this subrange. A slot that combines several ranges
-         * has as candidates only the replicas common to all of them, which may leave no substitute.
-         * Plan the slot again without combining. */
+    /* A timeout before the deadline means that a connection broke. */
+    const bool is_unreachable =
+        f->rc == BASE_E_UNAVAILABLE ||
+        (f->rc == BASE_E_TIMEOUT && repli_now(range->repl) < f->deadline_ns);
+    if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY || (is_unreachable && f->is_splittable)) &&
+        !slot->is_uncombined) {
+        /* A replica is slow, has just died, or has lost data in this subrange. A slot that combines
+         * several ranges has as candidates only the replicas common to all of them, which may leave
+         * no substitute. Plan the slot again without combining. */
         range->avoids_combining = true;
     } else if (range->is_page_in_progress) {
         struct repl_outcome *outcome = &range->result.outcome;

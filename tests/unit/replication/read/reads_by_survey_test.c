@@ -154,6 +154,19 @@ TEST(a_fenced_silent_or_dead_node_does_not_count)
     }
 }
 
+/* A combined subrange may have no spare replica, although each of its ranges has one. */
+TEST(a_node_whose_death_gossip_has_not_noticed_is_replaced)
+{
+    for (size_t i = 1; i < NODES; i++) {
+        begin();
+        rw_put_row(&world, get_replicas(3), 3, 0, "4=x@5");
+        world.nodes[i].refuses = true;
+        for (cmd.filter_count = 0; cmd.filter_count < 2; cmd.filter_count++)
+            expect_merge(BASE_CL_QUORUM, 1000);
+        rw_fini(&world);
+    }
+}
+
 /* The last row is null only in the merge of two replicas, and thus comes first. */
 TEST(a_cut_keeps_rows_that_may_become_null)
 {
