@@ -1,10 +1,12 @@
 # bench/: side-by-side benchmarks. Not part of make or make check: `make bench`.
 EXTRA_DIST += \
 	bench/README.md \
+	bench/aged_data.py \
 	bench/app_workloads \
 	bench/caches \
 	bench/cassandra.sh \
 	bench/cluster_workloads \
+	bench/cold_reads \
 	bench/concurrent_writers \
 	bench/compare_transactions \
 	bench/conditions \
@@ -27,6 +29,7 @@ EXTRA_DIST += \
 	bench/requirements.txt \
 	bench/results \
 	bench/restbench \
+	bench/size_drill \
 	bench/vectors \
 	bench/workloads
 BENCHES = \
