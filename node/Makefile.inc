@@ -96,6 +96,8 @@ libnode_la_SOURCES = \
 	node/core/clock.c \
 	node/core/core.h \
 	node/core/counter_id.c \
+	node/core/gains.c \
+	node/core/gains.h \
 	node/core/guardrails.c \
 	node/core/guardrails.h \
 	node/core/node.c \

@@ -19,6 +19,8 @@ struct lsm_log_cursor {
     uint64_t check; /* differs in another log, and after shipping has been stopped */
 };
 
+/* Returns whether the store ships its log. It does not block. */
+bool lsm_is_shipping(struct lsm_store *store);
 /* Durably starts shipping, unless the store ships already. */
 BASE_MUST int lsm_shipping_start(struct lsm_store *store, struct base_err *err);
 /* Durably stops shipping, which invalidates all cursors and frees the retained segments. It needs

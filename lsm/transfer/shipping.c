@@ -29,6 +29,11 @@ static int set_shipping(struct lsm_store *store, bool is_shipping, struct base_e
     return rc;
 }
 
+bool lsm_is_shipping(struct lsm_store *store)
+{
+    return lsmi_log_is_shipping(store->log);
+}
+
 /* The usual call changes nothing, and must not wait for the manifest edit of a compaction. */
 int lsm_shipping_start(struct lsm_store *store, struct base_err *err)
 {

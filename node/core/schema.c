@@ -57,6 +57,7 @@
 #include "node/core/backups.h"
 #include "node/core/changes_port.h"
 #include "node/core/core.h"
+#include "node/core/gains.h"
 #include "node/core/progress.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -859,6 +860,8 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
 
     if (rc == BASE_OK && !is_published)
         rc = nodei_discard_before_change(&change, err);
+    if (rc == BASE_OK && !is_published)
+        rc = nodei_gains_record(node->catalog, &change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
         rc = install_metadata_snapshot(node, op->schema_after, base_buf_view(&ring), err);
     else if (rc == BASE_OK && !is_published)

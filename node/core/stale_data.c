@@ -35,7 +35,6 @@ struct stale_ranges {
     struct token_set excluded; /* to be fetched again after exclusion from repair */
     bool has_valid_ranges;     /* this node owns a range that is in none of the sets */
     bool has_sole_ranges;      /* it is the only replica of such a range */
-    bool may_serve_new_ranges; /* it begins to serve reads of a range, or may have begun again */
 };
 
 static void stale_ranges_fini(struct stale_ranges *found)
@@ -82,9 +81,6 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
          * those, although both placements list it as a replica. Assume so if it has to stream the
          * range and the move changed after the old epoch. */
         const bool may_be_new = skips_epochs && must_stream && move->since > old->state->epoch;
-
-        out->may_serve_new_ranges |= ring_set_has(&range->read, self) &&
-                                     (skips_epochs || !ring_set_has(&before->read, old_index));
 
         if (must_stream && now->state->members[self].excluded) {
             BASE_TRY(add_range(&out->excluded, after, upto));
@@ -183,11 +179,6 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
     const bool begins_rebuild = is_member_excluded(change->ring_after, change->host_id) &&
                                 !is_member_excluded(change->ring_before, change->host_id);
     int rc = find_stale_ranges(change, old, keyspace, &found, err);
-
-    /* An earlier backup of this node may have stale rows of a new range, and the commit log lacks
-     * the streamed ones. A following backup must therefore begin again. */
-    if (rc == BASE_OK && found.may_serve_new_ranges)
-        rc = lsm_shipping_stop(change->store, err);
 
     if (rc == BASE_OK && begins_rebuild)
         rc = set_aside_files(change, keyspace, &found.excluded,

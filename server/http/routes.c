@@ -139,18 +139,19 @@ static int read_checkpoint_file(struct serveri_call *call)
                                   &call->response, &call->err);
 }
 
-/* Handles POST checkpoint-log?args=POSITION,CHECK,UPTO,NEEDED, from which a backup follows. */
+/* Handles POST checkpoint-log?args=POSITION,CHECK,UPTO,NEEDED[,gains] for a following backup. */
 static int read_checkpoint_log(struct serveri_call *call)
 {
     uint64_t numbers[4];
+    const bool knows_gains = call->arg_count == 5 && strcmp(call->args[4], "gains") == 0;
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
-        if (call->arg_count != BASE_COUNT(numbers) ||
+        if (call->arg_count != BASE_COUNT(numbers) + knows_gains ||
             !parse_number(call->args[i], UINT64_MAX, &numbers[i]))
             return base_err_set(&call->err, BASE_E_SYNTAX,
                                 "expected args=POSITION,CHECK,UPTO,NEEDED");
 
     return backup_checkpoint_read_log(call->node, numbers[0], numbers[1], numbers[2], numbers[3],
-                                      &call->response, &call->err);
+                                      knows_gains, &call->response, &call->err);
 }
 
 static int run_command(struct serveri_call *call)

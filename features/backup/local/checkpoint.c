@@ -21,6 +21,7 @@
 #include "lsm/fence.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
+#include "node/core/gains.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -41,7 +42,7 @@ struct backup_checkpoint {
     struct ring_state *ring;   /* NULL in a standalone store */
     struct lsm_log_cursor log; /* all records before it are included; only a mark has the check */
     struct lsm_snapshot *snapshot;
-    struct base_buf catalog; /* from cat_export() */
+    struct base_buf catalog; /* from cat_export(), or for a mark from node_gains_load() */
     int64_t taken_us;        /* above all timestamps that the node had issued */
     uint64_t expires_ns;     /* monotonic */
     bool holds_writes;
@@ -270,6 +271,16 @@ static int pin_store(struct lsm_store *store, struct backup_checkpoint *c, struc
     return lsm_shipping_mark(store, &c->log, err);
 }
 
+/* Starts shipping if necessary, and loads the gains since its start. Earlier ones do not matter,
+ * because a log continues only a later base. */
+static int pin_gains(struct node *node, struct base_buf *gains, struct base_err *err)
+{
+    if (lsm_is_shipping(node->store))
+        return node_gains_load(node->catalog, gains, err);
+    BASE_TRY(cat_local_put(node->catalog, NODE_GAINS_KEY, BASE_SLICE_LIT(""), err));
+    return lsm_shipping_start(node->store, err);
+}
+
 /* Pins the catalog and the store. The caller also holds ddl_mutex, so that they agree. */
 static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_writes,
                      struct base_err *err)
@@ -277,7 +288,7 @@ static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_
     BASE_TRY(cat_schema_load(node->catalog, &c->schema, err));
     BASE_TRY(node_ring_load(node, &c->ring, err));
     BASE_TRY(c->kind == BACKUP_CHECKPOINT_FILES ? cat_export(node->catalog, &c->catalog, err)
-                                                : lsm_shipping_start(node->store, err));
+                                                : pin_gains(node, &c->catalog, err));
 
     if (holds_writes && node->cluster)
         BASE_TRY(node_run_on_loop(node, hold_writes, node, err));
@@ -404,6 +415,8 @@ static int describe_state(const struct node *node, const struct backup_checkpoin
     base_json_u64(json, "members", c->ring ? c->ring->member_count : 1);
     base_json_u64(json, "log_position", c->log.position);
     base_json_hex(json, "log_check", base_slice(check, sizeof check));
+    if (c->kind == BACKUP_CHECKPOINT_MARK)
+        base_json_hex(json, "gains", base_buf_view(&c->catalog));
 
     struct base_buf bytes = {.len_max = SIZE_MAX};
     int rc = model_schema_encode(c->schema, &bytes);
@@ -509,10 +522,18 @@ int backup_checkpoint_read(struct node *node, const char *id, const char *name, 
 }
 
 int backup_checkpoint_read_log(struct node *node, uint64_t position, uint64_t check, uint64_t upto,
-                               uint64_t needed, struct base_buf *out, struct base_err *err)
+                               uint64_t needed, bool knows_gains, struct base_buf *out,
+                               struct base_err *err)
 {
     struct lsm_log_cursor cursor = {position, check};
     BASE_TRY(node_cluster_check_ready(node, err));
+
+    /* A follower of release 0.7.0 would take the gained ranges for complete. */
+    if (!knows_gains && (node_gains_load(node->catalog, out, NULL) != BASE_OK || out->len > 0)) {
+        base_buf_reset(out);
+        return lsm_shipping_stop(node->store, err);
+    }
+
     const int rc = lsm_shipping_read(node->store, &cursor, upto, needed, out, err);
     if (rc == BASE_E_STALE || rc == BASE_E_LIMIT) {
         base_buf_reset(out);

@@ -54,10 +54,11 @@ BASE_MUST int backup_checkpoint_read(struct node *node, const char *id, const ch
                                      struct base_err *err);
 /* Reads the commit log of a running member as lsm_shipping_read() does. Fills the empty buffer
  * `out` with a frame, if there was a change, and then the next position and check (le64 each). The
- * buffer stays empty if the log does not continue at that cursor. All numbers are untrusted. */
+ * buffer stays empty if the log does not continue at that cursor. Without `knows_gains`, any gain
+ * of a range (node/core/gains.h) ends the log. All numbers are untrusted. */
 BASE_MUST int backup_checkpoint_read_log(struct node *node, uint64_t position, uint64_t check,
-                                         uint64_t upto, uint64_t needed, struct base_buf *out,
-                                         struct base_err *err);
+                                         uint64_t upto, uint64_t needed, bool knows_gains,
+                                         struct base_buf *out, struct base_err *err);
 /* Extends the lease to BACKUPI_CHECKPOINT_LEASE_S from now. Returns NOTFOUND if it has expired. */
 BASE_MUST int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err);
 /* Removes the checkpoint, in whatever state it is. An unknown ID is not an error. */

@@ -1,11 +1,13 @@
 /* Which token ranges the nodes of a backup own, and whether they are enough (repository.h).
  *
  * A write is acknowledged only when it meets its consistency level in the read set of its range,
- * even while the range is moving (ring/members.h). The read sets therefore decide. */
+ * even while the range is moving (ring/members.h). The read sets therefore decide. In a range that
+ * it has gained since the base of a point, a node counts as missing (docs/decisions/0162). */
 #include <stdio.h>
 
 #include "features/backup/repository/repository.h"
 #include "model/schema/schema.h"
+#include "node/core/gains.h"
 #include "ring/members.h"
 
 int backup_get_ranges(const struct backup_set *backup, const struct backup_node *node,
@@ -20,32 +22,38 @@ int backup_get_ranges(const struct backup_set *backup, const struct backup_node 
         BASE_TRY(ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
                                     node->host_id, &placement, err));
 
-    *bounds = calloc(placement ? placement->range_count + 1 : 1, 2 * sizeof **bounds);
-    int rc = BASE_OK;
-    if (!*bounds) {
-        rc = base_err_no_memory(err, "compute token ranges");
-    } else if (!placement) {
-        (*bounds)[0] = INT64_MIN;
-        (*bounds)[1] = INT64_MAX;
-        *count = 1;
-    } else {
-        const int member = ring_member_find(backup->ring, node->host_id);
-        if (member >= 0 && !backup->ring->members[member].excluded)
-            *count = ring_placement_get_read_ranges(placement, node->host_id, *bounds);
+    /* Each gain can split one range in two. */
+    *bounds = calloc((placement ? placement->range_count : 1) + node->gains.len / NODE_GAIN_SIZE,
+                     2 * sizeof **bounds);
+    const int member = placement ? ring_member_find(backup->ring, node->host_id) : -1;
+
+    for (int64_t after = INT64_MIN, upto; *bounds && after < INT64_MAX; after = upto) {
+        const struct ring_range *range =
+            placement ? ring_placement_find(placement, after + 1) : NULL;
+        upto = range ? range->upto : INT64_MAX;
+        if ((range &&
+             (!ring_set_has(&range->read, member) || backup->ring->members[member].excluded)) ||
+            node_gains_contain(node->gains, keyspace->name, after, &upto))
+            continue;
+        (*bounds)[2 * *count] = after;
+        (*bounds)[2 * (*count)++ + 1] = upto;
     }
 
     ring_placement_release(placement);
-    return rc;
+    return *bounds ? BASE_OK : base_err_no_memory(err, "compute token ranges");
 }
 
 /* Returns true if the backup lacks a whole quorum of the replicas that some range has in `dc`, or
  * in all data centres if `dc` is NULL. In that case `names` lists those that it lacks. A replica
- * that was excluded from repair may have acknowledged writes, but its rows cannot be used. */
-static bool find_missing_quorum(const struct ring_placement *placement, const bool *is_present,
-                                const struct ring_dc_rf *dc, char *names, size_t size)
+ * that was excluded from repair may have acknowledged writes, but its rows cannot be used.
+ * `saved` has the node of each member, or NULL. */
+static bool find_missing_quorum(const struct ring_placement *placement, struct base_slice keyspace,
+                                const struct backup_node *const *saved, const struct ring_dc_rf *dc,
+                                char *names, size_t size)
 {
-    for (size_t i = 0; i < placement->range_count; i++) {
-        const struct ring_range *range = &placement->ranges[i];
+    for (int64_t after = INT64_MIN, upto; after < INT64_MAX; after = upto) {
+        const struct ring_range *range = ring_placement_find(placement, after + 1);
+        upto = range->upto;
         unsigned replicas = 0, readable = 0, missing = 0;
         names[0] = 0;
 
@@ -57,20 +65,24 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
                 continue;
             replicas++;
             readable += !m->excluded;
-            if (is_present[index] && !m->excluded)
+            if (saved[index] && !m->excluded &&
+                !node_gains_contain(saved[index]->gains, keyspace, after, &upto))
                 continue;
             const size_t len = strlen(names);
             snprintf(names + len, size - len, "%s%.*s%s", missing++ ? ", " : "",
-                     BASE_SLICE_ARG(m->address), m->excluded ? " (excluded from repair)" : "");
+                     BASE_SLICE_ARG(m->address),
+                     m->excluded    ? " (excluded from repair)"
+                     : saved[index] ? " (its new ranges await a base)"
+                                    : "");
         }
 
         /* A replica that was removed or replaced has left the sets, but it may have been in a
          * write's quorum. Only a strict majority of the rest surely has that write, and after
-         * several losses even more are needed. */
+         * several losses even more are needed. Lowering the factor does not change that. */
         const unsigned rf = dc ? dc->rf : placement->rf_total;
         if (missing > (replicas < rf ? replicas : rf) / 2 ||
             (replicas < rf && missing > 0 && 2 * missing == replicas) ||
-            (range->read.lost > 1 && missing > 0 &&
+            (range->read.lost > 0 && missing > 0 &&
              replicas - missing < ring_set_quorum(&range->read, readable)))
             return true;
     }
@@ -82,16 +94,16 @@ int backup_check_survivors(const struct backup_set *backup, const bool *is_lost,
                            void (*warn)(void *ctx, const char *text), void *ctx,
                            struct base_err *err)
 {
-    bool is_present[RING_MEMBERS_MAX] = {false};
-    if (backup->member_count == 1)
+    const struct backup_node *saved[RING_MEMBERS_MAX] = {NULL};
+    if (backup->member_count == 1 && (!backup->ring || backup->nodes[0].gains.len == 0))
         return is_lost && is_lost[0]
                    ? base_err_set(err, BASE_E_UNAVAILABLE, "the backup has no other replica")
                    : BASE_OK;
 
     for (size_t i = 0; i < backup->node_count; i++) {
         const int member = ring_member_find(backup->ring, backup->nodes[i].host_id);
-        if (member >= 0)
-            is_present[member] = !is_lost || !is_lost[i];
+        if (member >= 0 && (!is_lost || !is_lost[i]))
+            saved[member] = &backup->nodes[i];
     }
 
     char names[512], text[BASE_ERR_TEXT_SIZE];
@@ -100,14 +112,15 @@ int backup_check_survivors(const struct backup_set *backup, const bool *is_lost,
                                 backup->nodes[0].host_id, &placement, err));
 
     int rc = BASE_OK;
-    if (find_missing_quorum(placement, is_present, NULL, names, sizeof names))
+    if (find_missing_quorum(placement, keyspace->name, saved, NULL, names, sizeof names))
         rc = base_err_set(err, BASE_E_UNAVAILABLE,
                           "without %s, the backup could lack writes to keyspace %.*s that were "
                           "acknowledged at QUORUM",
                           names, BASE_SLICE_ARG(keyspace->name));
 
     for (size_t i = 0; rc == BASE_OK && warn && i < placement->dc_count; i++) {
-        if (!find_missing_quorum(placement, is_present, &placement->dcs[i], names, sizeof names))
+        if (!find_missing_quorum(placement, keyspace->name, saved, &placement->dcs[i], names,
+                                 sizeof names))
             continue;
         snprintf(text, sizeof text,
                  "without %s, the backup may lack recent writes to keyspace %.*s that were "

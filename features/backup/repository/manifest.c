@@ -7,10 +7,13 @@
 #include "base/json.h"
 #include "features/backup/repository/backup_private.h"
 #include "model/schema/schema.h"
+#include "node/core/gains.h"
 #include "ring/members.h"
 
 #define FORMAT_PLAIN 1
 #define FORMAT_ENCRYPTED 2
+/* This is added to the format of a point with gains, which release 0.7.0 would ignore. */
+#define FORMAT_WITH_GAINS 2
 #define TIME_MAX_US (INT64_MAX / 2)
 /* With the limit on a manifest's size, this keeps the sum of all sizes from overflowing. */
 #define FILE_SIZE_MAX (UINT64_C(1) << 42)
@@ -137,6 +140,13 @@ static void decode_node(struct decoder *d, struct base_slice object, bool has_ch
         node->log_position = get_number(d, object, "log_position", INT64_MAX);
         node->log_check = get_hash(d, object, "log_check");
     }
+    if (has_member(object, "gains"))
+        node->gains = get_bytes(d, object, "gains");
+    check_member(d,
+                 node->gains.len % NODE_GAIN_SIZE == 0 &&
+                     node->gains.len <= NODE_GAINS_MAX * NODE_GAIN_SIZE,
+                 "gains");
+
     if (node->log_check && !has_member(object, "files")) /* a mark, or a point without changes */
         return;
 
@@ -274,7 +284,7 @@ int backupi_manifest_decode(struct base_slice text, const struct backup_keys *ke
 {
     struct decoder d = {backup, BASE_OK, err};
     const uint64_t version = get_number(&d, text, "format", UINT32_MAX);
-    if (version > FORMAT_ENCRYPTED)
+    if (version > FORMAT_ENCRYPTED + FORMAT_WITH_GAINS)
         return base_err_set(err, BASE_E_VERSION,
                             "it has format %" PRIu64 ", which requires a newer release", version);
     check_member(&d, version >= FORMAT_PLAIN, "format");
@@ -284,7 +294,7 @@ int backupi_manifest_decode(struct base_slice text, const struct backup_keys *ke
     if (d.rc == BASE_OK && base_checksum(body.data, body.len) != checksum)
         return base_err_set(err, BASE_E_CORRUPT, "checksum mismatch");
 
-    if (version == FORMAT_ENCRYPTED) {
+    if (version == FORMAT_ENCRYPTED || version == FORMAT_ENCRYPTED + FORMAT_WITH_GAINS) {
         backup->key_id = get_text(&d, text, "key_id");
         check_member(&d, backupi_is_valid_id(backup->key_id), "key_id");
     }
@@ -332,6 +342,8 @@ static void put_node(struct base_json_writer *w, const struct backup_node *node,
     base_json_str(w, "name", node->name);
     base_json_u64(w, "log_position", node->log_position);
     put_hash(w, "log_check", node->log_check);
+    if (node->gains.len > 0)
+        base_json_hex(w, "gains", node->gains);
     if (node->file_count > 0)
         put_files(w, node, has_checksums);
     base_json_close_object(w);
@@ -378,18 +390,22 @@ static int encode_backup(const struct backup_set *base, const struct backup_set 
     return rc == BASE_OK ? base_json_finish(&w) : rc;
 }
 
-static int wrap_body(const struct backup_keys *keys, const char *id, struct base_slice body,
-                     struct base_buf *out)
+static int wrap_body(const struct backup_keys *keys, const struct backup_set *b,
+                     struct base_slice body, struct base_buf *out)
 {
     struct base_json_writer w;
     uint8_t signature[BACKUP_SIGNATURE_SIZE];
+    unsigned extension = 0;
+    for (size_t i = 0; i < b->node_count; i++)
+        extension |= b->nodes[i].gains.len > 0 ? FORMAT_WITH_GAINS : 0;
+
     base_json_writer_init(&w, out);
     base_json_open_object(&w, NULL);
-    base_json_u64(&w, "format", keys ? FORMAT_ENCRYPTED : FORMAT_PLAIN);
+    base_json_u64(&w, "format", extension + (keys ? FORMAT_ENCRYPTED : FORMAT_PLAIN));
     put_hash(&w, "checksum", base_checksum(body.data, body.len));
 
     if (keys) {
-        backupi_sign(keys, id, body, signature);
+        backupi_sign(keys, b->id, body, signature);
         base_json_str(&w, "key_id", keys->id);
         base_json_hex(&w, "signature", base_slice(signature, sizeof signature));
     }
@@ -406,7 +422,7 @@ int backupi_manifest_encode(const struct backup_keys *keys, const struct backup_
     struct base_buf body = {.len_max = BACKUPI_MANIFEST_SIZE_MAX};
     int rc = encode_backup(base, backup, !keys, &body);
     if (rc == BASE_OK)
-        rc = wrap_body(keys, backup->id, base_buf_view(&body), out);
+        rc = wrap_body(keys, backup, base_buf_view(&body), out);
     base_buf_fini(&body);
     return rc;
 }

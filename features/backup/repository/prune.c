@@ -285,6 +285,20 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
     return rc;
 }
 
+/* Returns whether a follower keeps an unused file for its next base. A node that failed during the
+ * last one is in no manifest, and would otherwise have to send everything again. */
+static bool is_resumable(const struct pruner *p, const struct backup_object_info *file)
+{
+    const struct backup_set *newest = p->prune->newest;
+    const char *host = strchr(file->key, '/') + 1;
+    struct base_uuid host_id;
+    return p->prune->retention && p->lock && newest->node_count < newest->member_count &&
+           strncmp(file->key, BACKUPI_FILES_PREFIX, strlen(BACKUPI_FILES_PREFIX)) == 0 &&
+           base_uuid_parse(base_slice(host, strcspn(host, "/")), &host_id) &&
+           !backup_find_node(newest, host_id) &&
+           backupi_lock_get_time_s(p->lock) - file->modified_s <= p->prune->retention->points_s;
+}
+
 static int plan_removals(struct pruner *p, struct base_err *err)
 {
     BASE_TRY(backupi_listing_read_contents(&p->files, p->store, err));
@@ -312,7 +326,8 @@ static int plan_removals(struct pruner *p, struct base_err *err)
 
     /* The destination may be a directory that other programs use too. */
     for (size_t i = 0; i < p->files.count; i++)
-        if (!backupi_is_file_key(p->files.objects[i].key) && !is_point(&p->files.objects[i]))
+        if (backupi_is_file_key(p->files.objects[i].key) ? is_resumable(p, &p->files.objects[i])
+                                                         : !is_point(&p->files.objects[i]))
             p->is_used[i] = true;
     return BASE_OK;
 }

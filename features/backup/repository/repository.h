@@ -46,6 +46,9 @@ struct backup_node {
     /* The backup has the commit log before this position. In a point, the two numbers are the
      * cursor at which the log continues (lsm/core/shipping.h). */
     uint64_t log_position, log_check;
+    /* In a point, the ranges that the node has gained since the base (node/core/gains.h). There it
+     * counts as missing. In a mark, `data` is NULL if the node's release reports no gains. */
+    struct base_slice gains;
 };
 
 struct backup_set {
@@ -164,8 +167,8 @@ BASE_MUST int backup_fetch(struct backup_objects *store, const struct backup_set
                            const char *dir, struct backup_meter *meter, struct base_err *err);
 
 /* Finds the token ranges of a keyspace of backup->schema in which the node's rows may be used:
- * those that it served reads for. Sets *bounds to *count ascending (after, upto] pairs, which the
- * caller frees. The only member of its source owns (INT64_MIN, INT64_MAX]. */
+ * those that it served reads for, except for its gains. Sets *bounds to *count ascending (after,
+ * upto] pairs, which the caller frees, also after a failure. */
 BASE_MUST int backup_get_ranges(const struct backup_set *backup, const struct backup_node *node,
                                 const struct model_keyspace *keyspace, int64_t **bounds,
                                 size_t *count, struct base_err *err);

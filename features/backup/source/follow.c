@@ -13,6 +13,9 @@
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "features/backup/source/source_private.h"
+#include "model/schema/schema.h"
+#include "node/core/gains.h"
+#include "ring/members.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define RETRY_NS (2 * SECOND_NS)
@@ -28,6 +31,7 @@ struct follower {
     int64_t last_us;             /* the time of the last point */
     struct backup_time complete; /* the last point or base with all keyspaces */
     bool has_resumed;
+    bool has_gains, is_moving;      /* ranges have been gained since the base; more are pending */
     uint64_t checked_ns;            /* when the base was last found in the destination */
     uint64_t reported, reported_ns; /* a hash of the last state that was reported, and when */
 
@@ -152,7 +156,10 @@ static bool is_base_due(const struct follower *f, bool has_point)
         f->attempt_count < URGENT_DOUBLINGS_MAX ? f->attempt_count : URGENT_DOUBLINGS_MAX;
     const uint64_t backoff_ns =
         has_point ? 4 * f->options->interval_ns << f->attempt_count : SECOND_NS << urgent_count;
-    return is_base_awaited(f) && (!f->has_thread || age_ns >= backoff_ns);
+
+    /* While the points continue, one base after the last move covers all gained ranges. */
+    return (is_base_awaited(f) || (f->has_gains && !(f->source->has_point && f->is_moving))) &&
+           (!f->has_thread || age_ns >= backoff_ns);
 }
 
 /* Adopts a new base, and gives up one that has been removed from the destination. */
@@ -162,6 +169,7 @@ static void update_base(struct follower *f)
     if (saved) {
         backup_free(f->base);
         f->base = saved;
+        f->has_gains = false;
         if (saved->complete_id ? !f->complete.id[0] : saved->taken_us >= f->complete.taken_us)
             note_complete(f, saved);
         if (f->last_us > saved->taken_us + BACKUP_SKEW_MAX_S * INT64_C(1000000))
@@ -244,6 +252,13 @@ static int store_point(struct follower *f, struct base_err *err)
     BASE_TRY(backupi_source_mark(s, err));
     if (!f->has_resumed)
         BASE_TRY(resume(f, err));
+
+    f->is_moving = s->backup->ring && !ring_is_stable(s->backup->ring);
+    for (size_t i = 0; f->base && i < s->backup->node_count; i++) {
+        struct base_slice *gains = &s->backup->nodes[i].gains;
+        *gains = node_gains_since(*gains, f->base->schema->epoch);
+        f->has_gains |= gains->len > 0;
+    }
 
     BASE_TRY(backupi_streams_ship(&f->streams, s, f->dest, f->options->interval_ns / 4 * 3, err));
     return write_point(f, s->backup, err);

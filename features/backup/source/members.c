@@ -564,8 +564,8 @@ int backupi_source_read_log(struct backup_source *source, size_t worker,
     struct request *r = &reader->request;
     const struct endpoint *e = find_endpoint(source, node->name);
     snprintf(r->url, sizeof r->url,
-             "%.95s/api/v1/checkpoint-log?args=%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64,
-             e->url, args[0], args[1], args[2], args[3]);
+             "%.95s/api/v1/checkpoint-log?args=%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "%s",
+             e->url, args[0], args[1], args[2], args[3], node->gains.data ? ",gains" : "");
 
     BASE_TRY(perform_request(source, &reader->http, r, e->token, timeout_ms, err));
     *out = base_buf_view(&r->call.response_body);

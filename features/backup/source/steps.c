@@ -260,7 +260,7 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
                                             .is_for_left_out = true};
 
     char text[2 * BASE_ERR_TEXT_SIZE];
-    if (is_backed_up && !s->backup->complete_id)
+    if (is_backed_up && !s->backup->complete_id && !s->has_point) /* the points are newer */
         backupi_source_record(s, s->backup->taken_us, 0);
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)

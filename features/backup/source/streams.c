@@ -279,12 +279,13 @@ static void *run_worker(void *shipper)
     return NULL;
 }
 
-static int describe_stream(const struct backupi_stream *stream, const char *name,
+static int describe_stream(const struct backupi_stream *stream, const struct backup_node *mark,
                            struct base_arena *arena, struct backup_node *out, struct base_err *err)
 {
     *out = (struct backup_node){
         .host_id = stream->host_id,
-        .name = name,
+        .name = mark->name,
+        .gains = mark->gains,
         .files = base_arena_alloc(arena, (stream->log_count + 1) * sizeof *out->files),
         .file_count = stream->log_count,
         .log_position = stream->end.position,
@@ -311,13 +312,13 @@ static int list_nodes(const struct shipper *s, struct backup_set *point, struct 
 
     for (; mark < end; mark++)
         if (!backupi_source_find(s->source, mark->name)->is_left_out)
-            BASE_TRY(describe_stream(find_stream(all, mark->host_id), mark->name, &point->arena,
+            BASE_TRY(describe_stream(find_stream(all, mark->host_id), mark, &point->arena,
                                      &point->nodes[point->node_count++], err));
 
     for (const struct backupi_stream *stream = all->items; stream < all->items + all->count;
          stream++)
         if (stream->continues_base && !backup_find_node(point, stream->host_id))
-            BASE_TRY(describe_stream(stream, "", &point->arena,
+            BASE_TRY(describe_stream(stream, &(struct backup_node){.name = ""}, &point->arena,
                                      &point->nodes[point->node_count + point->absent_count++],
                                      err));
     return BASE_OK;

@@ -505,6 +505,27 @@ TEST(retention_thins_out_backups_over_weeks)
     backup_free(of);
 }
 
+TEST(a_follower_keeps_the_files_of_a_node_that_failed_during_its_base)
+{
+    static const char key[] = "files/00000000-0000-0000-0000-000000000002/store/sst/1.sst.1.a";
+    static const struct backup_retention retention = {DAY, 0, 0};
+    char path[512];
+    follow("/a", 0, 0);
+    struct backup_set *newest = describe("/a", 0);
+    newest->member_count = 2;
+
+    put(key, "x");
+    put(FIRST_FILE, "x");
+    OK(PRUNE(.retention = &retention, .newest = newest));
+    ck_assert_uint_eq(count_objects("files/"), 1);
+
+    snprintf(path, sizeof path, "%s/%s", dir, key);
+    ck_assert_int_eq(utimensat(AT_FDCWD, path, (struct timespec[2]){{1, 0}, {1, 0}}, 0), 0);
+    OK(PRUNE(.retention = &retention, .newest = newest));
+    ck_assert_uint_eq(count_objects("files/"), 0);
+    backup_free(newest);
+}
+
 TEST(prune_with_points_can_be_killed_at_every_step)
 {
     int step = 0;
@@ -708,7 +729,7 @@ TEST(manifests_are_validated)
                                           "\"path\":\"store/a\",\"size\":9999999999999999",
                                           "\"path\":\"store/a\",\"size\":1,\"tag\":\"/../x\""};
     OK(load_manifest(1, "1", valid, 0));
-    EXPECT(BASE_E_VERSION, load_manifest(3, "1", valid, 0));
+    EXPECT(BASE_E_VERSION, load_manifest(5, "1", valid, 0));
     EXPECT(BASE_E_CORRUPT, load_manifest(1, "2", valid, 0));
     EXPECT(BASE_E_CORRUPT, load_manifest(1, "1", valid, 1));
     SAYS("backups/1.json");
