@@ -380,6 +380,10 @@ BASE_MUST int lsm_import_open(struct lsm_store *store, struct base_uuid table_id
  * import can only be closed. */
 BASE_MUST int lsm_import_add_piece(struct lsm_store *store, uint64_t number,
                                    struct base_slice piece, struct base_err *err);
+/* Adds the partitions with tokens up to `upto` of a page (model/page/page.h), which must follow the
+ * previous one. An import takes either pages or pieces, and fails in the same way for both. */
+BASE_MUST int lsm_import_add_page(struct lsm_store *store, uint64_t number, struct base_slice page,
+                                  int64_t upto, struct base_err *err);
 /* Atomically makes all imported data durable and readable, and closes the import. After a failure
  * the import stays open and the call may be retried. Returns NOTFOUND if the table was dropped, and
  * STALE if it was truncated after `epoch`, the metadata epoch at which the export was requested. */

@@ -151,12 +151,14 @@ libreplication_la_SOURCES = \
 	replication/replication.h \
 	replication/streaming/blocks_format.c \
 	replication/streaming/blocks_format.h \
-	replication/streaming/blocks_in.c \
 	replication/streaming/blocks_out.c \
+	replication/streaming/copy.h \
 	replication/streaming/decommission.c \
 	replication/streaming/finalize.c \
 	replication/streaming/log_handover.c \
+	replication/streaming/progress.c \
 	replication/streaming/range_streamer.c \
+	replication/streaming/session.c \
 	replication/streaming/streaming.c \
 	replication/streaming/streaming.h \
 	replication/streaming/streaming_private.h \

@@ -240,6 +240,15 @@ struct lsmi_sink *lsmi_output_get_sink(struct lsmi_output *o)
     return &o->sink;
 }
 
+int lsmi_output_open_writer(struct lsmi_output *o, struct lsmi_sst_writer **writer,
+                            struct lsmi_sink **terms, struct base_err *err)
+{
+    BASE_TRY(open_file(o, false, terms, err));
+    *writer = o->files[0]->writer;
+    *terms = o->files[0]->terms;
+    return BASE_OK;
+}
+
 /* The result. */
 
 struct lsm_sstable *const *lsmi_output_get_sstables(const struct lsmi_output *o, size_t *count)

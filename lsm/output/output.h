@@ -38,6 +38,11 @@ BASE_MUST int lsmi_output_open(const struct lsmi_output_config *config, struct l
 /* Returns the sink that takes the data. A partition's key must stay valid until the next partition.
  * When the sink has finished, all SSTables are durable and open. */
 struct lsmi_sink *lsmi_output_get_sink(struct lsmi_output *output);
+/* Creates the only SSTable of a new output, for a caller that copies whole blocks. The caller
+ * passes the data to *writer, and to *terms unless that is NULL. It uses the sink only to
+ * finish. */
+BASE_MUST int lsmi_output_open_writer(struct lsmi_output *output, struct lsmi_sst_writer **writer,
+                                      struct lsmi_sink **terms, struct base_err *err);
 /* Returns the finished SSTables, which the output owns, and sets *count. */
 struct lsm_sstable *const *lsmi_output_get_sstables(const struct lsmi_output *output,
                                                     size_t *count);

@@ -11,7 +11,10 @@
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
+#include "lsm/sstable/sink.h"
 #include "model/type/key.h"
+
+enum { INDEX_STEP_BYTES = 1 << 20 };
 
 void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token_range *tokens,
                             size_t count)
@@ -75,7 +78,8 @@ static int check_all_wanted(struct lsmi_run_importer *in, const struct lsmi_bloc
     return BASE_OK;
 }
 
-/* Writes the block's rows that are in the imported ranges, one at a time. */
+/* Passes the block's rows that are in the imported ranges to `writer` and in->terms, either of
+ * which may be NULL. */
 static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
                        struct lsmi_sst_writer *writer, struct base_err *err)
 {
@@ -89,8 +93,10 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
                 return base_err_set(err, BASE_E_CORRUPT, "streamed partition has no token");
             in->skips = !is_wanted(in, model_token_get(in->pkey.data));
             struct model_partition p = {base_buf_view(&in->pkey), head.deletion, head.static_row};
-            if (!in->skips)
+            if (!in->skips && writer)
                 BASE_TRY(lsmi_sst_writer_partition(writer, &p, err));
+            if (!in->skips && in->terms)
+                BASE_TRY(in->terms->partition(in->terms, &p, err));
         }
 
         if (in->skips)
@@ -100,7 +106,10 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
             struct model_item item;
             lsmi_block_get_item(b, row, in->key.data, head.ckey_prefix.len, &item);
-            BASE_TRY(lsmi_sst_writer_item(writer, &item, err));
+            if (writer)
+                BASE_TRY(lsmi_sst_writer_item(writer, &item, err));
+            if (in->terms)
+                BASE_TRY(in->terms->item(in->terms, &item, err));
         }
     }
     return BASE_OK;
@@ -141,12 +150,16 @@ static int import_block(struct lsmi_run_importer *in, const struct lsmi_block *b
     if (rc != BASE_OK)
         return base_err_no_memory(err, "import");
     lsmi_block_get_partition(b, 0, &head);
+    in->partition_count += b->keys.count - head.continued;
+    in->continues = lsmi_block_continues(b);
     if (!all_wanted || head.static_elsewhere)
         return import_rows(in, b, writer, err);
+
     in->skips = false;
-    rc = lsmi_block_copy_pkey(b, b->keys.count - 1, &in->pkey);
-    return rc == BASE_OK ? lsmi_sst_writer_copy_block(writer, b, frame, err)
-                         : base_err_no_memory(err, "import");
+    BASE_TRY(lsmi_sst_writer_copy_block(writer, b, frame, err));
+    if (in->terms)
+        return import_rows(in, b, NULL, err);
+    return base_err_explain(err, lsmi_block_copy_pkey(b, b->keys.count - 1, &in->pkey), "import");
 }
 
 int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
@@ -172,6 +185,8 @@ int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,
 
         in->spare = b; /* reused for the next block */
         BASE_TRY(import_block(in, b, &frame, writer, err));
+        for (bool was_busy = true; was_busy;)
+            BASE_TRY(lsmi_sink_catch_up(in->terms, INDEX_STEP_BYTES, &was_busy, err));
         offset += len;
     }
 

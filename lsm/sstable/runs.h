@@ -9,7 +9,12 @@
 struct lsm_sstable;
 struct lsm_token_range;
 struct lsmi_block;
+struct lsmi_sink;
 struct lsmi_sst_writer;
+
+/* The positions of the fields in a run's `file`. The lowest bits distinguish consecutive SSTables.
+ * The others repeat members of struct lsm_sstable_info, and are 0 from older releases. */
+enum { LSMI_RUN_VALIDATED_SHIFT = 16, LSMI_RUN_LEVEL_SHIFT = 17, LSMI_RUN_WINDOW_SHIFT = 21 };
 
 /* Export: block_export.c. */
 
@@ -39,6 +44,9 @@ uint64_t lsmi_runs_estimate_size(const struct lsm_sstable *sst,
 struct lsmi_run_importer {
     const struct lsm_token_range *tokens; /* ranges to import; those already passed are dropped */
     size_t count;
+    struct lsmi_sink *terms;  /* receives the imported rows too; may be NULL */
+    uint64_t partition_count; /* in the blocks so far */
+    bool continues;           /* the last block ended within a partition */
     struct lsmi_block *spare; /* block kept for reuse, or NULL */
     struct base_buf pkey;     /* the most recent partition */
     bool skips;               /* that partition is outside the ranges */
@@ -58,6 +66,8 @@ struct lsmi_run {
  * format differs from ours. */
 BASE_MUST int lsmi_run_decode(struct base_reader *piece, struct lsmi_run *out,
                               struct base_err *err);
+/* Declares that the copied blocks are columnar wherever that saves space (writer.c). */
+void lsmi_sst_writer_trust_blocks(struct lsmi_sst_writer *writer);
 /* Writes the run's partitions that are in the imported ranges to `writer`. Blocks that lie entirely
  * within a range are copied without re-encoding where possible. */
 BASE_MUST int lsmi_run_import(struct lsmi_run_importer *in, const struct lsmi_run *run,

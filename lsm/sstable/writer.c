@@ -27,6 +27,7 @@
 #include "lsm/sstable/block_layout.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
+#include "lsm/sstable/runs.h"
 #include "model/guardrail/size_watch.h"
 
 enum {
@@ -74,6 +75,7 @@ struct lsmi_sst_writer {
     struct base_buf last_key;    /* pkey + ckey of the previous block's last entry */
 
     bool writes_outlines;
+    bool trusts_blocks; /* see lsmi_sst_writer_trust_blocks() */
     bool has_large_row; /* the row block being built or copied may have a large value */
     struct lsmi_outliner outliner;
 
@@ -686,10 +688,15 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
     BASE_TRY(index_data_block(w, b, offset, len, err));
 
     lsmi_collector_add_block(&w->count, b->expanded_size, b->columnar != NULL);
-    if (!b->columnar) /* the sender may not have tried */
+    if (!b->columnar && !w->trusts_blocks) /* the sender may not have tried */
         w->info.is_columnar_validated = 0;
     w->expects_continuation = lsmi_block_continues(b);
     return w->expects_continuation ? BASE_OK : end_partition(w, err);
+}
+
+void lsmi_sst_writer_trust_blocks(struct lsmi_sst_writer *w)
+{
+    w->trusts_blocks = true;
 }
 
 /* Open, finish, abort. */

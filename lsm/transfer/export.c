@@ -149,6 +149,18 @@ static int encode_cursor(uint64_t file, const struct lsmi_run_position *place, s
     return base_buf_end(out);
 }
 
+/* Returns the `file` of the runs of an export's SSTable (lsm/sstable/runs.h). */
+static uint64_t describe_file(const struct lsmi_export *export, uint64_t index)
+{
+    const struct lsm_sstable_info *info = lsmi_sst_info(export->files[index]);
+    const uint64_t window = (uint64_t)info->window_length;
+    _Static_assert(LSM_LEVEL_COUNT <= 1 << (LSMI_RUN_WINDOW_SHIFT - LSMI_RUN_LEVEL_SHIFT), "fits");
+
+    return (uint16_t)index | (info->is_columnar_validated & 1) << LSMI_RUN_VALIDATED_SHIFT |
+           info->level % LSM_LEVEL_COUNT << LSMI_RUN_LEVEL_SHIFT |
+           (window <= UINT64_MAX >> LSMI_RUN_WINDOW_SHIFT ? window << LSMI_RUN_WINDOW_SHIFT : 0);
+}
+
 int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice at, size_t size_max,
                     struct base_buf *piece, struct base_buf *next, struct base_err *err)
 {
@@ -168,8 +180,8 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
                  : base_err_set(err, BASE_E_INVALID, "invalid export position");
 
     while (rc == BASE_OK && file < export->file_count && piece->len < size_max) {
-        rc = lsmi_runs_export(export->files[file], file, export->tokens, export->token_count,
-                              size_max, &place, piece, err);
+        rc = lsmi_runs_export(export->files[file], describe_file(export, file), export->tokens,
+                              export->token_count, size_max, &place, piece, err);
         if (rc != BASE_OK || place.span < export->token_count)
             break;
         file++;

@@ -1,7 +1,8 @@
 /* Adds SSTables to the store without the commit log and the memtables (lsm/lsm.h), in two ways:
  *  - An import is the receiving side of SSTable streaming. Blocks from another node are written to
  *    local SSTables, one for each source SSTable. The sender is not trusted:
- *    lsm/sstable/block_import.c derives a block's contents from its bytes.
+ *    lsm/sstable/block_import.c derives a block's contents from its bytes. Pages of merged rows
+ *    become one sorted run. Both go through lsm/output/, and get their indexes as a flush does.
  *  - A load commits a spilled transaction, with one SSTable for each of its tables.
  *
  * Crash safety: one manifest edit adds all the files. Before it they are unreferenced, and the next
@@ -17,15 +18,31 @@
 #include "lsm/sstable/runs.h"
 #include "lsm/sstable/sink.h"
 #include "lsm/store_private.h"
+#include "model/page/page.h"
+#include "model/type/key.h"
+
+/* The size of the data is not known in advance. A Bloom filter is made for this many partitions and
+ * shrunk afterwards, and an output ends when it has as many. */
+#define OUTPUT_PARTITIONS_MAX (UINT64_C(4) << 20)
+#define FILE_BYTES_MAX (UINT64_C(1) << 30)
 
 struct lsmi_import {
     struct base_hash_entry link; /* its hash is the import's number */
     struct lsm_table *table;     /* holds a reference */
     struct lsm_token_range *tokens;
     size_t token_count;
-    struct lsmi_sst_writer *writer; /* NULL between files */
-    uint64_t id, file;              /* the current file's local id and its number at the sender */
-    struct lsmi_run_importer in;    /* validates the blocks of the current file */
+    struct lsmi_desc *desc;
+    struct lsmi_output *output; /* NULL between outputs */
+    /* Its `pkey` and `partition_count` serve pages too. */
+    struct lsmi_run_importer in;
+    /* Blocks: the writer of the output, and the sender's description of its file. */
+    struct lsmi_sst_writer *writer;
+    uint64_t file;
+    /* Pages: the deletion of the last partition, and a range tombstone marker that has not been
+     * written yet if `marker_key` is not empty. */
+    struct model_deletion deletion;
+    struct model_item marker;
+    struct base_buf marker_key;
     /* `failed`: an error occurred, so the import can only be closed. `may_be_committed`: the
      * manifest may reference the files, so they must not be removed. */
     bool failed, may_be_committed;
@@ -35,7 +52,9 @@ struct lsmi_import {
 
 static void import_free(struct lsmi_import *import)
 {
-    lsmi_sst_writer_abort(import->writer);
+    lsmi_output_close(import->output);
+    lsmi_desc_release(import->desc);
+    base_buf_fini(&import->marker_key);
     lsmi_run_importer_fini(&import->in);
     for (size_t i = 0; i < import->count; i++) {
         if (!import->may_be_committed)
@@ -67,6 +86,8 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     memcpy(import->tokens, tokens, count * sizeof *tokens);
     import->token_count = count;
     import->table = table;
+    import->desc = lsmi_desc_acquire(table);
+    base_buf_init(&import->marker_key, MODEL_CKEY_LEN_MAX);
     lsmi_run_importer_init(&import->in, import->tokens, count);
 
     pthread_mutex_lock(&store->transfers_lock);
@@ -92,77 +113,209 @@ static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
 
 /* Files. */
 
-/* Starts a local SSTable for the sender's file number `file`. */
-static int begin_file(struct lsmi_import *import, uint64_t file, struct base_err *err)
+static struct lsmi_sst_params make_params(struct lsm_table *table,
+                                          const struct lsm_table_desc *desc, char *path)
 {
-    struct lsm_table *table = import->table;
-    struct lsmi_desc *desc = lsmi_desc_acquire(table);
-    char path[LSMI_PATH_MAX];
-    struct lsmi_sst_params params = lsmi_sstable_params(table, &desc->desc, path);
+    struct lsmi_sst_params params = lsmi_sstable_params(table, desc, path);
     params.streams = true;
-    import->id = params.id;
-    int rc = lsmi_sst_writer_open(&params, &import->writer, err);
-    lsmi_desc_release(desc);
+    return params;
+}
+
+/* Writes the marker that was held back, if there is one and it has an effect. */
+static int write_marker(struct lsmi_import *import, struct base_err *err)
+{
+    struct model_item *marker = &import->marker;
+    if (!import->marker_key.len)
+        return BASE_OK;
+
+    struct lsmi_sink *sink = lsmi_output_get_sink(import->output);
+    marker->ckey = base_buf_view(&import->marker_key);
+    import->marker_key.len = 0;
+    return model_deletion_equal(marker->before, marker->after) ? BASE_OK
+                                                               : sink->item(sink, marker, err);
+}
+
+/* Finishes the current output, if there is one, and takes its SSTables. */
+static int end_output(struct lsmi_import *import, struct base_err *err)
+{
+    if (!import->output)
+        return BASE_OK;
+
+    struct lsmi_sink *sink = lsmi_output_get_sink(import->output);
+    BASE_TRY(write_marker(import, err));
+    for (bool is_done = false; !is_done;)
+        BASE_TRY(sink->finish(sink, LSMI_STEP_BYTES, &is_done, err));
+
+    size_t count;
+    struct lsm_sstable *const *sstables = lsmi_output_get_sstables(import->output, &count);
+    if (base_array_reserve((void **)&import->sstables, &import->cap, import->count + count,
+                           sizeof(struct lsm_sstable *)) != BASE_OK) {
+        lsmi_output_discard(import->output);
+        return base_err_no_memory(err, "import");
+    }
+
+    for (size_t i = 0; i < count; i++)
+        import->sstables[import->count++] = lsmi_sst_acquire(sstables[i]);
+    lsmi_output_close(import->output);
+    import->output = NULL;
+    return BASE_OK;
+}
+
+/* Ends the current output and starts another. */
+static int begin_output(struct lsmi_import *import, struct lsmi_layout layout, struct base_err *err)
+{
+    BASE_TRY(end_output(import, err));
     lsmi_run_importer_fini(&import->in);
     lsmi_run_importer_init(&import->in, import->tokens, import->token_count);
-    import->file = file;
-    return rc;
+
+    struct lsmi_output_config config = lsmi_output_config_init(import->table, &import->desc->desc);
+    config.layout = layout;
+    config.partition_count = OUTPUT_PARTITIONS_MAX;
+    config.index_memory_max /= 2; /* several imports run at once */
+    config.make_params = make_params;
+    return lsmi_output_open(&config, &import->output, err);
 }
 
-/* Finishes and opens the SSTable being written, if any. */
-static int end_file(struct lsmi_import *import, struct base_err *err)
+/* Starts an SSTable with the properties of the sender's `file`. */
+static int begin_file(struct lsmi_import *import, uint64_t file, struct base_err *err)
 {
-    struct lsm_store *store = import->table->store;
-    struct lsm_sstable_info info;
-    if (!import->writer)
-        return BASE_OK;
+    const uint32_t level = (uint32_t)(file % (1u << LSMI_RUN_WINDOW_SHIFT)) >> LSMI_RUN_LEVEL_SHIFT;
+    const struct lsmi_layout layout = {.level = level % LSM_LEVEL_COUNT,
+                                       .window_length = (int64_t)(file >> LSMI_RUN_WINDOW_SHIFT)};
+    BASE_TRY(begin_output(import, layout, err));
+    BASE_TRY(lsmi_output_open_writer(import->output, &import->writer, &import->in.terms, err));
 
-    if (lsmi_sst_writer_is_empty(import->writer)) { /* all data was outside the token ranges */
-        lsmi_sst_writer_abort(import->writer);
-        import->writer = NULL;
-        return BASE_OK;
-    }
-    if (base_array_reserve((void **)&import->sstables, &import->cap, import->count + 1,
-                           sizeof(struct lsm_sstable *)) != BASE_OK)
-        return base_err_no_memory(err, "import");
-
-    BASE_TRY(lsmi_sst_writer_finish(import->writer, &info, err));
-    import->writer = NULL;
-    const int rc =
-        lsmi_sstable_open(store, import->id, NULL, &import->sstables[import->count], err);
-    import->count += rc == BASE_OK;
-    return rc;
+    if (file >> LSMI_RUN_VALIDATED_SHIFT & 1)
+        lsmi_sst_writer_trust_blocks(import->writer);
+    import->file = file;
+    return BASE_OK;
 }
 
-/* Writes the runs of blocks in `piece`, starting a new SSTable whenever the sender's file
- * changes. */
+/* Writes the runs of blocks in `piece`, starting a new SSTable whenever the sender's file changes
+ * or the local one is full. */
 static int import_piece(struct lsmi_import *import, struct base_slice piece, struct base_err *err)
 {
     struct base_reader in = base_reader(piece);
     while (base_reader_left(&in)) {
         struct lsmi_run run;
         BASE_TRY(lsmi_run_decode(&in, &run, err));
-        if (import->writer && run.file != import->file)
-            BASE_TRY(end_file(import, err));
-        if (!import->writer)
+        if (!import->output || run.file != import->file ||
+            (!import->in.continues && (import->in.partition_count >= OUTPUT_PARTITIONS_MAX ||
+                                       lsmi_sst_writer_get_size(import->writer) >= FILE_BYTES_MAX)))
             BASE_TRY(begin_file(import, run.file, err));
         BASE_TRY(lsmi_run_import(&import->in, &run, import->writer, err));
     }
     return BASE_OK;
 }
 
-int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_slice piece,
-                         struct base_err *err)
+/* Pages. */
+
+/* Begins a partition of a page, unless it continues that of the previous page. A static row that
+ * has changed between the two is ignored, like any write behind the position of the read. A new
+ * deletion has removed rows from the page, so it needs another SSTable. */
+static int import_partition(struct lsmi_import *import, struct model_partition partition,
+                            struct base_err *err)
+{
+    const bool continues = base_slice_equal(partition.pkey, base_buf_view(&import->in.pkey));
+    if (continues && model_deletion_equal(partition.deletion, import->deletion))
+        return BASE_OK;
+
+    BASE_TRY(write_marker(import, err));
+    if (!import->output || continues || import->in.partition_count >= OUTPUT_PARTITIONS_MAX) {
+        /* The rows are merged, so those of a leveled table belong in its last level. */
+        const struct model_compaction *options = &import->desc->desc.compaction;
+        const struct lsmi_layout leveled = {.level = LSM_LEVEL_COUNT - 1,
+                                            .size_max = (uint64_t)options->sstable_size};
+        BASE_TRY(begin_output(
+            import,
+            options->strategy == MODEL_STRATEGY_LEVELED ? leveled : lsmi_plan_flush(options, 0),
+            err));
+    }
+
+    /* The sink needs the key beyond the end of the page. */
+    base_buf_reset(&import->in.pkey);
+    if (base_buf_put_slice(&import->in.pkey, partition.pkey) != BASE_OK)
+        return base_err_no_memory(err, "import");
+    partition.pkey = base_buf_view(&import->in.pkey);
+    import->deletion = partition.deletion;
+    import->in.partition_count++;
+
+    struct lsmi_sink *sink = lsmi_output_get_sink(import->output);
+    return sink->partition(sink, &partition, err);
+}
+
+/* Adds an item of a page. A page closes the range tombstone at its end, and the next one reopens it
+ * at the same key, so a marker is held back until it can be joined with its successor. */
+static int import_item(struct lsmi_import *import, const struct model_item *item,
+                       struct base_err *err)
+{
+    struct lsmi_sink *sink = lsmi_output_get_sink(import->output);
+    if (item->kind == MODEL_ITEM_MARKER &&
+        base_slice_equal(item->ckey, base_buf_view(&import->marker_key))) {
+        import->marker.after = item->after;
+        return BASE_OK;
+    }
+
+    BASE_TRY(write_marker(import, err));
+    if (item->kind != MODEL_ITEM_MARKER)
+        return sink->item(sink, item, err);
+    import->marker = *item;
+    return base_err_explain(err, base_buf_put_slice(&import->marker_key, item->ckey), "import");
+}
+
+static int import_page(struct lsmi_import *import, struct base_slice page, int64_t upto,
+                       struct base_err *err)
+{
+    struct model_page_end end;
+    struct model_partition partition;
+    struct model_item item;
+    struct model_source *rows;
+    if (!model_page_check(page, false, &end))
+        return base_err_set(err, BASE_E_CORRUPT, "malformed page");
+    BASE_TRY(model_page_open_source(page, false, NULL, &rows, err));
+
+    int rc = BASE_OK;
+    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
+           partition.pkey.len && model_token_get(partition.pkey.data) <= upto) {
+        rc = import_partition(import, partition, err);
+        while (rc == BASE_OK && (rc = rows->ops->next(rows, &item, err)) == BASE_OK &&
+               item.kind != MODEL_ITEM_END)
+            rc = import_item(import, &item, err);
+    }
+    rows->ops->close(rows);
+
+    for (bool was_busy = import->output; rc == BASE_OK && was_busy;)
+        rc = lsmi_sink_catch_up(lsmi_output_get_sink(import->output), LSMI_STEP_BYTES, &was_busy,
+                                err);
+    return rc;
+}
+
+/* Adds a page up to the token *upto, or a piece if `upto` is NULL. */
+static int add_data(struct lsm_store *store, uint64_t number, struct base_slice data,
+                    const int64_t *upto, struct base_err *err)
 {
     struct lsmi_import *import = get_import(store, number, err);
     if (!import)
         return BASE_E_NOTFOUND;
     int rc = import->failed
                  ? base_err_set(err, BASE_E_INVALID, "cannot continue after an earlier error")
-                 : import_piece(import, piece, err);
+             : upto ? import_page(import, data, *upto, err)
+                    : import_piece(import, data, err);
     import->failed |= rc != BASE_OK;
     lsmi_space_note_job_error(store, rc, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "import");
+}
+
+int lsm_import_add_piece(struct lsm_store *store, uint64_t number, struct base_slice piece,
+                         struct base_err *err)
+{
+    return add_data(store, number, piece, NULL, err);
+}
+
+int lsm_import_add_page(struct lsm_store *store, uint64_t number, struct base_slice page,
+                        int64_t upto, struct base_err *err)
+{
+    return add_data(store, number, page, &upto, err);
 }
 
 /* Committing. */
@@ -221,7 +374,7 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
 
     int rc = import->failed
                  ? base_err_set(err, BASE_E_INVALID, "cannot commit after an earlier error")
-                 : end_file(import, err);
+                 : end_output(import, err);
     import->failed |= rc != BASE_OK;
 
     if (rc == BASE_OK && import->count) {
@@ -231,6 +384,8 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
             rc = lsmi_table_check_suspended(import->table, err);
         if (rc == BASE_OK)
             rc = commit_locked(import, &old, err);
+        for (size_t i = 0; rc == BASE_OK && i < import->count; i++)
+            lsmi_index_prune(import->table, import->sstables[i]);
         pthread_mutex_unlock(&store->manifest_lock);
         lsmi_version_release(old);
     }
@@ -238,9 +393,9 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "import");
 
-    lsmi_space_note_success(store, false);
     base_trace(store->options.log, "imported %zu SSTables", import->count);
     if (import->count) {
+        lsmi_space_note_success(store, false);
         lsmi_compact_schedule(import->table);
         lsmi_index_schedule_build(import->table);
     }

@@ -36,6 +36,9 @@ int nodei_blocks_execute(struct lsm_store *store, struct repl_blocks *blocks, st
         return lsm_import_open(store, blocks->table_id, tokens, blocks->span_count, &blocks->number,
                                err);
     case REPL_BLOCKS_APPEND:
+        if (blocks->is_page)
+            return lsm_import_add_page(store, blocks->number, base_buf_view(blocks->piece),
+                                       blocks->upto, err);
         return lsm_import_add_piece(store, blocks->number, base_buf_view(blocks->piece), err);
     case REPL_BLOCKS_COMMIT:
         return lsm_import_commit(store, blocks->number, blocks->epoch, err);

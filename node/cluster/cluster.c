@@ -663,11 +663,11 @@ static int open_internode(struct node_cluster *cluster, struct base_err *err)
 }
 
 /* Loads from the catalog the state with which replication starts. `initial` borrows the metadata
- * log's acceptor state from `acceptor`, and the vote counters from `votes`. The caller releases the
- * schema and the ring, also after a failure. */
+ * log's acceptor state from `acceptor`, the vote counters from `votes`, and the progress of
+ * streaming from `streamed`. The caller releases the schema and the ring, also after a failure. */
 static int load_initial_state(struct node *node, struct repl_initial *initial,
                               struct base_buf *acceptor, struct base_buf *votes,
-                              struct base_err *err)
+                              struct base_buf *streamed, struct base_err *err)
 {
     *initial = (struct repl_initial){.schema = node_schema(node)};
     if (!node->coordinator_only)
@@ -691,6 +691,9 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
     initial->acceptor = base_buf_view(acceptor);
     BASE_TRY(nodei_allow_missing(cat_local_get(node->catalog, REPL_VOTES_KEY, votes, err), err));
     initial->votes = base_buf_view(votes);
+    BASE_TRY(
+        nodei_allow_missing(cat_local_get(node->catalog, REPL_STREAMED_KEY, streamed, err), err));
+    initial->streamed = base_buf_view(streamed);
     return nodei_allow_missing(
         cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err), err);
 }
@@ -824,17 +827,18 @@ static int open_repl(struct node_cluster *cluster, struct base_err *err)
     struct repl_config config;
     struct repl_initial initial = {0};
     struct base_arena arena;
-    struct base_buf acceptor, votes;
+    struct base_buf acceptor, votes, streamed;
     struct base_slice *list = NULL;
     base_arena_init(&arena);
     base_buf_init(&acceptor, 256u << 20);
     base_buf_init(&votes, SIZE_MAX);
+    base_buf_init(&streamed, SIZE_MAX);
 
     fill_repl_config(cluster, &config);
     int rc = nodei_seeds_list(node, &arena, &list, &config.seed_count, err);
     config.seeds = list;
     if (rc == BASE_OK)
-        rc = load_initial_state(node, &initial, &acceptor, &votes, err);
+        rc = load_initial_state(node, &initial, &acceptor, &votes, &streamed, err);
 
     const struct repl_ports ports = make_repl_ports(cluster);
     if (rc == BASE_OK && !node->coordinator_only)
@@ -849,6 +853,7 @@ static int open_repl(struct node_cluster *cluster, struct base_err *err)
     ring_state_release(initial.ring);
     base_buf_fini(&acceptor);
     base_buf_fini(&votes);
+    base_buf_fini(&streamed);
     base_arena_fini(&arena);
     return rc;
 }

@@ -140,6 +140,8 @@ struct repl_blocks {
     size_t size_max;               /* READ: approximate size of the piece in bytes */
     struct base_slice place;       /* READ: a cursor; empty at first, then the previous `next` */
     struct base_buf *piece, *next; /* owned by the submitter */
+    bool is_page;                  /* APPEND: the piece is a page (lsm_import_add_page) */
+    int64_t upto;                  /* the last token to import from that page */
 };
 /* The same values as enum lsm_durability. */
 enum repl_durability { REPL_DURABLE_MEMORY, REPL_DURABLE_LOG, REPL_DURABLE_SYNCED };
@@ -479,11 +481,13 @@ struct repl_initial {
     struct ring_state *ring;     /* of the same epoch as `schema` */
     struct base_slice acceptor;  /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
     struct base_slice votes;     /* the value last PUT under REPL_VOTES_KEY, or empty */
+    struct base_slice streamed;  /* the value last PUT under REPL_STREAMED_KEY, or empty */
     /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */
     int64_t current_s;
 };
 #define REPL_ACCEPTOR_KEY "paxos"
 #define REPL_VOTES_KEY "vote_counters"
+#define REPL_STREAMED_KEY "streamed"
 #define REPL_CURRENT_KEY "current_s"
 
 /* The lifecycle state of a node. */
@@ -636,7 +640,8 @@ struct repl_read {
     uint64_t skipped_tombstones;
     /* Set for streaming reads. A page may then consist of tombstones only, and replicas first wait
      * until they have applied the writes planned before the ownership change. If `source` is not
-     * zero, only that replica is queried. */
+     * zero, only that replica is queried. If the read is also a repair, it compares this node with
+     * those replicas, and repairs only this node. */
     bool copies;
     /* Set for the read of one partition with which an acceptor catches up. It does not wait for
      * accepted values and repairs no replica, and a page may consist of tombstones only. */

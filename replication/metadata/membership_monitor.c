@@ -12,6 +12,8 @@
 
 #define JOIN_CHECK_INTERVAL_NS UINT64_C(4000000000)
 #define JOINING_DEAD_NS UINT64_C(30000000000)
+/* is added for each byte that the node has: an eighth of its time at the default streaming rate */
+#define JOINING_DEAD_NS_PER_BYTE 5u
 /* replaces JOINING_DEAD_NS if the node blocks writes at every consistency level */
 #define BLOCKING_DEAD_NS UINT64_C(2000000000)
 #define VOTER_CHECK_INTERVAL_NS UINT64_C(60000000000) /* interval between checks of the voters */
@@ -44,6 +46,39 @@ static bool blocks_all_writes(const struct ring_state *ring, struct base_uuid ho
     return false;
 }
 
+/* Returns true if `set` lacks a live majority in one of its data centres. */
+static bool lacks_local_quorum(const struct repl *repl, const struct ring_set *set)
+{
+    const struct ring_member *members = repl->ring->members;
+    for (uint16_t i = 0; i < set->count; i++) {
+        int surplus = 0;
+        for (uint16_t k = 0; k < set->count; k++)
+            if (base_slice_equal(members[set->members[k]].dc, members[set->members[i]].dc))
+                surplus += repl_is_alive(repl, members[set->members[k]].host_id) ? 1 : -1;
+        if (surplus <= 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns how long a joining node may be down. Its removal discards all that it has streamed, so a
+ * large one gets time for a reboot, unless the clients' writes fail in the meantime. */
+static uint64_t get_grace_period_ns(const struct repl *repl, struct base_uuid host_id)
+{
+    const struct ring_state *ring = repl->ring;
+    if (blocks_all_writes(ring, host_id))
+        return BLOCKING_DEAD_NS;
+
+    for (size_t k = 0; k < repl->schema->keyspace_count; k++) {
+        const struct base_slice name = repl->schema->keyspaces[k].name;
+        const struct ring_moves *moves = ring_find_keyspace_moves(ring, name);
+        for (size_t i = 0; moves && !model_keyspace_is_diagnostic(name) && i < moves->count; i++)
+            if (lacks_local_quorum(repl, &moves->moves[i].to))
+                return JOINING_DEAD_NS;
+    }
+    return JOINING_DEAD_NS + repli_gossip_get(repl, host_id).load_bytes * JOINING_DEAD_NS_PER_BYTE;
+}
+
 /* Proposes the removal of the first dead joining node once it has been down for long enough. */
 static void remove_dead_joining_node(struct repl *repl)
 {
@@ -55,8 +90,7 @@ static void remove_dead_joining_node(struct repl *repl)
         j->dead_since_ns = now;
     j->dead_joining_id = dead;
     if (model_uuid_is_zero(dead) || j->topology.pending ||
-        now - j->dead_since_ns <
-            (blocks_all_writes(repl->ring, dead) ? BLOCKING_DEAD_NS : JOINING_DEAD_NS))
+        now - j->dead_since_ns < get_grace_period_ns(repl, dead))
         return;
     base_uuid_print(dead, text);
     base_logf(repl->ports.log, BASE_LOG_WARN,

@@ -214,7 +214,7 @@ void repli_limit_repair_need(const struct repl *repl, const struct repl_read *re
                              struct repli_requirement *need)
 {
     unsigned replicas = 0;
-    if (!read->repair_bytes)
+    if (!read->repair_bytes || read->copies)
         return;
     for (uint16_t i = 0; i < range->read.count; i++)
         replicas += repli_counts_toward_level(repl, need, placement, range, &range->read,

@@ -639,7 +639,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
  * it lacks. */
 static void begin_repair(struct repli_fetch *f)
 {
-    /* A read that streams data to a new replica sends no repairs. It would have to wait for them,
+    /* A read that streams data to a new replica repairs no others. It would have to wait for them,
      * and a replica that is giving up the range because its disk is full could never acknowledge
      * one. */
     const bool blocking = f->repair_bytes || (!f->copies && repli_has_read_repair(f->table));
@@ -657,6 +657,8 @@ static void begin_repair(struct repli_fetch *f)
 
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         c->is_repair_target = c->state == REPLI_CONTACT_RESPONDED;
+        if (f->copies && !c->self)
+            c->repair_count = 0;
         if (c->is_repair_target && c->repair_count)
             send_repair(f, c);
     }

@@ -16,11 +16,16 @@
 #include "model/row/merge.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
+#include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
+#include "ring/members.h"
 
 #define RETRY_NS UINT64_C(200000000)
 #define RETRY_MAX_NS UINT64_C(5000000000)
+#define COPY_PAGE_BYTES ((uint64_t)256 << 10)
+#define REMOTE_COPY_PAGE_BYTES ((uint64_t)1 << 20) /* if the keyspace has several data centres */
+#define COPY_REPAIR_BYTES 1024u
 #define TIMEOUT_DOUBLINGS_MAX 3u
 #define WARN_AFTER_TRIES 6u /* failures before a warning is logged (a few seconds) */
 
@@ -208,6 +213,33 @@ void repli_keyspace_scan_run(struct repli_keyspace_scan *scan)
     repl_read_start(repl, &scan->read);
 }
 
+void repli_keyspace_scan_reset(struct repli_keyspace_scan *scan, const struct base_uuid *tables,
+                               size_t table_count, int64_t after)
+{
+    scan->tables = tables;
+    scan->table_count = table_count;
+    scan->in_table = after > scan->after;
+    scan->table_id = scan->in_table ? tables[0] : (struct base_uuid){{0}};
+    scan->table_after = after;
+}
+
+void repli_keyspace_scan_prepare_copy(struct repli_keyspace_scan *scan, bool has_most_rows)
+{
+    struct repl *repl = scan->repl;
+    const struct ring_placement *placement = repl_placement(repl, scan->keyspace);
+    scan->read.copies = true;
+    scan->cmd.size_bytes_max = repli_limit_copy_page(
+        repl, placement && placement->dc_count > 1 ? REMOTE_COPY_PAGE_BYTES : COPY_PAGE_BYTES);
+
+    /* A comparison needs readable local rows, and sources that do not shorten their digests. */
+    const bool may_be_unreadable =
+        repl_is_rolled_back(repl) ||
+        (scan->retry_ns && (scan->failure == BASE_E_CORRUPT || scan->failure == BASE_E_BUSY));
+    if (has_most_rows && !may_be_unreadable && !model_keyspace_is_diagnostic(scan->keyspace) &&
+        repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS))
+        scan->read.repair_bytes = COPY_REPAIR_BYTES;
+}
+
 int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
                                       struct base_buf *group, struct repl_store_op *op,
                                       struct base_err *err)
@@ -216,6 +248,9 @@ int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
     struct model_page_end end;
 
     base_buf_reset(group);
+    *op = (struct repl_store_op){.kind = REPL_STORE_WRITE};
+    if (scan->read.repair_bytes)
+        return BASE_OK;
     if (!model_page_check(scan->read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");
 

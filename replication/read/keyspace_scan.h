@@ -54,6 +54,14 @@ struct repli_keyspace_scan {
 /* Starts a new scan at the first table, or resumes a paused one where it failed. Callbacks may run
  * before this returns. */
 void repli_keyspace_scan_run(struct repli_keyspace_scan *scan);
+/* Gives a scan that is not running other `tables`, and makes it begin again. If `after` exceeds
+ * scan->after, there must be one table, and the scan begins after that token. The backoff stays. */
+void repli_keyspace_scan_reset(struct repli_keyspace_scan *scan, const struct base_uuid *tables,
+                               size_t table_count, int64_t after);
+/* Makes the read a streaming read. Call it from `prepare`. `has_most_rows` says that the local
+ * store probably lacks little. The read then compares it with the sources if possible, and writes
+ * the differences itself, so that repli_keyspace_scan_prepare_write() yields no mutations. */
+void repli_keyspace_scan_prepare_copy(struct repli_keyspace_scan *scan, bool has_most_rows);
 /* Prepares `op` to apply the current page, with its tombstones, to the local store as streamed
  * data. The mutations replace the contents of `group`, and op->mutation_count may be 0. The caller
  * sets op->done and op->ctx. Returns CORRUPT if the page is malformed. */

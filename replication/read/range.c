@@ -225,6 +225,29 @@ static void restrict_to_source(struct repli_fetch *f, const struct repl_read *re
     need->required = 1;
 }
 
+/* Makes this node the first candidate, which supplies the page, and requires all candidates. Its
+ * response thus never stands in for that of a source. */
+static int add_local_candidate(struct repli_fetch *f, struct repli_requirement *need,
+                               struct base_err *err)
+{
+    const int self = repli_self_index(f->repl);
+    size_t at = 0;
+    if (self < 0)
+        return base_err_set(err, BASE_E_STALE, "this node is no longer a member");
+    if (!repli_fetch_reserve_members(f, f->member_count + 1))
+        return base_err_no_memory(err, "read");
+
+    while (at < f->member_count && f->members[at] != self)
+        at++;
+    f->required_max += f->required_max && at == f->member_count;
+    f->member_count += at == f->member_count;
+    f->members[at] = f->members[0];
+    f->members[0] = (uint16_t)self;
+
+    need->required = (unsigned)f->member_count;
+    return BASE_OK;
+}
+
 static bool is_in_dcs(const struct repli_range *range, uint16_t member)
 {
     const struct repl_read *read = range->read;
@@ -315,6 +338,9 @@ static int plan_slot(struct slot *slot)
                             "Cannot achieve consistency level %s: %u required, %zu alive",
                             base_consistency_name(range->consistency), need.required,
                             slot->fetch->member_count);
+
+    if (range->read->copies && range->read->repair_bytes)
+        BASE_TRY(add_local_candidate(slot->fetch, &need, &outcome->err));
 
     slot->fetch->required = need.required;
     combine_ranges(slot, placement, at, &need);

@@ -39,5 +39,8 @@ uint64_t repli_stream_throttle_until_ns(const struct repl *repl);
 void repli_stream_throttle_charge(struct repl *repl, uint64_t bytes);
 
 extern const struct repli_subsystem repli_reads_subsystem;
+/* Returns `bytes`, or less if the throttle would take too long to pay for a page of that size. The
+ * next COPY waits for that, and must not time out. */
+uint64_t repli_limit_copy_page(const struct repl *repl, uint64_t bytes);
 
 #endif

@@ -30,7 +30,8 @@
 #include "ring/members.h"
 
 #define KEEP_BYTES_MAX ((size_t)64 << 10) /* largest buffer kept in the free list */
-#define COPY_PAGES_PER_S 4u /* minimum number of streamed pages per second at the rate limit */
+#define COPY_PAGES_PER_S 4u    /* minimum number of streamed pages per second at the rate limit */
+#define COPY_DIGEST_DIVISOR 8u /* rows are compared this many times as fast as they may be sent */
 #define ADMIT_BYTES ((size_t)16 << 10)
 /* An index read ends its page after examining this many rows without a match, because other reads
  * are queued behind it. */
@@ -347,6 +348,12 @@ void repli_stream_throttle_charge(struct repl *repl, uint64_t bytes)
     *from = (*from > now ? *from : now) + (rate ? bytes * UINT64_C(1000000000) / rate : 0);
 }
 
+uint64_t repli_limit_copy_page(const struct repl *repl, uint64_t bytes)
+{
+    const uint64_t most = repl->config.stream_bytes_s / COPY_PAGES_PER_S + 1;
+    return repl->config.stream_bytes_s && bytes > most ? most : bytes;
+}
+
 static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
 {
     struct repl_inbound *in = r->in;
@@ -361,7 +368,8 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
         repli_refuse(repl, in, r->rc, r->err.text);
     } else {
         if (in->message.verb == REPL_VERB_COPY)
-            repli_stream_throttle_charge(repl, r->page.len);
+            repli_stream_throttle_charge(repl, r->page.len /
+                                                   (r->request.digest ? COPY_DIGEST_DIVISOR : 1));
         in->skipped_tombstones = (uint32_t)r->op.skipped_tombstones;
         in->overlaps_repair = r->undecided_repairs != repl->undecided_repairs;
         repli_reply(repl, in,
@@ -438,11 +446,8 @@ static void begin_page(struct repl *repl, struct repli_replica_read *r)
     if (limits.bytes_max > bytes_max)
         limits.bytes_max = bytes_max;
 
-    /* The next COPY waits until the throttle has paid for this page, and must not time out. */
-    const uint64_t throttled_max = repl->config.stream_bytes_s / COPY_PAGES_PER_S + 1;
-    if (r->in && r->in->message.verb == REPL_VERB_COPY && repl->config.stream_bytes_s &&
-        limits.bytes_max > throttled_max)
-        limits.bytes_max = throttled_max;
+    if (r->in && r->in->message.verb == REPL_VERB_COPY && !request->digest)
+        limits.bytes_max = repli_limit_copy_page(repl, limits.bytes_max);
 
     model_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                      &limits, &r->page);

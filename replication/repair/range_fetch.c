@@ -1,6 +1,6 @@
 /* Copying one range from another replica for a rebuild. The pages are streaming reads from a
- * single source, and are merged with the local rows like any other write. After a failure the fetch
- * continues with the next source.
+ * single source, which transfer only the rows that differ from the local ones. After a failure the
+ * fetch continues with the next source.
  *
  * Invariant: a fetch that is closed during a store operation is freed when that completes. */
 #include "replication/repair/repair_private.h"
@@ -11,7 +11,6 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define PAGE_BYTES ((uint64_t)256 << 10)
 enum { SOURCES_MAX = 5 }; /* also the number of attempts for each page */
 
 struct repli_range_fetch {
@@ -84,8 +83,7 @@ static void prepare_read(struct repli_keyspace_scan *scan)
 {
     struct repli_range_fetch *fetch = BASE_CONTAINER(scan, struct repli_range_fetch, scan);
     fetch->failovers += scan->tries > 0;
-    scan->cmd.size_bytes_max = PAGE_BYTES;
-    scan->read.copies = true;
+    repli_keyspace_scan_prepare_copy(scan, true);
     scan->read.consistency = BASE_CL_ONE;
     scan->read.source = fetch->sources[fetch->failovers % fetch->source_count];
 }
@@ -100,6 +98,9 @@ static void write_page(struct repli_keyspace_scan *scan)
     if (rc != BASE_OK) {
         finish(fetch, rc, err.text);
     } else if (fetch->op.mutation_count == 0) {
+        fetch->request.repair->bytes_compared +=
+            scan->read.page.len + scan->read.outcome.equal_bytes;
+        fetch->has_written |= scan->read.outcome.repaired > 0;
         repli_keyspace_scan_next(scan);
     } else {
         fetch->request.repair->bytes_compared += fetch->group.len;

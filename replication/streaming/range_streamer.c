@@ -3,14 +3,16 @@
  * transfer of one token range of one keyspace. A "move" is the ring's record of a pending range,
  * with its previous replicas (`from`) and new replicas (`to`).
  *
- * If a single member has all the required data, its ranges are streamed together as whole SSTable
- * blocks (blocks_in.c). Otherwise, or if that fails, each range is copied by rows, table by table.
- * A copy by rows is a normal read, either at EACH_QUORUM or from the one member that this node
- * replaces, whose pages are applied as local mutations. The responses are merged, so a replica that
- * missed a write does no harm. The read at EACH_QUORUM also needs a response from every other live
- * replica, including those of a departing data centre. Concurrent writes reach this node as they
- * reach any replica. Tables with materialized views are always copied by rows, after the blocks of
- * the other tables.
+ * A copy first imports the rows that this node has not received before, in stream sessions that it
+ * shares with other copies (session.c). They arrive as whole SSTable blocks if a single member has
+ * all the required data. Otherwise, or if that fails, they are the pages of a normal read, either
+ * at EACH_QUORUM or from the one member that this node replaces. The responses are merged, so a
+ * replica that missed a write does no harm. The read at EACH_QUORUM also needs a response from
+ * every other live replica, including those of a departing data centre. Concurrent writes reach
+ * this node as they reach any replica.
+ *
+ * The copy then scans the rest with the same read. It compares the rows that were here already, and
+ * fetches only the differences. It applies the pages of tables with materialized views as writes.
  *
  * After the rows, a copy fetches the records of completed Paxos rounds from every live replica
  * (replication/paxos/handover.c).
@@ -35,12 +37,15 @@
 #include "base/consistency.h"
 #include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
-#include "replication/read/keyspace_scan.h"
 #include "replication/replication.h"
+#include "replication/streaming/copy.h"
 #include "ring/members.h"
 
 #define ACTIVE_MAX 8u
-#define PAGE_BYTES ((uint64_t)256 << 10)
+/* The number of sessions among which the copies of one keyspace and source are divided. That many
+ * keep both sides busy. */
+#define BLOCK_SESSIONS 2u
+#define PAGE_SESSIONS 4u
 /* How long a finished range waits to be announced together with others. Every READY entry forces
  * the requests in flight to be planned again. */
 #define ANNOUNCE_DELAY_NS UINT64_C(5000000000)
@@ -48,54 +53,6 @@
 #define HEALING_POLL_NS UINT64_C(500000000)
 #define ROLLBACK_POLL_NS UINT64_C(500000000)
 #define RECORDS_RETRY_NS UINT64_C(100000000)
-
-enum state {
-    QUEUED,
-    STREAMING_BLOCKS,
-    READING_ROWS,
-    WRITING,
-    SYNCING,
-    READING_PAXOS_RECORDS,
-    READY
-};
-
-/* The transfer of one token range of one keyspace. Its `state` is one of:
- *  - `QUEUED`: queued until fewer than ACTIVE_MAX transfers are running.
- *  - `STREAMING_BLOCKS`: part of a stream session.
- *  - `READING_ROWS`, `WRITING`: reading a page of rows from the replicas; writing to the local
- *    store.
- *  - `SYNCING`: making the rows durable.
- *  - `READING_PAXOS_RECORDS`: fetching the records of completed Paxos rounds.
- *  - `READY`: complete, and waiting to be announced in the metadata log. */
-struct repli_copy {
-    struct repli_copy *next;
-    enum state state;
-    bool closed;                          /* cancelled */
-    bool by_rows;                         /* block streaming failed or skipped some tables */
-    struct repli_stream_session *session; /* the stream session, if any; shared by several copies */
-    bool is_single_source;                /* only `source` is read */
-    bool is_source_rolled_back; /* `source` may have lost writes, so all live replicas are read */
-    bool warned;                /* the keyspace's dead departing replicas have been logged */
-    struct base_uuid source;
-    struct base_uuid *tables; /* owned: the tables that the session skipped, or NULL */
-    uint64_t paused_ns;       /* when it was last requeued; 0 if never */
-    /* The fence that `op` creates. A fence is the store's record of a range in which this replica
-     * may lack data. Healing (replication/repair/heal.c) refetches the range and removes the
-     * fence. */
-    struct repl_fence fence;
-    struct repli_keyspace_scan scan;
-    struct repl_store_op op;
-    struct base_buf group; /* the mutations being written */
-    bool has_rows;         /* only the Paxos records are missing */
-    struct {
-        struct repli_call call;
-        struct repli_timer next;
-        struct base_uuid host_id; /* the replica that is being read */
-        int64_t after;            /* its records up to this token are stored */
-        struct base_buf finished; /* the host IDs of the replicas that were read to the end */
-    } records;
-    uint8_t keyspace[]; /* the keyspace's name, which `scan` points to */
-};
 
 static void schedule_queued_copies(struct repl *repl);
 
@@ -108,7 +65,8 @@ static void copy_free(struct repli_copy *copy)
     repli_timer_disarm(copy->scan.repl, &copy->records.next);
     base_buf_fini(&copy->records.finished);
     base_buf_fini(&copy->group);
-    free(copy->tables);
+    base_buf_fini(&copy->skipped);
+    base_buf_fini(&copy->tables);
     free(copy);
 }
 
@@ -116,19 +74,8 @@ static void copy_free(struct repli_copy *copy)
  * copies. */
 static bool is_active(const struct repli_copy *copy)
 {
-    return copy->state != QUEUED && copy->state != STREAMING_BLOCKS && copy->state != READY;
-}
-
-/* Closes the stream session if no copy uses it any more. */
-static void close_session_if_unused(struct repl *repl, struct repli_stream_session *session)
-{
-    const struct repli_copy *copy = repl->streaming->copies;
-    while (copy && copy->session != session)
-        copy = copy->next;
-    if (copy)
-        return;
-    repl->streaming->active--;
-    repli_stream_session_close(session);
+    return copy->state != REPLI_COPY_QUEUED && copy->state != REPLI_COPY_IMPORTING &&
+           copy->state != REPLI_COPY_READY;
 }
 
 /* Cancels a copy that has been removed from the list, and frees it subject to invariant 3. */
@@ -138,14 +85,14 @@ static void copy_close(struct repli_copy *copy)
     subsystem->active -= is_active(copy);
     copy->closed = true;
     if (copy->session)
-        close_session_if_unused(copy->scan.repl, copy->session);
-    if (copy->state != WRITING && copy->state != SYNCING)
+        repli_stream_session_close(copy->session);
+    if (copy->state != REPLI_COPY_WRITING && copy->state != REPLI_COPY_SYNCING)
         copy_free(copy);
 }
 
 static void copy_retry(struct repli_copy *copy, int rc, const char *text)
 {
-    copy->state = READING_ROWS;
+    copy->state = REPLI_COPY_READING_ROWS;
     repli_keyspace_scan_retry(&copy->scan, rc, text);
 }
 
@@ -156,14 +103,14 @@ static void schedule_announcement(struct repl *repl)
     struct repli_streaming *subsystem = repl->streaming;
     bool all = true;
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
-        all &= copy->state == READY;
+        all &= copy->state == REPLI_COPY_READY;
     if (all || !repli_timer_is_armed(&subsystem->announce_timer))
         repli_timer_arm_after(repl, &subsystem->announce_timer, all ? 0 : ANNOUNCE_DELAY_NS);
 }
 
 static void set_ready(struct repl *repl, struct repli_copy *copy)
 {
-    copy->state = READY;
+    copy->state = REPLI_COPY_READY;
     repl->streaming->stats.ranges_copied++;
     schedule_announcement(repl);
 }
@@ -174,7 +121,7 @@ static void finish_rows(struct repl *repl, struct repli_copy *copy)
 {
     copy->has_rows = true;
     copy->paused_ns = 0;
-    copy->state = QUEUED;
+    copy->state = REPLI_COPY_QUEUED;
     if (model_keyspace_is_diagnostic(copy->scan.keyspace))
         set_ready(repl, copy);
 }
@@ -196,17 +143,17 @@ static const struct ring_move *find_move(const struct ring_state *ring,
 
 /* Rolled-back sources. */
 
-static bool contains_host(const struct base_buf *host_ids, struct base_uuid host_id)
+static bool contains_id(const struct base_buf *ids, struct base_uuid id)
 {
-    for (size_t at = 0; at < host_ids->len; at += sizeof host_id.bytes)
-        if (memcmp(host_ids->data + at, host_id.bytes, sizeof host_id.bytes) == 0)
+    for (size_t at = 0; at < ids->len; at += sizeof id.bytes)
+        if (memcmp(ids->data + at, id.bytes, sizeof id.bytes) == 0)
             return true;
     return false;
 }
 
 static bool is_distrusted(const struct repl *repl, uint16_t member)
 {
-    return contains_host(&repl->streaming->distrusted, repl->ring->members[member].host_id);
+    return contains_id(&repl->streaming->distrusted, repl->ring->members[member].host_id);
 }
 
 /* Closes all copies and starts them again, because they may have relied on this member before it
@@ -235,7 +182,45 @@ static void check_for_rollbacks(struct repl *repl)
     }
 }
 
-/* Copying by rows. */
+/* Scans. */
+
+/* Returns the position after the last table. */
+static struct repli_copy_position get_end_position(void)
+{
+    struct repli_copy_position end = {.upto = INT64_MAX};
+    memset(end.table_id.bytes, 0xff, sizeof end.table_id.bytes);
+    return end;
+}
+
+/* Returns whether the import has left out all of the table, because of its materialized views. */
+static bool is_skipped(const struct repli_copy *copy, struct base_uuid table_id)
+{
+    return contains_id(&copy->skipped, table_id);
+}
+
+/* Prepares the scan of the tables that were not imported entirely, if there are any. If memory runs
+ * out, it reads all tables. */
+static void finish_import(struct repli_copy *copy)
+{
+    struct repli_keyspace_scan *scan = &copy->scan;
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(scan->repl->schema, scan->keyspace);
+
+    for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
+        const struct base_uuid id = keyspace->tables[i]->id;
+        if (is_skipped(copy, id) || repli_copy_get_token(copy, copy->resumed, id) > scan->after)
+            base_buf_add(&copy->tables, &id, sizeof id);
+    }
+
+    const bool is_listed = base_buf_end(&copy->tables) == BASE_OK;
+    repli_keyspace_scan_reset(scan, is_listed ? (const void *)copy->tables.data : NULL,
+                              is_listed ? copy->tables.len / sizeof(struct base_uuid) : 0,
+                              scan->after);
+    copy->stored = get_end_position();
+    copy->is_imported = true;
+    if (is_listed && !copy->tables.len)
+        finish_rows(scan->repl, copy);
+}
 
 /* Continues after a page has been written, after the tokens that fence_remaining_tokens() has
  * fenced, or after the final sync. */
@@ -243,18 +228,18 @@ static void on_stored(struct repl_store_op *op)
 {
     struct repli_copy *copy = BASE_CONTAINER(op, struct repli_copy, op);
     struct repl *repl = copy->scan.repl;
-    BASE_ASSERT(copy->state == WRITING || copy->state == SYNCING);
+    BASE_ASSERT(copy->state == REPLI_COPY_WRITING || copy->state == REPLI_COPY_SYNCING);
 
     if (copy->closed) {
         copy_free(copy);
     } else if (op->rc != BASE_OK) {
         copy_retry(copy, op->rc, op->err.text);
-    } else if (copy->state == SYNCING) {
+    } else if (copy->state == REPLI_COPY_SYNCING) {
         repl->streaming->active--;
         finish_rows(repl, copy);
         schedule_queued_copies(repl);
     } else {
-        copy->state = READING_ROWS;
+        copy->state = REPLI_COPY_READING_ROWS;
         /* Continue only if the range is still pending. This function can run after a new ring
          * snapshot has been installed but before repli_range_streamer_on_epoch() has seen it. If
          * that snapshot no longer has the move, that function is about to close the copy. */
@@ -272,7 +257,12 @@ static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 {
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     BASE_ASSERT(rc == BASE_OK); /* this scan retries until it succeeds */
-    copy->state = SYNCING;
+    if (copy->session) {
+        repli_stream_session_end_scan(copy->session);
+        return;
+    }
+
+    copy->state = REPLI_COPY_SYNCING;
     copy->op = (struct repl_store_op){.kind = REPL_STORE_SYNC, .done = on_stored};
     repli_store_run(scan->repl, &copy->op);
 }
@@ -309,14 +299,20 @@ static void write_page(struct repli_keyspace_scan *scan)
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     struct repl *repl = scan->repl;
     struct base_err err = {0};
+
+    warn_of_lost_writes(repl, copy);
+    if (copy->session) {
+        repli_stream_session_add_page(copy->session);
+        return;
+    }
+
     int rc = repli_keyspace_scan_prepare_write(scan, &copy->group, &copy->op, &err);
     if (rc != BASE_OK) {
         copy_retry(copy, rc, err.text);
         return;
     }
-    warn_of_lost_writes(repl, copy);
     repl->streaming->stats.bytes_received += copy->group.len;
-    copy->state = WRITING;
+    copy->state = REPLI_COPY_WRITING;
     copy->op.done = on_stored;
     if (copy->op.mutation_count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
         on_stored(&copy->op);
@@ -374,8 +370,18 @@ static void prepare(struct repli_keyspace_scan *scan)
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     bool is_single_source = source >= 0 && !copy->is_source_rolled_back &&
                             repl_is_alive(repl, repl->ring->members[source].host_id);
-    scan->cmd.size_bytes_max = PAGE_BYTES;
-    scan->read.copies = true;
+
+    /* Of a table that was resumed midway, the sessions have imported the later tokens. The read of
+     * those is reduced to the last one. */
+    const int64_t resumed = repli_copy_get_token(copy, copy->resumed, scan->table_id);
+    if (copy->is_imported && !is_skipped(copy, scan->table_id)) {
+        if (scan->table_after < resumed)
+            scan->cmd.token_upto = resumed;
+        else
+            scan->cmd.token_after = scan->upto - 1;
+    }
+
+    repli_keyspace_scan_prepare_copy(scan, copy->is_imported && scan->table_after < resumed);
     scan->read.consistency = is_single_source || model_keyspace_is_diagnostic(scan->keyspace)
                                  ? BASE_CL_ONE
                                  : BASE_CL_EACH_QUORUM;
@@ -395,7 +401,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
     const struct repli_keyspace_scan *scan = &copy->scan;
     struct repl *repl = scan->repl;
     const struct ring_placement *placement = repl_placement(repl, scan->keyspace);
-    if (!placement || !scan->in_table)
+    if (!placement || !scan->in_table || copy->session || scan->read.repair_bytes)
         return false;
     const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
     if (!repli_can_move_inherit_fences(range->move))
@@ -403,7 +409,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
     copy->fence = (struct repl_fence){.table_id = scan->table_id,
                                       .first = scan->table_after + 1,
                                       .last = range->upto < scan->upto ? range->upto : scan->upto};
-    copy->state = WRITING;
+    copy->state = REPLI_COPY_WRITING;
     copy->op = (struct repl_store_op){
         .kind = REPL_STORE_RAISE_FENCE, .done = on_stored, .fence = &copy->fence};
     repli_store_run(repl, &copy->op);
@@ -415,7 +421,7 @@ static void requeue(struct repli_copy *copy)
 {
     struct repl *repl = copy->scan.repl;
     BASE_ASSERT(is_active(copy) && repl->streaming->active > 0);
-    copy->state = QUEUED;
+    copy->state = REPLI_COPY_QUEUED;
     copy->paused_ns = repli_now(repl);
     repl->streaming->active--;
     schedule_queued_copies(repl);
@@ -428,97 +434,92 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
         return;
     const struct repl_outcome *outcome = &scan->read.outcome;
     copy->is_source_rolled_back |= outcome->failures && outcome->failed[0].rc == BASE_E_CONDITION;
-    copy->by_rows = true;
-    requeue(copy);
-}
-
-/* Streaming whole blocks. */
-
-/* Restricts the copy's scan to an array of table IDs. If memory runs out, it still reads all
- * tables. */
-static void restrict_scan(struct repli_copy *copy, struct base_slice table_ids)
-{
-    copy->tables = malloc(table_ids.len);
-    if (!copy->tables)
+    if (!copy->session) {
+        requeue(copy);
         return;
-    memcpy(copy->tables, table_ids.data, table_ids.len);
-    copy->scan.tables = copy->tables;
-    copy->scan.table_count = table_ids.len / sizeof *copy->tables;
+    }
+
+    /* Only the scan after the import can skip and fence unreadable tokens. */
+    if (rc == BASE_E_CORRUPT)
+        copy->resumed = copy->stored = get_end_position();
+    copy->paused_ns = repli_now(scan->repl);
+    repli_stream_session_fail_scan(copy->session);
 }
 
-/* Advances the copies of a stream session that has ended. Their rows are complete if it succeeded
- * and skipped no table. Otherwise they are queued to copy the skipped tables, or after a failure
- * all tables, by rows. */
-static void stream_session_ended(struct repl *repl, struct repli_stream_session *session, int rc)
+/* Stream sessions. */
+
+void repli_copy_leave_session(struct repli_copy *copy, bool by_blocks, bool is_complete, int rc)
 {
-    struct repli_streaming *subsystem = repl->streaming;
-    const struct base_slice skipped = repli_stream_session_get_skipped(session);
-    const bool is_complete = rc == BASE_OK && !skipped.len;
-    subsystem->active--;
-    for (struct repli_copy *copy = subsystem->copies; copy; copy = copy->next) {
-        if (copy->session != session)
-            continue;
-        copy->session = NULL;
-        copy->state = QUEUED;
-        copy->by_rows = !is_complete;
-        copy->is_source_rolled_back = rc == BASE_E_CONDITION;
-        if (is_complete)
-            finish_rows(repl, copy);
-        else if (rc == BASE_OK)
-            restrict_scan(copy, skipped);
+    struct repl *repl = copy->scan.repl;
+    repli_keyspace_scan_close(&copy->scan);
+    copy->session = NULL;
+    copy->state = REPLI_COPY_QUEUED;
+
+    if (is_complete) {
+        finish_import(copy);
+    } else if (rc == BASE_E_CONDITION) { /* the blocks so far may lack writes too */
+        copy->is_source_rolled_back = true;
+        copy->resumed = copy->stored;
+    } else if (rc != BASE_OK && by_blocks) {
+        copy->failed_generation = repli_gossip_get(repl, copy->source).generation + UINT64_C(1);
+    } else if (rc != BASE_OK) { /* the store may still accept the rows as writes */
+        copy->resumed = copy->stored = get_end_position();
     }
     schedule_queued_copies(repl);
 }
 
-/* Returns the index of the live member that can stream all of the copy as blocks, or -1. */
-static int find_block_source(struct repl *repl, const struct repli_copy *copy)
+int repli_copy_find_block_source(const struct repli_copy *copy)
 {
-    uint16_t self = (uint16_t)repli_self_index(repl);
+    struct repl *repl = copy->scan.repl;
     const struct ring_move *move = find_move(repl->ring, &copy->scan);
-    int source = move && !copy->by_rows && !copy->has_rows
-                     ? ring_move_find_source(repl->ring, move, self)
-                     : -1;
-    return source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id) ? source : -1;
+    const int source =
+        move && !copy->is_source_rolled_back
+            ? ring_move_find_source(repl->ring, move, (uint16_t)repli_self_index(repl))
+            : -1;
+    if (source < 0)
+        return -1;
+
+    const struct base_uuid host_id = repl->ring->members[source].host_id;
+    return repl_is_alive(repl, host_id) &&
+                   repli_gossip_get(repl, host_id).generation >= copy->failed_generation
+               ? source
+               : -1;
 }
 
-/* Starts a stream session for `first` and the following copies with the same keyspace and source.
- * It takes at most half of those copies, because two concurrent sessions keep both nodes busy.
- * Returns false if block streaming cannot be used. */
+/* Returns whether the copy can share a session with `first`, whose blocks come from `source`. A
+ * copy whose scan has failed reads its pages alone, so that it holds up no others. */
+static bool can_share_session(const struct repli_copy *copy, const struct repli_copy *first,
+                              int source)
+{
+    return copy == first ||
+           (!copy->is_imported && (source >= 0 || !(copy->paused_ns || first->paused_ns)) &&
+            base_slice_equal(copy->scan.keyspace, first->scan.keyspace) &&
+            repli_copy_find_block_source(copy) == source);
+}
+
+/* Starts a stream session for `first` and a share of the following copies with the same keyspace
+ * and source. Returns false if memory runs out. */
 static bool start_stream_session(struct repl *repl, struct repli_copy *first)
 {
-    struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
     struct repli_copy *copies[REPL_BLOCKS_SPANS_MAX];
+    const int source = repli_copy_find_block_source(first);
+    const size_t sessions = source >= 0 ? BLOCK_SESSIONS : PAGE_SESSIONS;
     size_t count = 0, all = 0;
 
-    int source = find_block_source(repl, first);
-    if (source < 0)
-        return false;
-
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
-        all += copy->state <= STREAMING_BLOCKS &&
-               base_slice_equal(copy->scan.keyspace, first->scan.keyspace) &&
-               find_block_source(repl, copy) == source;
-    size_t most = (all + 1) / 2 < BASE_COUNT(spans) ? (all + 1) / 2 : BASE_COUNT(spans);
+        all += can_share_session(copy, first, source);
 
-    for (struct repli_copy *copy = first; copy && count < most; copy = copy->next) {
-        if (copy->state != QUEUED || !base_slice_equal(copy->scan.keyspace, first->scan.keyspace) ||
-            find_block_source(repl, copy) != source)
+    for (struct repli_copy *copy = first;
+         copy && count * sessions < all && count < BASE_COUNT(copies); copy = copy->next) {
+        if (copy->state != REPLI_COPY_QUEUED || !can_share_session(copy, first, source))
             continue;
-        copies[count] = copy;
-        spans[count++] = (struct repl_span){copy->scan.after, copy->scan.upto};
+        copies[count++] = copy;
+        if (source >= 0)
+            set_single_source(copy, repl->ring->members[source].host_id);
     }
 
-    struct repli_stream_session *session =
-        repli_stream_session_start(repl, first->scan.keyspace, repl->ring->members[source].host_id,
-                                   spans, count, stream_session_ended);
-
-    for (size_t i = 0; session && i < count; i++) {
-        copies[i]->state = STREAMING_BLOCKS;
-        set_single_source(copies[i], repl->ring->members[source].host_id);
-        copies[i]->session = session;
-    }
-    repl->streaming->active += session != NULL;
-    return session != NULL;
+    repli_stream_session_start(copies, count, source >= 0);
+    return first->session != NULL;
 }
 
 /* Records of completed Paxos rounds. */
@@ -527,7 +528,7 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
 static bool has_records_of(const struct repl *repl, const struct repli_copy *copy, uint16_t member)
 {
     const struct base_uuid host_id = repl->ring->members[member].host_id;
-    return contains_host(&copy->records.finished, host_id) || repli_is_self(repl, host_id);
+    return contains_id(&copy->records.finished, host_id) || repli_is_self(repl, host_id);
 }
 
 /* Returns whether the Paxos records fetched so far are sufficient. A previous replica that is down
@@ -615,7 +616,7 @@ static void finish_records_page(struct repl_store_op *op)
         rc = base_buf_put(&copy->records.finished, copy->records.host_id.bytes,
                           sizeof copy->records.host_id.bytes);
     if (rc == BASE_OK) {
-        copy->state = READING_PAXOS_RECORDS;
+        copy->state = REPLI_COPY_READING_PAXOS_RECORDS;
         repli_timer_arm_after(copy->scan.repl, &copy->records.next, 0);
     } else {
         copy->records.after = copy->scan.after;
@@ -633,7 +634,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
     uint64_t last = 0;
     size_t count = 0;
 
-    if (rc == BASE_E_CONDITION && !contains_host(&repl->streaming->distrusted, call->to)) {
+    if (rc == BASE_E_CONDITION && !contains_id(&repl->streaming->distrusted, call->to)) {
         distrust_source(repl, call->to);
         return;
     }
@@ -649,7 +650,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
     }
 
     copy->records.after = (int64_t)last;
-    copy->state = WRITING;
+    copy->state = REPLI_COPY_WRITING;
     copy->op = (struct repl_store_op){.kind = REPL_STORE_WRITE,
                                       .done = finish_records_page,
                                       .group = base_buf_view(&copy->group),
@@ -669,7 +670,7 @@ static struct repli_copy *find_next_queued(const struct repli_streaming *subsyst
 {
     struct repli_copy *next = NULL;
     for (struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
-        if (copy->state == QUEUED && (!next || copy->paused_ns < next->paused_ns))
+        if (copy->state == REPLI_COPY_QUEUED && (!next || copy->paused_ns < next->paused_ns))
             next = copy;
     return next;
 }
@@ -686,9 +687,12 @@ static void start_queued_copies(struct repl *repl, struct repli_timer *timer)
 
     for (struct repli_copy *copy;
          subsystem->active < ACTIVE_MAX && (copy = find_next_queued(subsystem));) {
-        if (start_stream_session(repl, copy))
+        if (!copy->is_imported && !start_stream_session(repl, copy))
+            return;
+        if (copy->session)
             continue;
-        copy->state = copy->has_rows ? READING_PAXOS_RECORDS : READING_ROWS;
+
+        copy->state = copy->has_rows ? REPLI_COPY_READING_PAXOS_RECORDS : REPLI_COPY_READING_ROWS;
         subsystem->active++;
         if (copy->has_rows)
             repli_timer_arm_after(repl, &copy->records.next,
@@ -726,6 +730,8 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
         .paused = handle_failure,
     };
 
+    base_buf_init(&copy->skipped, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&copy->tables, REPLI_BODY_SIZE_MAX);
     base_buf_init(&copy->group, REPLI_BODY_SIZE_MAX);
     base_buf_init(&copy->records.finished, REPLI_BODY_SIZE_MAX);
     copy->records.call.done = handle_records_reply;
@@ -748,12 +754,12 @@ static struct repli_copy **find_list_position(struct repl *repl, struct base_sli
     return at;
 }
 
-/* Creates copies for the parts of (after, upto] that have none. If memory runs out, the next epoch
- * or the retry of an existing copy tries again. */
-static void add_missing_copies(struct repl *repl, struct base_slice keyspace, int64_t after,
-                               int64_t upto)
+/* Creates copies for the parts of the move that have none. `before` is the previous snapshot, or
+ * NULL. If memory runs out, the next epoch or the retry of an existing copy tries again. */
+static void add_missing_copies(struct repl *repl, const struct ring_state *before,
+                               struct base_slice keyspace, const struct ring_move *move)
 {
-    while (after < upto) {
+    for (int64_t after = move->after, upto = move->upto; after < upto;) {
         struct repli_copy **at = find_list_position(repl, keyspace, after), *next = *at;
         bool same = next && base_slice_equal(next->scan.keyspace, keyspace);
         int64_t end = same && next->scan.after < upto ? next->scan.after : upto;
@@ -761,6 +767,14 @@ static void add_missing_copies(struct repl *repl, struct base_slice keyspace, in
             struct repli_copy *copy = copy_new(repl, keyspace, after, end);
             if (!copy)
                 return;
+
+            /* A previous replica has nearly all rows already. */
+            if (ring_set_has(&move->from, repli_self_index(repl)))
+                copy->resumed = get_end_position();
+            else if (!ring_is_data_stale(before, repl->ring, repl->config.host_id, keyspace))
+                copy->resumed = repli_copy_load_progress(copy);
+            copy->stored = copy->resumed;
+
             copy->next = next;
             *at = copy;
         }
@@ -787,7 +801,6 @@ void repli_range_streamer_on_epoch(struct repl *repl)
         *at = copy->next;
         copy_close(copy);
     }
-    ring_state_release(before);
 
     /* Add copies for the moving ranges whose data this node lacks. */
     for (size_t g = 0; self >= 0 && g < repl->ring->moves_count; g++) {
@@ -795,9 +808,10 @@ void repli_range_streamer_on_epoch(struct repl *repl)
         for (size_t i = 0; i < moves->count; i++)
             if (ring_set_has(&moves->moves[i].lacking, self))
                 for (size_t n = 0; n < moves->keyspace_count; n++)
-                    add_missing_copies(repl, moves->keyspaces[n], moves->moves[i].after,
-                                       moves->moves[i].upto);
+                    add_missing_copies(repl, before, moves->keyspaces[n], &moves->moves[i]);
     }
+    ring_state_release(before);
+    repli_copy_save_progress(repl);
 
     subsystem->stats.ranges_left = 0;
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
@@ -863,7 +877,7 @@ static bool must_heal_first(const struct repl *repl, const struct repli_copy *co
 
 static bool is_ready(const struct repl *repl, const struct repli_copy *copy)
 {
-    return copy->state == READY && !must_heal_first(repl, copy);
+    return copy->state == REPLI_COPY_READY && !must_heal_first(repl, copy);
 }
 
 /* Fills `spans` with the ranges that may be announced as READY now, and returns their number. A
@@ -890,7 +904,7 @@ static void announce_ready(struct repl *repl, struct repli_timer *timer)
     check_for_rollbacks(repl);
     repli_fences_refresh(repl);
     for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
-        count += copy->state == READY;
+        count += copy->state == REPLI_COPY_READY;
     if (subsystem->ready.pending || count == 0 || repl->closing ||
         !repli_reachability_confirm(repl, timer))
         return;
@@ -921,6 +935,11 @@ void repli_range_streamer_open(struct repl *repl)
     subsystem->announce_timer.fired = announce_ready;
     subsystem->ready.done = on_ready_decided;
     base_buf_init(&subsystem->distrusted, REPLI_BODY_SIZE_MAX);
+
+    base_buf_init(&subsystem->progress, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&subsystem->saved, REPLI_BODY_SIZE_MAX);
+    base_buf_add_slice(&subsystem->progress, repl->initial->streamed);
+    base_buf_add_slice(&subsystem->saved, repl->initial->streamed);
 }
 
 void repli_range_streamer_close(struct repl *repl)
@@ -932,10 +951,12 @@ void repli_range_streamer_close(struct repl *repl)
     for (struct repli_copy *copy; (copy = subsystem->copies) != NULL;) {
         subsystem->copies = copy->next;
         /* no store operation is pending */
-        BASE_ASSERT(copy->state != WRITING && copy->state != SYNCING);
+        BASE_ASSERT(copy->state != REPLI_COPY_WRITING && copy->state != REPLI_COPY_SYNCING);
         copy_close(copy);
     }
     ring_state_release(subsystem->ring);
     subsystem->ring = NULL;
     base_buf_fini(&subsystem->distrusted);
+    base_buf_fini(&subsystem->progress);
+    base_buf_fini(&subsystem->saved);
 }

@@ -1,5 +1,5 @@
 /* State and functions shared by the files of streaming: range_streamer.c (fetches pending ranges),
- * blocks_in.c and blocks_out.c (receive and send SSTable blocks), finalize.c (completes range
+ * session.c (imports their rows), blocks_out.c (sends SSTable blocks), finalize.c (completes range
  * movements), decommission.c (the final step of leaving), log_handover.c (hands over change logs)
  * and streaming.c (lifecycle). */
 #ifndef REPLICATION_STREAMING_STREAMING_PRIVATE_H
@@ -19,6 +19,10 @@ struct repli_streaming {
     struct repli_blocks_out *out;               /* the sending side */
     /* The host IDs of the members that have reported a rollback since `copies` was last empty. */
     struct base_buf distrusted;
+    /* The encoded progress of the copies, and the version that was last passed to the catalog. */
+    struct base_buf progress, saved;
+    struct repl_meta_op put;
+    bool is_saving; /* `put` is pending */
     /* `start_timer` starts queued copies. `announce_timer` proposes RING_CHANGE_READY, the metadata
      * log entry that says that this node has the data of some ranges. */
     struct repli_timer start_timer, announce_timer;
@@ -42,22 +46,6 @@ void repli_range_streamer_open(struct repl *repl);
 /* Updates the list of copies to match the current snapshot. */
 void repli_range_streamer_on_epoch(struct repl *repl);
 void repli_range_streamer_close(struct repl *repl);
-
-/* Starts a stream session that fetches token ranges of a keyspace from `source` as whole SSTable
- * blocks (blocks_in.c). The spans must be ascending and disjoint. Returns NULL if memory runs out.
- *
- * `ended` is called once, from a later event, and the session is freed when it returns. OK means
- * that all tables except the skipped ones are durable here. An error means that block streaming is
- * not possible, at least for now. */
-struct repli_stream_session *repli_stream_session_start(
-    struct repl *repl, struct base_slice keyspace, struct base_uuid source,
-    const struct repl_span *spans, size_t count,
-    void (*ended)(struct repl *repl, struct repli_stream_session *session, int rc));
-/* Returns the IDs of the tables that the session has skipped because they have materialized views,
- * as an array of struct base_uuid that the session owns. The caller must copy them by rows. */
-struct base_slice repli_stream_session_get_skipped(const struct repli_stream_session *session);
-/* Aborts and frees the session without calling `ended`. */
-void repli_stream_session_close(struct repli_stream_session *session);
 
 /* Sending blocks to other nodes (blocks_out.c). */
 BASE_MUST int repli_blocks_open(struct repl *repl, struct base_err *err);

@@ -98,7 +98,7 @@ static const struct {
     {4839, SCENE_DRAWN},
     /* The writes of a data centre that was removed from a keyspace were not handed over. */
     {1, SCENE_DROP_DC},
-    /* Imported blocks did not update views (replication/streaming/blocks_in.c). */
+    /* Imported blocks did not update views (replication/streaming/session.c). */
     {86, SCENE_DRAWN},
     /* The checker expected hints for a write while its coordinator was still delaying it. */
     {3216, SCENE_DRAWN},

@@ -465,7 +465,7 @@ static void process_end(struct cluster_node *node, bool crash)
 static int open_process(struct cluster_node *node, struct base_err *err)
 {
     struct repl_initial initial = {0};
-    struct base_buf acceptor = {0}, votes = {0};
+    struct base_buf acceptor = {0}, votes = {0}, streamed = {0};
     int rc = BASE_OK;
     if (node->coordinator_only) {
         initial.schema = cluster_must(model_schema_new());
@@ -479,6 +479,8 @@ static int open_process(struct cluster_node *node, struct base_err *err)
             rc = read_local(node, REPL_ACCEPTOR_KEY, &acceptor, err);
         if (rc == BASE_OK)
             rc = read_local(node, REPL_VOTES_KEY, &votes, err);
+        if (rc == BASE_OK)
+            rc = read_local(node, REPL_STREAMED_KEY, &streamed, err);
         if (rc == BASE_OK &&
             cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial.current_s, NULL) != BASE_OK)
             initial.current_s = 0;
@@ -492,10 +494,12 @@ static int open_process(struct cluster_node *node, struct base_err *err)
     if (node->world->options.canary != CLUSTER_CANARY_NO_PROMISE)
         initial.acceptor = base_buf_view(&acceptor);
     initial.votes = base_buf_view(&votes);
+    initial.streamed = base_buf_view(&streamed);
     if (rc == BASE_OK)
         rc = open_repl(node, &initial, err);
     base_buf_fini(&acceptor);
     base_buf_fini(&votes);
+    base_buf_fini(&streamed);
     if (initial.schema)
         model_schema_release(initial.schema);
     if (initial.ring)

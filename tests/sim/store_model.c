@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "model/page/page.h"
 #include "tests/lib/columnar_census.h"
 #include "tests/lib/draw_strategy.h"
 #include "tests/lib/scale.h"
@@ -454,6 +455,44 @@ static void export_table(struct world *w, struct base_uuid id, struct base_buf *
     base_buf_fini(&next);
 }
 
+/* Appends the table to `pages` as a range read returns it, with a length before each page. */
+static void export_pages(struct world *w, struct lsm_table *table, struct base_buf *pages)
+{
+    struct model_read all = MODEL_READ_INIT, parts[2];
+    struct model_page_limits limits = MODEL_PAGE_LIMITS_NONE;
+    struct model_page_end end = {.more = true};
+    struct base_arena arena;
+    bool has[2] = {false, true};
+    all.slices = model_slices_all;
+    parts[1] = all;
+    limits.bytes_max = 200;
+    base_arena_init(&arena);
+
+    while (end.more) {
+        struct model_page_writer writer;
+        struct base_buf page;
+        base_buf_init_in_arena(&page, &arena, 1 << 30);
+        model_page_begin(&writer, false, 0, INT64_MIN, &limits, &page);
+        for (int i = 0; i < 2; i++) {
+            struct model_source *rows;
+            if (!has[i] || writer.ended)
+                continue;
+            WORLD_OK(w, lsm_read(table, &parts[i], true, NULL, 0, NULL, &rows, &w->err));
+            WORLD_OK(w, model_page_add(&writer, rows, end.pkey, end.partition_rows, &w->err));
+            rows->ops->close(rows);
+        }
+        WORLD_OK(w, model_page_finish(&writer, NULL, &w->err));
+
+        WORLD_OK(w, base_buf_put_varint(pages, page.len));
+        WORLD_OK(w, base_buf_put_slice(pages, base_buf_view(&page)));
+        WORLD_OK(w, model_page_validate(base_buf_view(&page), false, false, &end));
+        if (end.more)
+            WORLD_OK(w, model_page_continue(&all, end.pkey, end.ckey, &arena, &parts[0], &has[0],
+                                            &parts[1], &has[1]));
+    }
+    base_arena_fini(&arena);
+}
+
 static void damage_file(struct world *w, const struct victim *v)
 {
     struct base_file *file;
@@ -486,7 +525,11 @@ static void op_corrupt(struct run *run)
     if (!t)
         return;
     base_buf_init(&piece, 1 << 30);
-    export_table(w, t->desc.id, &piece);
+    const bool by_pages = v.size % 2;
+    if (by_pages)
+        export_pages(w, t->handle, &piece);
+    else
+        export_table(w, t->desc.id, &piece);
     damage_file(w, &v);
     if (rng_chance(&w->rng, 50)) {
         note_stats(run);
@@ -502,7 +545,12 @@ static void op_corrupt(struct run *run)
         struct lsm_token_range tokens = {fence.first - 1, fence.last};
         uint64_t import;
         WORLD_OK(w, lsm_import_open(w->store, t->desc.id, &tokens, 1, &import, &w->err));
-        WORLD_OK(w, lsm_import_add_piece(w->store, import, base_buf_view(&piece), &w->err));
+        struct base_slice page;
+        for (struct base_reader in = base_reader(base_buf_view(&piece));
+             by_pages && base_get_bytes(&in, &page);)
+            WORLD_OK(w, lsm_import_add_page(w->store, import, page, tokens.upto, &w->err));
+        if (!by_pages)
+            WORLD_OK(w, lsm_import_add_piece(w->store, import, base_buf_view(&piece), &w->err));
         WORLD_OK(w, lsm_import_commit(w->store, import, 0, &w->err));
         WORLD_OK(w, lsm_fence_clear(w->store, t->desc.id, fence.id, NULL, &w->err));
     }

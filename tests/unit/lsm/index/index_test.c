@@ -8,6 +8,7 @@
 #include <math.h>
 
 #include "lsm/lsm.h"
+#include "model/page/page.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
 #include "tests/lib/ck.h"
@@ -346,4 +347,70 @@ TEST(test_the_longest_keys)
     ix_store_close(&w);
     ix_world_fini(&w);
     base_arena_fini(&a);
+}
+
+TEST_GROUP(.name = "import", .timeout_s = 120);
+
+/* Streams a leveled table into its own store, as blocks (_i is 0) or as a page. No background job
+ * runs afterwards. */
+TEST_LOOP(test_imported_files_have_indexes_and_levels, 0, 2)
+{
+    const struct lsm_token_range tokens = {INT64_MIN, INT64_MAX};
+    struct ix_world w;
+    struct base_buf piece, next;
+    struct model_indexer *indexer;
+    struct lsm_table_stats stats;
+    uint64_t import;
+
+    ix_world_init(&w, 7);
+    w.index_mask = (1u << IX_INDEXES) - 1;
+    ix_store_open(&w);
+    struct lsm_table_desc desc = ix_desc_of(&w, &indexer);
+    desc.compaction = (struct model_compaction){.strategy = MODEL_STRATEGY_LEVELED,
+                                                .min_threshold = 4,
+                                                .max_threshold = 32,
+                                                .fanout_size = 10,
+                                                .sstable_size = 1 << 20};
+    ck_ok(lsm_table_alter(w.place, &desc, &w.s.err), w.s.err);
+    model_indexer_release(indexer);
+    ix_fill(&w, 500);
+    ix_fill(&w, 500);
+    ck_ok(lsm_compact(w.s.store, w.place, NULL, &w.s.err), w.s.err);
+
+    base_buf_init(&piece, 1 << 24);
+    base_buf_init(&next, 1 << 20);
+    ck_ok(lsm_import_open(w.s.store, desc.id, &tokens, 1, &import, &w.s.err), w.s.err);
+    if (_i == 0) {
+        struct lsm_export_info info;
+        ck_ok(lsm_export_open(w.s.store, desc.id, &tokens, 1, NULL, &info, &w.s.err), w.s.err);
+        ck_ok(lsm_export_read(w.s.store, info.number, base_slice(NULL, 0), 1 << 23, &piece, &next,
+                              &w.s.err),
+              w.s.err);
+        ck_ok(lsm_import_add_piece(w.s.store, import, base_buf_view(&piece), &w.s.err), w.s.err);
+    } else {
+        struct model_read all = MODEL_READ_INIT;
+        struct model_source *rows;
+        all.slices = model_slices_all;
+        ck_ok(lsm_read(w.place, &all, true, NULL, 0, NULL, &rows, &w.s.err), w.s.err);
+        ck_ok(
+            model_page_write(rows, false, 0, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &piece, &w.s.err),
+            w.s.err);
+        rows->ops->close(rows);
+        ck_ok(lsm_import_add_page(w.s.store, import, base_buf_view(&piece), INT64_MAX, &w.s.err),
+              w.s.err);
+    }
+    ck_ok(lsm_table_truncate(w.place, &w.s.err), w.s.err);
+    ck_ok(lsm_import_commit(w.s.store, import, 0, &w.s.err), w.s.err);
+
+    lsm_table_get_stats(w.place, &stats);
+    ck_assert(stats.is_leveled && stats.sstable_count > 0 && stats.sstables_per_level[0] == 0);
+    for (size_t i = 0; i < IX_INDEXES; i++)
+        ck_assert_uint_eq(ix_stats_of(&w, i).sstables_built, stats.sstable_count);
+    for (int i = 0; i < 200; i++)
+        ix_query_random(&w);
+
+    base_buf_fini(&piece);
+    base_buf_fini(&next);
+    ix_store_close(&w);
+    ix_world_fini(&w);
 }

@@ -334,6 +334,8 @@ TEST_LOOP(survivors_copy_before_they_form_a_quorum, 0, 2)
         kill_nodes(1u << node);
     }
     set_factors("0", "3");
+    while (repl_epoch(w.nodes[3].repl) < repl_epoch(w.nodes[1].repl))
+        cluster_step(&w);
     ck_assert_str_eq(wt_look(3, 2, BASE_CL_QUORUM), "new");
 
     kill_nodes(1 << 1);

@@ -7,6 +7,7 @@
 
 #include "base/consistency.h"
 #include "lsm/lsm.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
@@ -163,5 +164,167 @@ TEST(settling_needs_the_new_replica)
     repli_event_end(w.nodes[0].repl);
     ck_assert_int_eq(wt_finish(&t), BASE_E_TIMEOUT);
     wt_write_fini(&t);
+    wt_end();
+}
+
+/* Interrupted streams. */
+
+enum { LARGE_ROWS = 2000, LARGE_ROW_BYTES = 200, MISSED_EVERY = 100 };
+enum operation { JOIN, REPLACE, DECOMMISSION, OPERATION_COUNT };
+enum interruption { RECEIVER_KILLED, RECEIVER_LOSES_POWER, SOURCE_LOSES_POWER, UNINTERRUPTED };
+static enum operation operation;
+static unsigned token_count;
+
+static void use_small_units(struct cluster_options *o)
+{
+    o->late = operation != DECOMMISSION;
+    o->config.num_tokens = token_count;
+    o->config.page_size_bytes = 4096;
+    o->config.stream_bytes_s = 100000;
+    o->config.hinted_handoff_enabled = false;
+    o->lsm.block_size = 512;
+}
+
+static void put_at(int k, const char *value, int64_t ts, int consistency)
+{
+    struct wt_write t;
+    wt_write_init(&t, consistency);
+    wt_add(&t, 0, k, 1, value, ts);
+    wt_begin(&t, 0);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+}
+
+/* Returns a value that does not compress. */
+static const char *get_large_value(int k)
+{
+    static char value[LARGE_ROW_BYTES + 1];
+    uint64_t state = (uint64_t)k;
+    for (size_t i = 0; i < LARGE_ROW_BYTES; i++)
+        value[i] = (char)('0' + ((state = state * 6364136223846793005u + 12345) >> 58));
+    return value;
+}
+
+static uint64_t count_streamed_bytes(void)
+{
+    return w.net.bytes_by_verb[REPL_VERB_BLOCKS] + w.net.bytes_by_verb[REPL_VERB_COPY];
+}
+
+static bool has_streamed(struct cluster_world *world, void *bytes)
+{
+    (void)world;
+    return count_streamed_bytes() >= *(uint64_t *)bytes;
+}
+
+static bool is_still(struct cluster_world *world, void *ctx)
+{
+    return !is_range_moving(world, ctx);
+}
+
+/* Fills the cluster, and starts the operation, in which node 3 receives rows. */
+static void begin_operation(void)
+{
+    wt_init(&(struct wt_options){.nodes = 4, .rf = 3, .tune = use_small_units});
+    for (size_t i = 0; i < 3u + (operation == DECOMMISSION); i++)
+        wt_start(i);
+    cluster_run(&w, 10 * CLUSTER_S);
+    for (int k = 0; k < LARGE_ROWS; k++)
+        put_at(k, get_large_value(k), 10, BASE_CL_ALL);
+    for (size_t i = 0; i < 3; i++)
+        to_disk(i);
+
+    if (operation == REPLACE) {
+        cluster_node_kill(&w.nodes[2], false);
+        cluster_run(&w, 30 * CLUSTER_S);
+        w.nodes[3].replace = w.nodes[2].address;
+    }
+    if (operation == DECOMMISSION) {
+        wt_begin_leave(2);
+    } else {
+        w.nodes[3].outside = false;
+        wt_start(3);
+    }
+    ck_assert(cluster_run_until(&w, is_range_moving, NULL, 60 * CLUSTER_S));
+}
+
+/* Returns whether node 3 has yet to announce that it has the partition. */
+static bool is_pending(int k)
+{
+    const uint8_t key[4] = {0, 0, (uint8_t)(k >> 8), (uint8_t)k};
+    uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
+    const int64_t token = model_token_get(repli_internal_pkey(storage, key, sizeof key).data);
+    const struct ring_placement *placement = repl_placement(w.nodes[0].repl, wt_table->keyspace);
+    const struct ring_move *move = ring_placement_find(placement, token)->move;
+    return move &&
+           ring_set_has(&move->lacking, ring_member_find(placement->state, w.nodes[3].host_id));
+}
+
+/* Runs the operation, interrupts it after `bytes`, and checks node 3. Returns the bytes sent. */
+static uint64_t run_operation(enum interruption interruption, uint64_t bytes)
+{
+    const char *missed[LARGE_ROWS] = {0};
+    size_t owners[4], missed_count = 0;
+    begin_operation();
+    ck_assert(cluster_run_until(&w, has_streamed, &bytes, 60 * CLUSTER_S));
+
+    if (interruption == SOURCE_LOSES_POWER) {
+        const size_t source = operation == DECOMMISSION ? 2 : 1;
+        cluster_node_kill(&w.nodes[source], true);
+        wt_start(source);
+    } else if (interruption != UNINTERRUPTED) {
+        /* The timestamps of the missed writes are as old as those of the rows. */
+        cluster_node_kill(&w.nodes[3], interruption == RECEIVER_LOSES_POWER);
+        for (int k = 0; k < LARGE_ROWS; k += MISSED_EVERY)
+            if (is_pending(k)) {
+                missed[k] = missed_count++ % 2 ? "new" : "";
+                put_at(k, *missed[k] ? missed[k] : NULL, 11, BASE_CL_QUORUM);
+            }
+        ck_assert_uint_gt(missed_count, 1);
+        wt_start(3);
+    }
+
+    ck_assert(cluster_run_until(&w, is_still, NULL, 600 * CLUSTER_S));
+    for (int k = 0; k < LARGE_ROWS; k++)
+        for (size_t i = 0, count = wt_owners(0, k, owners); i < count; i++)
+            if (owners[i] == 3)
+                ck_assert_msg(
+                    !strncmp(wt_get(3, k, 1), missed[k] ? missed[k] : get_large_value(k), 16),
+                    "row %d", k);
+
+    /* Only the missed writes have passed through the memtable. */
+    struct lsm_stats stats;
+    lsm_get_stats(w.nodes[3].store, &stats);
+    ck_assert(operation == DECOMMISSION || stats.flushed_bytes < LARGE_ROWS * LARGE_ROW_BYTES / 10);
+
+    bytes = count_streamed_bytes();
+    wt_end();
+    return bytes;
+}
+
+TEST_LOOP(an_interrupted_stream_resumes, 0, 2 * OPERATION_COUNT)
+{
+    operation = _i % OPERATION_COUNT;
+    token_count = _i < OPERATION_COUNT ? 1 : 8;
+    const uint64_t bytes = run_operation(UNINTERRUPTED, 0);
+
+    /* An eighth may be repeated. The digests of these small pages and the missed writes come on
+     * top. */
+    for (enum interruption how = 0; how < UNINTERRUPTED; how++)
+        ck_assert_uint_lt(run_operation(how, bytes * (5 + how) / 8), bytes + bytes / 4);
+}
+
+/* With two replicas, writes at QUORUM fail while the joining node is down. */
+TEST_LOOP(a_large_joining_node_has_time_to_reboot, 2, 4)
+{
+    begin(&(struct wt_options){.nodes = 4, .rf = (unsigned)_i, .tune = alone}, 200);
+    w.options.lost_verb = REPL_VERB_PAXOS_RECORDS;
+    w.nodes[3].outside = false;
+    wt_start(3);
+    repl_set_load(w.nodes[3].repl, UINT64_C(50) << 30);
+    cluster_run(&w, 20 * CLUSTER_S);
+
+    cluster_node_kill(&w.nodes[3], true);
+    ck_assert_int_eq(cluster_run_until(&w, is_out, NULL, 200 * CLUSTER_S), _i == 2);
+    ck_assert(cluster_run_until(&w, is_out, NULL, 200 * CLUSTER_S));
     wt_end();
 }

@@ -127,11 +127,16 @@ void wt_change(size_t node, struct model_change *change)
     struct repl *repl = w.nodes[node].repl;
     /* wt_settle waits for liveness only, which a node can know before it accepts changes. */
     ck_assert(cluster_run_until(&w, has_started, repl, 30 * CLUSTER_S));
-    change->expected_epoch = repl_epoch(repl);
-    struct repl_change c = {.change = change, .done = change_done, .ctx = &done};
-    cluster_node_sync_clock(&w.nodes[node]);
-    repl_change_start(repl, &c);
-    ck_assert(cluster_run_until(&w, flag_is_set, &done, 30 * CLUSTER_S));
+
+    /* A node that was killed may have left a proposal, which is then committed first. */
+    struct repl_change c = {.outcome.rc = BASE_E_STALE};
+    for (int i = 0; i < 2 && c.outcome.rc == BASE_E_STALE; i++, done = false) {
+        change->expected_epoch = repl_epoch(repl);
+        c = (struct repl_change){.change = change, .done = change_done, .ctx = &done};
+        cluster_node_sync_clock(&w.nodes[node]);
+        repl_change_start(repl, &c);
+        ck_assert(cluster_run_until(&w, flag_is_set, &done, 30 * CLUSTER_S));
+    }
     ck_assert_msg(c.outcome.rc == BASE_OK, "%s", c.outcome.err.text);
 }
 
