@@ -21,8 +21,9 @@
 #include "lsm/store_private.h"
 
 enum { RANGES_MAX = 4096 }; /* repaired ranges per SSTable; further ones are not recorded */
-#define FLUSH_SIZE_DIVISOR                                                                         \
-    256 /* repair does not flush tables below memtable_size_max / FLUSH_SIZE_DIVISOR */
+/* Repair flushes a table whose memtables exceed this part of their limit, or this size. */
+#define FLUSH_SIZE_DIVISOR 256
+#define FLUSH_SIZE_BYTES (64u << 10)
 
 /* Sets of token ranges, sorted and disjoint. */
 
@@ -77,6 +78,14 @@ static size_t intersect_ranges(const struct lsm_token_range *a, size_t a_count,
             k++;
     }
     return n;
+}
+
+/* Returns the tokens from the SSTable's first partition to its last. */
+static struct lsm_token_range get_span(const struct lsm_sstable *sst)
+{
+    const struct lsm_sstable_info *info = lsmi_sst_info(sst);
+    return (struct lsm_token_range){info->token_min - (info->token_min > INT64_MIN),
+                                    info->token_max};
 }
 
 /* The copy of the repaired state that readers and compactions use. */
@@ -225,44 +234,56 @@ void lsmi_get_repair_groups(struct lsm_table *table, const struct lsmi_version *
     lsmi_repair_state_release(repair_state);
 }
 
-/* Compaction. The output is repaired only where all inputs are. */
+/* Compaction. An output is repaired wherever all the inputs that span a token are. */
+
+/* Releases `all`, and returns its part in which the input `sst`, whose marks are `own`, has no
+ * unrepaired data. NULL stands for no range, and is also the result if memory runs out. */
+static struct lsmi_repaired *restrict_to_input(struct lsmi_repaired *all,
+                                               const struct lsm_sstable *sst,
+                                               const struct lsmi_repaired *own)
+{
+    const struct lsm_token_range span = get_span(sst);
+    const struct lsm_token_range outside[] = {{INT64_MIN, span.after}, {span.upto, INT64_MAX}};
+    const size_t own_count = own ? own->count : 0, cap = own_count + BASE_COUNT(outside);
+    struct lsm_token_range *clean = all ? malloc((2 * cap + all->count) * sizeof *clean) : NULL;
+    struct lsmi_repaired *result = NULL;
+
+    if (clean) {
+        size_t n =
+            union_ranges(own ? own->tokens : NULL, own_count, outside, BASE_COUNT(outside), clean);
+        n = intersect_ranges(all->tokens, all->count, clean, n, clean + cap);
+        result =
+            lsmi_repaired_new(own && own->at_s < all->at_s ? own->at_s : all->at_s, clean + cap, n);
+    }
+    free(clean);
+    lsmi_repaired_release(all);
+    return result;
+}
 
 uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable *const *inputs,
                                      size_t count, const struct lsmi_output *output,
                                      struct base_buf *edit)
 {
-    struct lsmi_repaired *all = NULL;
-    uint64_t added = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        const struct lsmi_manifest_sstable *s =
-            lsmi_manifest_find(&store->manifest, lsmi_sst_info(inputs[i])->id);
-        if (s->added > added)
-            added = s->added;
-
-        if (i == 0) {
-            all = lsmi_repaired_acquire(s->repaired);
-        } else if (all && s->repaired) {
-            size_t n = all->count + s->repaired->count;
-            struct lsm_token_range *both = malloc(n * sizeof *both);
-            n = both ? intersect_ranges(all->tokens, all->count, s->repaired->tokens,
-                                        s->repaired->count, both)
-                     : 0;
-            int64_t at_s = all->at_s < s->repaired->at_s ? all->at_s : s->repaired->at_s;
-            lsmi_repaired_release(all);
-            all = lsmi_repaired_new(at_s, both, n);
-            free(both);
-        } else {
-            lsmi_repaired_release(all);
-            all = NULL;
-        }
-    }
-
     size_t output_count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(output, &output_count);
-    for (size_t i = 0; all && i < output_count; i++)
-        lsmi_edit_repaired(edit, lsmi_sst_info(outputs[i])->id, all->at_s, all->tokens, all->count);
-    lsmi_repaired_release(all);
+    uint64_t added = 0;
+
+    for (size_t k = 0; k < output_count; k++) {
+        const struct lsm_token_range span = get_span(outputs[k]);
+        struct lsmi_repaired *all = lsmi_repaired_new(INT64_MAX, &span, 1);
+        for (size_t i = 0; i < count; i++) {
+            const struct lsmi_manifest_sstable *s =
+                lsmi_manifest_find(&store->manifest, lsmi_sst_info(inputs[i])->id);
+            added = s->added > added ? s->added : added;
+            all = restrict_to_input(all, inputs[i], s->repaired);
+        }
+
+        /* The gaps between unrepaired inputs must not move the output into another group. */
+        if (all && all->at_s != INT64_MAX)
+            lsmi_edit_repaired(edit, lsmi_sst_info(outputs[k])->id, all->at_s, all->tokens,
+                               all->count);
+        lsmi_repaired_release(all);
+    }
     return added;
 }
 
@@ -290,7 +311,7 @@ static void flush_if_large(struct lsm_table *table)
     for (size_t i = 0; i < version->memtable_count; i++)
         size += lsmi_memtable_size(version->memtables[i]);
     lsmi_version_release(version);
-    if (size > store->options.memtable_size_max / FLUSH_SIZE_DIVISOR &&
+    if ((size > FLUSH_SIZE_BYTES || size > store->options.memtable_size_max / FLUSH_SIZE_DIVISOR) &&
         lsm_flush(store, table, NULL, &err) != BASE_OK)
         base_trace(store->options.log,
                    "repair: flush failed, so the next repair will compare the data again: %s",
@@ -379,11 +400,10 @@ static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_
 static int mark_table(struct lsm_table *table, const struct model_repaired *what, uint64_t place,
                       int64_t at_s, int64_t since_s, struct base_buf *edit)
 {
-    const struct lsmi_manifest *m = &table->store->manifest;
     const struct lsmi_owned *kept = table->kept;
-    size_t n = what->count;
-    struct lsm_token_range *tokens = malloc((n + 1) * sizeof *tokens),
-                           *ours = malloc((n + (kept ? kept->count : 0) + 1) * sizeof *ours);
+    size_t n = what->count, cap = n + (kept ? kept->count : 0) + 1;
+    struct lsm_token_range *tokens = malloc(cap * sizeof *tokens),
+                           *ours = malloc(cap * sizeof *ours);
     int rc = tokens && ours ? BASE_OK : BASE_E_NOMEM;
 
     for (size_t i = 0; rc == BASE_OK && i < n; i++)
@@ -392,9 +412,17 @@ static int mark_table(struct lsm_table *table, const struct model_repaired *what
         n = kept ? intersect_ranges(tokens, n, kept->tokens, kept->count, ours)
                  : union_ranges(tokens, n, NULL, 0, ours);
 
-    for (size_t k = 0; k < m->sstable_count && rc == BASE_OK; k++)
-        if (base_uuid_equal(m->sstables[k].table_id, table->id) && m->sstables[k].added <= place)
-            rc = mark_sstable(&m->sstables[k], ours, n, at_s, since_s, edit);
+    /* A file gets only the ranges within its span, so an edit is small even with many shards. */
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    for (size_t k = 0; k < version->sstable_count && rc == BASE_OK; k++) {
+        const struct lsm_token_range span = get_span(version->sstables[k]);
+        const struct lsmi_manifest_sstable *s =
+            lsmi_manifest_find(&table->store->manifest, lsmi_sst_info(version->sstables[k])->id);
+        if (s && s->added <= place)
+            rc = mark_sstable(s, tokens, intersect_ranges(ours, n, &span, 1, tokens), at_s, since_s,
+                              edit);
+    }
+    lsmi_version_release(version);
 
     free(tokens);
     free(ours);

@@ -35,6 +35,8 @@ libmodel_la_SOURCES = \
 	model/page/block.h \
 	model/page/command.c \
 	model/page/command.h \
+	model/page/delta.c \
+	model/page/delta.h \
 	model/page/page.c \
 	model/page/page.h \
 	model/page/page_write.c \

@@ -122,7 +122,6 @@ libreplication_la_SOURCES = \
 	replication/read/moving_range.c \
 	replication/read/projection.c \
 	replication/read/range.c \
-	replication/read/range_digest.c \
 	replication/read/read.h \
 	replication/read/read_private.h \
 	replication/read/read_repair.c \
@@ -140,6 +139,7 @@ libreplication_la_SOURCES = \
 	replication/repair/incremental_replica.c \
 	replication/repair/jobs.c \
 	replication/repair/old_copy.c \
+	replication/repair/progress.c \
 	replication/repair/range_fetch.c \
 	replication/repair/rebuild.h \
 	replication/repair/repair.c \

@@ -323,7 +323,7 @@ void repl_config_init(struct repl_config *config)
         .hinted_handoff_enabled = true,
         .max_hint_window_ns = MS_TO_NS(3 * 3600 * 1000),
         .hints_size_max = UINT64_C(1) << 30,
-        .hint_dispatch_bytes_s = 1024 * 1024,
+        .hint_dispatch_bytes_s = UINT64_C(32) << 20,
         .stream_bytes_s = 24u << 20,
         .repair_interval_ns = UINT64_C(3) * 86400 * 1000000000,
         .repair_bytes_s = 16u << 20,

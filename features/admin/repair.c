@@ -173,6 +173,7 @@ int admini_repair(struct admini_call *call)
     admini_put_u64(call, "ranges", repair->ranges);
     admini_put_u64(call, "compared_bytes", repair->bytes_compared);
     admini_put_u64(call, "differences", repair->repaired);
+    admini_put_u64(call, "resumed_ranges", repair->full ? repair->ranges_resumed : 0);
     return BASE_OK;
 }
 
@@ -181,6 +182,10 @@ void admini_show_repair(struct admini_renderer *l, struct base_slice json)
     admini_put_members(l, json,
                        "repaired {ranges:#} range{ranges:s}: {compared_bytes:size} compared, "
                        "{differences:#} difference{differences:s} repaired\n");
+    if (admini_get_number(json, "resumed_ranges") > 0)
+        admini_put_members(l, json,
+                           "resumed an interrupted repair after {resumed_ranges:#} of the ranges; "
+                           "repeat it if a node has lost files since the first attempt\n");
 }
 
 /* The rebuild command. */

@@ -28,6 +28,7 @@ enum {
     OPTION_COLUMNS = 0x04,
     OPTION_BLOCKS_SHIFT = 3, /* two bits hold an enum model_page_blocks */
     OPTION_CONTENT_DIGEST = 0x20,
+    OPTION_SIGNATURE = 0x40,
     OPTION_RANK = 0x80,
 };
 enum {
@@ -135,6 +136,7 @@ static void put_options(const struct model_command *r, struct base_buf *out)
     const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |
                         (r->is_survey && !r->rank.order.nearest ? OPTION_SURVEY : 0) |
                         (r->is_projected ? OPTION_COLUMNS : 0) |
+                        (r->signature.len ? OPTION_SIGNATURE : 0) |
                         (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) |
                         (r->rank.count ? OPTION_RANK : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
 
@@ -145,6 +147,8 @@ static void put_options(const struct model_command *r, struct base_buf *out)
         return;
 
     base_buf_add_u8(out, (uint8_t)(options | (r->skip_paxos_wait ? OPTION_SKIP_PAXOS_WAIT : 0)));
+    if (r->signature.len)
+        base_buf_add_bytes(out, r->signature);
     if (r->is_projected) {
         base_buf_add_varint(out, r->cmd.column_count);
         for (size_t i = 0; i < r->cmd.column_count; i++)
@@ -408,13 +412,16 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     out->has_content_digest = options & OPTION_CONTENT_DIGEST;
     options &= (uint8_t)~OPTION_CONTENT_DIGEST;
 
-    const int blocks = (options & ~OPTION_RANK) >> OPTION_BLOCKS_SHIFT;
-    if (unrepaired || blocks > MODEL_PAGE_BLOCKS_ANY || !(options & ~OPTION_SKIP_PAXOS_WAIT))
+    const int blocks = (options & ~(OPTION_RANK | OPTION_SIGNATURE)) >> OPTION_BLOCKS_SHIFT;
+    if ((unrepaired && options != OPTION_SIGNATURE) || blocks > MODEL_PAGE_BLOCKS_ANY ||
+        !(options & ~OPTION_SKIP_PAXOS_WAIT))
         return BASE_E_CORRUPT;
     out->blocks = (enum model_page_blocks)blocks;
     if (out->has_content_digest && (!out->blocks || out->by_index || out->subrange_digests))
         return BASE_E_CORRUPT;
 
+    if (options & OPTION_SIGNATURE && (!base_get_bytes(in, &out->signature) || !out->signature.len))
+        return BASE_E_CORRUPT;
     if (out->is_projected)
         BASE_TRY(get_columns(in, arena, &out->cmd));
     if (options & OPTION_RANK)

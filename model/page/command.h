@@ -51,6 +51,9 @@ struct model_command {
     /* The rank limit that is sent in place of cmd.rank, unless its count is 0. It is allowed only
      * without a position. */
     struct model_rank_limit rank;
+    /* If this is not empty, the page may be returned as a delta against the page with this
+     * signature (delta.h). It requires message version 9. */
+    struct base_slice signature;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within
  * request->limits. The caller must not use the result if it merges pages or compares their

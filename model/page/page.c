@@ -285,15 +285,13 @@ bool model_page_check(struct base_slice page, bool reversed, struct model_page_e
     return model_page_validate(page, reversed, false, end) == BASE_OK;
 }
 
-static uint64_t subrange_width(uint64_t span)
+struct base_slice model_page_take_record(struct base_reader *in)
 {
-    return span / MODEL_PAGE_SUBRANGES + 1;
-}
-
-uint64_t model_page_subrange_offset(uint64_t span, uint64_t i)
-{
-    uint64_t at = i < MODEL_PAGE_SUBRANGES ? i * subrange_width(span) : span;
-    return at < span ? at : span;
+    const uint8_t *const start = in->next;
+    struct record record;
+    if (!get_record(in, &record))
+        in->next = in->end;
+    return base_slice(start, (size_t)(in->next - start));
 }
 
 void model_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
@@ -301,7 +299,7 @@ void model_page_subrange_digests(struct base_slice page, int64_t after, int64_t 
 {
     struct base_reader in = base_reader(page);
     struct record record;
-    uint64_t width = subrange_width((uint64_t)upto - (uint64_t)after), subrange = 0;
+    uint64_t width = ((uint64_t)upto - (uint64_t)after) / MODEL_PAGE_SUBRANGES + 1, subrange = 0;
     memset(digests, 0, MODEL_PAGE_SUBRANGES * sizeof *digests);
     for (const uint8_t *at = in.next; get_record(&in, &record); at = in.next) {
         if (record.tag == MODEL_PAGE_END || record.tag == MODEL_PAGE_MORE)

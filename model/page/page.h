@@ -189,16 +189,15 @@ BASE_MUST int model_page_validate(struct base_slice page, bool reversed, bool al
 /* Consumes and returns the records of the next partitions whose tokens are at most `upto`. `in`
  * reads a valid page or its body, and must not be within a partition. */
 struct base_slice model_page_take_partitions(struct base_reader *in, int64_t upto);
+/* Consumes and returns the next record, or all that is left if it is malformed. */
+struct base_slice model_page_take_record(struct base_reader *in);
 /* The number of subranges for which model_page_subrange_digests() computes digests. */
 #define MODEL_PAGE_SUBRANGES 64u
 /* Splits the tokens (after, upto] into subranges of equal width and computes a digest of the page's
  * partitions in each. The page must have no partitions outside that range, and must have passed
- * model_page_check() or have been written locally. */
+ * model_page_check() or have been written locally. Only coordinators up to 0.7.0 ask for these. */
 void model_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
                                  uint64_t digests[MODEL_PAGE_SUBRANGES]);
-/* Returns the offset from `after` at which subrange `i` of a range of `span` tokens begins. For `i`
- * equal to MODEL_PAGE_SUBRANGES it returns the end of the range. */
-uint64_t model_page_subrange_offset(uint64_t span, uint64_t i);
 void model_page_digest(struct base_slice page, uint8_t digest[MODEL_PAGE_DIGEST_LEN]);
 /* Opens a page as a source, which offers the page's columnar blocks as batches. `page` must have
  * been validated and stay valid until the source is closed. If `upto` is not NULL, the source stops

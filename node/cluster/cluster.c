@@ -694,6 +694,9 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
     BASE_TRY(
         nodei_allow_missing(cat_local_get(node->catalog, REPL_STREAMED_KEY, streamed, err), err));
     initial->streamed = base_buf_view(streamed);
+    struct base_buf repairs = base_buf_fixed(initial->repairs, sizeof initial->repairs);
+    BASE_TRY(
+        nodei_allow_missing(cat_local_get(node->catalog, REPL_REPAIRS_KEY, &repairs, err), err));
     return nodei_allow_missing(
         cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err), err);
 }

@@ -277,7 +277,9 @@ const struct nodei_option nodei_options[] = {
     {"hinted_handoff_enabled", NULL, NODEI_KIND_WORD, FIELD(hinted_handoff_enabled), 0, 1, "true",
      bool_words, "Whether to store hints for replicas that are down."},
     {"hinted_handoff_throttle", NULL, NODEI_KIND_SIZE, FIELD(hint_throttle), 1 * KIB, 1 * TIB,
-     "1MiB", NULL, "Maximum size of the hints delivered per second."},
+     "32MiB", NULL,
+     "Maximum size of the hints delivered per second. While the node serves clients, it uses a "
+     "sixteenth of the part above 1 MiB."},
     COUNT_GUARDRAIL("in_select_cartesian_product", MODEL_GUARD_IN_CARTESIAN_PRODUCT, INT32_MAX,
                     "Guardrail on the number of combinations of the IN restrictions on the "
                     "partition key or on the clustering key."),

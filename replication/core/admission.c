@@ -10,6 +10,7 @@
 #include "ring/members.h"
 
 #define COST_MAX ((size_t)32 << 20)
+#define IDLE_AFTER_NS UINT64_C(500000000)
 #define STORE_READ_COPIES 2 /* of a row: the store's, and that of the submitter */
 
 static size_t get_cost(size_t bytes)
@@ -44,9 +45,15 @@ void repli_release_admission(struct repl *repl, size_t bytes)
     repl->stats.requests_in_flight_bytes -= get_cost(bytes);
 }
 
+bool repli_is_serving_clients(const struct repl *repl)
+{
+    return repl->served_ns && repli_now(repl) - repl->served_ns < IDLE_AFTER_NS;
+}
+
 void repl_count_write(struct repl *repl, int rc, bool is_conditional, uint64_t elapsed_ns)
 {
     struct repl_stats *stats = &repl->stats;
+    repl->served_ns = repli_now(repl);
     stats->write_timeouts += rc == BASE_E_TIMEOUT;
     stats->write_failures += rc == BASE_E_UNKNOWN;
     stats->write_unavailables += rc == BASE_E_UNAVAILABLE;

@@ -174,6 +174,9 @@ bool repli_admit(struct repl *repl, size_t bytes);
 void repli_admit_unconditionally(struct repl *repl, size_t bytes);
 /* Releases what repli_admit() or repli_admit_unconditionally() accounted for. */
 void repli_release_admission(struct repl *repl, size_t bytes);
+/* Returns whether this node has just served a client, as a coordinator or as a replica. Repair and
+ * hinted handoff then take smaller steps. */
+bool repli_is_serving_clients(const struct repl *repl);
 /* Accounts for the end of a client's write that began at `started_ns` and has the result `rc`. */
 void repli_count_write_result(struct repl *repl, int rc, struct base_histogram *latency,
                               uint64_t started_ns);
@@ -350,6 +353,7 @@ struct repl {
         uint64_t hash;
         size_t bytes;
     } seen_rows[64];
+    uint64_t served_ns;     /* when it last took part in a client's read or write, or 0 */
     size_t client_requests; /* writes, reads and metadata changes in flight */
     /* Pending store operations: all of them, the writes, and the writes submitted before range
      * ownership last changed (`ring->placement_epoch`). */

@@ -309,6 +309,7 @@ enum repl_feature {
     REPL_FEATURE_RELAY,        /* node/backend/relay.h */
     REPL_FEATURE_VOTE_COUNTER, /* replication/gossip/rollback.h */
     REPL_FEATURE_LOSS_COUNTS,  /* invariant 7 of ring/moves.c, which tests the version itself */
+    REPL_FEATURE_PAGE_DELTAS,  /* model/page/delta.h */
     REPL_FEATURE_TEST_ONLY,    /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -368,7 +369,7 @@ struct repl_config {
     bool hinted_handoff_enabled;
     uint64_t max_hint_window_ns;    /* default 3 h; a node down for longer gets no new hints */
     uint64_t hints_size_max;        /* limit in bytes on the hints for all peers */
-    uint64_t hint_dispatch_bytes_s; /* throttle; default 1 MiB/s, as in Cassandra */
+    uint64_t hint_dispatch_bytes_s; /* throttle on an idle node; default 32 MiB/s */
     /* Limit on client and peer requests in flight. Further requests fail with OVERLOADED. */
     uint64_t requests_max_bytes;
     /* Limit on the rows that coordinators hold, and again on those that the store is reading.
@@ -475,6 +476,12 @@ struct repl_ports {
     void (*set_slow_timeout)(void *ctx, uint64_t timeout_ns);
     void *ctx;
 };
+/* The progress of an unfinished repair, as it is stored (replication/repair/progress.c). */
+struct repl_repair_progress {
+    uint8_t plan[8], began_s[8]; /* le64: a hash of its tables and ranges, and its start */
+    uint8_t ranges[2032];        /* a bit for each range that is marked as repaired */
+};
+#define REPL_REPAIRS_KEY "repairs"
 /* The durable state as of the last shutdown. repl_open() acquires its own references. */
 struct repl_initial {
     struct model_schema *schema; /* the last schema applied */
@@ -484,6 +491,8 @@ struct repl_initial {
     struct base_slice streamed;  /* the value last PUT under REPL_STREAMED_KEY, or empty */
     /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */
     int64_t current_s;
+    struct repl_repair_progress
+        repairs[2]; /* the value last PUT under REPL_REPAIRS_KEY, or zeros */
 };
 #define REPL_ACCEPTOR_KEY "paxos"
 #define REPL_VOTES_KEY "vote_counters"
@@ -577,8 +586,8 @@ struct repl_outcome {
     enum repl_write_type write_type;
     bool data_present; /* reads: a replica returned data, not just a digest */
     uint64_t repaired; /* reads: mutations that read repair wrote to replicas */
-    /* Repair reads: approximate number of bytes before the page that matched and were skipped. */
-    uint64_t equal_bytes;
+    /* Repair reads: the size of those mutations, and of the pages that differed. */
+    uint64_t repaired_bytes, mismatched_bytes;
     /* After TIMEOUT or UNKNOWN: the same bytes may be sent again, because a retry carries the
      * original timestamps. */
     bool repeat_safe;
@@ -649,14 +658,15 @@ struct repl_read {
     struct base_uuid source;
     /* If this is n > 0, only the n-th replica of the range is queried. The level must be ONE. */
     unsigned replica;
-    /* Nonzero for anti-entropy repair. A page may then consist of tombstones only. If replicas
-     * differ in a page larger than this many bytes, a smaller page is read instead, to limit the
-     * data transferred. Replicas are repaired regardless of the table's `read_repair` option. */
-    uint64_t repair_bytes;
-    /* With `repair_bytes`, a token range and the level ONE: compare all live replicas. The read is
+    /* Set for anti-entropy repair. A page may then consist of tombstones only. Replicas are
+     * repaired regardless of the table's `read_repair` option. */
+    bool is_repair;
+    /* With `is_repair`: the next page will probably differ, so digests would waste a round trip. */
+    bool expects_mismatch;
+    /* With `is_repair`, a token range and the level ONE: compare all live replicas. The read is
      * unavailable if those that are down could be the only ones with a write at QUORUM. */
     bool compares_live;
-    /* With `repair_bytes`: read all replicas in these data centres, regardless of the consistency
+    /* With `is_repair`: read all replicas in these data centres, regardless of the consistency
      * level. If there are none, the level applies. */
     const struct base_slice *dcs;
     size_t dc_count;
@@ -684,8 +694,9 @@ struct repl_repair {
     void (*done)(struct repl_repair *repair);
     struct repl_outcome outcome; /* `rc` and `err` are from the first range that failed */
     uint64_t ranges, ranges_done, ranges_failed, bytes_compared;
-    uint64_t repaired; /* mutations sent to replicas that lacked them */
-    uint64_t number;   /* sequence number since startup */
+    uint64_t ranges_resumed; /* completed by an earlier attempt, and now compared incrementally */
+    uint64_t repaired;       /* mutations sent to replicas that lacked them */
+    uint64_t number;         /* sequence number since startup */
     void *ctx;
     void *state;
 };

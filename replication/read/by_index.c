@@ -18,6 +18,7 @@
  * column or a partition key component), all rows of the partition are read, because the replicas
  * may have different rows. */
 #include "model/row/index_terms.h"
+#include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "replication/read/read_private.h"
 
@@ -177,32 +178,43 @@ static int add_row_key(struct key_collector *collector, struct base_slice pkey, 
     return base_buf_put_slice(&collector->bytes, ckey);
 }
 
-/* Adds the keys of one partition's rows.
- *
- * `is_unrepaired` is set for a read of unrepaired data, as in incremental repair. Such a
- * read is filtered like an index read: a row that one replica returns as unrepaired may be missing
- * from another's page only because it counts as repaired there. All these keys are therefore read
- * again without the filter. The partition's deletion and static row are returned with any of its
- * keys, so a key before all rows is added to request them. */
+/* Adds the keys of one partition's rows. */
 static int add_partition_keys(struct key_collector *collector, struct model_source *source,
-                              const struct model_partition *p, bool is_unrepaired)
+                              const struct model_partition *p)
 {
-    static const uint8_t before[] = {MODEL_KEY_BEFORE};
     size_t pkey_at = SIZE_MAX;
-    bool has_whole_partition = false;
     struct model_item item;
-    if (is_unrepaired && (!model_deletion_is_none(p->deletion) || p->static_row.len))
-        BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, base_slice(before, sizeof before)));
-    for (;;) {
+    do {
         BASE_TRY(source->ops->next(source, &item, NULL));
-        if (item.kind == MODEL_ITEM_END)
-            return BASE_OK;
         if (item.kind == MODEL_ITEM_ROW)
             BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, item.ckey));
-        else if (is_unrepaired && !has_whole_partition) /* a range tombstone may cover any row */
-            BASE_TRY(add_row_key(collector, p->pkey, &pkey_at, (struct base_slice){0}));
-        has_whole_partition |= item.kind == MODEL_ITEM_MARKER;
+    } while (item.kind != MODEL_ITEM_END);
+    return BASE_OK;
+}
+
+/* Adds the keys of the data that the contact's page of unrepaired data lacks. The replica may have
+ * that data in repaired files, so these keys are read again from all files. A partition's deletion
+ * and static row are returned with any of its keys, so a key before all rows requests them. */
+static int add_missing_keys(struct key_collector *collector, const struct repli_contact *c)
+{
+    static const uint8_t before[] = {MODEL_KEY_BEFORE};
+    struct base_reader in = base_reader(base_buf_view(&c->repair));
+    struct base_slice ckey, row;
+    struct model_mutation m;
+
+    for (size_t i = 0; i < c->repair_count; i++) {
+        size_t pkey_at = SIZE_MAX;
+        if (!model_mutation_decode(&in, &m))
+            return BASE_E_CORRUPT;
+
+        /* A range tombstone may cover any row, so it requests the whole partition. */
+        if (m.range_count || !m.row_count)
+            BASE_TRY(add_row_key(collector, m.pkey, &pkey_at,
+                                 base_slice(before, m.range_count ? 0 : sizeof before)));
+        while (m.row_count-- && model_mutation_next_row(&m.rows, &ckey, &row))
+            BASE_TRY(add_row_key(collector, m.pkey, &pkey_at, ckey));
     }
+    return BASE_OK;
 }
 
 /* Adds the keys in the contact's page up to `end`: those of its rows if `by_row` is set, and
@@ -219,8 +231,8 @@ static int add_page_keys(struct key_collector *collector, const struct repli_fet
     while (rc == BASE_OK && (rc = source->ops->partition(source, &p, NULL)) == BASE_OK &&
            p.pkey.len) {
         size_t pkey_at = SIZE_MAX;
-        if (by_row || f->request.cmd.unrepaired_s)
-            rc = add_partition_keys(collector, source, &p, f->request.cmd.unrepaired_s != 0);
+        if (by_row)
+            rc = add_partition_keys(collector, source, &p);
         else
             rc = add_row_key(collector, p.pkey, &pkey_at, (struct base_slice){0});
     }
@@ -269,12 +281,13 @@ int repli_collect_row_keys(struct repli_fetch *f)
     struct key_collector collector = {0};
     size_t n;
     struct model_page_end end = repli_find_smallest_page_end(f, &n);
-    int rc = BASE_OK;
+    int rc = f->request.cmd.unrepaired_s ? repli_repair_merge(f, true, &f->err) : BASE_OK;
 
     base_buf_init(&collector.bytes, ROW_KEYS_BYTES_MAX);
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next)
         if (c->state == REPLI_CONTACT_RESPONDED && c->has_page)
-            rc = add_page_keys(&collector, f, c, &end, by_row);
+            rc = f->request.cmd.unrepaired_s ? add_missing_keys(&collector, c)
+                                             : add_page_keys(&collector, f, c, &end, by_row);
     if (rc == BASE_OK)
         rc = put_row_keys(&collector, &f->row_keys);
 

@@ -61,7 +61,7 @@ int repli_fetch_select_candidates(struct repli_fetch *f, const struct repl_read 
 {
     const struct ring_set *set = &range->read;
     struct repl *repl = f->repl;
-    const bool needs_all_writes = read->compares_live || ((read->copies || !read->repair_bytes) &&
+    const bool needs_all_writes = read->compares_live || ((read->copies || !read->is_repair) &&
                                                           need->consistency != BASE_CL_ONE &&
                                                           need->consistency != BASE_CL_LOCAL_ONE);
 

@@ -81,7 +81,7 @@ static bool is_range(const struct read_state *s)
  * continues past pages without live rows. */
 static bool is_client_read(const struct repl_read *read)
 {
-    return !read->copies && !read->repair_bytes && !read->is_catch_up;
+    return !read->copies && !read->is_repair && !read->is_catch_up;
 }
 
 static void record_outcome_stats(struct repl *repl, const struct read_state *s, int rc)
@@ -89,6 +89,7 @@ static void record_outcome_stats(struct repl *repl, const struct read_state *s, 
     struct repl_stats *stats = &repl->stats;
     uint64_t us = (repli_now(repl) - s->began_ns) / 1000;
     base_histogram_add(is_range(s) ? &stats->range_latency : &stats->read_latency, us);
+    repl->served_ns = repli_now(repl);
     repli_record_read_latency(repl, s->read->cmd, s->began_ns);
     if (rc == BASE_E_UNAVAILABLE)
         stats->read_unavailables++;
@@ -214,7 +215,7 @@ void repli_limit_repair_need(const struct repl *repl, const struct repl_read *re
                              struct repli_requirement *need)
 {
     unsigned replicas = 0;
-    if (!read->repair_bytes || read->copies)
+    if (!read->is_repair || read->copies)
         return;
     for (uint16_t i = 0; i < range->read.count; i++)
         replicas += repli_counts_toward_level(repl, need, placement, range, &range->read,
@@ -294,7 +295,7 @@ static void start_partition_fetch(struct read_state *s)
     f->deadline_ns = s->deadline_ns;
     f->lane = REPL_LANE_POINT;
     f->copies = false;
-    f->repair_bytes = 0;
+    f->is_repair = false;
     f->compare = read->is_catch_up ? skip_read_repair : NULL;
     f->memory = &s->memory;
     f->done = on_partition_fetched;

@@ -7,8 +7,6 @@
  *   index is used.
  * - FIRST requests the page from one replica and its digest from `required` - 1 others. If all
  *   digests match, that page is the result.
- * - COMPARE follows a mismatch during anti-entropy repair, and locates the part of the page that
- *   differs (range_digest.c).
  * - ROW_KEYS follows a mismatch in a read by index or of unrepaired data. It requests the page from
  *   the replicas that sent a digest. The union of the pages' keys is then read from all replicas,
  *   without the filter (by_index.c).
@@ -23,6 +21,9 @@
  * if the page has the values of only some columns or has columnar blocks (projection.c). All
  * replicas are then read again
  * without these restrictions.
+ *
+ * Anti-entropy repair requests all pages but the first as deltas against that one. If it expects a
+ * mismatch, it does so already in FIRST, in place of the digests (docs/decisions/0160).
  *
  * Invariants:
  *  1. A member gets at most one request for each kind of response, and `next_member` only grows.
@@ -162,6 +163,9 @@ static bool is_page_in_bounds(const struct repli_fetch *f, const struct model_pa
 static int accept_page(struct repli_contact *c)
 {
     const struct model_command *request = &c->fetch->request;
+    if (request->signature.len)
+        BASE_TRY(model_page_apply_delta(&c->fetch->basis, &c->page));
+
     c->has_digest = request->has_content_digest;
     if (c->has_digest) {
         if (c->page.len < sizeof c->digest)
@@ -174,20 +178,13 @@ static int accept_page(struct repli_contact *c)
     return is_page_in_bounds(c->fetch, &c->end) ? BASE_OK : BASE_E_CORRUPT;
 }
 
-/* Validates a replica's response and stores it: index counts, subrange digests, a digest or a
- * page. */
+/* Validates a replica's response and stores it: index counts, a digest or a page. */
 static void on_contact_response(struct repli_contact *c, struct base_slice body)
 {
     struct repli_fetch *f = c->fetch;
 
     if (f->phase == REPLI_FETCH_CHOOSE_INDEX) {
         repli_index_choice_apply_counts(f, &body);
-    } else if (f->phase == REPLI_FETCH_COMPARE) {
-        if (body.len != sizeof c->digests) {
-            mark_contact_failed(c, BASE_E_CORRUPT, "malformed subrange digests");
-            return;
-        }
-        memcpy(c->digests, body.data, sizeof c->digests);
     } else if (c->digest_requested) {
         if (body.len != sizeof c->digest) {
             mark_contact_failed(c, BASE_E_CORRUPT, "malformed digest");
@@ -244,8 +241,6 @@ static void take_local_result(struct repli_contact *c, struct repli_replica_read
     f->overlaps_repair |= r->undecided_repairs != f->repl->undecided_repairs;
     if (r->rc != BASE_OK) {
         on_read_failed(c, r->rc, r->err.text);
-    } else if (f->phase == REPLI_FETCH_COMPARE) {
-        on_contact_response(c, base_buf_view(&r->page));
     } else if (c->digest_requested) {
         on_contact_response(c, base_slice(r->digest, sizeof r->digest));
     } else {
@@ -440,7 +435,6 @@ static void finish_with_page(struct repli_fetch *f, struct base_buf *from,
     *from = swap;
     f->end = end;
     repli_record_page_form(f);
-    repli_compare_end(f);
     finish(f, BASE_OK);
 }
 
@@ -462,6 +456,8 @@ static bool encode_request(struct repli_fetch *f)
  * request too if `resend_pending` is set, and are otherwise ignored. */
 static void request_pages(struct repli_fetch *f, bool all, bool resend_pending)
 {
+    if (all)
+        f->request.signature.len = 0; /* the basis is about to be overwritten */
     if (!encode_request(f))
         return;
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
@@ -493,19 +489,36 @@ static void begin_unfiltered(struct repli_fetch *f)
     request_pages(f, true, true);
 }
 
-/* Requests subrange digests from all contacts, to locate a mismatch within a large page. */
-static void request_subrange_digests(struct repli_fetch *f)
+/* Returns a contact that has responded with a page. There must be one. */
+static struct repli_contact *find_page(const struct repli_fetch *f)
 {
-    f->phase = REPLI_FETCH_COMPARE;
-    if (!encode_request(f))
-        return;
-    for (struct repli_contact *c = f->contacts; c; c = c->next)
-        send_request(c, true);
-    f->needs_step = true;
+    struct repli_contact *c = f->contacts;
+    while (c->state != REPLI_CONTACT_RESPONDED || !c->has_page)
+        c = c->next;
+    return c;
 }
 
-/* Handles a digest mismatch by requesting pages from the same replicas. */
-static void begin_full_read(struct repli_fetch *f)
+/* Lets further pages arrive as deltas against one that has arrived, if the cluster and memory
+ * allow. The caller must encode the request again. */
+static void allow_deltas(struct repli_fetch *f)
+{
+    if (!f->request.signature.len && repl_has_feature(f->repl, REPL_FEATURE_PAGE_DELTAS) &&
+        model_page_basis_set(&f->basis, base_buf_view(&find_page(f)->page)) == BASE_OK)
+        f->request.signature = base_buf_view(&f->basis.signature);
+}
+
+/* Copies the page to the contacts that have sent its digest, so that they need not read again. */
+static void share_page(struct repli_fetch *f, const struct repli_contact *from)
+{
+    for (struct repli_contact *c = f->contacts; c; c = c->next)
+        if (c->state == REPLI_CONTACT_RESPONDED && !c->has_page &&
+            memcmp(c->digest, from->digest, sizeof c->digest) == 0)
+            c->has_page = base_buf_put_slice(&c->page, base_buf_view(&from->page)) == BASE_OK &&
+                          accept_page(c) == BASE_OK;
+}
+
+/* Handles a mismatch with the digest of `page` by requesting pages from the same replicas. */
+static void begin_full_read(struct repli_fetch *f, const struct repli_contact *page)
 {
     /* A ranked page supplies only keys and ranks, for which a projection suffices. */
     const bool is_incomplete = f->request.limits.partition_rows_max != UINT64_MAX ||
@@ -522,6 +535,12 @@ static void begin_full_read(struct repli_fetch *f)
     f->request.limits.partition_rows_max = UINT64_MAX;
     f->request.is_projected = f->request.has_content_digest = false;
     f->request.blocks = MODEL_PAGE_BLOCKS_NONE;
+
+    f->mismatched_bytes = page->page.len;
+    if (f->is_repair && !is_incomplete) {
+        allow_deltas(f);
+        share_page(f, page);
+    }
     request_pages(f, is_incomplete, false);
 }
 
@@ -538,6 +557,19 @@ static void finish_with_merge(struct repli_fetch *f, bool compares)
         finish(f, rc);
 }
 
+/* Sends the changed request to the nearest replica alone, and discards the pages of the others.
+ * step_requests() then asks them for deltas. All contacts must have responded. */
+static void request_new_basis(struct repli_fetch *f)
+{
+    struct repli_contact *c = f->contacts;
+    for (; c->next; c = c->next)
+        c->has_page = false;
+
+    f->request.signature.len = 0;
+    if (encode_request(f))
+        send_request(c, false);
+}
+
 /* Ends phase ROW_KEYS by reading the union of the pages' keys, unfiltered, from all replicas. */
 static void begin_read_by_keys(struct repli_fetch *f)
 {
@@ -548,7 +580,7 @@ static void begin_read_by_keys(struct repli_fetch *f)
     if (rc != BASE_OK) { /* too many keys, or they are not known to suffice */
         begin_unfiltered(f);
     } else if (f->row_keys.len == 0) {
-        /* The pages differ only in where they end, and are all empty up to the smallest end. */
+        /* The pages differ only in where they end, and have no differences before that. */
         finish_with_merge(f, false);
     } else {
         f->phase = REPLI_FETCH_FULL;
@@ -558,7 +590,10 @@ static void begin_read_by_keys(struct repli_fetch *f)
         f->by_row_keys = true;
         f->request.cmd.row_keys = base_buf_view(&f->row_keys);
         f->request.limits.rows_max = UINT64_MAX;
-        request_pages(f, true, false);
+        if (f->request.signature.len && count_contacts(f).pages == f->member_count)
+            request_new_basis(f);
+        else
+            request_pages(f, true, false);
     }
 }
 
@@ -613,6 +648,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
 
     repl->stats.read_repairs++;
     f->repaired += c->repair_count;
+    f->repaired_bytes += c->repair.len;
 
     if (!c->self) {
         c->call.done = on_peer_repair_done;
@@ -642,7 +678,7 @@ static void begin_repair(struct repli_fetch *f)
     /* A read that streams data to a new replica repairs no others. It would have to wait for them,
      * and a replica that is giving up the range because its disk is full could never acknowledge
      * one. */
-    const bool blocking = f->repair_bytes || (!f->copies && repli_has_read_repair(f->table));
+    const bool blocking = f->is_repair || (!f->copies && repli_has_read_repair(f->table));
 
     int rc = repli_repair_merge(f, blocking, &f->err);
     if (rc != BASE_OK) {
@@ -738,7 +774,7 @@ static void step_repair(struct repli_fetch *f)
      * reached. A repair that exceeds a limit would do so again. A full disk may have room soon,
      * because a compaction borrows its reserve. */
     if (f->failure_rank > 0) {
-        if (f->failure_rc == BASE_E_NOSPACE && !f->repair_bytes)
+        if (f->failure_rc == BASE_E_NOSPACE && !f->is_repair)
             f->failure_rc = BASE_E_BUSY;
         else if (f->failure_rc != BASE_E_STALE && f->failure_rc != BASE_E_LIMIT)
             f->failure_rc = BASE_E_TIMEOUT;
@@ -770,9 +806,19 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         return;
     }
 
+    if (f->expects_mismatch && !full && t->pages && !f->request.signature.len) {
+        allow_deltas(f);
+        if (!encode_request(f))
+            return;
+    }
+
     while (t->responded + t->pending < f->required || (!full && t->pages + t->page_pending == 0)) {
+        if (f->expects_mismatch && !full && !t->pages && t->page_pending)
+            return; /* the other requests need the signature of this page */
+
         /* Vector searches often differ, and cost more to repeat than their pages cost to send. */
-        bool page = full || f->request.rank.order.nearest || t->pages + t->page_pending == 0;
+        bool page = full || f->expects_mismatch || f->request.rank.order.nearest ||
+                    t->pages + t->page_pending == 0;
         if (!send_to_next(f, !page)) {
             if (t->pending == 0 || t->responded + t->pending < f->required)
                 finish_with_failure(f);
@@ -811,20 +857,6 @@ static void contact_future_replicas(struct repli_fetch *f)
                                "or remove them, or read at consistency level ONE"));
 }
 
-/* Narrows the request once all subrange digests have arrived. */
-static void step_compare(struct repli_fetch *f)
-{
-    struct tally t = count_contacts(f);
-    if (t.pending)
-        return;
-    if (t.responded < f->required)
-        finish_with_failure(f);
-    else if (repli_compare_next(f))
-        request_subrange_digests(f);
-    else
-        begin_full_read(f);
-}
-
 /* Advances phases FIRST, ROW_KEYS and FULL. Contacts more replicas if responses are missing, and
  * otherwise compares or merges the responses. */
 static void step_requests(struct repli_fetch *f)
@@ -832,6 +864,11 @@ static void step_requests(struct repli_fetch *f)
     struct tally t = count_contacts(f);
     bool full = f->phase != REPLI_FETCH_FIRST;
 
+    if (f->by_row_keys && t.pages && t.pages < t.responded && !t.pending) {
+        allow_deltas(f);
+        request_pages(f, false, false);
+        return;
+    }
     if ((full ? t.pages : t.responded) < f->required || t.pages == 0) {
         contact_more_replicas(f, &t);
         return;
@@ -852,9 +889,7 @@ static void step_requests(struct repli_fetch *f)
     }
 
     /* In the first phase, one page is compared with the other replicas' responses. */
-    struct repli_contact *page = f->contacts;
-    while (page->state != REPLI_CONTACT_RESPONDED || !page->has_page)
-        page = page->next;
+    struct repli_contact *page = find_page(f);
     if (repli_pages_equal(f, page)) {
         finish_with_page(f, &page->page, page->end);
         return;
@@ -862,10 +897,7 @@ static void step_requests(struct repli_fetch *f)
 
     if (f->request.is_projected || f->request.has_content_digest)
         f->suspect_rows = page->end.rows;
-    if (f->repair_bytes && repli_compare_begin(f, page))
-        request_subrange_digests(f);
-    else
-        begin_full_read(f);
+    begin_full_read(f, page);
 }
 
 /* Enters phase FIRST and schedules the speculative retry. */
@@ -943,8 +975,6 @@ static void fetch_step(struct repli_fetch *f)
             step_index_choice(f);
         else if (f->phase == REPLI_FETCH_REPAIR)
             step_repair(f);
-        else if (f->phase == REPLI_FETCH_COMPARE)
-            step_compare(f);
         else
             step_requests(f);
     }
@@ -964,8 +994,8 @@ void repli_fetch_start(struct repli_fetch *f)
 
     f->rc = BASE_OK;
     f->received = 0;
-    f->repaired = f->equal_bytes = f->skipped_tombstones = 0;
-    f->data_present = f->differed = f->by_row_keys = f->narrowed = f->lacks_memory = false;
+    f->repaired = f->repaired_bytes = f->mismatched_bytes = f->skipped_tombstones = 0;
+    f->data_present = f->differed = f->by_row_keys = f->lacks_memory = false;
     f->overlaps_repair = false;
     f->timer.fired = on_deadline;
     f->speculation.fired = on_speculation_timer;

@@ -105,6 +105,8 @@ void repli_fetch_stop(struct repli_fetch *f)
     ring_state_release(f->ring);
     f->ring = NULL;
     base_buf_reset(&f->body);
+    if (f->basis.chunks)
+        model_page_basis_fini(&f->basis);
     f->phase = REPLI_FETCH_FINISHED;
 }
 
@@ -113,7 +115,7 @@ void repli_fetch_release(struct repli_fetch *f)
     repli_fetch_stop(f);
 
     f->phase = REPLI_FETCH_IDLE;
-    f->needs_step = false;
+    f->needs_step = f->expects_mismatch = false;
     f->done = NULL;
     f->compare = NULL;
     f->memory = NULL;

@@ -25,7 +25,6 @@
 #define RETRY_MAX_NS UINT64_C(5000000000)
 #define COPY_PAGE_BYTES ((uint64_t)256 << 10)
 #define REMOTE_COPY_PAGE_BYTES ((uint64_t)1 << 20) /* if the keyspace has several data centres */
-#define COPY_REPAIR_BYTES 1024u
 #define TIMEOUT_DOUBLINGS_MAX 3u
 #define WARN_AFTER_TRIES 6u /* failures before a warning is logged (a few seconds) */
 
@@ -237,7 +236,7 @@ void repli_keyspace_scan_prepare_copy(struct repli_keyspace_scan *scan, bool has
         (scan->retry_ns && (scan->failure == BASE_E_CORRUPT || scan->failure == BASE_E_BUSY));
     if (has_most_rows && !may_be_unreadable && !model_keyspace_is_diagnostic(scan->keyspace) &&
         repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS))
-        scan->read.repair_bytes = COPY_REPAIR_BYTES;
+        scan->read.is_repair = true;
 }
 
 int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
@@ -249,7 +248,7 @@ int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
 
     base_buf_reset(group);
     *op = (struct repl_store_op){.kind = REPL_STORE_WRITE};
-    if (scan->read.repair_bytes)
+    if (scan->read.is_repair)
         return BASE_OK;
     if (!model_page_check(scan->read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");

@@ -16,7 +16,7 @@
 static bool must_be_monotonic(const struct repl_read *read)
 {
     const int level = read->consistency;
-    return !read->copies && !read->repair_bytes && level != BASE_CL_ONE &&
+    return !read->copies && !read->is_repair && level != BASE_CL_ONE &&
            level != BASE_CL_LOCAL_ONE && repli_has_read_repair(read->table);
 }
 

@@ -134,7 +134,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .concurrency_factor = cmd->row_keys.len ? SUBRANGES_MAX : 1,
         .index_choice = SIZE_MAX,
         .rows_min = 1,
-        .may_survey = !read->copies && !read->repair_bytes && !read->replica && !cmd->row_keys.len,
+        .may_survey = !read->copies && !read->is_repair && !read->replica && !cmd->row_keys.len,
     };
 
     base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
@@ -339,7 +339,7 @@ static int plan_slot(struct slot *slot)
                             base_consistency_name(range->consistency), need.required,
                             slot->fetch->member_count);
 
-    if (range->read->copies && range->read->repair_bytes)
+    if (range->read->copies && range->read->is_repair)
         BASE_TRY(add_local_candidate(slot->fetch, &need, &outcome->err));
 
     slot->fetch->required = need.required;
@@ -415,7 +415,8 @@ static void on_slot_fetched(struct repli_fetch *f)
         outcome->required = f->required;
         outcome->data_present = f->data_present;
         outcome->repaired += f->repaired;
-        outcome->equal_bytes += f->equal_bytes;
+        outcome->repaired_bytes += f->repaired_bytes;
+        outcome->mismatched_bytes += f->mismatched_bytes;
         if (f->rc != BASE_OK) {
             range->result.err = f->err;
             page_fail(range, f->rc);
@@ -479,7 +480,9 @@ static int start_slot_fetch(struct slot *slot)
     f->deadline_ns = range->deadline_ns;
     f->lane = REPL_LANE_BULK;
     f->copies = range->read->copies;
-    f->repair_bytes = range->read->repair_bytes;
+    f->is_repair = range->read->is_repair;
+    f->expects_mismatch =
+        range->read->expects_mismatch && repl_has_feature(range->repl, REPL_FEATURE_PAGE_DELTAS);
     f->memory = range->memory;
     f->done = on_slot_fetched;
     f->ctx = slot;

@@ -6,7 +6,6 @@
  * - fetch_pool.c: free lists of fetches and contacts
  * - moving_range.c: the future replicas that a read of a moving range must include
  * - projection.c: choosing the columns whose values the replicas send, and columnar blocks
- * - range_digest.c: locating a digest mismatch during anti-entropy repair
  * - read_repair.c: merging pages that differ, and computing what each replica lacks
  * - refetch.c: restoring a fenced range of this replica from the other replicas
  * - replica.c: the replica side of a read
@@ -24,6 +23,7 @@
 #define REPLICATION_READ_READ_PRIVATE_H
 
 #include "model/page/command.h"
+#include "model/page/delta.h"
 #include "model/page/page.h"
 #include "model/row/read.h"
 #include "replication/core/core.h"
@@ -117,8 +117,6 @@ struct repli_contact {
     struct base_buf page;
     struct model_page_end end;
     uint8_t digest[MODEL_PAGE_DIGEST_LEN];
-    uint8_t
-        digests[MODEL_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
     struct base_buf repair; /* encoded mutations that the replica lacks */
     size_t repair_count;    /* mutations in `repair` that are not acknowledged yet */
     bool is_repair_target;  /* its page was merged, or it takes a repair for another replica */
@@ -131,7 +129,6 @@ enum repli_fetch_phase {
     REPLI_FETCH_IDLE,         /* not started, or in the free list */
     REPLI_FETCH_CHOOSE_INDEX, /* one replica counts the matches of each index */
     REPLI_FETCH_FIRST,        /* one replica sends the page, the others its digest */
-    REPLI_FETCH_COMPARE,      /* subrange digests locate a mismatch */
     REPLI_FETCH_ROW_KEYS,     /* after a mismatch of filtered pages, their keys are collected */
     REPLI_FETCH_FULL,         /* after a mismatch, every contact sends its page */
     REPLI_FETCH_REPAIR,       /* read repair is in flight */
@@ -153,11 +150,7 @@ struct repli_fetch {
     bool omits_replicas;
     uint64_t deadline_ns;
     enum repl_lane lane;
-    /* `copies` is set if the read streams data to a new replica. A nonzero `repair_bytes` means
-     * anti-entropy repair, and is the page size above which a mismatch is first narrowed down (see
-     * struct repl_read). */
-    bool copies;
-    uint64_t repair_bytes;
+    bool copies, is_repair, expects_mismatch; /* as in struct repl_read */
     /* The position among the command's filters of the one whose index is used, when several have an
      * index and replicas are compared. SIZE_MAX if not chosen yet. The caller passes it on to the
      * next fetch of the same read. */
@@ -187,9 +180,7 @@ struct repli_fetch {
     int rc;
     struct base_err err;
     unsigned received, failures;
-    /* The mutations sent as repairs, and an estimate of the bytes skipped because their subrange
-     * digests matched. */
-    uint64_t repaired, equal_bytes;
+    uint64_t repaired, repaired_bytes, mismatched_bytes; /* as in repl_outcome */
     struct repl_replica_failure failed[REPL_FAILED_MAX]; /* as in repl_outcome */
     bool data_present;       /* some replica has returned a page, not only a digest */
     bool has_local_response; /* this node is among the replicas that have responded */
@@ -212,14 +203,9 @@ struct repli_fetch {
     /* `by_row_keys` is set while phase FULL reads the keys in `row_keys`. `row_keys_more` is set if
      * more data follows `row_keys_end`. */
     bool by_row_keys, row_keys_more;
-    struct base_buf horizon; /* the rank from which `row_keys` may lack rows, or empty */
-    struct base_buf merged;  /* the merge of pages that differ */
-    /* Repair only. The request was narrowed to fewer tokens than the original,
-     * `original_request`. */
-    bool narrowed;
-    struct model_command original_request;
-    uint64_t compared_bytes;       /* estimated size of the data that is being compared */
-    uint8_t narrowed_end_pkey[10]; /* storage for end.pkey after a narrowed request */
+    struct base_buf horizon;       /* the rank from which `row_keys` may lack rows, or empty */
+    struct base_buf merged;        /* the merge of pages that differ */
+    struct model_page_basis basis; /* a contact's page, while `request` has its signature */
     /* The timers for the deadline and for the speculative retry. */
     struct repli_timer timer, speculation;
     /* `is_stepping` is set while the state machine is running, and `needs_step` if it must make
@@ -305,15 +291,6 @@ bool repli_fetch_reserve_members(struct repli_fetch *fetch, size_t count);
  * option. 0 means immediately and UINT64_MAX means never. */
 uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_slice option,
                                         uint64_t timeout_ns);
-
-/* Starts to locate a digest mismatch (range_digest.c) by turning the request into one for subrange
- * digests. Returns false if the page is small enough already, covers a single token or starts
- * inside a partition. */
-bool repli_compare_begin(struct repli_fetch *fetch, const struct repli_contact *page);
-/* Narrows the request once all subrange digests have arrived. Returns true if the new request is
- * again for subrange digests, and false if it is for pages. */
-bool repli_compare_next(struct repli_fetch *fetch);
-void repli_compare_end(struct repli_fetch *fetch); /* adjusts `end` to the original range */
 
 /* Restricts the request of a fetch that is about to start to the columns that its command lists or
  * filters, if that omits any and the cluster supports it (projection.c). Also allows columnar

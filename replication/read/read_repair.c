@@ -464,7 +464,8 @@ int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
         f->repl->stats.short_reads++;
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
         c->repair_count = 0;
-        if (repair && has_page(c))
+        if (repair && has_page(c) &&
+            !base_slice_equal(base_buf_view(&c->page), base_buf_view(&f->merged)))
             rc = diff_contact_page(f, c, err);
     }
     return rc;

@@ -389,7 +389,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     f->deadline_ns = repli_now(repl) + repl->config.range_timeout_ns;
     f->lane = REPL_LANE_BULK;
     f->copies = false;
-    f->repair_bytes = 0;
+    f->is_repair = false;
     f->index_choice = SIZE_MAX;
     f->compare = compare_pages;
     f->done = write_page;

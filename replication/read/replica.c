@@ -207,6 +207,8 @@ static int end_page(struct repli_replica_read *r, const struct model_filtered *s
         memcpy(r->digest, r->page.data, sizeof r->digest);
     else if (r->request.digest)
         model_page_digest(base_buf_view(&r->page), r->digest);
+    else if (r->request.signature.len && !r->request.subrange_digests)
+        model_page_encode_delta(&r->page, r->request.signature);
     return r->request.subrange_digests ? write_subrange_digests(r, err) : BASE_OK;
 }
 
@@ -577,6 +579,8 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
     r->in = in;
     r->verb = in->message.verb;
     r->rc = prepare_read(repl, r, in->message.body);
+    if (r->request.cmd.pkey.len)
+        repl->served_ns = repli_now(repl);
     if (begin_or_wait(repl, r, 0))
         reply_to_peer(repl, r);
 }

@@ -58,7 +58,7 @@ static bool cover_range(struct repli_node_set *set, const struct repli_fetch *pl
         f->skips_paxos_wait = plan->skips_paxos_wait;
         f->lane = REPL_LANE_BULK;
         f->copies = false;
-        f->repair_bytes = 0;
+        f->is_repair = false;
         set->count++;
         covered++;
     }

@@ -125,8 +125,7 @@ int repli_incremental_add_table(struct repli_incremental *session, struct base_u
 {
     BASE_TRY(base_array_reserve((void **)&session->tables, &session->table_cap,
                                 session->table_count + 1, sizeof *session->tables));
-    session->tables[session->table_count++] =
-        (struct repli_incremental_table){.id = id, .unrepaired_min = UINT64_MAX};
+    session->tables[session->table_count++] = (struct repli_incremental_table){.id = id};
     return BASE_OK;
 }
 
@@ -158,8 +157,11 @@ void repli_incremental_begin(struct repli_incremental *session)
     step_begin(session, REPLI_INCREMENTAL_BEGIN);
     base_buf_add_u8(&body, REPLI_INCREMENTAL_BEGIN);
     base_buf_add_varint(&body, base_zigzag(session->since_s));
-    for (size_t i = 0; i < session->table_count; i++)
-        base_buf_add(&body, session->tables[i].id.bytes, sizeof session->tables[i].id.bytes);
+    for (size_t i = 0; i < session->table_count; i++) {
+        struct repli_incremental_table *t = &session->tables[i];
+        *t = (struct repli_incremental_table){.id = t->id, .unrepaired_min = UINT64_MAX};
+        base_buf_add(&body, t->id.bytes, sizeof t->id.bytes);
+    }
     const int rc = base_buf_end(&body);
     for (size_t i = 0; i < session->member_count && rc == BASE_OK; i++)
         send_step(session, session->members[i], base_buf_view(&body));

@@ -2,10 +2,13 @@
  *
  * A job reads this node's ranges one after another, table by table, in pages at consistency level
  * ALL. Unless the repair is full, pages contain only unrepaired data (incremental.c). Replicas that
- * agree exchange only digests. A mismatch is narrowed down (replication/read/range_digest.c), and
- * each replica receives the rows that it lacks. Where mismatches are dense, whole pages are
- * repaired at once, so that traffic and round trips are proportional to the differences. Finally,
- * the range's materialized views are checked against their base tables (view_check.c).
+ * agree exchange only digests. Otherwise they exchange deltas (replication/read/fetch.c), and each
+ * receives the rows that it lacks in one batch. Finally, the range's materialized views are checked
+ * against their base tables (view_check.c). At checkpoints between ranges, the replicas sync and
+ * mark the compared ranges, and the job records its progress (progress.c).
+ *
+ * The delivered rows are newer than their receiver's watermark. A second pass, with new watermarks,
+ * confirms that all replicas have them, and marks them too (decision 160).
  *
  * A rebuild (rebuild.h) is a job that copies each range from another replica instead.
  *
@@ -14,9 +17,11 @@
  *  2. A range fails unless all its replicas respond. The job continues with the other ranges and
  *     ends with the first error.
  *  3. A partition that cannot be read or repaired is reported and skipped. Its range then counts as
- *     failed, although all other data in it has been repaired. */
+ *     failed, although all other data in it has been repaired.
+ *  4. The second pass does not change the result of a range or of the job. */
 #include <inttypes.h>
 
+#include "base/checksum.h"
 #include "base/log.h"
 #include "replication/repair/repair_private.h"
 
@@ -27,15 +32,20 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define PAGE_BYTES ((uint64_t)256 << 10)
-#define REPAIR_BYTES_MIN 512u
+/* Beside clients, a page must not occupy the event loop for long, and is followed by a pause. */
+#define SHORT_PAGE_BYTES ((uint64_t)256 << 10)
+#define PAUSE_MAX_NS UINT64_C(10000000)
 #define TRIES_MAX 5
 #define LOGGED_SKIPS_MAX 4 /* in one range of one table */
 /* How long data counts as repaired. It is then compared again, because a disk may have lost it
  * unnoticed. This is longer than the auto repair interval, but well short of years. */
 #define REPAIRED_TTL_S ((int64_t)30 * 86400)
-#define MARK_INTERVAL_NS                                                                           \
-    UINT64_C(300000000000) /* between ENDs; one is also sent when the job ends */
+/* A checkpoint is due after either of these, and at the end of a pass. */
+#define CHECKPOINT_NS UINT64_C(60000000000)
+#define CHECKPOINT_PAGES 8
+#define SAVE_POLL_NS UINT64_C(1000000)
+#define SECOND_PASS_DIVISOR 16 /* a job that delivers less of a page needs no second pass */
+#define DENSE_DIVISOR 8        /* reading a greater part of a range by key costs more than a scan */
 
 struct job_keyspace { /* a keyspace with ranges to repair */
     struct base_slice name;
@@ -45,15 +55,17 @@ struct job_keyspace { /* a keyspace with ranges to repair */
 };
 
 /* A token range (after, upto] of the job's keyspace with index `job_keyspace`. `done` means that it
- * was repaired successfully, and `is_reported` that a SYNC step has ended since. */
+ * was repaired successfully, and `awaits_checkpoint` that no END has followed its comparison. */
 struct job_range {
     size_t job_keyspace;
     int64_t after, upto;
     /* its replicas, as indexes of session members; none if it is not to be marked repaired */
     const size_t *members;
     size_t member_count;
-    bool done, is_reported;
-    bool has_skipped; /* some of its data could not be repaired */
+    bool done, awaits_checkpoint;
+    bool is_resumed;                          /* an earlier attempt has marked it as repaired */
+    uint64_t compared_bytes, delivered_bytes; /* in the first pass */
+    bool has_skipped;                         /* some of its data could not be repaired */
 };
 
 struct repli_repair_job {
@@ -73,6 +85,12 @@ struct repli_repair_job {
     uint64_t rollback;                /* repli_rollback_get_detection() at the job's start */
     struct repli_incremental session; /* the incremental repair session */
     uint64_t reported_ns;             /* when the last step of the session ended */
+    uint64_t reported_bytes;          /* repair->bytes_compared at that time */
+    uint64_t plan;                    /* a hash of `placement_epoch`, the tables and the ranges */
+    uint64_t delivered_bytes;         /* the size of the mutations sent to replicas */
+    uint64_t page_ns;                 /* when the current page was requested */
+    bool is_second_pass;
+    bool has_mismatched; /* the last page differed */
     struct repli_keyspace_scan scan;
     struct repli_view_check *view_check; /* of the current range, after its scan; or NULL */
     struct repli_timer timer;            /* starts the next range or throttled page */
@@ -144,6 +162,7 @@ static int add_range(struct repli_repair_job *job, const struct ring_range *rang
     struct job_range *job_range = &job->job_ranges[job->job_range_count++];
     *job_range =
         (struct job_range){.job_keyspace = job->job_keyspace_count, .after = after, .upto = upto};
+    job->plan = base_checksum_seeded((int64_t[]){after, upto}, 2 * sizeof upto, job->plan);
     bool is_moving = range->move && !ring_is_stable(job->repl->ring);
     return is_moving || job->repair->dc_count || job->is_rebuild
                ? BASE_OK
@@ -170,6 +189,7 @@ static int add_keyspace(struct repli_repair_job *job, const struct model_keyspac
             BASE_TRY(repli_incremental_add_table(&job->session, tables[i]));
     }
     job_keyspace.tables = tables;
+    job->plan = base_checksum_seeded(tables, job_keyspace.table_count * sizeof *tables, job->plan);
 
     BASE_TRY(base_array_reserve((void **)&job->job_keyspaces, &job->job_keyspace_cap,
                                 job->job_keyspace_count + 1, sizeof *job->job_keyspaces));
@@ -216,6 +236,14 @@ static int plan_job(struct repli_repair_job *job)
         if (keyspace->table_count &&
             (!repair->keyspace.len || base_slice_equal(repair->keyspace, keyspace->name)))
             BASE_TRY(plan_keyspace(job, keyspace));
+    }
+
+    /* The record of a rolled-back node may be as old as its data. */
+    const struct repl_repair_progress *earlier =
+        repli_progress_find(job->repl, repair->full, job->plan);
+    for (size_t i = 0; i < job->job_range_count && !repl_is_rolled_back(job->repl); i++) {
+        job->job_ranges[i].is_resumed = repli_progress_has(earlier, i);
+        job->repair->ranges_resumed += job->job_ranges[i].is_resumed;
     }
     return BASE_OK;
 }
@@ -282,7 +310,7 @@ static bool has_repaired_everything(const struct repli_repair_job *job)
     const struct repl_repair *repair = job->repair;
     return repair->outcome.rc == BASE_OK && repair->full && !job->is_rebuild && !repair->primary &&
            !repair->keyspace.len && !repair->dc_count && repair->after == INT64_MIN &&
-           repair->upto == INT64_MAX;
+           repair->upto == INT64_MAX && !repair->ranges_resumed;
 }
 
 static void job_end(struct repli_repair_job *job)
@@ -320,7 +348,7 @@ static bool can_mark_repaired(const struct repli_repair_job *job, const struct j
         has |= job_range->members[i] == member;
         all = job->session.members[job_range->members[i]]->has_watermark;
     }
-    return job_range->done && !job_range->is_reported && all && has &&
+    return job_range->awaits_checkpoint && all && has &&
            job->job_keyspaces[job_range->job_keyspace].is_durable;
 }
 
@@ -365,9 +393,12 @@ static void fail_unsynced_ranges(struct repli_repair_job *job)
         bool is_durable = true;
         for (size_t i = 0; i < range->member_count; i++)
             is_durable &= job->session.members[range->members[i]]->is_durable;
-        if (is_durable || !range->done || range->is_reported)
+        if (is_durable || !range->awaits_checkpoint)
             continue;
 
+        range->awaits_checkpoint = false;
+        if (job->is_second_pass)
+            continue;
         range->done = false;
         job->repair->ranges_done--;
         job->repair->ranges_failed++;
@@ -376,6 +407,23 @@ static void fail_unsynced_ranges(struct repli_repair_job *job)
                      "a replica stopped or restarted before it had synced the repaired rows; "
                      "repeat the repair when it is back");
     }
+}
+
+static bool has_checkpoint_bytes(const struct repli_repair_job *job, uint64_t since_bytes)
+{
+    return job->repair->bytes_compared - since_bytes >=
+           CHECKPOINT_PAGES * job->repl->config.page_size_bytes;
+}
+
+/* Returns whether a live member missed the last SYNC. It has probably restarted, and would then
+ * ignore its watermark and mark nothing. */
+static bool has_restarted_member(const struct repli_incremental *session)
+{
+    for (size_t i = 0; i < session->member_count; i++)
+        if (!session->members[i]->is_durable &&
+            repl_is_alive(session->repl, session->members[i]->host_id))
+            return true;
+    return false;
 }
 
 /* Continues the job after a step of the incremental repair session has ended. */
@@ -389,10 +437,23 @@ static void on_session_step_done(struct repli_incremental *session)
         repli_incremental_end(session, put_repaired_ranges, job);
         return;
     }
-    for (size_t i = 0; i < job->at; i++)
-        job->job_ranges[i].is_reported = true;
+
+    /* A short repair is not worth resuming. */
+    for (size_t i = 0; i < job->at; i++) {
+        struct job_range *range = &job->job_ranges[i];
+        if (range->awaits_checkpoint && has_checkpoint_bytes(job, 0) &&
+            can_mark_repaired(job, range, range->members[0]))
+            repli_progress_add(repl, job->repair->full, job->plan, i);
+        range->awaits_checkpoint = false;
+    }
     job->reported_ns = repli_now(repl);
-    repli_timer_start(job->repl, &job->timer, start_next_range, 0);
+    job->reported_bytes = job->repair->bytes_compared;
+
+    if (session->step == REPLI_INCREMENTAL_END && job->at < job->job_range_count &&
+        has_restarted_member(session))
+        repli_incremental_begin(session);
+    else
+        repli_timer_start(job->repl, &job->timer, start_next_range, 0);
 }
 
 /* Returns whether completed ranges are waiting to be marked as repaired and it is time to do so. */
@@ -400,11 +461,29 @@ static bool is_marking_due(const struct repli_repair_job *job)
 {
     bool any = false;
     for (size_t i = 0; i < job->at && !any; i++)
-        any = job->job_ranges[i].done && !job->job_ranges[i].is_reported &&
-              job->job_ranges[i].member_count;
+        any = job->job_ranges[i].awaits_checkpoint;
     return any && job->repl->ring->placement_epoch == job->placement_epoch &&
            (job->at == job->job_range_count ||
-            repli_now(job->repl) - job->reported_ns >= MARK_INTERVAL_NS);
+            repli_now(job->repl) - job->reported_ns >= CHECKPOINT_NS ||
+            has_checkpoint_bytes(job, job->reported_bytes));
+}
+
+/* Returns whether the job, whose last range has ended, should confirm the delivered rows. */
+static bool needs_second_pass(const struct repli_repair_job *job)
+{
+    return !job->is_second_pass && job->repair->outcome.rc == BASE_OK &&
+           job->session.member_count &&
+           job->delivered_bytes > job->repl->config.page_size_bytes / SECOND_PASS_DIVISOR;
+}
+
+/* Drops the progress of a job that has run to its end, unless a replica's absence has failed it.
+ * After any other error the operator may discard data, which the next full repair must notice. */
+static void drop_progress(struct repli_repair_job *job)
+{
+    struct repl_repair_progress *p = repli_progress_find(job->repl, job->repair->full, job->plan);
+    const int rc = job->repair->outcome.rc;
+    if (p && rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT && rc != BASE_E_CLOSED)
+        *p = (struct repl_repair_progress){0};
 }
 
 /* Scanning. */
@@ -414,8 +493,14 @@ static void finish_range(void *ctx, int rc, const char *text)
 {
     struct repli_repair_job *job = ctx;
     BASE_ASSERT(job->at < job->job_range_count);
-    if (rc == BASE_OK && !job->job_ranges[job->at].has_skipped) {
-        job->job_ranges[job->at].done = true;
+    struct job_range *range = &job->job_ranges[job->at];
+    const bool is_complete = rc == BASE_OK && !range->has_skipped;
+
+    range->awaits_checkpoint = is_complete && range->member_count;
+    if (job->is_second_pass) {
+        base_trace(job->repl->ports.log, "repair: second pass: %s", base_err_describe(rc));
+    } else if (is_complete) {
+        range->done = true;
         job->repair->ranges_done++;
         job->repl->stats.repaired_ranges += !job->is_rebuild;
     } else {
@@ -443,39 +528,51 @@ static void on_tokens_skipped(struct repli_keyspace_scan *scan, const struct mod
     note_failure(job->repair, rc, err.text);
 }
 
-static void next_page(struct repl *repl, struct repli_timer *timer)
+/* Chooses the size and the form of the next page. A retry may be due to a slow link, so it gets a
+ * short page too. A page that differs takes more work than an equal one. */
+static void plan_page(struct repli_repair_job *job)
 {
-    (void)repl;
-    repli_keyspace_scan_next(&BASE_CONTAINER(timer, struct repli_repair_job, timer)->scan);
+    const bool is_short =
+        repli_is_serving_clients(job->repl) || job->scan.failure == BASE_E_TIMEOUT;
+    job->scan.cmd.size_bytes_max = is_short ? SHORT_PAGE_BYTES >> job->has_mismatched : UINT64_MAX;
+    job->scan.read.expects_mismatch = job->has_mismatched;
+    job->page_ns = repli_precise_now(job->repl);
 }
 
-/* Counts a compared page and requests the next one, subject to the rate limit. Adapts two sizes to
- * the density of mismatches: that of a page, and that of the data repaired around a mismatch. */
+static void next_page(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_repair_job *job = BASE_CONTAINER(timer, struct repli_repair_job, timer);
+    (void)repl;
+    plan_page(job);
+    repli_keyspace_scan_next(&job->scan);
+}
+
+/* Counts a compared page, and requests the next one when the rate limit and the clients allow. */
 static void on_page_compared(struct repli_keyspace_scan *scan)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     struct repl_repair *repair = job->repair;
-    uint64_t equal = scan->read.outcome.equal_bytes, bytes = scan->read.page.len + equal,
-             repaired = scan->read.outcome.repaired, *repair_size = &scan->read.repair_bytes,
-             *page = &scan->cmd.size_bytes_max;
+    const struct repl_outcome *outcome = &scan->read.outcome;
+    const uint64_t bytes = scan->read.page.len > outcome->mismatched_bytes
+                               ? scan->read.page.len
+                               : outcome->mismatched_bytes;
 
     repair->bytes_compared += bytes;
     job->repl->stats.repair_bytes += bytes;
-    repair->repaired += repaired;
+    repair->repaired += outcome->repaired;
+    job->has_mismatched = outcome->mismatched_bytes > 0;
+    if (!job->is_second_pass) {
+        job->job_ranges[job->at].compared_bytes += bytes;
+        job->job_ranges[job->at].delivered_bytes += outcome->repaired_bytes;
+        job->delivered_bytes += outcome->repaired_bytes;
+    }
 
-    if (repaired && equal < 4 * scan->read.page.len) /* close to the previous mismatch */
-        *repair_size = *repair_size * 2 < PAGE_BYTES ? *repair_size * 2 : PAGE_BYTES;
-    else if (*repair_size > REPAIR_BYTES_MIN)
-        *repair_size /= 2;
-
-    /* Expect the next mismatch at about the same distance as this one was from the previous one. */
-    *page = repaired ? 2 * equal + 4 * *repair_size : 2 * *page;
-    *page = *page < PAGE_BYTES ? *page : PAGE_BYTES;
-
-    if (repair->bytes_s)
-        repli_timer_start(job->repl, &job->timer, next_page, bytes * 1000000000 / repair->bytes_s);
-    else
-        repli_keyspace_scan_next(scan);
+    const uint64_t throttle_ns = repair->bytes_s ? bytes * 1000000000 / repair->bytes_s : 0;
+    uint64_t pause_ns =
+        repli_is_serving_clients(job->repl) ? repli_precise_now(job->repl) - job->page_ns : 0;
+    pause_ns = pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS;
+    repli_timer_start(job->repl, &job->timer, next_page,
+                      throttle_ns > pause_ns ? throttle_ns : pause_ns);
 }
 
 /* Returns whether all replicas of the range returned a watermark (the position of their store) when
@@ -490,19 +587,32 @@ static bool has_all_watermarks(const struct repli_repair_job *job,
     return all && job->repl->ring->placement_epoch == job->placement_epoch;
 }
 
+/* Returns the `unrepaired_s` for reads of the current range, which is 0 if they must cover all
+ * data. */
+static int64_t get_unrepaired_s(const struct repli_repair_job *job)
+{
+    const struct job_range *range = &job->job_ranges[job->at];
+    const bool is_full = job->repair->full && !job->is_second_pass && !range->is_resumed;
+    return !is_full && has_all_watermarks(job, range) ? job->session.since_s : 0;
+}
+
 /* Configures the read of a table. It covers only unrepaired data where that is possible and
- * cheaper. */
+ * cheaper. The sizes of the whole table say nothing about a range that has just been marked. */
 static void prepare(struct repli_keyspace_scan *scan)
 {
-    const struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
-    const struct job_range *job_range = &job->job_ranges[job->at];
-    if (!job->repair->full && has_all_watermarks(job, job_range) &&
+    struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
+    const struct job_range *range = &job->job_ranges[job->at];
+    const bool is_mostly_marked =
+        range->is_resumed ||
+        (job->is_second_pass && range->delivered_bytes <= range->compared_bytes / DENSE_DIVISOR);
+    if (is_mostly_marked ||
         !repli_incremental_needs_full_comparison(&job->session, scan->table->id))
-        scan->cmd.unrepaired_s = job->session.since_s;
+        scan->cmd.unrepaired_s = get_unrepaired_s(job);
+
+    plan_page(job);
     scan->read.dcs = job->repair->dcs;
     scan->read.dc_count = job->repair->dc_count;
-    scan->cmd.size_bytes_max = PAGE_BYTES;
-    scan->read.repair_bytes = REPAIR_BYTES_MIN;
+    scan->read.is_repair = true;
     scan->read.consistency = BASE_CL_ALL;
 }
 
@@ -525,8 +635,7 @@ static void start_range_step(struct repli_repair_job *job)
         .keyspace = job->job_keyspaces[job_range->job_keyspace].name,
         .after = job_range->after,
         .upto = job_range->upto,
-        .unrepaired_s =
-            !job->repair->full && has_all_watermarks(job, job_range) ? job->session.since_s : 0,
+        .unrepaired_s = get_unrepaired_s(job),
         .tries_max = job->scan.tries_max,
         .done = finish_range,
         .ctx = job,
@@ -564,6 +673,19 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         repli_incremental_sync(&job->session);
         return;
     }
+    if (job->at == job->job_range_count && needs_second_pass(job)) {
+        job->is_second_pass = true;
+        job->at = 0;
+        repli_incremental_begin(&job->session);
+        return;
+    }
+
+    if (job->at == job->job_range_count)
+        drop_progress(job);
+    if (!repli_progress_save(repl)) {
+        repli_timer_arm_after(repl, timer, SAVE_POLL_NS);
+        return;
+    }
     if (job->at == job->job_range_count) {
         if (has_repaired_everything(job))
             repli_rollback_clear(repl, job->rollback);
@@ -574,6 +696,11 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
     const struct job_range *job_range = &job->job_ranges[job->at];
     if (job->is_rebuild) {
         start_range_step(job);
+        return;
+    }
+
+    if (job->is_second_pass && !get_unrepaired_s(job)) {
+        finish_range(job, BASE_E_STALE, "the range cannot be marked");
         return;
     }
 
@@ -588,7 +715,7 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
         .prepare = prepare,
         .page = on_page_compared,
         .ended = on_scan_ended,
-        .skipped = on_tokens_skipped,
+        .skipped = job->is_second_pass ? NULL : on_tokens_skipped,
     };
     repli_keyspace_scan_run(&job->scan);
 }
@@ -633,6 +760,7 @@ static void begin_job(struct repl *repl, struct repli_repair_job *job, struct re
         .next = repairs->jobs,
         .is_rebuild = is_rebuild,
         .placement_epoch = repl->ring->placement_epoch,
+        .plan = is_rebuild || repair->dc_count ? 0 : 1 + repl->ring->placement_epoch,
         .rollback = repli_rollback_get_detection(repl),
         .session = {.repl = repl,
                     .at_s = now_s,
@@ -664,7 +792,7 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
 
     repli_event_begin(repl);
     repair->outcome = (struct repl_outcome){0};
-    repair->ranges = repair->ranges_done = repair->ranges_failed = 0;
+    repair->ranges = repair->ranges_done = repair->ranges_failed = repair->ranges_resumed = 0;
     repair->bytes_compared = repair->repaired = 0;
 
     if (repl->closing || repl->draining || !repl->repairs || repli_self_index(repl) < 0)

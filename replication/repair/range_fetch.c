@@ -98,8 +98,7 @@ static void write_page(struct repli_keyspace_scan *scan)
     if (rc != BASE_OK) {
         finish(fetch, rc, err.text);
     } else if (fetch->op.mutation_count == 0) {
-        fetch->request.repair->bytes_compared +=
-            scan->read.page.len + scan->read.outcome.equal_bytes;
+        fetch->request.repair->bytes_compared += scan->read.page.len;
         fetch->has_written |= scan->read.outcome.repaired > 0;
         repli_keyspace_scan_next(scan);
     } else {

@@ -7,7 +7,12 @@ static int repairs_open(struct repl *repl, struct base_err *err)
     if (repli_is_coordinator_only(repl))
         return BASE_OK;
     repl->repairs = calloc(1, sizeof *repl->repairs);
-    return repl->repairs ? BASE_OK : base_err_no_memory(err, "repair");
+    if (!repl->repairs)
+        return base_err_no_memory(err, "repair");
+
+    memcpy(repl->repairs->progress, repl->initial->repairs, sizeof repl->initial->repairs);
+    memcpy(repl->repairs->saved, repl->initial->repairs, sizeof repl->initial->repairs);
+    return BASE_OK;
 }
 
 static void repairs_close(struct repl *repl)

@@ -64,7 +64,8 @@ BASE_MUST int repli_incremental_add_table(struct repli_incremental *session, str
  * Valid after BEGIN. */
 bool repli_incremental_needs_full_comparison(const struct repli_incremental *session,
                                              struct base_uuid table);
-/* Sends BEGIN to all members to collect their watermarks and table sizes. */
+/* Sends BEGIN to all members to collect their watermarks and table sizes. It may be repeated
+ * whenever no compared range awaits its END. */
 void repli_incremental_begin(struct repli_incremental *session);
 /* Sends SYNC to the members that returned a watermark. */
 void repli_incremental_sync(struct repli_incremental *session);
@@ -125,6 +126,10 @@ struct repli_repairs {
     struct repli_repair_job *jobs; /* newest first */
     uint64_t next_number;          /* the number of the newest job */
     size_t replica_step_count;     /* peers' session steps in progress here */
+    /* The progress of an incremental and of a full repair, and the copy that was last written. */
+    struct repl_repair_progress progress[2], saved[2];
+    struct repl_meta_op put;
+    bool is_saving; /* `put` is in flight */
     /* The remaining fields belong to auto_repair.c. */
     struct repl_repair auto_repair;
     struct repli_timer auto_repair_timer; /* starts or interrupts a run, or retries its report */
@@ -138,6 +143,18 @@ struct repli_repairs {
 };
 
 void repli_jobs_close(struct repl *repl); /* ends every job with CLOSED and calls its `done` */
+
+/* The progress of unfinished repairs (progress.c). `plan` identifies a job's tables, ranges and
+ * replicas, and `range` is the index of a range in the job. */
+
+/* Returns the record of a recent attempt, which the caller may zero, or NULL if there is none. */
+struct repl_repair_progress *repli_progress_find(struct repl *repl, bool is_full, uint64_t plan);
+/* Returns whether the record, which may be NULL, lists the range. */
+bool repli_progress_has(const struct repl_repair_progress *progress, size_t range);
+/* Lists the range in memory, replacing the record of any other plan. */
+void repli_progress_add(struct repl *repl, bool is_full, uint64_t plan, size_t range);
+/* Starts to write the records if they have changed. Returns false until that has ended. */
+bool repli_progress_save(struct repl *repl);
 
 /* Records on disk that this data directory took part in a repair that began at `began_s` (wall
  * clock). Returns true once that is durable; only then may the repair be reported to the metadata

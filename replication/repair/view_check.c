@@ -184,7 +184,7 @@ static int start_lookup(struct repli_view_check *c, const struct model_item *ite
     lookup->read = (struct repl_read){.cmd = &lookup->cmd,
                                       .table = w->table,
                                       .consistency = get_consistency(c),
-                                      .repair_bytes = PAGE_BYTES,
+                                      .is_repair = true,
                                       .done = end_lookup,
                                       .ctx = c};
 
@@ -316,7 +316,7 @@ static void prepare_read(struct repli_keyspace_scan *scan)
     const struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);
     scan->cmd.unrepaired_s = c->request.unrepaired_s;
     scan->cmd.size_bytes_max = PAGE_BYTES;
-    scan->read.repair_bytes = PAGE_BYTES;
+    scan->read.is_repair = true;
     scan->read.consistency = BASE_CL_ONE;
 }
 

@@ -401,7 +401,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
     const struct repli_keyspace_scan *scan = &copy->scan;
     struct repl *repl = scan->repl;
     const struct ring_placement *placement = repl_placement(repl, scan->keyspace);
-    if (!placement || !scan->in_table || copy->session || scan->read.repair_bytes)
+    if (!placement || !scan->in_table || copy->session || scan->read.is_repair)
         return false;
     const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
     if (!repli_can_move_inherit_fences(range->move))

@@ -287,7 +287,8 @@ static void begin_page(struct repl *repl, const struct model_table *view)
 
 static void prepare_repair(struct repli_keyspace_scan *scan)
 {
-    scan->cmd.size_bytes_max = scan->read.repair_bytes = PAGE_BYTES;
+    scan->cmd.size_bytes_max = PAGE_BYTES;
+    scan->read.is_repair = true;
     scan->read.consistency = BASE_CL_ONE;
     scan->read.compares_live = true;
 }

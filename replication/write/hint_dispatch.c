@@ -36,8 +36,13 @@
 
 #include <stdlib.h>
 
-#define PAGE_BYTES (256u * 1024u)
-#define MESSAGE_BYTES (64u * 1024u)
+#define MESSAGE_BYTES_MIN (64u * 1024u)
+#define MESSAGE_BYTES_MAX (2u << 20) /* of all passes together */
+#define PAGE_MESSAGES 4u             /* each page costs a sync, and thus a round trip */
+#define PAGES_PER_S_MAX 16u
+/* While the node serves clients, the part of the rate above this floor is divided. */
+#define BUSY_FLOOR_BYTES_S (1u << 20)
+#define BUSY_DIVISOR 16u
 #define RETRY_MIN_NS (UINT64_C(1) * 1000000000u)
 #define RETRY_MAX_NS (UINT64_C(60) * 1000000000u)
 #define REWRITTEN_MAX (256u * 1024u) /* digests that a pass remembers, in about 12 MiB */
@@ -69,7 +74,8 @@ struct repli_hint_pass {
     int64_t rewrite_deferred_us; /* when the oldest mutation in `rewrite` was first deferred */
     /* the step's hints, their size, and how many of them are sent */
     uint64_t step_hints, step_bytes, step_sent;
-    int64_t step_upto_us; /* creation time of the step's last hint */
+    int64_t step_upto_us;               /* creation time of the step's last hint */
+    uint64_t message_bytes, page_bytes; /* the sizes at which a step and a page end */
     struct repli_call call;
     struct repl_write write;
     unsigned in_flight; /* the step's pending message and write: 0 to 2 */
@@ -91,6 +97,34 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass);
 static void pass_read(struct repl *repl, struct repli_hint_pass *pass);
 
 /* Scheduling. */
+
+/* Returns the bytes per second that all passes may send now. */
+static uint64_t get_rate(const struct repl *repl)
+{
+    const uint64_t rate = repl->config.hint_dispatch_bytes_s;
+    return rate > BUSY_FLOOR_BYTES_S && repli_is_serving_clients(repl)
+               ? BUSY_FLOOR_BYTES_S + (rate - BUSY_FLOOR_BYTES_S) / BUSY_DIVISOR
+               : rate;
+}
+
+/* Returns the nearest size that a pass may use for a message. A page then takes at most half of the
+ * memory for reads. */
+static uint64_t clamp_message_size(const struct repl *repl, double bytes)
+{
+    const double memory = (double)repl->config.read_bytes_max / (2 * PAGE_MESSAGES);
+    return (uint64_t)fmax(MESSAGE_BYTES_MIN, fmin(bytes, fmin(MESSAGE_BYTES_MAX, memory) /
+                                                             (double)repl->hints->passes));
+}
+
+/* Sizes the next message by the bandwidth-delay product, so that a distant host gets the whole
+ * rate. At the speed of the last message, it takes at most a third of its timeout. */
+static void adapt_message_size(const struct repl *repl, struct repli_hint_pass *pass)
+{
+    const double took_ns = (double)(repli_now(repl) - pass->call.sent_ns + 1);
+    const double timely = (double)pass->step_bytes * (double)pass->call.timeout_ns / 3 / took_ns;
+    pass->message_bytes =
+        clamp_message_size(repl, fmin((double)get_rate(repl) * took_ns / 1e9, timely));
+}
 
 /* Returns whether the host has hints and delivery is possible now. Hints for a dead member have to
  * wait, unless this node is leaving and must pass them on. */
@@ -313,8 +347,8 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
     return rc;
 }
 
-/* Collects the next hints of the page, about MESSAGE_BYTES of them. Returns false at the end of the
- * page. Sets *rc to an error if memory runs out. */
+/* Collects the next hints of the page, about `message_bytes` of them. Returns false at the end of
+ * the page. Sets *rc to an error if memory runs out. */
 static bool collect_step(struct repl *repl, struct repli_hint_pass *pass, int *rc)
 {
     int member = ring_member_find(repl->ring, pass->host->host_id);
@@ -325,7 +359,7 @@ static bool collect_step(struct repl *repl, struct repli_hint_pass *pass, int *r
     pass->step_hints = pass->step_bytes = pass->step_sent = 0;
     *rc = BASE_OK;
     while (*rc == BASE_OK && base_reader_left(&pass->at) > 0 &&
-           pass->send.len + pass->rewrite.len < MESSAGE_BYTES) {
+           pass->send.len < pass->message_bytes && pass->rewrite.len < MESSAGE_BYTES_MIN) {
         struct base_slice ckey, value;
         bool is_valid = base_get_bytes(&pass->at, &ckey) && base_get_bytes(&pass->at, &value) &&
                         repli_hint_ckey_get(ckey, &pass->step_upto_us);
@@ -386,7 +420,12 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
     struct repli_hint_pass *pass = BASE_CONTAINER(call, struct repli_hint_pass, call);
     if (rc == BASE_OK)
         repli_sync_add(repl, &pass->sync, repli_receipt_of(reply));
-    if (reply && (rc == BASE_E_CORRUPT || rc == BASE_E_INVALID || rc == BASE_E_LIMIT)) {
+    if (rc == BASE_OK && pass->step_bytes >= pass->message_bytes)
+        adapt_message_size(repl, pass);
+
+    /* A larger message that is rejected fails the pass, and the next begins with a small one. */
+    if (reply && pass->message_bytes == MESSAGE_BYTES_MIN &&
+        (rc == BASE_E_CORRUPT || rc == BASE_E_INVALID || rc == BASE_E_LIMIT)) {
         /* The host will never accept these hints, and they must not block later ones. */
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: %llu were rejected permanently: %s",
                   (unsigned long long)pass->step_hints, base_err_describe(rc));
@@ -401,7 +440,7 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
  * to their current replicas. */
 static void send_step(struct repl *repl, struct repli_hint_pass *pass)
 {
-    uint64_t bytes = pass->send.len + pass->rewrite.len, rate = repl->config.hint_dispatch_bytes_s;
+    uint64_t bytes = pass->send.len + pass->rewrite.len, rate = get_rate(repl);
 
     /* The delay is at least 1 ns, so that the next step starts from the timer. Otherwise steps that
      * complete synchronously would recurse. */
@@ -488,7 +527,7 @@ static int read_hints(struct repl_store_op *op, struct model_source *source, str
     while (repli_rows_next(&rows)) {
         if (!repli_hint_ckey_get(rows.ckey, &created_us))
             continue;
-        pass->more = pass->page.len >= PAGE_BYTES;
+        pass->more = pass->page.len >= pass->page_bytes;
         if (pass->more)
             break;
         BASE_TRY(base_buf_put_bytes(&pass->page, rows.ckey));
@@ -514,6 +553,10 @@ static void start_page_delivery(struct repl_store_op *op)
 
 static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
 {
+    const double least = (double)get_rate(repl) / (PAGES_PER_S_MAX * PAGE_MESSAGES);
+    pass->page_bytes =
+        PAGE_MESSAGES * clamp_message_size(repl, fmax(least, (double)pass->message_bytes));
+
     base_buf_reset(&pass->page);
     pass->more = pass->read_next = false;
     if (pass->done_upto_us != INT64_MIN) {
@@ -553,6 +596,7 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
     pass->host = host;
     pass->arrivals = host->arrivals;
     pass->done_upto_us = pass->deleted_upto_us = INT64_MIN;
+    pass->message_bytes = MESSAGE_BYTES_MIN;
     pass->timer.fired = pass_resume;
 
     base_arena_init(&pass->arena);

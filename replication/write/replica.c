@@ -281,6 +281,9 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
 
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in)
 {
+    if (!is_hint_or_repair(in))
+        repl->served_ns = repli_now(repl);
+
     if (in->message.verb == REPL_VERB_WRITE_BATCH)
         handle_batch(repl, in);
     else

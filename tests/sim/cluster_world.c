@@ -484,6 +484,9 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         if (rc == BASE_OK &&
             cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial.current_s, NULL) != BASE_OK)
             initial.current_s = 0;
+        struct base_buf repairs = base_buf_fixed(initial.repairs, sizeof initial.repairs);
+        if (cat_local_get(node->catalog, REPL_REPAIRS_KEY, &repairs, NULL) != BASE_OK)
+            memset(initial.repairs, 0, sizeof initial.repairs);
         if (node->world->options.canary == CLUSTER_CANARY_OLD_COPY)
             initial.current_s = INT64_MAX;
         if (rc == BASE_OK)

@@ -142,3 +142,22 @@ TEST(test_tokens)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
+
+/* Files of different tokens, each repaired only within its own span, merge into a repaired one. */
+TEST(test_merge_of_shards_stays_repaired)
+{
+    struct store_tables w;
+    struct model_repair_bytes bytes;
+    store_tables_init(&w, 1);
+    store_tables_open(&w);
+    for (uint64_t key = 0; key < 3; key++)
+        put_some(&w, key, 1);
+    end(&w, begin(&w, &bytes), 1000, ALL, 1);
+
+    compact(&w);
+    ck_assert_uint_eq(store_sstables(&w), 1);
+    ck_assert_uint_eq(unrepaired(&w, 1), 0);
+    ck_assert_uint_eq(unrepaired(&w, 1001), 3);
+    store_tables_close(&w, 0);
+    store_tables_fini(&w);
+}

@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "base/arena.h"
+#include "model/page/delta.h"
 #include "model/page/page.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
@@ -429,4 +430,42 @@ TEST(a_row_may_be_too_large)
     base_buf_fini(&m);
     base_buf_fini(&row);
     base_buf_fini(&page);
+}
+
+static void put_numbered_rows(struct base_buf *page, uint64_t missing)
+{
+    base_buf_init(page, 1 << 20);
+    for (uint64_t i = 0; i < 2000; i++)
+        if (i != missing)
+            ck_assert_int_eq(
+                model_page_put_row(page, base_slice(&i, sizeof i), BASE_SLICE_LIT("a row")),
+                BASE_OK);
+}
+
+/* A delta is short, and yields its page or an error, whichever of its bytes is damaged. */
+TEST(delta_restores_its_page)
+{
+    struct model_page_basis basis = {0};
+    struct base_buf first, second, delta, copy;
+    put_numbered_rows(&first, 500);
+    put_numbered_rows(&second, 1500);
+    put_numbered_rows(&delta, 1500);
+    ck_assert_int_eq(model_page_basis_set(&basis, base_buf_view(&first)), BASE_OK);
+    model_page_encode_delta(&delta, base_buf_view(&basis.signature));
+    ck_assert_uint_lt(delta.len, second.len / 4);
+
+    for (size_t i = 1; i < delta.len; i++) {
+        base_buf_init(&copy, 1 << 20);
+        ck_assert_int_eq(base_buf_put_slice(&copy, base_buf_view(&delta)), BASE_OK);
+        copy.data[i] ^= (uint8_t)(1u << i % 8);
+        ck_assert_int_eq(model_page_apply_delta(&basis, &copy), BASE_E_CORRUPT);
+        base_buf_fini(&copy);
+    }
+    ck_assert_int_eq(model_page_apply_delta(&basis, &delta), BASE_OK);
+    ck_assert(base_slice_equal(base_buf_view(&delta), base_buf_view(&second)));
+
+    model_page_basis_fini(&basis);
+    base_buf_fini(&first);
+    base_buf_fini(&second);
+    base_buf_fini(&delta);
 }

@@ -604,7 +604,8 @@ void rw_read(struct rw_world *w, size_t node, const struct model_read *cmd, int 
                                 .table = w->table,
                                 .consistency = consistency,
                                 .page_rows_max = page_rows_max,
-                                .repair_bytes = w->repair_bytes,
+                                .is_repair = w->is_repair,
+                                .expects_mismatch = w->expects_mismatch,
                                 .done = read_done}};
     struct repl *repl = w->nodes[node].repl;
     struct model_page_end end;

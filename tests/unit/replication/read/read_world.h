@@ -68,9 +68,9 @@ struct rw_world {
     /* Called with true when fixture code begins and false when it ends, so that allocation faults
      * can be limited to the code under test. May be NULL. */
     void (*outside)(bool outside);
-    void (*between_pages)(void); /* called by rw_read(); may be NULL */
-    unsigned pending_percent;    /* share of asynchronous store operations */
-    uint64_t repair_bytes;       /* if it is nonzero, rw_read() reads as a repair does */
+    void (*between_pages)(void);      /* called by rw_read(); may be NULL */
+    unsigned pending_percent;         /* share of asynchronous store operations */
+    bool is_repair, expects_mismatch; /* rw_read() reads as a repair does */
 };
 
 struct rw_options {

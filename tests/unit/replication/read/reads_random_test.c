@@ -267,6 +267,9 @@ TEST(a_repair_makes_replicas_equal)
         lib_slices_random(&rng, ranges, &cmd.slices);
         cmd.reversed = below(&rng, 2);
         cmd.now_s = below(&rng, 60);
+        world.is_repair = round % 3 > 0;
+        world.expects_mismatch = round % 3 > 1;
+        world.nodes[0].repl->version = repl_features[REPL_FEATURE_PAGE_DELTAS].version;
         rw_read(&world, 0, &cmd, BASE_CL_ALL, 1 + below(&rng, 6), &r);
         ck_assert_msg(r.outcome.rc == BASE_OK, "round %u: %s", round, r.outcome.err.text);
         rw_result_fini(&r);

@@ -661,7 +661,7 @@ TEST(empty_ranges_are_walked_many_at_once)
     struct rw_options options = {.nodes = 5, .rf = 2, .tokens = 16, .speculative_retry = "NONE"};
     struct rw_result r;
     rw_init(&world, &options, 17);
-    world.repair_bytes = 1 << 20; /* a repair uses no survey */
+    world.is_repair = true; /* a repair uses no survey */
     struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
     uint64_t before = base_clock_mono(&world.clock.base).ns;
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);

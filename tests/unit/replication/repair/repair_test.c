@@ -229,6 +229,143 @@ TEST(full)
     wt_end();
 }
 
+/* The cost of a repair of many pages. */
+
+enum { MANY = 4000, VALUE_BYTES = 200, TABLE_BYTES = MANY * VALUE_BYTES, PAGE_BYTES = 16 << 10 };
+
+static void small_pages(struct cluster_options *o)
+{
+    no_hints(o);
+    o->config.page_size_bytes = PAGE_BYTES;
+    o->lsm.memtable_size_max = 1 << 20;
+}
+
+static void without_deltas(struct cluster_options *o)
+{
+    small_pages(o);
+    o->config.versions.greatest = 8;
+}
+
+/* Writes every `step`-th row through node 0. A partition has `width` rows. */
+static void put_many(int width, int step, char letter, int level)
+{
+    char value[VALUE_BYTES + 1] = "";
+    memset(value, letter, VALUE_BYTES);
+    for (int i = 0; i < MANY;) {
+        struct wt_write t;
+        wt_write_init(&t, level);
+        for (int n = 0; n < 20 && i < MANY; n++, i += step)
+            wt_add(&t, 0, i / width, i % width, value, 0);
+        wt_begin(&t, 0);
+        ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
+        wt_write_fini(&t);
+    }
+}
+
+/* Lets the node miss an update of every `step`-th row. */
+static void miss_updates(size_t node, int width, int step)
+{
+    if (cluster_node_is_up(&w.nodes[node]))
+        cluster_node_kill(&w.nodes[node], false);
+    wt_settle();
+    put_many(width, step, 'n', BASE_CL_QUORUM);
+    wt_start(node);
+    wt_settle();
+    cluster_run(&w, 2 * CLUSTER_S);
+}
+
+static void assert_updated(int width, int step)
+{
+    for (size_t node = 0; node < 3; node++)
+        for (int i = 0; i < MANY; i += step)
+            ck_assert_int_eq(wt_get(node, i / width, i % width)[0], 'n');
+}
+
+/* Messages follow the pages, bytes follow the differences, and nothing is left for the next
+ * repair. */
+TEST_LOOP(differences_cost_no_extra_exchanges, 0, 6)
+{
+    static const struct {
+        int width, step;
+        size_t coordinator;
+        bool has_deltas;
+    } cases[] = {{1, 50, 0, true}, {MANY, 50, 0, true}, {10, 50, 2, true},
+                 {1, 2, 0, true},  {MANY, 1, 2, true},  {1, 50, 0, false}};
+    const int width = cases[_i].width, step = cases[_i].step;
+    wt_init(&(struct wt_options){
+        .nodes = 3, .rf = 3, .tune = cases[_i].has_deltas ? small_pages : without_deltas});
+    wt_start_all();
+    if (step > 1)
+        put_many(width, 1, 'o', BASE_CL_ALL);
+    miss_updates(2, width, step);
+
+    const struct repl_repair done = repair(cases[_i].coordinator, false);
+    const uint64_t pages = 5 * TABLE_BYTES / 4 / PAGE_BYTES + done.ranges;
+    ck_assert_int_eq(done.outcome.rc, BASE_OK);
+    assert_updated(width, step);
+    ck_assert_uint_le(w.net.by_verb[REPL_VERB_REPAIR], 2 * pages);
+    ck_assert_uint_le(w.net.by_verb[REPL_VERB_READ], 10 * pages);
+    if (cases[_i].has_deltas && step == 50)
+        ck_assert_uint_lt(w.net.bytes_by_verb[REPL_VERB_READ], TABLE_BYTES / 2);
+
+    ck_assert_uint_lt(compared(1), 1000);
+    ck_assert_uint_eq(wt_stats(1)->digest_mismatches, 0);
+    wt_end();
+}
+
+static void start_slow_repair(struct one *one, bool is_full)
+{
+    *one = (struct one){.repair = {.after = INT64_MIN,
+                                   .upto = INT64_MAX,
+                                   .keyspace = wt_table->keyspace,
+                                   .full = is_full,
+                                   .bytes_s = TABLE_BYTES / 10,
+                                   .done = over,
+                                   .ctx = one}};
+    cluster_node_sync_clock(&w.nodes[0]);
+    repl_repair_start(w.nodes[0].repl, &one->repair);
+}
+
+static bool is_mostly_compared(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    return ((struct one *)ctx)->repair.bytes_compared > TABLE_BYTES;
+}
+
+/* The coordinator or a replica dies during an incremental or a full repair. The next attempt
+ * compares little of the completed ranges, but delivers the writes that they have missed since. */
+TEST_LOOP(interrupted_repair_resumes, 0, 4)
+{
+    const bool is_full = _i & 1;
+    const size_t victim = (size_t)_i & 2;
+    struct one one;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .tune = small_pages});
+    wt_start_all();
+    put_many(1, 1, 'o', BASE_CL_ALL);
+
+    start_slow_repair(&one, is_full);
+    ck_assert(cluster_run_until(&w, is_mostly_compared, &one, 600 * CLUSTER_S));
+    cluster_node_kill(&w.nodes[victim], true);
+    if (victim)
+        ck_assert(cluster_run_until(&w, is_over, &one, 600 * CLUSTER_S));
+    else
+        wt_start(victim);
+    miss_updates(2, 1, 100);
+
+    start_slow_repair(&one, is_full);
+    ck_assert(cluster_run_until(&w, is_over, &one, 600 * CLUSTER_S));
+    ck_assert_int_eq(one.repair.outcome.rc, BASE_OK);
+    ck_assert_uint_lt(one.repair.bytes_compared, 2 * TABLE_BYTES / 3);
+    assert_updated(1, 100);
+
+    /* A repair that has finished leaves no progress behind. */
+    restart(0);
+    start_slow_repair(&one, true);
+    ck_assert(cluster_run_until(&w, is_over, &one, 600 * CLUSTER_S));
+    ck_assert_uint_gt(one.repair.bytes_compared, TABLE_BYTES);
+    wt_end();
+}
+
 /* Auto repair and tombstone purging. */
 
 static void often(struct cluster_options *o)

@@ -365,6 +365,40 @@ static void slow_dispatch(struct cluster_options *o)
 
 static char large[2001];
 
+static bool has_no_hints(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    (void)ctx;
+    return wt_stats(0)->hints_bytes == 0;
+}
+
+/* An idle node delivers 5 MB/s, even with round trips of 150 ms. A busy one holds back. */
+TEST_LOOP(delivery_rate_follows_the_load, 0, 3)
+{
+    enum { NEAR, FAR, BUSY, COUNT = 1000 };
+    static char value[16001];
+    begin(&(struct wt_options){.nodes = 2, .rf = 2}, 1);
+    memset(value, 'v', sizeof value - 1);
+    repl_hints_pause(w.nodes[0].repl, true);
+    for (int k = 0; k < COUNT; k++)
+        ck_assert_int_eq(wt_put(0, k, 1, value, BASE_CL_ONE), BASE_OK);
+    wt_start(1);
+    wt_settle();
+    cluster_run(&w, 5 * CLUSTER_S);
+    ck_assert_uint_eq(hints_for(0, 1), COUNT);
+
+    if (_i == FAR)
+        w.options.delay_min_ns = w.options.delay_max_ns = 75 * CLUSTER_MS;
+    cluster_node_sync_clock(&w.nodes[0]);
+    repl_hints_pause(w.nodes[0].repl, false);
+    for (int i = 0; _i == BUSY && i < 20; i++)
+        put_many(0, COUNT, 1, BASE_CL_ONE);
+    ck_assert_uint_gt(hints_for(0, 1), COUNT / 2);
+    ck_assert(cluster_run_until(&w, has_no_hints, NULL, 3200 * CLUSTER_MS));
+    ck_assert_uint_eq(wt_stats(0)->hints_dispatched, COUNT);
+    wt_end();
+}
+
 /* During a long hint delivery, the coordinator and the target crash, messages are lost and new
  * hints are created. Eventually all rows arrive and no hint remains. */
 TEST_LOOP(delivery_survives_crashes, 0, 4)
